@@ -34,7 +34,7 @@ fn path(folder: &TempDir) -> String {
     folder.path().display().to_string()
 }
 
-#[test]
+#[belfry_limit::test]
 fn documents_are_created_then_left_alone_then_changed() {
     let node = StandIn::start();
     let files = folder(&[document("a", ""), document("b", "namespace: ops\n")]);
@@ -67,7 +67,7 @@ fn documents_are_created_then_left_alone_then_changed() {
     assert_eq!(json, expected);
 }
 
-#[test]
+#[belfry_limit::test]
 fn what_a_node_shows_can_be_applied() {
     let node = StandIn::start();
     let words = [
@@ -110,7 +110,7 @@ fn what_a_node_shows_can_be_applied() {
     assert_eq!(node.calls(), ["create a", "create b"]);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_paused_schedule_is_moved_to_another_cluster_paused() {
     let (old, new) = (StandIn::start(), StandIn::start());
     ok(&old, &["schedule", "create", "a", "--every", "1h", "--command", "x"]);
@@ -127,7 +127,7 @@ fn a_paused_schedule_is_moved_to_another_cluster_paused() {
 }
 
 /// MANIFEST-6
-#[test]
+#[belfry_limit::test]
 fn a_time_that_has_passed_is_over_and_hides_no_other_mistake() {
     let node = StandIn::start();
     let at = |time: &str, more: &str| {
@@ -153,7 +153,7 @@ fn a_time_that_has_passed_is_over_and_hides_no_other_mistake() {
     assert!(was_there.stdout.contains("over") && was_there.stderr.is_empty(), "{}", was_there.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_document_that_cannot_be_read_stops_all() {
     let node = StandIn::start();
     let files = folder(&[document("a", ""), document("b", "polcies: {}\n"), document("c", "name: c\n")]);
@@ -174,7 +174,7 @@ fn a_document_that_cannot_be_read_stops_all() {
     assert!(node.calls().is_empty(), "FILES-2");
 }
 
-#[test]
+#[belfry_limit::test]
 fn applying_goes_on_after_a_failure_and_prunes_nothing_then() {
     let node = StandIn::start();
     ok(&node, &["schedule", "create", "old", "--every", "1h", "--command", "x", "--label", "by=git"]);
@@ -193,7 +193,7 @@ fn applying_goes_on_after_a_failure_and_prunes_nothing_then() {
     assert_eq!(node.calls(), ["create old", "create b"]);
 }
 
-#[test]
+#[belfry_limit::test]
 fn pruning_lists_what_it_deletes_and_spares_what_is_defined_or_unlabelled() {
     let node = StandIn::start();
     for (name, label) in [("a", "by=git"), ("gone", "by=git"), ("mine", "by=hand")] {
@@ -222,7 +222,7 @@ fn pruning_lists_what_it_deletes_and_spares_what_is_defined_or_unlabelled() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_diff_shows_what_pruning_would_delete() {
     let node = StandIn::start();
     for (name, label) in [("a", "by=git"), ("gone", "by=git"), ("mine", "by=hand")] {
@@ -240,7 +240,7 @@ fn a_diff_shows_what_pruning_would_delete() {
     assert_eq!(node.calls().len(), 3, "nothing is deleted");
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_table_has_one_width_from_its_first_line_on() {
     let node = StandIn::start();
     let files = folder(&[document("a", ""), document("a-much-longer-name", ""), document("b", "")]);
@@ -249,7 +249,7 @@ fn a_table_has_one_width_from_its_first_line_on() {
     assert!(columns.len() == 4 && columns.iter().all(|column| *column == columns[0]), "{table}");
 }
 
-#[test]
+#[belfry_limit::test]
 fn files_of_windows_are_read_as_all_others() {
     let node = StandIn::start();
     let text =
@@ -268,7 +268,7 @@ fn files_of_windows_are_read_as_all_others() {
     assert!(refused.code == Some(2) && refused.stderr.starts_with(&expected), "{}", refused.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_diff_shows_fields_and_fires_and_changes_nothing() {
     let node = StandIn::start();
     let at = |time: &str| {
@@ -298,14 +298,14 @@ fn a_diff_shows_fields_and_fires_and_changes_nothing() {
     assert_eq!(run(&node, &diff).code, Some(2), "1 is for differences");
 }
 
-#[test]
+#[belfry_limit::test]
 fn documents_may_come_from_stdin_and_nobody_there_is_said_once() {
     use std::io::Write as _;
     use std::process::{Command, Stdio};
-    let apply = |address: &str, text: &str| {
+    let apply = |address: &str, timeout: &str, text: &str| {
         let mut child = Command::new(env!("CARGO_BIN_EXE_belfry"))
             .env_clear()
-            .args(["apply", "-f", "-", "--endpoint", address, "--timeout", "200ms"])
+            .args(["apply", "-f", "-", "--endpoint", address, "--timeout", timeout])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -316,10 +316,10 @@ fn documents_may_come_from_stdin_and_nobody_there_is_said_once() {
     };
     let node = StandIn::start();
     let text = [document("a", ""), document("b", "")].join("---\n");
-    assert_eq!(apply(&node.address(), &text).status.code(), Some(0));
+    assert_eq!(apply(&node.address(), "60s", &text).status.code(), Some(0));
     assert_eq!(calls(&node), ["create a", "create b"]);
     let many: Vec<String> = (0..50).map(|n| document(&format!("s{n}"), "")).collect();
-    let nobody = apply("127.0.0.1:1", &many.join("---\n"));
+    let nobody = apply("127.0.0.1:1", "200ms", &many.join("---\n"));
     let stderr = String::from_utf8(nobody.stderr).unwrap();
     assert_eq!(nobody.status.code(), Some(6), "{stderr}");
     assert_eq!(stderr.matches("no node answered").count(), 1, "{stderr}");
@@ -338,7 +338,7 @@ fn all_of_a_team() -> Vec<String> {
     ]
 }
 
-#[test]
+#[belfry_limit::test]
 fn all_that_a_team_owns_is_applied_and_what_is_used_comes_first() {
     let node = StandIn::start();
     let mut documents = all_of_a_team();
@@ -372,7 +372,7 @@ fn all_that_a_team_owns_is_applied_and_what_is_used_comes_first() {
     assert!(ok(&node, &["pool", "get", "reports"]).contains("PAUSED by anna: disk is full"));
 }
 
-#[test]
+#[belfry_limit::test]
 fn an_export_has_what_its_schedules_use() {
     let (node, other) = (StandIn::start(), StandIn::start());
     let files = folder(&all_of_a_team());
@@ -402,7 +402,7 @@ fn an_export_has_what_its_schedules_use() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_schedule_is_not_applied_without_what_it_uses() {
     let node = StandIn::start();
     let mut documents = all_of_a_team();
@@ -417,7 +417,7 @@ fn a_schedule_is_not_applied_without_what_it_uses() {
     assert!(!node.calls().contains(&"create a".to_owned()), "MANIFEST-4");
 }
 
-#[test]
+#[belfry_limit::test]
 fn pruning_deletes_no_pools_or_calendars_and_nothing_for_lack_of_schedules() {
     let node = StandIn::start();
     let files = folder(&all_of_a_team());

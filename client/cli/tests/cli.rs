@@ -55,7 +55,7 @@ fn fixture() -> String {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/crontab").display().to_string()
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_wrong_command_line_exits_with_2() {
     for words in
         [&[][..], &["--wrong"], &["schedule", "create"], &["schedule", "pause", "x"], &["frobnicate"]]
@@ -67,7 +67,7 @@ fn a_wrong_command_line_exits_with_2() {
     check_refused(&["--wrong"], "unexpected argument '--wrong' found; see `belfry --help`");
 }
 
-#[test]
+#[belfry_limit::test]
 fn help_goes_to_stdout_and_lists_the_exit_codes() {
     let ended = run(&["--help"]);
     assert_eq!((ended.code, ended.stderr.as_str()), (Some(0), ""));
@@ -75,7 +75,7 @@ fn help_goes_to_stdout_and_lists_the_exit_codes() {
     assert_eq!(run(&["--version"]).stdout, format!("belfry {}\n", env!("CARGO_PKG_VERSION")));
 }
 
-#[test]
+#[belfry_limit::test]
 fn next_answers_without_a_cluster() {
     check_next(
         "0 3 * * *",
@@ -98,7 +98,7 @@ fn next_answers_without_a_cluster() {
     assert_eq!(every.stdout, "{\"next\":[\"2026-11-23T02:00:00Z\"]}\n");
 }
 
-#[test]
+#[belfry_limit::test]
 fn next_runs_once_after_a_gap_and_once_in_a_repeated_hour() {
     check_next(
         "30 2 * * *",
@@ -114,7 +114,7 @@ fn next_runs_once_after_a_gap_and_once_in_a_repeated_hour() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn from_may_be_a_civil_time_of_the_zone() {
     check_next(
         "0 3 * * *",
@@ -124,7 +124,7 @@ fn from_may_be_a_civil_time_of_the_zone() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn tables_show_the_clocks_of_the_zone() {
     let words = [
         "schedule",
@@ -142,13 +142,13 @@ fn tables_show_the_clocks_of_the_zone() {
     assert_eq!(run(&words).stdout, expected);
 }
 
-#[test]
+#[belfry_limit::test]
 fn documents_come_as_yaml_too() {
     let words = ["schedule", "next", "@daily", "--from", "2026-11-23T01:00:00Z", "-n", "1", "-o", "yaml"];
     assert_eq!(run(&words).stdout, "next:\n- '2026-11-24T00:00:00Z'\n");
 }
 
-#[test]
+#[belfry_limit::test]
 fn warnings_do_not_mix_with_the_answer() {
     let ended = next("*/7 * * * *", "UTC", "2026-11-23T01:00:00Z");
     assert_eq!(ended.code, Some(0));
@@ -162,7 +162,7 @@ fn warnings_do_not_mix_with_the_answer() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn what_never_fires_must_be_meant() {
     check_refused(&["schedule", "next", "0 0 30 2 *"], "--allow-never");
     let ended = run(&["schedule", "next", "0 0 30 2 *", "--allow-never", "-o", "json"]);
@@ -171,7 +171,7 @@ fn what_never_fires_must_be_meant() {
     check_refused(&nothing, "has no instant: loosen its exclusions");
 }
 
-#[test]
+#[belfry_limit::test]
 fn rules_unite_and_are_narrowed_offline() {
     let words = [
         "schedule",
@@ -206,7 +206,7 @@ fn rules_unite_and_are_narrowed_offline() {
     assert!(!ended.stdout.contains("T12:00"), "{}", ended.stdout);
 }
 
-#[test]
+#[belfry_limit::test]
 fn fires_of_the_past_and_of_a_range_are_told_too() {
     let words =
         ["schedule", "previous", "0 3 * * *", "--before", "2026-11-23T03:00:00Z", "-n", "2", "-o", "json"];
@@ -223,7 +223,7 @@ fn fires_of_the_past_and_of_a_range_are_told_too() {
     assert_eq!(range("2026-11-23T03:00:00Z", "2026-11-23T03:00:00Z").code, Some(2));
 }
 
-#[test]
+#[belfry_limit::test]
 fn marks_say_what_the_clocks_did() {
     let words =
         ["schedule", "next", "30 2 * * *", "--tz", "Europe/Berlin", "--from", "2026-03-28T12:00", "-n", "2"];
@@ -233,7 +233,7 @@ fn marks_say_what_the_clocks_did() {
     assert_eq!(run(&words).stdout, expected);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_timing_is_explained_without_a_cluster() {
     let words =
         ["schedule", "explain", "30 2 1 * MON", "--tz", "Europe/Berlin", "--from", "2026-11-23T00:00:00Z"];
@@ -256,7 +256,7 @@ fn a_timing_is_explained_without_a_cluster() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_quartz_expression_counts_sunday_as_1_and_is_warned_of_as_cron() {
     let (weekdays, saturday) = ("0 0 9 ? * 2-6", "2026-11-21T00:00");
     let first = |flags: &[&str]| {
@@ -276,7 +276,7 @@ fn a_quartz_expression_counts_sunday_as_1_and_is_warned_of_as_cron() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn what_only_a_cluster_knows_is_not_guessed() {
     check_refused(&["schedule", "next"], "say when: an expression");
     check_refused(&["schedule", "next", "--delay", "1h"], "--delay counts from the end of a run");
@@ -290,7 +290,7 @@ fn what_only_a_cluster_knows_is_not_guessed() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn h_depends_on_the_name() {
     let fires = |name: &str| {
         let from = ["--from", "2026-11-23T00:00:00Z", "-o", "json", "-n", "1"];
@@ -300,7 +300,7 @@ fn h_depends_on_the_name() {
     assert_ne!(fires("a"), fires("b"));
 }
 
-#[test]
+#[belfry_limit::test]
 fn refused_values_are_one_line_that_says_where() {
     check_refused(&["schedule", "next", "0 25 * * *"], "column 3: `25` in the hour field is out of range");
     check_refused(&["schedule", "next", "* * * *"], "found 4 fields instead of five");
@@ -316,7 +316,7 @@ fn refused_values_are_one_line_that_says_where() {
     check_refused(&["import", "crontab", "-", "--per-user"], "not stdin");
 }
 
-#[test]
+#[belfry_limit::test]
 fn without_a_node_the_error_says_where_it_looked() {
     // Nothing listens on port 1 of this machine, so the connection is refused at once.
     for words in [&["schedule", "list"][..], &["cluster", "status"], &["schedule", "delete", "x"]] {
@@ -332,7 +332,7 @@ fn without_a_node_the_error_says_where_it_looked() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn flags_come_from_the_environment_too_but_not_for_set() {
     let words = ["schedule", "next", "@daily", "--from", "2026-11-23T01:00:00Z"];
     let output = belfry(&words).env("BELFRY_OUTPUT", "json").env("BELFRY_COUNT", "1").output().unwrap();
@@ -346,7 +346,7 @@ fn flags_come_from_the_environment_too_but_not_for_set() {
     assert_eq!(ended(output).code, Some(6));
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_reader_that_has_enough_is_no_failure() {
     let words = ["schedule", "next", "* * * * *", "-n", "20000"];
     let mut child = belfry(&words).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -355,7 +355,7 @@ fn a_reader_that_has_enough_is_no_failure() {
     assert_eq!((ended.code, ended.stderr.as_str()), (Some(0), ""));
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_crontab_is_shown_and_what_cannot_be_imported_is_said() {
     let ended = run(&["import", "crontab", &fixture(), "--tz", "Europe/Berlin", "--prefix", "web-"]);
     assert_eq!(ended.code, Some(1), "{}", ended.stderr);
@@ -381,7 +381,7 @@ fn a_crontab_is_shown_and_what_cannot_be_imported_is_said() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_crontab_may_come_from_stdin_and_go_out_as_a_document() {
     use std::io::Write as _;
     let mut command = belfry(&["import", "crontab", "-", "--tz", "UTC", "-o", "json"]);
@@ -398,7 +398,7 @@ fn a_crontab_may_come_from_stdin_and_go_out_as_a_document() {
     assert_eq!(ended.stdout, expected);
 }
 
-#[test]
+#[belfry_limit::test]
 fn completion_knows_the_commands() {
     for shell in ["bash", "zsh", "fish"] {
         let ended = run(&["completion", shell]);

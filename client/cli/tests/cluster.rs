@@ -10,7 +10,7 @@ fn create(node: &StandIn, name: &str) {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_schedule_is_created_and_shown_with_its_next_fires() {
     let node = StandIn::start();
     let words = [
@@ -43,7 +43,7 @@ fn a_schedule_is_created_and_shown_with_its_next_fires() {
     assert_eq!(ok(&node, &["schedule", "get", "poll", "-o", "name"]), "namespaces/default/schedules/poll\n");
 }
 
-#[test]
+#[belfry_limit::test]
 fn content_may_come_from_a_file() {
     let node = StandIn::start();
     let folder = tempfile::tempdir().unwrap();
@@ -55,7 +55,7 @@ fn content_may_come_from_a_file() {
     assert!(yaml.contains("    method: POST\n") && yaml.contains("    body_base64: /wA=\n"), "{yaml}");
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_dry_run_creates_nothing() {
     let node = StandIn::start();
     let ended = run(&node, &["schedule", "create", "x", "--every", "1h", "--command", "true", "--dry-run"]);
@@ -64,7 +64,7 @@ fn a_dry_run_creates_nothing() {
     assert_eq!(run(&node, &["schedule", "get", "x"]).code, Some(3));
 }
 
-#[test]
+#[belfry_limit::test]
 fn refusals_have_their_exit_codes_and_one_line_each() {
     let node = StandIn::start();
     create(&node, "taken");
@@ -86,7 +86,7 @@ fn refusals_have_their_exit_codes_and_one_line_each() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn lists_join_their_pages_and_select_by_label() {
     let node = StandIn::start();
     for (name, team) in [("a", "ops"), ("b", "web"), ("c", "ops")] {
@@ -107,7 +107,7 @@ fn lists_join_their_pages_and_select_by_label() {
     assert_eq!(ok(&node, &["schedule", "list", "-N", "empty", "-o", "json"]), "{\"schedules\":[]}\n");
 }
 
-#[test]
+#[belfry_limit::test]
 fn set_loses_no_change_of_somebody_else() {
     let node = StandIn::start();
     create(&node, "x");
@@ -120,7 +120,7 @@ fn set_loses_no_change_of_somebody_else() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_pause_names_who_and_why_and_describe_repeats_it() {
     let node = StandIn::start();
     create(&node, "x");
@@ -140,7 +140,7 @@ fn a_pause_names_who_and_why_and_describe_repeats_it() {
     assert!(resumed.contains(r#""state":"ACTIVE""#), "{resumed}");
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_resume_says_what_was_skipped_and_what_becomes_of_it() {
     let node = StandIn::start();
     create(&node, "x");
@@ -159,7 +159,7 @@ fn a_resume_says_what_was_skipped_and_what_becomes_of_it() {
     assert!(relative.stderr.starts_with("until 2"), "{}", relative.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn what_a_selector_matches_is_listed_and_changed_after_a_yes() {
     let node = StandIn::start();
     for (name, team) in [("a", "ops"), ("b", "web"), ("c", "ops")] {
@@ -192,7 +192,7 @@ fn what_a_selector_matches_is_listed_and_changed_after_a_yes() {
     assert_eq!(nothing.code, Some(0), "{}", nothing.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn verbs_are_checked_without_effect() {
     let node = StandIn::start();
     create(&node, "x");
@@ -210,7 +210,7 @@ fn verbs_are_checked_without_effect() {
     assert_eq!(node.calls(), ["create x"]);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_trigger_says_what_to_do_about_others() {
     let node = StandIn::start();
     create(&node, "x");
@@ -219,7 +219,7 @@ fn a_trigger_says_what_to_do_about_others() {
     assert_eq!(run(&node, &["schedule", "trigger", "x", "--overlap", "refuse"]).code, Some(1));
 }
 
-#[test]
+#[belfry_limit::test]
 fn runs_are_cancelled_and_resolved_with_a_reason() {
     let node = StandIn::start();
     let screen = ok(&node, &["run", "cancel", "x/r2", "--reason", "wrong data"]);
@@ -237,7 +237,7 @@ fn runs_are_cancelled_and_resolved_with_a_reason() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn runs_are_listed_up_to_the_limit_and_shown_with_their_output() {
     let node = StandIn::start();
     assert_eq!(
@@ -255,7 +255,7 @@ fn runs_are_listed_up_to_the_limit_and_shown_with_their_output() {
     assert!(screen.contains("no space left") && screen.ends_with("  last line\n"), "{screen}");
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_name_that_is_shown_is_taken_as_it_stands() {
     let node = StandIn::start();
     for (namespace, expected) in [("default", "x/r2"), ("billing", "billing/x/r2")] {
@@ -269,7 +269,7 @@ fn a_name_that_is_shown_is_taken_as_it_stands() {
     assert!(ok(&node, &["calendar", "list", "-N", "-"]).contains("\nbilling/holidays "));
 }
 
-#[test]
+#[belfry_limit::test]
 fn waiting_for_a_run_that_fails_exits_with_8() {
     let node = StandIn::start();
     create(&node, "x");
@@ -278,7 +278,7 @@ fn waiting_for_a_run_that_fails_exits_with_8() {
     assert!(ended.stderr.ends_with("error: x/r2 did not succeed: it is FAILED\n"), "{}", ended.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn deleting_goes_on_after_a_failure() {
     let node = StandIn::start();
     create(&node, "a");
@@ -293,7 +293,7 @@ fn deleting_goes_on_after_a_failure() {
     assert!(lines[2].starts_with("error: namespaces/default/schedules/missing: not found"), "{}", lines[2]);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_cluster_without_a_leader_exits_with_6() {
     let node = StandIn::start();
     assert!(ok(&node, &["cluster", "status"]).contains("node 1, term 3"));
@@ -305,7 +305,7 @@ fn a_cluster_without_a_leader_exits_with_6() {
     assert!(ended.stderr.starts_with("error: the cluster has no leader"), "{}", ended.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn an_import_starts_paused_in_one_call_and_repeats_without_effect() {
     let node = StandIn::start();
     let folder = tempfile::tempdir().unwrap();
@@ -347,7 +347,7 @@ fn an_import_starts_paused_in_one_call_and_repeats_without_effect() {
     assert!(ok(&node, &words).contains(r#""result":"unchanged""#));
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_watch_shows_changes_and_says_when_it_missed_some() {
     let node = StandIn::start();
     let ended = run(&node, &["run", "watch", "backup"]);
@@ -367,7 +367,7 @@ fn a_watch_shows_changes_and_says_when_it_missed_some() {
     assert!(lines[0].ends_with("]}") && lines[1].contains(r#""state":"RUNNING""#), "{}", ended.stdout);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_report_of_clean_schedules_exits_with_0() {
     let node = StandIn::start();
     ok(&node, &["schedule", "create", "backup", "--every", "1h", "--command", "x"]);

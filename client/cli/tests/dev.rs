@@ -146,7 +146,7 @@ fn create_greet(dev: &Dev) -> Value {
     serde_json::from_str(&ended.stdout).expect("the document is JSON")
 }
 
-#[test]
+#[belfry_limit::test]
 fn the_demo_has_its_troubles_once_and_they_can_be_repaired() {
     let folder = tempfile::tempdir().unwrap();
     let start = || Dev::start_with(&mut Command::new(env!("CARGO_BIN_EXE_belfry")), "--demo", folder.path());
@@ -225,7 +225,7 @@ fn check_closing_of_the_demo(dev: &Dev) {
     assert_eq!(report.code, Some(0), "{}", report.stdout);
 }
 
-#[test]
+#[belfry_limit::test]
 fn logs_shows_the_newest_run_of_a_schedule_that_runs_by_hand() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(folder.path());
@@ -248,7 +248,7 @@ fn logs_shows_the_newest_run_of_a_schedule_that_runs_by_hand() {
     assert_eq!(dev.run(&["logs", "default/say"]).stdout, output_of(&repeated));
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_pause_by_a_former_name_is_in_the_history_of_the_schedule() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(&folder.path().join("data"));
@@ -266,7 +266,7 @@ fn a_pause_by_a_former_name_is_in_the_history_of_the_schedule() {
     assert_eq!(dev.json(&["schedule", "history", "payments"])["changes"][0]["method"], "PauseSchedule");
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_failed_triggered_chain_leads_to_its_repair() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(folder.path());
@@ -286,7 +286,7 @@ fn a_failed_triggered_chain_leads_to_its_repair() {
     assert_eq!(dev.run(&["run", "list", "extract", "-o", "name"]).stdout.lines().count(), 1);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_one_off_of_the_past_runs_once_if_that_is_asked_for() {
     let folder = tempfile::tempdir().unwrap();
     let mut dev = Dev::start(&folder.path().join("data"));
@@ -321,7 +321,7 @@ fn a_one_off_of_the_past_runs_once_if_that_is_asked_for() {
     assert!(moved.stderr.contains("a run for the old time is still waiting"), "{}", moved.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn one_node_serves_every_step_and_carries_on_after_a_restart() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
@@ -364,7 +364,7 @@ fn one_node_serves_every_step_and_carries_on_after_a_restart() {
     assert_eq!(dev.interrupt().0.code(), Some(0));
 }
 
-#[test]
+#[belfry_limit::test]
 fn what_is_announced_is_ready_for_all_that_this_release_can_do() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(folder.path());
@@ -376,7 +376,7 @@ fn what_is_announced_is_ready_for_all_that_this_release_can_do() {
     assert_eq!(dev.interrupt().0.code(), Some(0));
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_benchmark_finds_what_began_and_takes_its_schedules_away_again() {
     let folder = tempfile::tempdir().unwrap();
     let mut dev = Dev::start(folder.path());
@@ -440,7 +440,7 @@ fn check_interrupted(dev: &Dev) {
     assert_eq!(bench.wait().expect("it can be waited for").code(), Some(130));
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_drained_executor_ends_and_the_cluster_goes_on() {
     let folder = tempfile::tempdir().unwrap();
     let mut dev = Dev::start(folder.path());
@@ -471,7 +471,7 @@ fn a_drained_executor_ends_and_the_cluster_goes_on() {
     assert_eq!(status.code(), Some(0), "{rest}");
 }
 
-#[test]
+#[belfry_limit::test]
 fn an_executor_warns_once_about_the_work_of_another_namespace() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(folder.path());
@@ -504,7 +504,7 @@ fn an_executor_warns_once_about_the_work_of_another_namespace() {
     assert!(warnings.len() == 1 && warnings[0].contains("prod/schedules/invoice"), "{log}");
 }
 
-#[test]
+#[belfry_limit::test]
 fn the_cluster_goes_on_when_its_output_is_closed_and_its_log_is_full() {
     let folder = tempfile::tempdir().unwrap();
     // `head` passes the first line on and ends. Then the shell says so.
@@ -559,7 +559,7 @@ fn get(address: &str, path: &str) -> String {
     answer
 }
 
-#[test]
+#[belfry_limit::test]
 fn an_executor_keeps_whole_outputs_and_answers_probes() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(&folder.path().join("data"));
@@ -621,7 +621,7 @@ fn check_oversized(dev: &Dev, folder: &Path) {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn remedies_given_twice_do_each_period_once() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(&folder.path().join("data"));
@@ -656,7 +656,7 @@ fn remedies_given_twice_do_each_period_once() {
     assert!(stale.code == Some(1) && stale.stderr.contains("it is served"), "{}", stale.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn the_resume_of_a_team_leaves_the_hold_of_a_colleague() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(folder.path());
@@ -688,7 +688,7 @@ fn the_resume_of_a_team_leaves_the_hold_of_a_colleague() {
     assert_eq!(state("dunning"), "ACTIVE");
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_person_is_asked_before_work_is_redone_and_a_script_is_told() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(folder.path());

@@ -50,6 +50,14 @@ prepare() { belfry "$@" 2>prepare.log || cat prepare.log >&2; }
 past_run() { prepare schedule create "$@" --at 2026-03-01T03:00:00Z --allow-past; }
 has_run() { belfry run list "$1" --state "$2" -o name 2>&1 | grep -q /runs/; }
 
+# post PATH BODY: sends a request to the dashboard's port, and waits for the answer.
+post() {
+    {
+        printf 'POST %s HTTP/1.1\r\nhost: %s\r\ncontent-length: %s\r\nconnection: close\r\n\r\n%s' "$1" "$web" ${#2} "$2" >&0
+        grep -q '^HTTP/1.1 200 ' || echo "POST $1 failed" >&2
+    } <>"/dev/tcp/${web%:*}/${web#*:}"
+}
+
 offline() {
     examples schedule next previous between explain
     examples key new show ca rotate
@@ -161,7 +169,7 @@ access() {
         unset BELFRY_KEY_FILE
         for command in login whoami logout; do example "$command"; done
     )
-    curl -fsS "http://$web/login" -d "{\"token\": \"$(cat anna.token)\"}"
+    post /login "{\"token\": \"$(cat anna.token)\"}"
     session_id=$(belfry session list -o name) examples session list end
     token_id=$(belfry account get anna -o json | grep -o '"id":"[^"]*' | sed -n '1s/.*"//p') example account revoke
     example account delete

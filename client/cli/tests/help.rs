@@ -5,6 +5,8 @@ use std::net::TcpListener;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::mpsc;
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
@@ -16,7 +18,7 @@ fn printed(line: &str) -> String {
     String::from_utf8([output.stdout, output.stderr].concat()).expect("output is UTF-8")
 }
 
-#[test]
+#[belfry_limit::test]
 fn short_help_has_the_common_flags_and_long_help_has_all() {
     let short = printed("schedule set -h");
     assert!(short.contains("--cron <EXPR>") && !short.contains("--exclude-phase"), "{short}");
@@ -32,7 +34,7 @@ fn short_help_has_the_common_flags_and_long_help_has_all() {
 }
 
 /// Checks HELP-2.
-#[test]
+#[belfry_limit::test]
 fn every_example_works() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let receiver = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
@@ -58,12 +60,17 @@ fn every_example_works() {
         .stderr(File::create(&faults).unwrap())
         .spawn()
         .unwrap();
-    script.wait().unwrap();
-    let _ = killpg(Pid::from_raw(script.id().try_into().unwrap()), Signal::SIGKILL);
+    let group = Pid::from_raw(script.id().try_into().unwrap());
+    let (end, ended) = mpsc::channel();
+    std::thread::spawn(move || end.send(script.wait().unwrap()));
+    // The limit of the test would leave the nodes running, and would not name the example that hangs.
+    let waited = ended.recv_timeout(Duration::from_secs(300));
+    let _ = killpg(group, Signal::SIGKILL);
 
     let [worked, faults] = [worked, faults].map(|file| fs::read_to_string(file).unwrap());
     let entries = include_str!("../src/help/pages.txt").lines().filter(|line| line.starts_with('['));
     let commands = entries.filter_map(|line| line.split_inclusive(']').next());
     let missing: Vec<_> = commands.filter(|command| !worked.contains(command)).collect();
     assert!(missing.is_empty(), "tests/examples.sh did not run {missing:?} with success:\n{faults}");
+    waited.expect("tests/examples.sh ends");
 }

@@ -44,13 +44,13 @@ fn check(source: &str, file: &str, flags: &[&str], expected: &str) {
     assert_eq!(said, expected, "{}", path.display());
 }
 
-#[test]
+#[belfry_limit::test]
 fn cron_d_is_reported() {
     check("crontab", "cron.d", &["--tz", "Europe/Berlin"], "cron.d");
     check("crontab", "cron.d/shop", &["--system", "--only", "dump"], "cron.d-without-a-zone");
 }
 
-#[test]
+#[belfry_limit::test]
 fn cron_jobs_are_reported() {
     check("kubernetes", "cronjobs.yaml", &[], "cronjobs-as-jobs");
     check(
@@ -62,12 +62,12 @@ fn cron_jobs_are_reported() {
     check("kubernetes", "cronjobs.yaml", &["--target", "handler=kubernetes-job"], "cronjobs-by-a-handler");
 }
 
-#[test]
+#[belfry_limit::test]
 fn timers_are_reported() {
     check("systemd", "timers.txt", &["--tz", "Europe/Berlin", "--instance", "dump@15-main"], "timers");
 }
 
-#[test]
+#[belfry_limit::test]
 fn dkron_is_reported() {
     check("dkron", "dkron.json", &[], "dkron");
     check(
@@ -84,7 +84,7 @@ fn results(ended: &Ended) -> Vec<String> {
     parts.map(|part| part.split('"').next().unwrap_or_default().to_owned()).collect()
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_repeated_import_changes_nothing() {
     for (source, file, flags, count) in [
         ("crontab", "cron.d", &["--tz", "Europe/Berlin"][..], 6),
@@ -111,7 +111,7 @@ fn a_repeated_import_changes_nothing() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn another_meaning_is_created_only_when_it_is_accepted() {
     let node = StandIn::start();
     let flags = ["--target", "handler=k", "--apply", "-o", "json"];
@@ -120,7 +120,7 @@ fn another_meaning_is_created_only_when_it_is_accepted() {
     assert_eq!(node.calls(), ["create heartbeat", "create tokyo", "create sidecar"]);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_dependent_job_is_created_after_its_parent_or_not_at_all() {
     let job = |name: &str, more: &str| {
         let rest = r#""tags": {"role": "db:1"}, "executor": "shell", "executor_config": {"command": "a"}"#;
@@ -139,7 +139,7 @@ fn a_dependent_job_is_created_after_its_parent_or_not_at_all() {
     assert_eq!(node.calls(), ["create a", "create b", "create c"]);
 }
 
-#[test]
+#[belfry_limit::test]
 fn clean_input_exits_with_0() {
     let ended = import(None, "crontab", "cron.d/rotate", &["--tz", "Europe/Berlin"]);
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
@@ -167,7 +167,7 @@ fn import_bytes(node: Option<&StandIn>, source: &str, name: &str, bytes: &[u8], 
 }
 
 /// IDENTITY-2: lines that differ in their settings alone are different entries.
-#[test]
+#[belfry_limit::test]
 fn entries_that_differ_in_their_settings_keep_their_schedules() {
     let node = StandIn::start();
     let import = |sites: &[&str]| {
@@ -207,7 +207,7 @@ fn entries_that_differ_in_their_settings_keep_their_schedules() {
 
 /// The procedure of docs/import.md: take an entry out of the crontab, resume its schedule, and go on with the
 /// next one.
-#[test]
+#[belfry_limit::test]
 fn entries_keep_their_schedules_while_others_are_taken_over() {
     let node = StandIn::start();
     let lines = [
@@ -242,7 +242,7 @@ fn entries_keep_their_schedules_while_others_are_taken_over() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn what_has_nothing_to_import_fails() {
     for (source, name, text, expected) in [
         ("crontab", "crontab", "", "nothing to import: the input has no crontab entries"),
@@ -262,7 +262,7 @@ fn what_has_nothing_to_import_fails() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn crontabs_of_another_kind_are_refused_whole() {
     for (name, text, expected) in [
         (
@@ -285,7 +285,7 @@ fn crontabs_of_another_kind_are_refused_whole() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn folders_of_crontabs_are_told_apart() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let write = |name: &str, text: &str| {
@@ -321,7 +321,7 @@ fn folders_of_crontabs_are_told_apart() {
     assert_eq!((wrong.code, wrong.stdout.as_str()), (Some(1), "\n"), "{}", wrong.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn crontabs_are_read_in_the_encodings_of_editors() {
     let text = "CRON_TZ=America/New_York\r\n# L\u{f6}schen\r\n30 9 * * 1-5 /opt/open-market\r\n";
     let marked = format!("\u{feff}{text}");
@@ -353,7 +353,7 @@ fn crontabs_are_read_in_the_encodings_of_editors() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn many_entries_are_created_in_few_calls_with_signs_of_life() {
     let node = StandIn::start();
     let lines: String = (0..2600).map(|index| format!("0 3 * * * /opt/sync.sh /srv/{index}\n")).collect();
@@ -364,7 +364,7 @@ fn many_entries_are_created_in_few_calls_with_signs_of_life() {
     assert!(ended.stderr.contains("2500 of 2600 schedules are done\n"), "{}", ended.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_chart_that_is_no_manifest_yet_is_explained() {
     let chart =
         "kind: CronJob\nmetadata:\n  name: {{ include \"a\" . }}\n  labels:\n    {{- include \"b\" . }}\n";
@@ -372,7 +372,7 @@ fn a_chart_that_is_no_manifest_yet_is_explained() {
     assert!(ended.stderr.contains("as `helm template` prints it"), "{}", ended.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_crontab_that_is_still_a_template_has_a_changed_meaning() {
     for (text, code) in [
         ("0 3 * * * {{ app_dir }}/job\n", 1),
@@ -385,7 +385,7 @@ fn a_crontab_that_is_still_a_template_has_a_changed_meaning() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_line_is_the_same_only_if_it_does_the_same() {
     const LOCKS: &str = "@daily flock -n /run/a /srv/dump\n@daily /usr/bin/flock -w 5 /run/a /srv/load\n@daily flock /run/b c\n";
     const BAD: &str = "@daily root /srv/a\n61 3 * * * root /srv/b\n";
@@ -443,7 +443,7 @@ fn a_line_is_the_same_only_if_it_does_the_same() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn bash_runs_a_line_of_cronie_that_needs_it() {
     let node = StandIn::start();
     let flags = ["--tz", "UTC", "--cron", "cronie", "--apply"];
@@ -453,7 +453,7 @@ fn bash_runs_a_line_of_cronie_that_needs_it() {
     assert!(stored.contains(r#""argv":["/bin/bash","--posix","-c","false &> /dev/null"]"#), "{stored}");
 }
 
-#[test]
+#[belfry_limit::test]
 fn an_assumed_zone_is_held_against_a_fire_that_the_file_names() {
     let job = r#"{"name": "a", "schedule": "0 0 17 * * *", "next": "2026-12-27T09:00:00Z", "tags": {"t": "v:1"},
         "executor": "shell", "executor_config": {"command": "a"}}"#;
@@ -468,7 +468,7 @@ fn an_assumed_zone_is_held_against_a_fire_that_the_file_names() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_dry_run_refuses_what_a_node_would_refuse() {
     let jobs = r#"{"name": "poke", "schedule": "@daily", "tags": {"t": "v:1"}, "executor": "http",
         "executor_config": {"method": "GET", "url": "app.example/poke", "expectCode": "200"}}
@@ -485,7 +485,7 @@ fn a_dry_run_refuses_what_a_node_would_refuse() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_schedule_that_the_cluster_refuses_is_reported_as_failed() {
     let node = StandIn::start();
     let import = |text: &str| {
@@ -499,7 +499,7 @@ fn a_schedule_that_the_cluster_refuses_is_reported_as_failed() {
     assert!(ended.stderr.contains("1 same, 0 with changed meaning, 1 not imported"), "{}", ended.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn cron_jobs_come_from_folders_and_from_several_files() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let all = std::fs::read_to_string(data("cronjobs.yaml")).expect("it is there");
@@ -512,14 +512,14 @@ fn cron_jobs_come_from_folders_and_from_several_files() {
     assert!(ended.stdout.contains("more.yml document"), "{}", ended.stdout);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_name_of_the_table_chooses_its_cron_job() {
     let ended = import(None, "kubernetes", "cronjobs.yaml", &["--only", "ops/tokyo"]);
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
     assert!(ended.stdout.contains(" ops/tokyo "), "{}", ended.stdout);
 }
 
-#[test]
+#[belfry_limit::test]
 fn what_is_no_input_is_refused() {
     for (source, file, expected) in [
         ("dkron", "cronjobs.yaml", "is not valid JSON: "),

@@ -99,7 +99,7 @@ fn first_segment(data: &Path) -> PathBuf {
     data.join("log/00000000000000000001.wal")
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_damaged_log() {
     let (_root, data) = used_folder();
     // Damage a byte behind the header, in acknowledged data.
@@ -111,14 +111,14 @@ fn a_damaged_log() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_lost_log() {
     let (_root, data) = used_folder();
     fs::remove_file(first_segment(&data)).unwrap();
     check_refused(node(&data, &[]), 1, &[".wal is damaged", "the segment is missing", "never an older copy"]);
 }
 
-#[test]
+#[belfry_limit::test]
 fn an_emptied_folder_of_a_member() {
     let (_root, data) = used_folder();
     for part in ["log", "state"] {
@@ -132,14 +132,14 @@ fn an_emptied_folder_of_a_member() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_damaged_state() {
     let (_root, data) = used_folder();
     flip_a_byte(&data.join("state/conf"), 5);
     check_refused(node(&data, &[]), 1, &["state is damaged", "never an older copy"]);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_folder_of_another_node() {
     let (_root, data) = used_folder();
     check_refused(
@@ -149,14 +149,14 @@ fn a_folder_of_another_node() {
     );
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_folder_of_somebody_else() {
     let root = tempfile::tempdir().unwrap();
     fs::write(root.path().join("thesis.tex"), "years of work").unwrap();
     check_refused(node(root.path(), &[]), 1, &["is not empty (thesis.tex)", "give the node an empty folder"]);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_folder_in_use() {
     let root = tempfile::tempdir().unwrap();
     let running = Running::start(root.path());
@@ -164,7 +164,7 @@ fn a_folder_in_use() {
     check_refused(node(root.path(), &[]), 1, &[&holder, "stop that process"]);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_folder_of_a_newer_release() {
     let (_root, data) = used_folder();
     let path = data.join("identity.json");
@@ -173,7 +173,7 @@ fn a_folder_of_a_newer_release() {
     check_refused(node(&data, &[]), 1, &["has format 9", "start the newer release again"]);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_folder_that_may_not_be_written() {
     let root = tempfile::tempdir().unwrap();
     let folder = root.path().join("owned");
@@ -198,7 +198,7 @@ fn a_folder_that_may_not_be_written() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_port_that_is_taken() {
     let root = tempfile::tempdir().unwrap();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -208,7 +208,7 @@ fn a_port_that_is_taken() {
     assert!(!root.path().join("data").exists(), "nothing is made before the ports are known to be free");
 }
 
-#[test]
+#[belfry_limit::test]
 fn mistakes_in_the_configuration() {
     let root = tempfile::tempdir().unwrap();
     let data = root.path().join("data");
@@ -232,7 +232,7 @@ fn mistakes_in_the_configuration() {
     assert!(!data.exists(), "a mistake is found before anything is made");
 }
 
-#[test]
+#[belfry_limit::test]
 fn an_empty_configuration_gets_a_warning() {
     let empty = tempfile::NamedTempFile::new().expect("a file can be made");
     let mut node = Command::new(env!("CARGO_BIN_EXE_belfry"));

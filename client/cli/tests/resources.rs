@@ -3,7 +3,7 @@
 use crate::stand_in::{StandIn, ok, run};
 use belfry_sdk::pb;
 
-#[test]
+#[belfry_limit::test]
 fn a_pool_is_declared_changed_paused_and_forgotten() {
     let node = StandIn::start();
     let screen = ok(&node, &["pool", "set", "reports", "--slots", "10", "--rate", "100/1s"]);
@@ -39,7 +39,7 @@ fn a_pool_is_declared_changed_paused_and_forgotten() {
     assert_eq!(ok(&node, &["pool", "list", "-o", "json"]), "{\"pools\":[]}\n");
 }
 
-#[test]
+#[belfry_limit::test]
 fn lists_of_documents_join_their_pages() {
     let node = StandIn::start();
     for name in ["a", "b", "c"] {
@@ -53,7 +53,7 @@ fn lists_of_documents_join_their_pages() {
     assert_eq!(ok(&node, &["calendar", "list", "-N", "other", "-o", "name"]), "");
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_lost_race_is_run_again_unless_somebody_bound_it() {
     let node = StandIn::start();
     node.conflict(2);
@@ -68,7 +68,7 @@ fn a_lost_race_is_run_again_unless_somebody_bound_it() {
     assert_eq!(run(&node, &["pool", "set", "p", "--slots", "2"]).code, Some(5));
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_namespace_has_limits_and_a_share() {
     let node = StandIn::start();
     let words = ["namespace", "set", "billing", "--running-max", "20", "--schedules-max", "500"];
@@ -90,7 +90,7 @@ fn a_namespace_has_limits_and_a_share() {
     assert_eq!(run(&node, &["namespace", "get", "billing"]).code, Some(3));
 }
 
-#[test]
+#[belfry_limit::test]
 fn deleting_a_namespace_says_which_pools_open_up() {
     let node = StandIn::start();
     node.raise_feature_level(6);
@@ -104,7 +104,7 @@ fn deleting_a_namespace_says_which_pools_open_up() {
     assert!(!run(&node, &["namespace", "delete", "shop"]).stderr.contains("warning"));
 }
 
-#[test]
+#[belfry_limit::test]
 fn files_beyond_a_limit_are_refused_with_their_name_and_the_limit() {
     let (node, folder) = (StandIn::start(), tempfile::tempdir().unwrap());
     let large = "x".repeat(500_000);
@@ -130,7 +130,7 @@ fn files_beyond_a_limit_are_refused_with_their_name_and_the_limit() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_calendar_shows_what_it_covers_next() {
     let node = StandIn::start();
     let words =
@@ -152,7 +152,7 @@ fn a_calendar_shows_what_it_covers_next() {
     assert_eq!(run(&node, &["calendar", "get", "other"]).code, Some(3));
 }
 
-#[test]
+#[belfry_limit::test]
 fn calendars_come_from_files_and_what_is_written_reads_back() {
     let node = StandIn::start();
     let folder = tempfile::tempdir().unwrap();
@@ -204,7 +204,7 @@ fn executor(id: &str, name: &str, pool: &str) -> pb::ExecutorStatus {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn executors_are_listed_by_pool() {
     let node = StandIn::start();
     assert!(run(&node, &["executor", "list"]).stderr.contains("no executors: runs wait"));
@@ -229,7 +229,7 @@ fn executors_are_listed_by_pool() {
     assert_eq!(run(&node, &["executor", "list"]).code, Some(6));
 }
 
-#[test]
+#[belfry_limit::test]
 fn the_list_of_executors_names_namespaces_and_an_expired_token() {
     let node = StandIn::start();
     let (namespaces, refusal) = (vec!["shop".into()], "account shop: the token expired".into());
@@ -244,7 +244,7 @@ fn the_list_of_executors_names_namespaces_and_an_expired_token() {
     assert_eq!(listed.stderr, "warning: web-1 of pool web is refused (account shop: the token expired)\n");
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_drained_executor_is_waited_for() {
     let node = StandIn::start();
     node.connect(executor("01A", "web-1", "web"));
@@ -269,7 +269,7 @@ fn a_drained_executor_is_waited_for() {
     assert_eq!(ended.code, Some(8), "{}", ended.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_dry_run_of_a_handover_hands_nothing_over_to_whoever_does_not_know_it() {
     let node = StandIn::start();
     let dry = ["cluster", "transfer-leader", "--to", "2", "--dry-run"];
@@ -285,7 +285,7 @@ fn a_dry_run_of_a_handover_hands_nothing_over_to_whoever_does_not_know_it() {
     assert_eq!(node.calls(), ["transfer 2"]);
 }
 
-#[test]
+#[belfry_limit::test]
 fn flags_of_an_executor_do_not_go_with_its_subcommands() {
     let node = StandIn::start();
     let ended = run(&node, &["executor", "--pool", "web", "list"]);
@@ -306,7 +306,7 @@ fn backfill<'a>(more: &[&'a str]) -> Vec<&'a str> {
     [&["backfill", "create", "sync"], &range[..], more].concat()
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_dry_run_of_a_backfill_shows_its_ends() {
     let node = with_schedule();
     let ended = run(&node, &backfill(&["--reason", "r", "--dry-run", "-o", "json"]));
@@ -320,7 +320,7 @@ fn a_dry_run_of_a_backfill_shows_its_ends() {
     assert_eq!(node.calls().len(), 1);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_backfill_is_waited_for_and_fails_with_its_runs() {
     let node = with_schedule();
     let good = run(&node, &backfill(&["--reason", "lost disk", "--wait"]));
@@ -341,7 +341,7 @@ fn a_backfill_is_waited_for_and_fails_with_its_runs() {
     assert!(short.stderr.contains("`belfry backfill get sync/3`"), "{}", short.stderr);
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_backfill_is_paused_resumed_and_cancelled() {
     let node = with_schedule();
     ok(&node, &backfill(&["--reason", "r"]));
@@ -368,7 +368,7 @@ fn a_backfill_is_paused_resumed_and_cancelled() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn an_outage_is_reckoned_from_the_schedules_of_the_cluster() {
     let node = StandIn::start();
     for (name, cron, pool) in
@@ -406,7 +406,7 @@ fn an_outage_is_reckoned_from_the_schedules_of_the_cluster() {
     }
 }
 
-#[test]
+#[belfry_limit::test]
 fn who_joins_a_herd_is_told() {
     let node = StandIn::start();
     let create = |name: &str, more: &[&str]| {
@@ -429,7 +429,7 @@ fn who_joins_a_herd_is_told() {
     assert!(ok(&node, &["schedule", "herd", "joining"]).contains("20 of 21 schedules"));
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_resume_by_reason_leaves_another_pause_on_an_older_node() {
     let node = StandIn::start();
     node.raise_feature_level(6);
@@ -441,7 +441,7 @@ fn a_resume_by_reason_leaves_another_pause_on_an_older_node() {
     assert!(ok(&node, &["schedule", "resume", "pay", "--reason", "incident"]).contains("ACTIVE"));
 }
 
-#[test]
+#[belfry_limit::test]
 fn an_older_node_gets_no_repeat_unless_served() {
     let node = StandIn::start();
     node.raise_feature_level(6);

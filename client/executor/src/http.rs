@@ -478,7 +478,7 @@ mod tests {
         (outcome, run.output.bytes())
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_known_status_decides_whatever_ends_the_run() {
         let timeout = Duration::from_secs(3);
         let reason = "by ann".to_owned();
@@ -498,7 +498,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_body_without_end_is_no_reason_to_send_the_request_again() {
         // The paused clock jumps to the attempt timeout once there is nothing else to wait for.
         let (outcome, output) = endless("200 OK", |_| tokio::time::pause()).await;
@@ -507,7 +507,7 @@ mod tests {
         assert_eq!(output, "step 1");
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn proxies_are_asked_for_other_machines_only() {
         let ((proxy, proxy_address), (shop, shop_address)) = (listener().await, listener().await);
         let handler =

@@ -216,7 +216,7 @@ mod tests {
         assert_eq!(offer.work_near_foreign_keys(), ["commands"]);
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_program_runs_as_an_allowed_user_or_not_at_all() {
         let program = ProgramHandler::new("/usr/bin/whoami").of(Users::new(vec!["nobody".to_owned()]));
         let (ended, output) = outcome(&program, Vec::new()).await;
@@ -227,7 +227,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn commands_run_as_the_users_of_the_host_alone() {
         let own = nix::unistd::User::from_uid(nix::unistd::Uid::effective()).unwrap().unwrap().name;
         let of = |users: &[&str]| OfHost {
@@ -249,7 +249,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_command_gets_its_secrets_and_its_output_hides_them() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::create_dir(folder.path().join("shop")).unwrap();
@@ -268,7 +268,7 @@ mod tests {
         );
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_program_gets_the_payload_as_its_input() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("program");

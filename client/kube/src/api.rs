@@ -481,7 +481,7 @@ mod tests {
         (0..2).map(answer).collect()
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn in_a_pod_each_call_is_signed_with_the_latest_token() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port().to_string();

@@ -196,7 +196,7 @@ impl Answer for pb::Schedule {
 mod tests {
     use super::*;
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_bulk_check_passes_refusals_and_stops_at_its_limit() {
         let calls = std::cell::Cell::new(0);
         let refuse = async |(): &(), _: Flags| {

@@ -34,6 +34,7 @@ pub(crate) fn run(node: &StandIn, words: &[&str]) -> Ended {
     let output = Command::new(env!("CARGO_BIN_EXE_belfry"))
         .env_clear()
         .env("BELFRY_ENDPOINT", node.address())
+        .env("BELFRY_TIMEOUT", "60s")
         .env("USER", "anna")
         .args(words)
         .stdin(Stdio::null())

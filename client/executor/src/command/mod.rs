@@ -330,13 +330,13 @@ mod tests {
         invocation.not_started(cause, Some(&identity).filter(|_| !user.is_empty())).await
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn says_that_the_executor_may_not_become_the_user() {
         let words = not_started("postgres", Errno::EPERM).await.to_string();
         assert!(words.starts_with("the executor may not become the user \"postgres\""), "{words}");
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_machine_without_room_is_not_a_fault_of_the_target() {
         for errno in [Errno::EAGAIN, Errno::ENOMEM, Errno::EMFILE, Errno::ENFILE] {
             let error = not_started("", errno).await;
@@ -349,14 +349,14 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_user_without_room_holds_up_no_other_runs() {
         let error = not_started("postgres", Errno::EAGAIN).await;
         assert!(error.is_of_the_moment() && !error.is_of_the_machine(), "{error}");
         assert!(not_started("postgres", Errno::EMFILE).await.is_of_the_machine());
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_program_that_is_being_replaced_is_tried_again() {
         let error = not_started("", Errno::ETXTBSY).await;
         assert!(error.is_of_the_moment() && !error.is_of_the_machine(), "{error}");

@@ -528,7 +528,7 @@ mod tests {
         assert!(message(Phase::Absent, 0, false, "").contains("was removed"));
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn container_6_a_container_runs_as_an_allowed_user_of_the_host() {
         let arguments = async |user: &str, allowed: &str| {
             let command = Some(pb::CommandTarget { user: user.into(), ..Default::default() });

@@ -155,8 +155,10 @@ async fn read(mut stream: Child, name: &str, heard: &watch::Sender<Heard>) {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test]
     async fn streams_without_events_are_opened_again_soon_and_later_seldom() {
+        // The test takes longer than the hour that `paused` allows.
+        tokio::time::pause();
         let engine = Engine::new("false".to_owned());
         let first = engine.events("c").unwrap();
         let (tell, mut breaks) = watch::channel(Heard::default());

@@ -45,7 +45,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn a_wait_says_since_when_it_lasts() {
         let mut waits = Waits::default();
         assert_eq!(

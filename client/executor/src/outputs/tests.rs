@@ -32,7 +32,7 @@ async fn keep(outputs: &OutputFolder, name: &str, pieces: &[&[u8]]) -> Option<pb
 const FIRST: &str = "20261123T020000Z";
 const SECOND: &str = "20261123T030000Z";
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn an_output_is_kept_as_a_whole_and_for_one_user() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path().join("a/b");
@@ -56,7 +56,7 @@ async fn an_output_is_kept_as_a_whole_and_for_one_user() {
     assert!(again.path.ends_with(".1-1.log"), "a taken name stays as it is: {}", again.path);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn logfile_1_a_file_that_takes_no_more_says_what_is_missing() {
     let folder = tempfile::tempdir().unwrap();
     let outputs = open(folder.path(), 4 << 20);
@@ -68,7 +68,7 @@ async fn logfile_1_a_file_that_takes_no_more_says_what_is_missing() {
     assert!(text.contains(" bytes are missing here]\n"));
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn logfile_1_a_folder_that_breaks_fails_no_run() {
     let folder = tempfile::tempdir().unwrap();
     let outputs = open(folder.path(), 1 << 30);
@@ -81,7 +81,7 @@ async fn logfile_1_a_folder_that_breaks_fails_no_run() {
     assert_eq!(fs::read_to_string(kept.path).unwrap(), "two\n");
 }
 
-#[tokio::test(start_paused = true)]
+#[belfry_limit::test(paused)]
 async fn logfile_1_a_disk_that_stands_still_holds_up_one_run_for_a_moment() {
     let folder = tempfile::tempdir().unwrap();
     let outputs = open(folder.path(), 1 << 30);
@@ -105,7 +105,7 @@ async fn logfile_1_a_disk_that_stands_still_holds_up_one_run_for_a_moment() {
     holder.join().unwrap();
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn logfile_1_a_file_without_a_place_in_the_queue_is_given_up() {
     let folder = tempfile::tempdir().unwrap();
     let mut outputs = open(folder.path(), 1 << 30);
@@ -122,7 +122,7 @@ async fn logfile_1_a_file_without_a_place_in_the_queue_is_given_up() {
     assert_eq!(outputs.missing_bytes(), 4);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn logfile_2_links_lead_to_no_other_folder() {
     let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let outputs = open(folder.path(), 1 << 30);
@@ -131,7 +131,7 @@ async fn logfile_2_links_lead_to_no_other_folder() {
     assert_eq!(fs::read_dir(other.path()).unwrap().count(), 0);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn logfile_3_old_files_go_unless_a_run_writes_to_them() {
     let folder = tempfile::tempdir().unwrap();
     let (ours, theirs) = (open(folder.path(), 1 << 30), open(folder.path(), 1 << 30));
@@ -171,7 +171,7 @@ fn with_a_log_that_panics(work: impl FnOnce() + Send + 'static) -> (Thread, Rece
     (thread.thread().clone(), told)
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn logfile_4_the_writer_goes_on_after_a_panic() {
     let folder = tempfile::tempdir().unwrap();
     let mut outputs = open(folder.path(), 1 << 30);
@@ -187,7 +187,7 @@ async fn logfile_4_the_writer_goes_on_after_a_panic() {
     assert_eq!(fs::read_to_string(kept.path).unwrap(), "two\n");
 }
 
-#[test]
+#[belfry_limit::test]
 fn logfile_4_the_upkeep_goes_on_after_a_panic() {
     let root = tempfile::tempdir().unwrap();
     let folder = root.path().join("outputs");
@@ -202,7 +202,7 @@ fn logfile_4_the_upkeep_goes_on_after_a_panic() {
     panics.recv().expect("it looks again");
 }
 
-#[test]
+#[belfry_limit::test]
 fn a_folder_that_cannot_be_used_is_an_error() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("file");

@@ -55,7 +55,7 @@ impl Alive {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn tells_success_from_failure_by_the_exit_code() {
     let argv = vec!["echo".to_owned(), "a  b".to_owned(), "$HOME".to_owned()];
     let target = pb::CommandTarget { argv, ..Default::default() };
@@ -65,7 +65,7 @@ async fn tells_success_from_failure_by_the_exit_code() {
     assert_eq!(outcome(&shell("kill -9 $$")).await.0, killed);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn what_cannot_be_started_fails_as_in_a_shell() {
     let folder = tempfile::tempdir().unwrap();
     let text = folder.path().join("text");
@@ -83,7 +83,7 @@ async fn what_cannot_be_started_fails_as_in_a_shell() {
     fails_with(126, "cannot enter the working folder \"/nowhere\"", nowhere).await;
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_program_is_looked_for_in_the_working_folder() {
     let folder = tempfile::tempdir().unwrap();
     crate::install(&folder.path().join("run.sh"), "#!/opt/python9\n");
@@ -96,7 +96,7 @@ async fn a_program_is_looked_for_in_the_working_folder() {
     assert!(message.contains("its first line names \"/opt/python9\""), "{message}");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_fifo_is_no_program_and_holds_up_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let fifo = folder.path().join("fifo");
@@ -106,7 +106,7 @@ async fn a_fifo_is_no_program_and_holds_up_nothing() {
     assert!(message.contains("Permission denied"), "{message}");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn bad_targets_fail_with_a_clear_message() {
     // Another executor may know the user. No executor can ever start the others.
     let message = |outcome: Outcome| match outcome {
@@ -124,7 +124,7 @@ async fn bad_targets_fail_with_a_clear_message() {
     assert!(message.starts_with("there is no user"), "{message}");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_tilde_is_the_home_of_whoever_the_command_runs_as() {
     let pwd = |user: &str, folder: &str| {
         let (user, working_directory) = (user.to_owned(), folder.to_owned());
@@ -139,27 +139,27 @@ async fn a_tilde_is_the_home_of_whoever_the_command_runs_as() {
     assert!(message.starts_with(&format!("cannot enter the working folder {folder:?}")), "{message}");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_command_that_can_never_be_started_is_not_tried_again() {
     let outcome = outcome(&shell(&format!("true {}", "x".repeat(128 * 1024)))).await.0;
     assert!(matches!(&outcome, Outcome::FailedForGood { exit_code: Some(126), .. }), "{outcome:?}");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn both_outputs_arrive_in_order() {
     let text = "for i in 1 2 3 4 5; do echo out $i; echo err $i >&2; done";
     let expected: String = (1..=5).map(|i| format!("out {i}\nerr {i}\n")).collect();
     assert_eq!(outcome(&shell(text)).await, (SUCCESS, expected));
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn keeps_the_end_of_a_long_output() {
     let (outcome, output) = outcome(&shell("seq 1 100000")).await;
     assert_eq!((outcome, output.len()), (SUCCESS, 64 * 1024));
     assert!(output.ends_with("\n99999\n100000\n"));
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn gets_its_input_its_environment_and_its_folder() {
     let folder = tempfile::tempdir().unwrap();
     let target = pb::CommandTarget {
@@ -193,13 +193,13 @@ async fn gets_its_input_its_environment_and_its_folder() {
     assert_eq!((outcome, output), (SUCCESS, expected));
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn input_that_nobody_reads_does_not_hang() {
     let target = pb::CommandTarget { stdin: vec![b'x'; 1 << 20].into(), ..shell("exit 0") };
     assert_eq!(outcome(&target).await.0, SUCCESS);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn children_left_in_the_background_neither_hold_the_run_nor_die_with_it() {
     let folder = tempfile::tempdir().unwrap();
     let (pid, go) = (folder.path().join("pid"), folder.path().join("go"));
@@ -215,7 +215,7 @@ async fn children_left_in_the_background_neither_hold_the_run_nor_die_with_it() 
     alive.gone.await.unwrap();
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_cancelled_run_ends_with_its_grandchildren() {
     let folder = tempfile::tempdir().unwrap();
     let alive = Alive::watch(&folder.path().join("alive"));
@@ -232,7 +232,7 @@ async fn a_cancelled_run_ends_with_its_grandchildren() {
     alive.gone.await.unwrap();
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn whatever_ends_a_run_what_it_started_may_tidy_up() {
     // The shell has no trap, so it ends at once and leaves its child behind.
     let worker = "sh -c 'trap \"echo tidied up >>log; exit 0\" TERM; exec 3>alive; echo up >&3; while :; do sleep 0.1; done'";
@@ -267,7 +267,7 @@ async fn whatever_ends_a_run_what_it_started_may_tidy_up() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn what_a_shell_leaves_behind_is_killed_at_the_end_of_the_grace() {
     let folder = tempfile::tempdir().unwrap();
     let alive = Alive::watch(&folder.path().join("alive"));
@@ -284,7 +284,7 @@ async fn what_a_shell_leaves_behind_is_killed_at_the_end_of_the_grace() {
     alive.gone.await.unwrap();
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn who_ignores_sigterm_is_killed() {
     let folder = tempfile::tempdir().unwrap();
     let alive = Alive::watch(&folder.path().join("alive"));
@@ -301,7 +301,7 @@ async fn who_ignores_sigterm_is_killed() {
     alive.gone.await.unwrap();
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_process_that_leaves_with_0_when_cancelled_has_not_succeeded() {
     let folder = tempfile::tempdir().unwrap();
     let alive = Alive::watch(&folder.path().join("alive"));
@@ -319,7 +319,7 @@ async fn a_process_that_leaves_with_0_when_cancelled_has_not_succeeded() {
     alive.gone.await.unwrap();
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn nothing_is_started_once_the_run_is_cancelled() {
     let run = run(&shell("true"));
     run.cancelled.cancel();
@@ -327,7 +327,7 @@ async fn nothing_is_started_once_the_run_is_cancelled() {
     assert_eq!(outcome_of(run).await.0, Outcome::NotStarted { message });
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_process_may_be_given_for_ever_to_stop() {
     let folder = tempfile::tempdir().unwrap();
     let alive = Alive::watch(&folder.path().join("alive"));
@@ -344,7 +344,7 @@ async fn a_process_may_be_given_for_ever_to_stop() {
     alive.gone.await.unwrap();
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_cancel_brings_its_own_grace() {
     // The handler's own time does not count.
     for (text, kill_after, grace, end) in [
@@ -372,7 +372,7 @@ async fn a_cancel_brings_its_own_grace() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn dropping_a_run_kills_its_group() {
     let folder = tempfile::tempdir().unwrap();
     let alive = Alive::watch(&folder.path().join("alive"));
@@ -387,7 +387,7 @@ async fn dropping_a_run_kills_its_group() {
 }
 
 /// Process 1 of a container may read the exit status of every process.
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_run_whose_end_is_unknown_leaves_nothing_behind() {
     let folder = tempfile::tempdir().unwrap();
     let alive = Alive::watch(&folder.path().join("alive"));

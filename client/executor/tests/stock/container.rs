@@ -56,7 +56,7 @@ fn message(outcome: &Outcome) -> &str {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_limit_above_the_processors_of_the_host_gets_a_warning() {
     let docker = Docker::install();
     let with = |cpus_max| docker.handler().allowing(Allowance { cpus_max, ..Default::default() });
@@ -65,7 +65,7 @@ async fn a_limit_above_the_processors_of_the_host_gets_a_warning() {
     assert!(with(Some(201)).cpus_warning().await.unwrap().ends_with("set it to 2 or less"));
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_parameter_is_a_variable_and_no_part_of_the_command() {
     let docker = Docker::install();
     let run =
@@ -73,7 +73,7 @@ async fn a_parameter_is_a_variable_and_no_part_of_the_command() {
     assert_eq!(docker.outcome(run).await.1, "$(id); a=b\n");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn exit_code_and_output_are_those_of_the_container() {
     let docker = Docker::install();
     let command = pb::CommandTarget {
@@ -89,7 +89,7 @@ async fn exit_code_and_output_are_those_of_the_container() {
     assert_eq!(docker.containers(), [""; 0], "CONTAINER-2");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_daemon_that_refuses_its_events_is_judged_by_exit_codes() {
     let docker = Docker::install();
     docker.set("proxied");
@@ -97,7 +97,7 @@ async fn a_daemon_that_refuses_its_events_is_judged_by_exit_codes() {
     assert_eq!(outcome, Outcome::SucceededWith { exit_code: 0, message: String::new() });
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn what_cannot_start_says_why() {
     let docker = Docker::install();
     let (outcome, output) = docker.outcome(in_image("missing:1", shell("true"))).await;
@@ -114,7 +114,7 @@ async fn what_cannot_start_says_why() {
     assert!(message(&outcome).starts_with("cannot start \"/nowhere/docker\""), "{outcome:?}");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_daemon_that_restarts_only_delays_the_run() {
     for (fault, detail) in [("away", Detail::BlockedHere), ("leaves", Detail::Unspecified)] {
         let docker = Docker::install();
@@ -128,7 +128,7 @@ async fn a_daemon_that_restarts_only_delays_the_run() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_container_that_the_engine_has_lost_has_no_known_result() {
     let docker = Docker::install();
     docker.set("loses");
@@ -137,7 +137,7 @@ async fn a_container_that_the_engine_has_lost_has_no_known_result() {
     assert_eq!(run.detail(), Detail::Unknown, "{outcome:?}");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_container_that_outlives_a_restart_of_the_daemon_has_its_own_end() {
     let docker = Docker::install();
     docker.set("restarts");
@@ -149,7 +149,7 @@ async fn a_container_that_outlives_a_restart_of_the_daemon_has_its_own_end() {
     assert_eq!(docker.containers(), [""; 0]);
 }
 
-#[tokio::test(start_paused = true)]
+#[belfry_limit::test(paused)]
 async fn a_run_goes_elsewhere_if_the_engine_hangs() {
     let docker = Docker::install();
     docker.set("hangs");
@@ -158,7 +158,7 @@ async fn a_run_goes_elsewhere_if_the_engine_hangs() {
 }
 
 /// CONTAINER-1.
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_lease_starts_one_container() {
     let docker = Docker::install();
     let mut run = in_image("backup:3", shell("true"));
@@ -177,7 +177,7 @@ fn stubborn(fifo: &Path) -> (RunContext, Alive) {
 }
 
 /// CONTAINER-2.
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_run_that_is_to_end_takes_its_container_with_it() {
     let docker = Docker::install();
     let (run, alive) = stubborn(&docker.0.path().join("fifo"));
@@ -193,7 +193,7 @@ async fn a_run_that_is_to_end_takes_its_container_with_it() {
 }
 
 /// CONTAINER-3.
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_run_whose_container_cannot_be_killed_has_no_reported_end() {
     let docker = Docker::install();
     let (run, alive) = stubborn(&docker.0.path().join("fifo"));
@@ -216,7 +216,7 @@ async fn a_run_whose_container_cannot_be_killed_has_no_reported_end() {
 }
 
 /// CONTAINER-4.
-#[tokio::test]
+#[belfry_limit::test]
 async fn an_attempt_ends_what_is_left_of_the_one_before() {
     let docker = Docker::install();
     let (run, alive) = stubborn(&docker.0.path().join("fifo"));
@@ -232,7 +232,7 @@ async fn an_attempt_ends_what_is_left_of_the_one_before() {
 }
 
 /// CONTAINER-2: the runtime drops the future of a run that does not end in time.
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_run_that_is_dropped_takes_its_container_with_it() {
     let docker = Docker::install();
     let (run, alive) = stubborn(&docker.0.path().join("fifo"));
@@ -243,7 +243,7 @@ async fn a_run_that_is_dropped_takes_its_container_with_it() {
     alive.gone.await.unwrap();
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_run_that_is_told_to_end_during_the_pull_was_not_started() {
     let docker = Docker::install();
     docker.set("hangs");

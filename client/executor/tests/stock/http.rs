@@ -68,7 +68,7 @@ fn failed(code: i32, message: &str) -> Outcome {
     Outcome::Failed { exit_code: Some(code), message: message.to_owned() }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn tells_the_server_which_run_it_is() {
     let server = Server::answering(answer("200 OK", "thanks")).await;
     let target = pb::HttpTarget {
@@ -115,7 +115,7 @@ async fn tells_the_server_which_run_it_is() {
     assert!(!request.contains("forged"));
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn uses_the_method_and_the_idempotency_key_of_the_target() {
     let server = Server::answering(answer("204 No Content", "")).await;
     let headers = [("Idempotency-Key".to_owned(), "own".to_owned())].into();
@@ -125,7 +125,7 @@ async fn uses_the_method_and_the_idempotency_key_of_the_target() {
     assert!(request.starts_with("PUT ") && request.contains("idempotency-key: own\r\n"), "{request}");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn the_status_decides() {
     for (status, success_codes, expected) in [
         ("201 Created", vec![], succeeded(201, "status 201 Created")),
@@ -139,7 +139,7 @@ async fn the_status_decides() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn follows_no_redirect() {
     let redirect = "HTTP/1.1 302 Found\r\nlocation: http://elsewhere/\r\ncontent-length: 0\r\n\r\n";
     let server = Server::answering(redirect).await;
@@ -149,7 +149,7 @@ async fn follows_no_redirect() {
     assert_eq!(outcome(&target).await.0, expected);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn keeps_the_start_of_a_body_without_end() {
     let body = "0123456789".repeat(100_000);
     // The body is shorter than its announced length.
@@ -161,7 +161,7 @@ async fn keeps_the_start_of_a_body_without_end() {
     assert_eq!(output, body[..64 * 1024]);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn the_length_of_the_body_may_be_said_again() {
     let server = Server::answering(answer("200 OK", "")).await;
     let headers = [("Content-Length".to_owned(), "2".to_owned())].into();
@@ -170,7 +170,7 @@ async fn the_length_of_the_body_may_be_said_again() {
     assert!(server.request.await.unwrap().ends_with("\r\n\r\nhi"));
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn each_request_has_a_connection_of_its_own() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let target =
@@ -203,7 +203,7 @@ async fn each_request_has_a_connection_of_its_own() {
     server.await.unwrap();
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn says_that_nothing_was_sent_when_nobody_listens() {
     // The socket is bound, so that no other program gets the port, and does not listen.
     let socket = TcpSocket::new_v4().unwrap();
@@ -215,7 +215,7 @@ async fn says_that_nothing_was_sent_when_nobody_listens() {
     assert!(message.contains("refused") && !message.contains("secret"), "{message}");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn says_that_the_request_may_have_been_carried_out_when_the_answer_is_lost() {
     for (method, detail) in
         [("POST", Detail::Unanswered), ("DELETE", Detail::Unanswered), ("get", Detail::Unspecified)]
@@ -244,7 +244,7 @@ async fn told_to_end(scheme: &str, cancellation: Cancellation) -> (Outcome, Deta
     (outcome, run.detail())
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_request_that_is_told_to_end_says_whether_it_was_sent() {
     let timeout = Cancellation::AttemptTimeout { timeout: Duration::from_secs(1) };
     let expected = Outcome::cancelled("no answer yet, the request may have been carried out");
@@ -257,7 +257,7 @@ async fn a_request_that_is_told_to_end_says_whether_it_was_sent() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn bad_targets_fail_with_a_clear_message() {
     let url = || "http://127.0.0.1:1/".to_owned();
     let header = |name: &str, value: &str| [(name.to_owned(), value.to_owned())].into();
@@ -288,7 +288,7 @@ async fn bad_targets_fail_with_a_clear_message() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_token_is_masked_without_its_scheme_and_at_the_end_of_the_kept_body() {
     const TOKEN: &str = "tok_live_0123456789abcd";
     let folder = tempfile::tempdir().unwrap();

@@ -53,7 +53,7 @@ fn requested(grace: Duration) -> Cancellation {
     Cancellation::Requested { reason: "by ann".to_owned(), grace }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_run_that_was_told_to_end_before_creates_nothing() {
     let server = ApiServer::start().await.unwrap();
     let run = run("works");
@@ -62,7 +62,7 @@ async fn a_run_that_was_told_to_end_before_creates_nothing() {
     assert_eq!(count(&server, "create jobs"), 0);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_create_is_sent_only_while_the_lease_holds() {
     let server = ApiServer::start().await.unwrap();
     let mut run = run("works");
@@ -71,7 +71,7 @@ async fn a_create_is_sent_only_while_the_lease_holds() {
     assert_eq!(count(&server, "create jobs"), 0);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_run_that_is_told_to_end_creates_nothing_any_more() {
     for (cancellation, words) in [
         (requested(Duration::ZERO), "it is not known whether its Job apps/report-"),
@@ -92,7 +92,7 @@ async fn a_run_that_is_told_to_end_creates_nothing_any_more() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_job_that_comes_through_after_a_cancel_is_deleted() {
     let server = ApiServer::start().await.unwrap();
     server.plan("create jobs", 0, Fault::Hangs { carried_out: true });
@@ -108,7 +108,7 @@ async fn a_job_that_comes_through_after_a_cancel_is_deleted() {
     assert_eq!(server.started().len(), 1);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_job_is_found_whose_create_was_not_answered_also_when_there_is_no_room_for_another() {
     let server = ApiServer::start().await.unwrap();
     server.plan("create jobs", 0, Fault::Unanswered);
@@ -118,7 +118,7 @@ async fn a_job_is_found_whose_create_was_not_answered_also_when_there_is_no_room
     assert_eq!(server.started().len(), 1);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_job_that_succeeds_as_its_time_is_up_is_not_done_again() {
     let server = ApiServer::start().await.unwrap();
     let mut first = run("works");
@@ -136,7 +136,7 @@ async fn a_job_that_succeeds_as_its_time_is_up_is_not_done_again() {
     assert_eq!((server.started().len(), server.jobs().len()), (1, 1));
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_job_that_cannot_be_deleted_in_time_is_deleted_later() {
     let server = ApiServer::start().await.unwrap();
     server.plan("delete jobs", 0, Fault::Hangs { carried_out: false });
@@ -151,7 +151,7 @@ async fn a_job_that_cannot_be_deleted_in_time_is_deleted_later() {
     server.until(|server| server.jobs().is_empty()).await;
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn what_a_lost_attempt_has_done_is_not_done_again() {
     let server = ApiServer::start().await.unwrap();
     server.plan("create jobs", 0, Fault::Hangs { carried_out: true });
@@ -168,7 +168,7 @@ async fn what_a_lost_attempt_has_done_is_not_done_again() {
     assert_eq!(server.started().len(), 1);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_job_that_an_evicted_pod_has_completed_is_no_proof_for_the_next_attempt() {
     let server = ApiServer::start().await.unwrap();
     let first = run("works");
@@ -184,7 +184,7 @@ async fn a_job_that_an_evicted_pod_has_completed_is_no_proof_for_the_next_attemp
     assert_eq!((outcome(&server, second).await, server.started().len()), (SUCCESS, 2));
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_mirror_catches_up_after_its_watch_has_failed() {
     for is_too_old in [false, true] {
         let server = ApiServer::start().await.unwrap();
@@ -198,7 +198,7 @@ async fn a_mirror_catches_up_after_its_watch_has_failed() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn only_a_used_up_quota_of_jobs_deletes_a_kept_job() {
     for (message, deletions) in [
         ("exceeded quota: q, requested: count/jobs.batch=1", 1),
@@ -217,7 +217,7 @@ async fn only_a_used_up_quota_of_jobs_deletes_a_kept_job() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_mirror_replays_until_no_change_arrives_and_only_then_lists() {
     let server = ApiServer::start().await.unwrap();
     let api = with_job(&server, "works", json!({"name": "report"})).await;
@@ -232,7 +232,7 @@ async fn a_mirror_replays_until_no_change_arrives_and_only_then_lists() {
 }
 
 /// MIRROR-3.
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_mirror_forgets_a_job_that_a_restore_has_undone() {
     let server = ApiServer::start().await.unwrap();
     let api = with_job(&server, "works", json!({"name": "report"})).await;
@@ -247,7 +247,7 @@ async fn a_mirror_forgets_a_job_that_a_restore_has_undone() {
     assert!(changes.next().await[0].is_deleted);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn faults_of_the_api_server_start_nothing_twice_and_end_nothing() {
     for (call, fault) in [
         ("create jobs", Fault::Status(500)),
@@ -308,12 +308,12 @@ async fn kill_everywhere(attempt: u32, prepare: impl AsyncFn(&ApiServer)) {
     assert!(killed >= 8, "lists, watches, the create and the log: {killed}");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn an_attempt_starts_one_pod_wherever_its_executor_is_killed() {
     kill_everywhere(1, async |_| {}).await;
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn another_attempt_starts_one_pod_wherever_its_executor_is_killed() {
     let lose_the_first = async |server: &ApiServer| {
         tokio::select! {

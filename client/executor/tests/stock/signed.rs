@@ -102,7 +102,7 @@ async fn skip(time: Duration) {
     tokio::time::resume();
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn the_body_describes_the_run_and_the_output_hides_the_key() {
     let scene = Scene::begin("shop").await;
     let mut start = scene.take("run.start").await;
@@ -121,12 +121,12 @@ async fn the_body_describes_the_run_and_the_output_hides_the_key() {
     assert_eq!(scene.ends("Failed {", Detail::Unspecified).await, "whsec_[secret jobs]= [secret gate]");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_run_gets_no_key_of_another_namespace() {
     Scene::begin("other").await.ends("other/jobs", Detail::Unspecified).await;
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_start_can_end_the_attempt() {
     for (status, words, detail) in [
         ("200 OK", "Succeeded", Detail::Unspecified),
@@ -141,7 +141,7 @@ async fn a_start_can_end_the_attempt() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn polling_outlasts_a_deploy_and_follows_a_new_key() {
     let (scene, broken) = Scene::polling().await;
     drop(broken);
@@ -156,7 +156,7 @@ async fn polling_outlasts_a_deploy_and_follows_a_new_key() {
     assert_eq!(scene.ends("Succeeded", Detail::Unspecified).await, "paid");
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_run_that_stays_missing_is_unknown() {
     let (scene, mut poll) = Scene::polling().await;
     poll.answer("404 Not Found\r\nretry-after: 60", "").await;
@@ -168,7 +168,7 @@ async fn a_run_that_stays_missing_is_unknown() {
     scene.ends("has lost the run", Detail::Unknown).await;
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_cancel_waits_for_the_start_and_is_repeated_until_it_arrives() {
     let scene = Scene::begin("shop").await;
     let mut start = scene.take("run.start").await;
@@ -181,7 +181,7 @@ async fn a_cancel_waits_for_the_start_and_is_repeated_until_it_arrives() {
     scene.ends("Cancelled", Detail::Unspecified).await;
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn an_unconfirmed_cancel_is_unknown() {
     let (scene, _silent) = Scene::polling().await;
     scene.cancel(LONG);
@@ -190,7 +190,7 @@ async fn an_unconfirmed_cancel_is_unknown() {
     scene.ends("the work may go on", Detail::Unknown).await;
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn the_receiver_is_asked_to_stop_before_the_timeout() {
     let (scene, _silent) = Scene::polling().await;
     skip(scene.run.time_left() - Duration::from_secs(10)).await;
@@ -198,14 +198,14 @@ async fn the_receiver_is_asked_to_stop_before_the_timeout() {
     scene.ends("TimedOut", Detail::Unspecified).await;
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_shutdown_leaves_the_work_running() {
     let (scene, _silent) = Scene::polling().await;
     scene.run.cancel_trial(Cancellation::Draining);
     scene.ends("the work may go on", Detail::Unknown).await;
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_dropped_attempt_is_unknown() {
     let scene = Scene::begin("shop").await;
     let _silent = scene.take("run.start").await;

@@ -447,7 +447,7 @@ mod tests {
         assert_eq!((address("127.0.0.1:0", 2), address("127.0.0.1:65535", 2)), (None, None));
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn only_a_drain_lets_the_cluster_go_on_without_its_executor() {
         let said = |ended| check_drained(ended).map_err(|failure| failure.report(false));
         let mut summary = Summary::default();

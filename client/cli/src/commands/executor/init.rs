@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     /// The test runs itself in a new process, because `reap` would also take the children of other tests.
-    #[test]
+    #[belfry_limit::test]
     #[expect(clippy::zombie_processes, reason = "`reap` waits for them")]
     fn an_executor_that_a_real_time_signal_ended_is_over() {
         const ALONE: &str = "BELFRY_TEST_ALONE";
