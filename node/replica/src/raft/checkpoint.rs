@@ -18,7 +18,7 @@ use belfry_core::state::{BlockId, Record, digest_of};
 use belfry_internal as pb;
 use bytes::Bytes;
 use prost::Message as _;
-use tokio::sync::{OwnedMutexGuard, watch};
+use tokio::sync::watch;
 
 use super::convert;
 use super::loading::read_state;
@@ -171,11 +171,6 @@ impl Checkpoints {
         self.head.borrow().as_ref().map_or(0, Head::index)
     }
 
-    /// The digests, if no other task holds them.
-    pub(super) fn try_digests(&self) -> Option<OwnedMutexGuard<BlockDigests>> {
-        self.digests.clone().try_lock_owned().ok()
-    }
-
     /// Makes the applied state durable. If that fails, the node must stop, because
     /// the list of dirty blocks is lost.
     pub(super) async fn save(self: &Arc<Self>, shared: &Arc<Shared>) -> io::Result<Head> {
@@ -245,12 +240,8 @@ impl Checkpoints {
     pub(super) async fn write_snapshot(
         self: Arc<Self>,
         applied: Option<LogId>,
-        digests: Option<OwnedMutexGuard<BlockDigests>>,
     ) -> io::Result<Arc<SnapshotFile>> {
-        let digests = match digests {
-            Some(digests) => digests,
-            None => self.digests.clone().lock_owned().await,
-        };
+        let digests = self.digests.clone().lock_owned().await;
         let offload = self.offload.clone();
         offload
             .run(move || {

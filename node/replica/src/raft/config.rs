@@ -154,11 +154,7 @@ impl RaftConfig {
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let config = openraft::Config {
             cluster_name: self.cluster_name.clone(),
-            // openraft gives a heartbeat up after this time, so it limits the round trip between nodes. The pulse sends
-            // heartbeats at their real interval (PULSE-1). openraft looks for a due election five times in this time.
-            heartbeat_interval: ms(self.election_timeout_min)
-                .saturating_sub(1)
-                .max(ms(self.heartbeat_interval)),
+            heartbeat_interval: ms(self.heartbeat_interval),
             election_timeout_min: ms(self.election_timeout_min),
             election_timeout_max: ms(self.election_timeout_max),
             // This must cover sending, verifying and installing the last part of a snapshot.
@@ -172,7 +168,7 @@ impl RaftConfig {
             // A restarted leader must not resume its term, because its memory of that term is gone.
             enable_leader_restore: Some(false),
             // A follower that restarts gets calls within half a second of listening again.
-            backoff: "50ms 100ms 200ms ...500ms".to_owned(),
+            backoff: Some("50ms 100ms 200ms ...500ms".to_owned()),
             ..openraft::Config::default()
         };
         config.validate().map(Arc::new).map_err(|error| ConfigError::Timings(error.to_string()))

@@ -1,5 +1,7 @@
 //! Converts between the types of openraft, of the wire and of the store. Invalid data
 //! from a peer or a disk is an error.
+//!
+//! - WIRE-1 the messages of consensus have the same bytes and the same meaning in every release.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +9,7 @@ use belfry_internal as pb;
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use prost::Message as _;
 
@@ -134,7 +135,7 @@ pub(super) fn stored_membership_to_wire(from: &StoredMembership) -> pb::StoredMe
 // ---- log entries
 
 /// The bytes that follow the log id. They are the same in the store and on the wire.
-fn payload_to_bytes(payload: EntryPayload<Proposal, u64, Member>) -> Bytes {
+fn payload_to_bytes(payload: EntryPayload<Proposal, Membership>) -> Bytes {
     let payload = match payload {
         EntryPayload::Normal(proposal) => return proposal.framed(),
         EntryPayload::Blank => pb::entry_payload::Payload::Blank(pb::Blank {}),
@@ -201,32 +202,39 @@ pub(super) fn append_request_to_wire(request: AppendEntriesRequest<TypeConfig>) 
     }
 }
 
-pub(super) fn append_result(from: pb::AppendResponse) -> Converted<StreamAppendResult<TypeConfig>> {
+pub(super) fn append_result(from: pb::AppendResponse) -> Converted<AppendResult<TypeConfig>> {
     use pb::append_response::Result as Wire;
     Ok(match required(from.result, "append response", "result")? {
         Wire::Matched(id) => Ok(Some(log_id(id))),
         Wire::MatchedNone(_) => Ok(None),
-        Wire::Conflict(id) => Err(StreamAppendError::Conflict(log_id(id))),
+        Wire::Conflict(id) => Err(AppendError::Conflict { log_id: log_id(id), hint: None }),
         Wire::HigherVote(higher) => {
-            Err(StreamAppendError::HigherVote(make_vote(higher.term, higher.node, higher.committed)))
+            Err(AppendError::HigherVote(make_vote(higher.term, higher.node, higher.committed)))
         }
     })
 }
 
-pub(super) fn append_result_to_wire(result: StreamAppendResult<TypeConfig>) -> pb::AppendResponse {
+pub(super) fn append_result_to_wire(result: AppendResult<TypeConfig>) -> pb::AppendResponse {
     use pb::append_response::Result as Wire;
     let result = match result {
         Ok(Some(id)) => Wire::Matched(log_id_to_wire(&id)),
         Ok(None) => Wire::MatchedNone(pb::Blank {}),
-        Err(StreamAppendError::Conflict(id)) => Wire::Conflict(log_id_to_wire(&id)),
-        Err(StreamAppendError::HigherVote(vote)) => Wire::HigherVote(vote_to_wire(&vote)),
+        // Without a hint the leader bisects the log for the last common entry.
+        Err(AppendError::Conflict { log_id, hint: _ }) => Wire::Conflict(log_id_to_wire(&log_id)),
+        Err(AppendError::HigherVote(vote)) => Wire::HigherVote(vote_to_wire(&vote)),
     };
     pb::AppendResponse { result: Some(result) }
 }
 
-pub(super) fn vote_request(from: pb::VoteRequest) -> Converted<VoteRequest<TypeConfig>> {
-    let mut request = VoteRequest::new(vote(from.vote, "vote request")?, from.last_log_id.map(log_id));
-    request.leadership_transfer = from.leadership_transfer;
+/// Reads a request for a vote. `own` is the vote of this node.
+///
+/// openraft lets a successor pass only the lease of the leader that chose it. The wire does not name that leader, but a
+/// successor stands in the term after its leader's.
+pub(super) fn vote_request(from: pb::VoteRequest, own: Vote) -> Converted<VoteRequest<TypeConfig>> {
+    let mut request =
+        VoteRequest::<TypeConfig>::new(vote(from.vote, "vote request")?, from.last_log_id.map(log_id));
+    let is_next_term = request.vote.leader_id.term.checked_sub(1) == Some(own.leader_id.term);
+    request.leadership_transfer_from = (from.leadership_transfer && is_next_term).then_some(own);
     Ok(request)
 }
 
@@ -234,7 +242,7 @@ pub(super) fn vote_request_to_wire(request: &VoteRequest<TypeConfig>) -> pb::Vot
     pb::VoteRequest {
         vote: Some(vote_to_wire(&request.vote)),
         last_log_id: request.last_log_id.as_ref().map(log_id_to_wire),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
@@ -270,7 +278,7 @@ mod tests {
 
     use super::*;
 
-    fn check_entry(payload: EntryPayload<Proposal, u64, Member>) {
+    fn check_entry(payload: EntryPayload<Proposal, Membership>) {
         let entry = Entry { log_id: log_id(pb::LogId { term: 3, node: 2, index: 7 }), payload };
         assert_eq!(entry_from_store(entry_to_store(entry.clone())).unwrap(), entry);
         assert_eq!(entry_from_wire(entry_to_wire(entry.clone())).unwrap(), entry);
@@ -315,6 +323,70 @@ mod tests {
         assert_eq!(Proposal::of_group(commands(&[b"a"])).framed().as_ref(), b"\x12\x01a");
         let group = Proposal::of_group(commands(&[b"a", b"", b"bc"]));
         assert_eq!(group.framed().as_ref(), b"\x22\x09\x0a\x01a\x0a\x00\x0a\x02bc");
+    }
+
+    /// The vote of node 2 in term 3 as a candidate, and entry 7 of node 1 in term 2.
+    const VOTE: &[u8] = b"\x08\x03\x10\x02";
+    const LOG_ID: &[u8] = b"\x08\x02\x10\x01\x18\x07";
+
+    fn seventh() -> LogId {
+        LogId::new(LeaderId { term: 2, node_id: 1 }, 7)
+    }
+
+    #[test]
+    fn wire_1_a_successor_passes_only_the_lease_of_the_term_before() {
+        let ordinary = [b"\x0a\x04", VOTE, b"\x12\x06", LOG_ID].concat();
+        let of_successor = [&ordinary[..], b"\x18\x01"].concat();
+        let read = |bytes: &[u8], own| vote_request(pb::VoteRequest::decode(bytes).unwrap(), own).unwrap();
+        let leader = Vote::new_committed(2, 1);
+        let plain = VoteRequest::<TypeConfig>::new(Vote::new(3, 2), Some(seventh()));
+        let chosen = VoteRequest { leadership_transfer_from: Some(leader), ..plain.clone() };
+        for (bytes, request) in [(&ordinary, &plain), (&of_successor, &chosen)] {
+            assert_eq!(read(bytes, leader), *request);
+            assert_eq!(vote_request_to_wire(request).encode_to_vec(), *bytes);
+        }
+        for other in [Vote::new_committed(1, 3), Vote::new_committed(3, 1)] {
+            assert_eq!(read(&of_successor, other), plain);
+        }
+    }
+
+    #[test]
+    fn wire_1_answers_to_appends_keep_their_bytes() {
+        let conflict = |hint| Err(AppendError::Conflict { log_id: seventh(), hint });
+        let conflict_bytes = [b"\x1a\x06", LOG_ID].concat();
+        for (bytes, result) in [
+            ([b"\x0a\x06", LOG_ID].concat(), Ok(Some(seventh()))),
+            (b"\x12\x00".to_vec(), Ok(None)),
+            (conflict_bytes.clone(), conflict(None)),
+            ([b"\x22\x04", VOTE].concat(), Err(AppendError::HigherVote(Vote::new(3, 2)))),
+        ] {
+            assert_eq!(append_result(pb::AppendResponse::decode(&*bytes).unwrap()).unwrap(), result);
+            assert_eq!(append_result_to_wire(result).encode_to_vec(), bytes);
+        }
+        let hint = openraft::raft::ConflictHint::new(vec![seventh()]);
+        assert_eq!(append_result_to_wire(conflict(Some(hint))).encode_to_vec(), conflict_bytes);
+    }
+
+    #[test]
+    fn wire_1_appends_grants_and_hand_overs_keep_their_bytes() {
+        let leader = [b"\x0a\x06", VOTE, b"\x18\x01"].concat();
+        let entry = [b"\x1a\x0c\x0a\x06", LOG_ID, b"\x12\x02\x0a\x00"].concat();
+        let bytes = [&leader[..], b"\x12\x06\x08\x02\x10\x01\x18\x06", &entry, b"\x22\x06", LOG_ID].concat();
+        let append = append_request(pb::AppendRequest::decode(&*bytes).unwrap()).unwrap();
+        assert_eq!((append.vote, append.leader_commit), (Vote::new_committed(3, 2), Some(seventh())));
+        assert_eq!(append.prev_log_id.map(|id| id.index), Some(6));
+        assert_eq!(append.entries, [Entry { log_id: seventh(), payload: EntryPayload::Blank }]);
+        assert_eq!(append_request_to_wire(append).encode_to_vec(), bytes);
+
+        let bytes = [b"\x0a\x04", VOTE, b"\x10\x01\x1a\x06", LOG_ID].concat();
+        let grant = vote_response(pb::VoteResponse::decode(&*bytes).unwrap()).unwrap();
+        assert_eq!(grant, VoteResponse::new(Vote::new(3, 2), Some(seventh()), true));
+        assert_eq!(vote_response_to_wire(&grant).encode_to_vec(), bytes);
+
+        let bytes = [&leader[..], b"\x10\x03\x1a\x06", LOG_ID].concat();
+        let hand_over = transfer_request(pb::TransferRequest::decode(&*bytes).unwrap()).unwrap();
+        assert_eq!(hand_over, TransferLeaderRequest::new(Vote::new_committed(3, 2), 3, Some(seventh())));
+        assert_eq!(transfer_request_to_wire(&hand_over).encode_to_vec(), bytes);
     }
 
     #[test]

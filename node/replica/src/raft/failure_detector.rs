@@ -140,8 +140,8 @@ struct Answer {
 /// Slow answers in a row that show a long way rather than a busy moment.
 const SLOW_ANSWERS_MAX: u32 = 5;
 
-/// The longest round trip with which a leader lasts. A heartbeat must be answered before the shortest election timeout,
-/// and two in a row within the lease.
+/// The longest round trip with which a leader lasts. A pre-vote must be answered before the shortest election timeout,
+/// and two heartbeats in a row within the lease.
 pub(super) fn round_trip_max(config: &RaftConfig) -> Duration {
     config.election_timeout_min.min(config.election_timeout_max / 2)
 }

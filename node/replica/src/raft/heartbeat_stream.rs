@@ -3,8 +3,8 @@
 //!
 //! - STAND-1: a question takes the stream, and gives it back with the answer. So the late answer to a heartbeat that was
 //!   given up is never taken for that to a later one.
-//! - STAND-2: the first heartbeat of a stream takes one round trip, as each later one does. openraft gives a heartbeat up
-//!   after the shortest election timeout, and the stream with it.
+//! - STAND-2: the first heartbeat of a stream takes one round trip, as each later one does. An answer renews the
+//!   leader's lease from the sending of its request, so a second round trip would use the lease up on a long way.
 
 use belfry_internal as pb;
 use belfry_internal::raft_service_client::RaftServiceClient;

@@ -15,12 +15,11 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::Fatal;
-use openraft::{Instant as _, ServerState};
+use openraft::{Instant as _, ReadPolicy, ServerState};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::config::RaftConfig;
-use super::confirmations::Confirmations;
 use super::failure_detector::{self, Answers, Changes, Heard, SilentMembers};
 use super::fault::{Fault, Faults};
 use super::joining::Belongs;
@@ -59,7 +58,6 @@ pub(super) struct LeadershipWatch {
     pub(super) faults: Faults,
     pub(super) heard: Heard,
     pub(super) answers: Answers,
-    pub(super) confirmations: Confirmations,
     pub(super) belongs: Belongs,
     pub(super) rivals: Rivals,
     pub(super) published: watch::Sender<Leadership>,
@@ -214,7 +212,7 @@ impl LeadershipWatch {
     }
 
     async fn barrier(&self) -> bool {
-        let barrier = self.confirmations.barrier(&self.raft);
+        let barrier = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
         matches!(tokio::time::timeout(self.config.election_timeout_max, barrier).await, Ok(Ok(_)))
     }
 
@@ -258,7 +256,8 @@ impl LeadershipWatch {
 
     /// The time until no quorum has answered for the time of a lease. `None` if that is so now.
     fn lease_left(&self) -> Option<Duration> {
-        self.config.election_timeout_max.checked_sub(self.confirmations.confirmed_at(&self.raft)?.elapsed())
+        let confirmed_at = self.raft.metrics().borrow_watched().last_quorum_acked;
+        self.config.election_timeout_max.checked_sub(silent_for(confirmed_at)?)
     }
 }
 

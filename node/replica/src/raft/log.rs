@@ -5,10 +5,6 @@
 //!   appends, truncations and purges in the order of the requests (STORE-2), so nothing
 //!   overtakes an acknowledged append.
 //! - LOG-3 a read for replication is bounded by bytes, because a follower bounds the size of a message.
-//! - LOG-4 a read for replication begins with the first requested entry, or returns nothing. openraft may
-//!   continue a stream although it has purged its entries meanwhile: an older order was handled after the one
-//!   for a snapshot. The follower would then get a log with a hole. [`Gone`] tells the network about such
-//!   entries, and the network ends the stream with an error. openraft then takes the newer order.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -40,23 +36,7 @@ pub(super) struct RaftLog {
     appends: Arc<AtomicU64>,
     durable_appends: Arc<AtomicU64>,
     sizes: Arc<Mutex<Sizes>>,
-    gone: Gone,
     faults: Faults,
-}
-
-/// The end of the purged entries that replication has asked for (LOG-4). Clones share it.
-#[derive(Clone, Default, Debug)]
-pub(super) struct Gone(Arc<AtomicU64>);
-
-impl Gone {
-    pub(super) fn note(&self, index: u64) {
-        self.0.fetch_max(index + 1, Ordering::AcqRel);
-    }
-
-    /// True if the entry at `index` is known to be purged.
-    pub(super) fn covers(&self, index: u64) -> bool {
-        index < self.0.load(Ordering::Acquire)
-    }
 }
 
 impl RaftLog {
@@ -69,14 +49,8 @@ impl RaftLog {
             appends: Arc::default(),
             durable_appends: Arc::default(),
             sizes: Arc::new(Mutex::new(sizes)),
-            gone: Gone::default(),
             faults,
         }
-    }
-
-    /// The purged entries that replication has requested.
-    pub(super) fn gone(&self) -> &Gone {
-        &self.gone
     }
 
     pub(super) fn port(&self) -> &Arc<dyn LogPort> {
@@ -155,12 +129,7 @@ impl RaftLogReader<TypeConfig> for RaftLog {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        let entries = self.faults.watch(self.read(start, end, REPLICATE_BYTES_MAX))?;
-        if entries.first().is_some_and(|first| first.log_id.index != start) {
-            self.gone.note(start);
-            return Ok(Vec::new());
-        }
-        Ok(entries)
+        self.faults.watch(self.read(start, end, REPLICATE_BYTES_MAX))
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -340,23 +309,5 @@ mod tests {
         }
         assert!(sizes.samples.len() <= 1_000_000 / usize::try_from(SAMPLE_BYTES).unwrap() + 2);
         assert_eq!(sizes.purgeable(0), Some(10_000));
-    }
-
-    #[tokio::test]
-    async fn log_4_what_is_read_for_a_follower_has_no_hole() {
-        let id = |index| crate::store::LogId { term: 1, node: 1, index };
-        let blank = |index| Entry {
-            log_id: convert::log_id_from_store(id(index)),
-            payload: openraft::EntryPayload::Blank,
-        };
-        let port = Arc::new(crate::store::MemoryLog::new());
-        let entries = (1..9).map(blank).map(convert::entry_to_store).collect();
-        port.append(entries, Box::new(|appended| appended.unwrap()));
-        port.purge(id(4), Box::new(|purged| purged.unwrap()));
-        let mut log = RaftLog::new(port, Faults::new());
-        assert_eq!(log.limited_get_log_entries(5, 9).await.unwrap().len(), 4);
-        assert!(!log.gone().covers(0));
-        assert_eq!(log.limited_get_log_entries(3, 9).await.unwrap(), []);
-        assert!(log.gone().covers(3) && !log.gone().covers(4));
     }
 }

@@ -453,11 +453,7 @@ impl Replica {
             incarnation: said.incarnation,
         };
         self.change(Change::SetNodes([(node.0, member)].into()), true).await?;
-        if node != self.node_id() {
-            // openraft goes on calling the former address until another term begins.
-            let handed_over = self.transfer_leadership(None).await;
-            tracing::info!(node = node.0, peer_address, ?handed_over, "a member has another address");
-        }
+        tracing::info!(node = node.0, peer_address, "a member has another address");
         Ok(())
     }
 
@@ -610,6 +606,11 @@ impl Inner {
                 | ChangeMembershipError::UnsupportedMembershipTransition(_)
                 | ChangeMembershipError::NodeMetadataChanged(_)
                 | ChangeMembershipError::EmptyMembership(_) => MembershipError::Busy,
+                ChangeMembershipError::UnprovenReadWriteIntersection(_)
+                | ChangeMembershipError::WriteVoterWithoutReceiveLogs(_)
+                | ChangeMembershipError::UserDefined(_) => {
+                    unreachable!("members are plain voters and learners: {error}")
+                }
             },
             RaftError::APIError(ClientWriteError::PreconditionFailed(_)) => MembershipError::Busy,
             RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) | RaftError::Fatal(_) => {

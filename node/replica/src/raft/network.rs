@@ -7,30 +7,27 @@
 //!   stream of requests, so a dead peer that was dialled first would be dialled in a hot loop.
 //! - NET-2 every call names both ends (IDENT-1).
 //! - NET-3 keep-alive notices a peer that falls silent, on every open stream.
-//! - NET-4 a stream that reaches purged entries ends with an error (LOG-4), because
-//!   the peer needs a snapshot.
 //! - NET-5 a request that only tells how far the log is committed waits a moment for entries, which tell it too.
-//! - NET-6 each answer is recorded with the sending of its own request (CONFIRM-1).
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use belfry_internal as pb;
 use belfry_internal::raft_service_client::RaftServiceClient;
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt as _, future, stream};
+use futures_util::{Stream, StreamExt as _, stream};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{
     Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
 };
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, OptionalSend, RaftNetworkFactory};
 use tokio::time::{Instant, timeout_at};
@@ -39,11 +36,9 @@ use tonic::{Code, Request, Status};
 
 use super::Member;
 use super::config::RaftConfig;
-use super::confirmations::{Confirmations, Sent};
 use super::convert::{self, MalformedMessage};
 use super::heartbeat_stream::Standing;
 use super::identity::Identity;
-use super::log::Gone;
 use super::reversion::Acknowledged;
 use super::snapshot::{SnapshotData, SnapshotFile};
 use super::types::{RpcError, Snapshot, TypeConfig, Vote};
@@ -89,8 +84,6 @@ pub(super) struct Network {
     config: Arc<RaftConfig>,
     identity: Arc<Identity>,
     offload: Offload,
-    gone: Gone,
-    pub(super) confirmations: Confirmations,
     /// A sorted map drops its connections in the same order each time, so that simulations repeat.
     channels: Arc<Mutex<BTreeMap<(Lane, String), Channel>>>,
     /// The last refusal of each member. It is logged once, not with every heartbeat.
@@ -98,21 +91,8 @@ pub(super) struct Network {
 }
 
 impl Network {
-    pub(super) fn new(
-        config: Arc<RaftConfig>,
-        identity: Arc<Identity>,
-        offload: Offload,
-        gone: Gone,
-    ) -> Self {
-        Self {
-            config,
-            identity,
-            offload,
-            gone,
-            confirmations: Confirmations::default(),
-            channels: Arc::default(),
-            refusals: Arc::default(),
-        }
+    pub(super) fn new(config: Arc<RaftConfig>, identity: Arc<Identity>, offload: Offload) -> Self {
+        Self { config, identity, offload, channels: Arc::default(), refusals: Arc::default() }
     }
 
     fn connection(&self, lane: Lane, target: u64, member: &Member) -> Connection {
@@ -126,9 +106,7 @@ impl Network {
             member: member.clone(),
             identity: self.identity.clone(),
             offload: self.offload.clone(),
-            // A heartbeat carries no entries.
-            gone: if lane == Lane::Log { self.gone.clone() } else { Gone::default() },
-            confirmations: self.confirmations.clone(),
+            setup_timeout: self.config.election_timeout_min.max(SETUP_TIMEOUT_MIN),
             acknowledged: Arc::default(),
             refusals: self.refusals.clone(),
             client: channel.ok().map(client),
@@ -226,8 +204,8 @@ pub(super) struct Connection {
     member: Member,
     identity: Arc<Identity>,
     offload: Offload,
-    gone: Gone,
-    confirmations: Confirmations,
+    /// Longest setup of a stream. An open stream has no deadline: keep-alive notices its silence (NET-3).
+    setup_timeout: Duration,
     /// The last index that the member has acknowledged on this lane.
     acknowledged: Arc<AtomicU64>,
     refusals: Arc<Mutex<BTreeMap<u64, String>>>,
@@ -262,10 +240,8 @@ impl Connection {
     async fn beat(
         &mut self,
         heartbeat: AppendEntriesRequest<TypeConfig>,
-        setup: Duration,
-    ) -> Result<StreamAppendResult<TypeConfig>, RpcError> {
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
         let leader = heartbeat.vote.leader_id;
-        let sent = self.confirmations.sending(leader);
         // A heartbeat begins where the member's log is known to match.
         let acknowledged = Acknowledged { leader, index: heartbeat.prev_log_id.map_or(0, |id| id.index) };
         let heartbeat = convert::append_request_to_wire(heartbeat);
@@ -276,7 +252,7 @@ impl Connection {
         let answered = match known {
             Some(answered) => answered,
             None => {
-                let (mut call, error_of) = (self.request(()), self.error_of());
+                let (mut call, error_of, setup) = (self.request(()), self.error_of(), self.setup_timeout);
                 acknowledged.write(call.metadata_mut());
                 let standing = tokio::time::timeout(setup, Standing::open(self.client()?, call, heartbeat))
                     .await
@@ -288,24 +264,7 @@ impl Connection {
         };
         let (standing, answer) = answered;
         self.standing = Some(standing);
-        let answer = convert::append_result(answer).map_err(malformed)?;
-        self.recorder()(sent, &answer);
-        Ok(answer)
-    }
-
-    /// Records what an answer shows (NET-6).
-    fn recorder(&self) -> impl Fn(Sent, &StreamAppendResult<TypeConfig>) + Send + 'static {
-        let (target, confirmations) = (self.target, self.confirmations.clone());
-        let acknowledged = self.acknowledged.clone();
-        move |sent, answer| match answer {
-            Ok(matched) => {
-                acknowledged.fetch_max(matched.map_or(0, |id| id.index), Ordering::Relaxed);
-                confirmations.note(target, sent);
-            }
-            // The member accepts the leader, and lacks the entry before the request.
-            Err(StreamAppendError::Conflict(_)) => confirmations.note(target, sent),
-            Err(StreamAppendError::HigherVote(_)) => {}
-        }
+        convert::append_result(answer).map_err(malformed)
     }
 
     fn error_of(&self) -> impl Fn(Status) -> RpcError + Send + 'static {
@@ -350,8 +309,8 @@ impl NetStreamAppend<TypeConfig> for Connection {
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
-        option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>>
+        _option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -360,51 +319,29 @@ impl NetStreamAppend<TypeConfig> for Connection {
             let Some(first) = input.next().await else {
                 return Ok(Box::pin(stream::empty()) as BoxStream<'s, _>);
             };
-            // A stream has no deadline of its own. This limits its setup, and
-            // keep-alive notices its silence (NET-3).
-            let setup = option.hard_ttl().max(SETUP_TIMEOUT_MIN);
             // openraft sends one heartbeat a stream.
             if self.lane == Lane::Heartbeat {
-                let answer = self.beat(first, setup).await?;
+                let answer = self.beat(first).await?;
                 return Ok(Box::pin(stream::iter([Ok(answer)])) as BoxStream<'s, _>);
             }
             let leader = first.vote.leader_id;
-            let purged = Arc::new(AtomicBool::new(false));
-            let input = stream::iter([first]).chain(with_commits(input));
-            let input = until_purged(input, self.gone.clone(), purged.clone());
-            // Flow control limits the requests that have no answer yet.
-            let unanswered = Arc::new(Mutex::new(VecDeque::new()));
-            let (sending, confirmations) = (unanswered.clone(), self.confirmations.clone());
-            let input = input.map(move |request| {
-                sending
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .push_back(confirmations.sending(leader));
-                convert::append_request_to_wire(request)
-            });
+            let input = stream::iter([first]).chain(with_commits(input)).map(convert::append_request_to_wire);
             let mut request = self.request(input);
             Acknowledged { leader, index: self.acknowledged.load(Ordering::Relaxed) }
                 .write(request.metadata_mut());
-            let (error_of, record) = (self.error_of(), self.recorder());
-            let response = tokio::time::timeout(setup, self.client()?.append(request))
+            let (error_of, acknowledged) = (self.error_of(), self.acknowledged.clone());
+            let response = tokio::time::timeout(self.setup_timeout, self.client()?.append(request))
                 .await
                 .map_err(|_| not_accepted())?
                 .map_err(&error_of)?;
             let output = response.into_inner().map(move |item| {
                 let answer = convert::append_result(item.map_err(&error_of)?).map_err(malformed)?;
-                let sent = unanswered.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
-                record(
-                    sent.ok_or_else(|| network_error("the member answered more than it was asked"))?,
-                    &answer,
-                );
+                if let Ok(Some(matched)) = &answer {
+                    acknowledged.fetch_max(matched.index, Ordering::Relaxed);
+                }
                 Ok(answer)
             });
-            let target = self.target;
-            let end = stream::once(async move {
-                let purged = purged.load(Ordering::Acquire);
-                purged.then(|| Err(unreachable(format!("node {target} needs a snapshot: the log is purged"))))
-            });
-            Ok(Box::pin(output.chain(end.filter_map(future::ready))) as BoxStream<'s, _>)
+            Ok(Box::pin(output) as BoxStream<'s, _>)
         })
     }
 }
@@ -429,24 +366,6 @@ fn with_commits(
             wait = if is_busy { BUSY_COMMIT_WAIT } else { COMMIT_WAIT };
         }
         Some((next, (requests, entries_at, wait)))
-    })
-}
-
-/// Passes requests on until one would have carried purged entries, and then sets `purged` (NET-4). A
-/// request looks the same if it only tells a peer that waits for its snapshot how far the log is
-/// committed. Ending that stream is no loss.
-fn until_purged(
-    requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>>,
-    gone: Gone,
-    purged: Arc<AtomicBool>,
-) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> {
-    requests.take_while(move |request| {
-        let next = request.prev_log_id.as_ref().map_or(0, |id| id.index + 1);
-        let is_purged = request.entries.is_empty() && gone.covers(next);
-        if is_purged {
-            purged.store(true, Ordering::Release);
-        }
-        future::ready(!is_purged)
     })
 }
 
@@ -612,22 +531,6 @@ mod tests {
         for (index, wait) in (0..).zip([COMMIT_WAIT, BUSY_COMMIT_WAIT, COMMIT_WAIT]) {
             assert_eq!(wait_of(index, 1).await, Duration::ZERO, "entries never wait");
             assert_eq!(wait_of(index + 1, 0).await, wait);
-        }
-    }
-
-    #[tokio::test]
-    async fn net_4_a_stream_ends_where_the_log_is_purged() {
-        let gone = Gone::default();
-        gone.note(5);
-        for (requests, passed, is_purged) in [
-            (vec![request(3, 1), request(4, 0), request(6, 1)], 1, true),
-            // The requests reach the end of the log, and then tell only how far it is committed.
-            (vec![request(5, 2), request(7, 0)], 2, false),
-        ] {
-            let purged = Arc::new(AtomicBool::new(false));
-            let sent = until_purged(stream::iter(requests), gone.clone(), purged.clone());
-            assert_eq!(sent.count().await, passed);
-            assert_eq!(purged.load(Ordering::Acquire), is_purged);
         }
     }
 }

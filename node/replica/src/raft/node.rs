@@ -16,7 +16,6 @@ use super::convert;
 use super::failover::Succession;
 use super::failure_detector::{Answers, Heard};
 use super::fault::{Fault, Faults};
-use super::heartbeat::Pulse;
 use super::identity::{Identity, IdentityPort};
 use super::joining::{self, Belongs, Joining};
 use super::leadership::{Leadership, LeadershipWatch};
@@ -123,7 +122,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
     let shared = Shared::new(replicated, config.checkpoint_dirty_blocks_max);
     let faults = Faults::new();
     let log = RaftLog::new(stores.log, faults.clone());
-    let network = Network::new(config.clone(), identity.clone(), stores.offload.clone(), log.gone().clone());
+    let network = Network::new(config.clone(), identity.clone(), stores.offload.clone());
     let machine =
         Machine { shared: shared.clone(), checkpoints: checkpoints.clone(), faults: faults.clone() };
     let raft = Box::pin(Raft::new(config.node_id.0, openraft_config, network.clone(), log.clone(), machine));
@@ -206,26 +205,14 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         network: network.clone(),
         heard: heard.clone(),
     };
-    let confirmations = network.confirmations.clone();
     let bootstrap =
         Bootstrap { config: config.clone(), identity, raft: raft.clone(), network, faults: faults.clone() };
     let packer = packer::run(shared.clone());
     let checkpointer = Checkpointer { raft: raft.clone(), config: config.clone(), shared, checkpoints, log };
     let by_itself = !config.join.is_empty();
-    let pulse = Pulse { raft: raft.clone(), config: config.clone(), heard: heard.clone() };
     let owner = owner(faults.clone(), stopping.clone());
-    let watch = LeadershipWatch {
-        raft,
-        config,
-        faults,
-        heard,
-        answers,
-        confirmations,
-        belongs,
-        rivals,
-        published,
-        changed_at,
-    };
+    let watch =
+        LeadershipWatch { raft, config, faults, heard, answers, belongs, rivals, published, changed_at };
 
     let replica = Replica { inner: inner.clone() };
     let membership = async move {
@@ -246,7 +233,6 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         ("packer", packer.boxed()),
         ("proposer", proposer::run(inner.raft.clone(), of_leader, of_callers).boxed()),
         ("barriers", inner.clone().serve_barriers(asked).boxed()),
-        ("pulse", pulse.run().boxed()),
         ("succession", succession.run().boxed()),
         ("API dials", reachability::dial(replica.clone()).boxed()),
         ("API guard", reachability::guard(replica.clone()).boxed()),

@@ -23,6 +23,7 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use openraft::errors::ClientWriteError;
+use openraft::raft::WriteOption;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
@@ -101,7 +102,9 @@ pub(super) async fn run(
             .into_iter()
             .map(|Group { commands, answers, .. }| (Proposal::of_group(commands), answers))
             .unzip();
-        let Ok(mut results) = raft.client_write_many(proposals).await else { continue };
+        let Ok(mut results) = raft.client_write_many(proposals, WriteOption::default()).await else {
+            continue;
+        };
         under_way.push(async move {
             for answers in answers {
                 let Some(Ok(result)) = results.next().await else { return };

@@ -1,4 +1,6 @@
 //! The handle to consensus for the rest of the server: propose, read, watch leadership.
+//!
+//! - CONFIRM-1 a barrier succeeds only if a quorum has answered requests that were sent after the barrier began.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,6 +8,7 @@ use std::time::Duration;
 use belfry_core::{Applied, Command, LogPosition, ScheduleKey, State, UnixMillis};
 use bytes::Bytes;
 use futures_util::future::join_all;
+use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::metrics::WaitError;
@@ -620,7 +623,8 @@ impl Inner {
     }
 
     async fn barrier(&self) -> Result<(), ProposeError> {
-        let barrier = self.network.confirmations.barrier(&self.raft);
+        // CONFIRM-1. A lease would be cheaper, but is not safe across restarts and jumps of the clock.
+        let barrier = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
         match tokio::time::timeout(self.config.propose_timeout, barrier).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {

@@ -3,8 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use openraft::{AsyncRuntime, OptionalSend};
-use openraft_rt_tokio::TokioRuntime;
+use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 

@@ -63,7 +63,7 @@ impl Replica {
         let file = loop {
             self.checkpoint_reaches(wanted).await?;
             let applied = inner.checkpoints.head().and_then(|head| head.applied);
-            match inner.checkpoints.clone().write_snapshot(applied, None).await {
+            match inner.checkpoints.clone().write_snapshot(applied).await {
                 Ok(file) => break file,
                 Err(_moved_on) if tries < TRIES => tries += 1,
                 Err(error) => return Err(SavingError::Disk(error)),

@@ -10,6 +10,7 @@ use belfry_internal as pb;
 use belfry_internal::raft_service_server::{RaftService, RaftServiceServer};
 use futures_util::{Stream, StreamExt as _, stream};
 use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::VoteRequest;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
@@ -28,7 +29,7 @@ use super::reversion::Acknowledged;
 use super::snapshot::{SnapshotData, SnapshotFile, TemporaryPath};
 use super::split_brain::Lineage;
 use super::state_machine::Shared;
-use super::types::{Membership, Raft, Snapshot, SnapshotMeta};
+use super::types::{Membership, Raft, Snapshot, SnapshotMeta, TypeConfig};
 use crate::release::Release;
 
 const STOPPING: &str = "this node is stopping";
@@ -87,6 +88,15 @@ impl Peer {
         Ok(request.into_inner())
     }
 
+    async fn vote_request(
+        &self,
+        request: Request<pb::VoteRequest>,
+    ) -> Result<VoteRequest<TypeConfig>, Status> {
+        let request = self.admit(request).await?;
+        let own = self.parts.raft.server_metrics().borrow_watched().vote;
+        convert::vote_request(request, own).map_err(malformed)
+    }
+
     /// Ends this node if it has lost entries that it acknowledged (REVERT-1).
     fn check_log(&self, acknowledged: Acknowledged) -> Result<(), Status> {
         // The installation of a snapshot removes entries before it has applied them.
@@ -141,7 +151,7 @@ fn stopped(error: impl std::fmt::Display) -> Status {
 #[tonic::async_trait]
 impl RaftService for Peer {
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
-        let request = convert::vote_request(self.admit(request).await?).map_err(malformed)?;
+        let request = self.vote_request(request).await?;
         let response = self.parts.raft.vote(request).await.map_err(stopped)?;
         Ok(Response::new(convert::vote_response_to_wire(&response)))
     }
@@ -150,7 +160,7 @@ impl RaftService for Peer {
         &self,
         request: Request<pb::VoteRequest>,
     ) -> Result<Response<pb::VoteResponse>, Status> {
-        let request = convert::vote_request(self.admit(request).await?).map_err(malformed)?;
+        let request = self.vote_request(request).await?;
         let mut response = self.parts.raft.pre_vote(request).await.map_err(stopped)?;
         // SUCCEED-1.
         response.vote_granted &=
@@ -272,7 +282,7 @@ impl RaftService for Peer {
 
 fn readable(
     item: Result<pb::AppendRequest, Status>,
-) -> Option<openraft::raft::AppendEntriesRequest<super::types::TypeConfig>> {
+) -> Option<openraft::raft::AppendEntriesRequest<TypeConfig>> {
     match item.map(convert::append_request) {
         Ok(Ok(request)) => Some(request),
         Ok(Err(error)) => {

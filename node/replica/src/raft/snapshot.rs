@@ -18,9 +18,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::sync::OwnedMutexGuard;
 
-use super::checkpoint::{BlockDigests, Checkpoints, Head, corrupt};
+use super::checkpoint::{Checkpoints, Head, corrupt};
 use super::types::LogId;
 use crate::store::BlockKey;
 
@@ -253,22 +252,18 @@ pub(super) struct SnapshotData(Source);
 
 #[derive(Debug)]
 enum Source {
-    /// The durable checkpoint at this position. The guard keeps it there until the file is written.
+    /// The durable checkpoint at this position. It holds no lock, because openraft may build another
+    /// snapshot while it keeps this one.
     Checkpoint {
         checkpoints: Arc<Checkpoints>,
         applied: Option<LogId>,
-        digests: Option<OwnedMutexGuard<BlockDigests>>,
     },
     File(Arc<SnapshotFile>),
 }
 
 impl SnapshotData {
-    pub(super) fn of_checkpoint(
-        checkpoints: Arc<Checkpoints>,
-        applied: Option<LogId>,
-        digests: Option<OwnedMutexGuard<BlockDigests>>,
-    ) -> Self {
-        Self(Source::Checkpoint { checkpoints, applied, digests })
+    pub(super) fn of_checkpoint(checkpoints: Arc<Checkpoints>, applied: Option<LogId>) -> Self {
+        Self(Source::Checkpoint { checkpoints, applied })
     }
 
     pub(super) fn of_file(file: Arc<SnapshotFile>) -> Self {
@@ -279,9 +274,7 @@ impl SnapshotData {
     pub(super) async fn into_file(self) -> io::Result<Arc<SnapshotFile>> {
         match self.0 {
             Source::File(file) => Ok(file),
-            Source::Checkpoint { checkpoints, applied, digests } => {
-                checkpoints.write_snapshot(applied, digests).await
-            }
+            Source::Checkpoint { checkpoints, applied } => checkpoints.write_snapshot(applied).await,
         }
     }
 }

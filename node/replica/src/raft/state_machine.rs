@@ -350,10 +350,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        // Take the digests first: the head cannot change while they are held.
-        let digests = self.checkpoints.try_digests();
         let Some(head) = self.checkpoints.head() else { return Ok(None) };
-        let snapshot = SnapshotData::of_checkpoint(self.checkpoints.clone(), head.applied, digests);
+        let snapshot = SnapshotData::of_checkpoint(self.checkpoints.clone(), head.applied);
         Ok(Some(Snapshot { meta: meta_of(&head), snapshot }))
     }
 }
@@ -364,7 +362,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         let head = self.faults.watch(self.checkpoints.save(&self.shared).await)?;
-        let snapshot = SnapshotData::of_checkpoint(self.checkpoints.clone(), head.applied, None);
+        let snapshot = SnapshotData::of_checkpoint(self.checkpoints.clone(), head.applied);
         Ok(Snapshot { meta: meta_of(&head), snapshot })
     }
 }

@@ -1,6 +1,12 @@
 //! Handovers of leadership, and nodes that must not come back.
 
-use super::super::{Fault, Intent, Leadership, MembershipError, NodeId, TransferError};
+use std::collections::BTreeMap;
+
+use openraft::EntryPayload;
+use openraft::async_runtime::WatchReceiver as _;
+
+use super::super::types::Membership;
+use super::super::{Fault, Leadership, NodeId, TransferError};
 use super::cluster::{Cluster, has, reached};
 use super::site::{Disk, Site};
 use super::{create, eventually, look_again_soon};
@@ -53,7 +59,12 @@ async fn member_5_a_change_that_was_left_half_done_is_finished() {
     let (leaves, stays) = (old % 3 + 1, (old + 1) % 3 + 1);
     // The change needs a majority of the new members, and one of these two writes nothing any more.
     cluster.site(stays).disk.twin_mut().log.hold();
-    let removed = tokio::spawn(async move { leader.remove_member(NodeId(leaves), Intent::Act).await });
+    // Older releases remove a voter by two entries. This is the first of them.
+    let raft = leader.inner.raft.clone();
+    let before = raft.metrics().borrow_watched().membership_config.membership().clone();
+    let members: BTreeMap<_, _> = before.nodes().map(|(id, member)| (*id, member.clone())).collect();
+    let joint = Membership::new(vec![[1, 2, 3].into(), [old, stays].into()], members).unwrap();
+    let removed = tokio::spawn(async move { raft.append_membership(joint, EntryPayload::Blank, []).await });
     let halved = cluster.replica(leaves);
     let has_entry = async {
         while !halved.inner.is_changing_members() {
@@ -65,7 +76,7 @@ async fn member_5_a_change_that_was_left_half_done_is_finished() {
     cluster.stop(stays).await;
     cluster.stop(old).await;
     let refused = eventually("the caller to be told", removed).await.unwrap();
-    assert!(matches!(refused, Err(MembershipError::Propose(_))), "{refused:?}");
+    assert!(refused.is_err(), "{refused:?}");
 
     cluster.begin(stays).await;
     cluster.begin(old).await;

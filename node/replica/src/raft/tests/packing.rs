@@ -91,7 +91,7 @@ async fn blocks_that_are_not_compressed_stay_readable() {
 
     // A snapshot for a member that was away for long has both kinds, too.
     let applied = node.shared.applied();
-    let snapshot = node.checkpoints.clone().write_snapshot(applied, None).await.unwrap();
+    let snapshot = node.checkpoints.clone().write_snapshot(applied).await.unwrap();
     let away = Node::open(Arc::default());
     away.checkpoints.install(snapshot, &away.shared).await.unwrap();
     assert_eq!(away.shared.read(State::digest), node.shared.read(State::digest));
