@@ -3,6 +3,7 @@
 # write. The feature level rises on the way. Executors and clients are of this release from the beginning. The script ends
 # with an error at the first run that is lost or doubled, and at the first call that fails.
 # The load has chains and items: from the start if the former release knows them, and otherwise after the first round.
+# Then a cluster stays mixed of both releases, through hand-overs, elections, conflicting logs and snapshots (src/mixed.rs).
 # Usage: tests/upgrade.sh COMMIT [options of the program `rolling`]
 set -euo pipefail
 
@@ -18,3 +19,4 @@ former=$target/upgrade
 (cd "$scratch/tree" && CARGO_TARGET_DIR=$former cargo build --release --locked -p belfry-cli --bin belfry)
 (cd "$root" && cargo build --release --locked -p belfry-cli --bin belfry -p belfry-tests --bin rolling)
 "$target/release/rolling" --from "$former/release/belfry" "$@"
+"$target/release/rolling" mixed "$former/release/belfry"

@@ -8,6 +8,7 @@
 //!   delays.
 //! - [`disk`] is a disk that gets full, and files that are damaged.
 //! - [`rolling`] is a rolling deploy under load, with an [`executor`] of its own. [`chain`] adds chains and items to it.
+//! - [`mixed`] is a cluster of two releases, through elections and snapshots.
 //! - [`journal`] is a file to which every run appends a line. It shows the real runs, independently of the
 //!   ledger.
 //! - [`ledger`] reads the rows of a cluster through the SDK, [`judge`] compares them with the journal.
@@ -36,6 +37,7 @@ pub mod judge;
 pub mod kubernetes;
 pub mod ledger;
 pub mod limits;
+pub mod mixed;
 pub mod netns;
 pub mod prefix;
 pub mod provider;

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use belfry_tests::executor::{self, ExecutorOptions};
+use belfry_tests::mixed::{self, Protection};
 use belfry_tests::rolling::{Deploy, deploy};
 use belfry_tests::securing;
 use clap::{Parser, Subcommand};
@@ -41,6 +42,11 @@ struct Options {
 enum Command {
     /// An executor for this program, which starts it by itself.
     Executor(ExecutorOptions),
+    /// Keep the cluster mixed instead, through hand-overs, elections and snapshots, without a key and with one.
+    Mixed {
+        /// The `belfry` of a former release.
+        former: PathBuf,
+    },
 }
 
 #[tokio::main]
@@ -48,6 +54,13 @@ async fn main() -> anyhow::Result<()> {
     let Options { command, schedules, rounds, from, secure, clients } = Options::parse();
     match command {
         Some(Command::Executor(options)) => executor::run(options).await,
+        Some(Command::Mixed { former }) => {
+            for protection in [Protection::None, Protection::Key] {
+                let played = Box::pin(mixed::play(&former, protection)).await;
+                played.with_context(|| format!("a mixed cluster, protection {protection:?}"))?;
+            }
+            Ok(())
+        }
         None if secure => {
             let program = std::env::current_exe()?;
             let report = Box::pin(securing::secure(&program, from, schedules)).await?;
