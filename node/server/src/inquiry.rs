@@ -436,7 +436,7 @@ impl Inquiry {
                 is_away,
                 silent_for: member.silent_for,
                 clock_ahead_ms: ahead(member.id.0, is_away),
-                low_disk_bytes: self.replica.low_disk_bytes(member.id),
+                low_disk_bytes: self.replica.disk(member.id).low_bytes,
             }
         };
         status.members.iter().map(node).collect()

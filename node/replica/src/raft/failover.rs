@@ -86,7 +86,8 @@ impl Succession {
         let lease = self.config.election_timeout_max;
         let until = Instant::now() + lease;
         for successor in successors.iter().cycle() {
-            let has_voted = self.raft.server_metrics().borrow_watched().vote != vote;
+            // Ask the core. Its metrics show a vote only once it is stored, and each turn until then would start another election.
+            let has_voted = self.raft.with_raft_state(move |state| *state.vote_ref() != vote).await?;
             if has_voted || self.heard.was_suspected_wrongly(lease) || Instant::now() > until {
                 break;
             }

@@ -132,9 +132,17 @@ struct Answer {
     round_trip: Option<Duration>,
     /// Answers in a row that took too long for a leader to last.
     slow: u32,
-    /// The free bytes of its disk, if that was nearly full at its last answer.
-    low_disk_bytes: Option<u64>,
+    disk: DiskTrouble,
     release: Release,
+}
+
+/// The troubles of a node's disk.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct DiskTrouble {
+    /// The free bytes, if the disk is nearly full.
+    pub low_bytes: Option<u64>,
+    /// The time of a sync of the log, if the disk is slow.
+    pub slow_sync: Option<Duration>,
 }
 
 /// Slow answers in a row that show a long way rather than a busy moment.
@@ -160,7 +168,7 @@ impl Answers {
             last: None,
             round_trip,
             slow: 0,
-            low_disk_bytes: None,
+            disk: DiskTrouble::default(),
             release: Release::default(),
         });
         answer.round_trip = round_trip;
@@ -170,13 +178,13 @@ impl Answers {
     }
 
     /// Records what the member's last answer says of its disk.
-    pub(super) fn note_disk(&self, node: u64, low_disk_bytes: Option<u64>) {
-        self.lock().entry(node).and_modify(|answer| answer.low_disk_bytes = low_disk_bytes);
+    pub(super) fn note_disk(&self, node: u64, disk: DiskTrouble) {
+        self.lock().entry(node).and_modify(|answer| answer.disk = disk);
     }
 
-    /// The free bytes of the member's disk, if that is nearly full.
-    pub(super) fn low_disk_bytes(&self, node: u64) -> Option<u64> {
-        self.lock().get(&node)?.low_disk_bytes
+    /// The troubles of the member's disk at its last answer.
+    pub(super) fn disk(&self, node: u64) -> DiskTrouble {
+        self.lock().get(&node).map(|answer| answer.disk).unwrap_or_default()
     }
 
     /// Records the release that the member's last answer names.

@@ -12,15 +12,17 @@ use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::time::Duration;
 
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
 
 use super::convert;
 use super::fault::Faults;
 use super::latency::LatencyHistogram;
+use super::syncs::Syncs;
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use crate::store::{Durable, LogEntry, LogPort};
 
@@ -32,11 +34,21 @@ const REPLICATE_BYTES_MAX: usize = 2 << 20;
 pub(super) struct RaftLog {
     port: Arc<dyn LogPort>,
     sync_latency: Arc<LatencyHistogram>,
+    syncs: Syncs,
+    core_write: watch::Sender<CoreWrite>,
     appended_bytes: Arc<AtomicU64>,
     appends: Arc<AtomicU64>,
     durable_appends: Arc<AtomicU64>,
     sizes: Arc<Mutex<Sizes>>,
     faults: Faults,
+}
+
+/// The last write that openraft's core has waited for: a vote or a truncation. The core answers nothing meanwhile.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum CoreWrite {
+    None,
+    UnderWay,
+    Ended { at: Instant, taken: Duration },
 }
 
 impl RaftLog {
@@ -45,6 +57,8 @@ impl RaftLog {
         Self {
             port,
             sync_latency: Arc::default(),
+            syncs: Syncs::new(),
+            core_write: watch::Sender::new(CoreWrite::None),
             appended_bytes: Arc::default(),
             appends: Arc::default(),
             durable_appends: Arc::default(),
@@ -60,6 +74,16 @@ impl RaftLog {
     /// The time that appends took to become durable.
     pub(super) fn sync_latency(&self) -> &Arc<LatencyHistogram> {
         &self.sync_latency
+    }
+
+    /// The time of a sync, if the disk is slow.
+    pub(super) fn slow_sync(&self) -> Option<Duration> {
+        self.syncs.slow()
+    }
+
+    /// The last write that the core has waited for, and every change of it.
+    pub(super) fn core_write(&self) -> watch::Receiver<CoreWrite> {
+        self.core_write.subscribe()
     }
 
     /// Bytes of all entries appended since the start.
@@ -89,9 +113,14 @@ impl RaftLog {
             // The receiver is gone only when the node is going down.
             done.send(result).ok();
         };
+        let asked_at = self.syncs.begin();
+        self.core_write.send_replace(CoreWrite::UnderWay);
         ask(&*self.port, Box::new(durable));
+        let written = wait.await;
+        self.syncs.end(asked_at);
+        self.core_write.send_replace(CoreWrite::Ended { at: Instant::now(), taken: asked_at.elapsed() });
         let closed = || Err(io::Error::other("the log was closed before the change was durable"));
-        self.faults.watch(wait.await.unwrap_or_else(|_| closed()))
+        self.faults.watch(written.unwrap_or_else(|_| closed()))
     }
 
     fn read(&self, from: u64, to_exclusive: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
@@ -177,11 +206,12 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
             self.appended_bytes.fetch_add(bytes, Ordering::Relaxed);
             self.sizes().append(last.id.index, bytes);
         }
-        let (latency, faults) = (self.sync_latency.clone(), self.faults.clone());
-        let (asked_at, durable_appends) = (Instant::now(), self.durable_appends.clone());
+        let (latency, syncs, faults) = (self.sync_latency.clone(), self.syncs.clone(), self.faults.clone());
+        let (asked_at, durable_appends) = (syncs.begin(), self.durable_appends.clone());
         self.appends.fetch_add(1, Ordering::Relaxed);
         let durable: Durable = Box::new(move |result| {
             durable_appends.fetch_add(1, Ordering::Relaxed);
+            syncs.end(asked_at);
             latency.record(asked_at.elapsed());
             callback.io_completed(faults.watch(result));
         });

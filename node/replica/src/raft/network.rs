@@ -107,6 +107,7 @@ impl Network {
             identity: self.identity.clone(),
             offload: self.offload.clone(),
             setup_timeout: self.config.election_timeout_min.max(SETUP_TIMEOUT_MIN),
+            vote_timeout: self.config.propose_timeout.max(self.config.election_timeout_min),
             acknowledged: Arc::default(),
             refusals: self.refusals.clone(),
             client: channel.ok().map(client),
@@ -206,6 +207,8 @@ pub(super) struct Connection {
     offload: Offload,
     /// Longest setup of a stream. An open stream has no deadline: keep-alive notices its silence (NET-3).
     setup_timeout: Duration,
+    /// Longest wait for a vote. The voter stores it first, which may take as long as a commit.
+    vote_timeout: Duration,
     /// The last index that the member has acknowledged on this lane.
     acknowledged: Arc<AtomicU64>,
     refusals: Arc<Mutex<BTreeMap<u64, String>>>,
@@ -373,9 +376,10 @@ impl NetVote<TypeConfig> for Connection {
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        let request = self.request_within(convert::vote_request_to_wire(&rpc), &option);
+        let mut request = self.request(convert::vote_request_to_wire(&rpc));
+        request.set_timeout(self.vote_timeout);
         let error_of = self.error_of();
         let response = self.client()?.vote(request).await.map_err(error_of)?;
         convert::vote_response(response.into_inner()).map_err(malformed)

@@ -22,6 +22,7 @@ use super::leadership::{Leadership, LeadershipWatch};
 use super::loading::NoThread;
 use super::log::RaftLog;
 use super::network::Network;
+use super::patience::Patience;
 use super::progress::Progress;
 use super::reachability::{self, Ports};
 use super::removal::RemovalWatch;
@@ -207,6 +208,12 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
     };
     let bootstrap =
         Bootstrap { config: config.clone(), identity, raft: raft.clone(), network, faults: faults.clone() };
+    let patience = Patience {
+        raft: raft.clone(),
+        config: config.clone(),
+        answers: answers.clone(),
+        core_write: log.core_write(),
+    };
     let packer = packer::run(shared.clone());
     let checkpointer = Checkpointer { raft: raft.clone(), config: config.clone(), shared, checkpoints, log };
     let by_itself = !config.join.is_empty();
@@ -233,6 +240,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         ("packer", packer.boxed()),
         ("proposer", proposer::run(inner.raft.clone(), of_leader, of_callers).boxed()),
         ("barriers", inner.clone().serve_barriers(asked).boxed()),
+        ("patience", patience.run().boxed()),
         ("succession", succession.run().boxed()),
         ("API dials", reachability::dial(replica.clone()).boxed()),
         ("API guard", reachability::guard(replica.clone()).boxed()),

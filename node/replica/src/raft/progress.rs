@@ -5,6 +5,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::failure_detector::Heard;
 use super::log::RaftLog;
 use super::state_machine::Shared;
@@ -12,6 +14,9 @@ use super::state_machine::Shared;
 /// Time between two looks. Work counts as overdue after one or two of them. A follower in a storm is behind by less
 /// than a second.
 const LOOK_EVERY: Duration = Duration::from_secs(4);
+
+/// Shortest time between two warnings of a slow disk.
+const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// The way in which a node does not keep up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -39,6 +44,35 @@ struct Work {
     index: u64,
 }
 
+/// A line of the log about the disk.
+#[derive(PartialEq, Eq, Debug)]
+enum DiskNews {
+    Slow(Duration),
+    Recovered,
+}
+
+/// The last warning of a slow disk.
+#[derive(Default)]
+struct SlowWarning {
+    at: Option<Instant>,
+    /// True until the recovery is logged.
+    stands: bool,
+}
+
+impl SlowWarning {
+    /// The line to log now, if one is due.
+    fn next(&mut self, slow_sync: Option<Duration>, now: Instant) -> Option<DiskNews> {
+        let Some(taken) = slow_sync else {
+            return std::mem::take(&mut self.stands).then_some(DiskNews::Recovered);
+        };
+        if self.at.is_some_and(|at| now - at < WARN_EVERY) {
+            return None;
+        }
+        *self = Self { at: Some(now), stands: true };
+        Some(DiskNews::Slow(taken))
+    }
+}
+
 /// The progress of this node. Clones share it.
 #[derive(Clone)]
 pub(super) struct Progress {
@@ -55,7 +89,7 @@ impl Progress {
 
     /// Looks again and again, and logs each change.
     pub(super) async fn run(self) {
-        let mut was_stuck = false;
+        let (mut was_stuck, mut warning) = (false, SlowWarning::default());
         loop {
             let asked = Work { appends: self.log.appends(), index: self.heard.committed() };
             tokio::time::sleep(LOOK_EVERY).await;
@@ -67,6 +101,14 @@ impl Progress {
                 (false, None) | (true, Some(_)) => {}
             }
             was_stuck = stuck.is_some();
+            match warning.next(self.log.slow_sync(), Instant::now()) {
+                Some(DiskNews::Slow(taken)) => tracing::warn!(
+                    sync_ms = taken.as_millis(),
+                    "the disk of this node is slow, which can make runs late: check its load and its health"
+                ),
+                Some(DiskNews::Recovered) => tracing::info!("the disk of this node is no longer slow"),
+                None => {}
+            }
         }
     }
 
@@ -106,6 +148,22 @@ mod tests {
         let progress = Progress::new(RaftLog::new(port, Faults::new()), shared, Heard::default());
         tokio::spawn(progress.clone().run());
         progress
+    }
+
+    #[test]
+    fn a_slow_disk_is_logged_once_a_minute_even_if_it_comes_and_goes() {
+        let (start, mut warning, taken) =
+            (Instant::now(), SlowWarning::default(), Duration::from_millis(700));
+        let looks =
+            [(0, false), (4, true), (8, true), (12, false), (16, true), (20, false), (64, true), (124, true)];
+        let lines = looks.into_iter().filter_map(|(second, is_slow)| {
+            Some((second, warning.next(is_slow.then_some(taken), start + Duration::from_secs(second))?))
+        });
+        let slow = || DiskNews::Slow(taken);
+        assert_eq!(
+            lines.collect::<Vec<_>>(),
+            [(4, slow()), (12, DiskNews::Recovered), (64, slow()), (124, slow())]
+        );
     }
 
     #[tokio::test(start_paused = true)]

@@ -21,7 +21,7 @@ use super::changes::ChangeLog;
 use super::checkpoint::Checkpoints;
 use super::config::RaftConfig;
 use super::effects::Effects;
-use super::failure_detector::{self, Answers};
+use super::failure_detector::{self, Answers, DiskTrouble};
 use super::fault::{Fault, Faults};
 use super::identity::Identity;
 use super::joining::Belongs;
@@ -346,10 +346,14 @@ impl Replica {
         self.inner.identity.cluster()
     }
 
-    /// The free bytes of a member's disk, if that is nearly full.
-    pub fn low_disk_bytes(&self, node: NodeId) -> Option<u64> {
-        let Inner { config, answers, .. } = &*self.inner;
-        if node == self.node_id() { config.low_disk_bytes() } else { answers.low_disk_bytes(node.0) }
+    /// The troubles of a member's disk, as far as this node knows them.
+    pub fn disk(&self, node: NodeId) -> DiskTrouble {
+        let Inner { config, answers, log, .. } = &*self.inner;
+        if node == self.node_id() {
+            DiskTrouble { low_bytes: config.low_disk_bytes(), slow_sync: log.slow_sync() }
+        } else {
+            answers.disk(node.0)
+        }
     }
 
     /// The release of a member, as far as this node knows it.
@@ -452,7 +456,8 @@ impl Replica {
             }
             inner.ports.note(node, answer.as_ref().map(|it| it.api_reached.clone()).unwrap_or_default());
             let answer = answer?;
-            inner.answers.note_disk(node, answer.low_disk_bytes);
+            let slow_sync = answer.slow_sync_ms.map(Duration::from_millis);
+            inner.answers.note_disk(node, DiskTrouble { low_bytes: answer.low_disk_bytes, slow_sync });
             inner.answers.note_release(node, Release { version: answer.version, commit: answer.commit });
             let uncertainty = round_trip / 2;
             let wall = UnixMillis(answer.clock_unix_ms);

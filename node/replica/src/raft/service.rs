@@ -268,6 +268,7 @@ impl RaftService for Peer {
             applied_membership: Some(convert::stored_membership_to_wire(&self.parts.shared.membership())),
             clock_unix_ms: self.parts.config.clock.now().0,
             low_disk_bytes: self.parts.config.low_disk_bytes(),
+            slow_sync_ms: self.parts.log.slow_sync().and_then(|taken| taken.as_millis().try_into().ok()),
             api_reached: self.parts.ports.results_of(self.parts.identity.node),
             cluster_keys: self
                 .parts
