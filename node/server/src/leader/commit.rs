@@ -20,6 +20,7 @@ use belfry_core::command::{
 use belfry_core::{AttemptNo, Feature, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use super::dispatch::SessionId;
 use super::dispatch_loop::Event;
@@ -147,6 +148,8 @@ async fn commit_begins(shared: &Shared, batch: Vec<BeginBatch>, events: &mpsc::S
         batch.outbox.send(pb::executor_reply::Message::BeginReplies(pb::BeginReplies { replies }));
         if !refused.is_empty() {
             shared.metrics.count_begins_refused(refused.len() as u64);
+            let (at, now) = (shared.clock.now(), Instant::now());
+            shared.replica.read(|state| shared.right_of_way.note_refused(state, &refused, at, now));
             // The dispatcher offers a refused run again if it may still begin.
             let event = Event::Refused { session: batch.session, runs: refused };
             if events.send(event).await.is_err() {

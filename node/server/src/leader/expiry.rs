@@ -120,6 +120,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
             let action = Action::EndPauses(pauses);
             shared.propose("end pauses", &Command { now, request: None, note: None, action }).await;
         }
+        shared.right_of_way.forget_ended(instant);
         if instant.saturating_duration_since(forgotten_at) >= FORGET_EVERY {
             forgotten_at = instant;
             forget_silent(&shared, instant);

@@ -38,6 +38,7 @@ mod pace;
 mod reconcile;
 mod refused;
 pub(crate) mod resealing;
+mod right_of_way;
 mod rolling;
 mod rosters;
 mod session;
@@ -154,6 +155,7 @@ struct Shared {
     /// The output of running attempts, for readers.
     tails: Arc<Tails>,
     refused: refused::Refused,
+    right_of_way: right_of_way::RightOfWay,
 }
 
 impl Shared {
@@ -298,6 +300,7 @@ impl Leader {
             extended: latest_notes::LatestNotes::default(),
             tails: Arc::default(),
             refused: refused::Refused::default(),
+            right_of_way: right_of_way::RightOfWay::default(),
         });
         let (events, events_in) = mpsc::channel(EVENTS_MAX);
         let (begins, begins_in) = inbox::open();

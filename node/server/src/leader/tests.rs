@@ -57,6 +57,7 @@ fn shared(replica: Replica) -> Shared {
         progress: Default::default(),
         extended: Default::default(),
         refused: Default::default(),
+        right_of_way: Default::default(),
         tails: Arc::default(),
     }
 }

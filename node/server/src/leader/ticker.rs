@@ -20,6 +20,7 @@ use belfry_core::{Definition, DrawnId, Generation, Revision, Schedule, ScheduleI
 use bytes::Bytes;
 
 use self::searches::{Handover, Search};
+use super::right_of_way::Held;
 use super::{Shared, Watchdog, pace};
 use crate::names;
 use crate::timings::{Calendars, CompiledTiming, TimingFault, Timings, occurrences, spread_for};
@@ -168,7 +169,9 @@ pub(super) async fn run(shared: Arc<Shared>, watchdog: Arc<Watchdog>, mut handov
             }
         }
         let now = shared.clock.now();
-        let (due, next) = shared.replica.read(|state| collect(state, timings, now, batch, &mut left_out));
+        let mut held = Held::new(&shared.right_of_way);
+        let (due, next) =
+            shared.replica.read(|state| collect(state, timings, now, batch, &mut left_out, &mut held));
         let is_full = due.len() == batch;
         if !due.is_empty() {
             let pace = pace::FIRES.begin();
@@ -195,6 +198,7 @@ pub(super) async fn run(shared: Arc<Shared>, watchdog: Arc<Watchdog>, mut handov
         }
         watchdog.note_round();
         let sleep = next.map_or(SLEEP_MAX, |next| next.since(now).min(SLEEP_MAX));
+        let sleep = held.first_end().map_or(sleep, |left| left.min(sleep));
         tokio::select! {
             biased;
             changed = applied.changed() => if changed.is_err() { return },
@@ -226,9 +230,10 @@ fn collect(
     now: UnixMillis,
     batch_max: usize,
     left_out: &mut LeftOut,
+    held: &mut Held<'_>,
 ) -> (Vec<DueSchedule>, Option<UnixMillis>) {
     let mut due = Vec::new();
-    let mut look = |due| look_at(state, timings, due, left_out);
+    let mut look = |due| if held.holds(state, due) { None } else { look_at(state, timings, due, left_out) };
     let mut earliest = state.due().until(now).peekable();
     let earliest_max = batch_max - batch_max / LATEST_PART;
     while due.len() < earliest_max {
@@ -248,7 +253,7 @@ fn collect(
             left_out.contains_key(&(id, schedule.generation)) || state.awaits_chores(schedule)
         })
     };
-    let mut rest = state.due().all().filter(|(_, id)| !is_left_out(*id));
+    let mut rest = state.due().all().filter(|(_, id)| !is_left_out(*id) && !held.contains(*id));
     (due, rest.next().map(|(at, _)| at))
 }
 
@@ -613,7 +618,14 @@ mod tests {
     }
 
     fn collected(state: &State, batch_max: usize) -> Vec<(i64, u64)> {
-        let (due, _) = collect(state, &Timings::default(), UnixMillis(5000), batch_max, &mut LeftOut::new());
+        let (due, _) = collect(
+            state,
+            &Timings::default(),
+            UnixMillis(5000),
+            batch_max,
+            &mut LeftOut::new(),
+            &mut Held::default(),
+        );
         due.iter().map(|due| (due.nominal_at.0, due.id.0)).collect()
     }
 
@@ -646,11 +658,13 @@ mod tests {
     fn a_faulty_schedule_keeps_nobody_else_waiting() {
         let state = state([1000, 9000]);
         let mut left_out = LeftOut::from([((ScheduleId(1), Generation(1)), None)]);
-        let (due, next) = collect(&state, &Timings::default(), UnixMillis(5000), 100, &mut left_out);
+        let (due, next) =
+            collect(&state, &Timings::default(), UnixMillis(5000), 100, &mut left_out, &mut Held::default());
         assert!(due.is_empty());
         assert_eq!(next, Some(UnixMillis(9000)), "the timer is set for the next one that can fire");
         let mut left_out = LeftOut::from([((ScheduleId(1), Generation(7)), None)]);
-        let (due, _) = collect(&state, &Timings::default(), UnixMillis(5000), 100, &mut left_out);
+        let (due, _) =
+            collect(&state, &Timings::default(), UnixMillis(5000), 100, &mut left_out, &mut Held::default());
         assert_eq!(due.len(), 1, "another generation is tried at once");
     }
 }
