@@ -158,7 +158,7 @@ groups:
         expr: max by (job, namespace) (changes(belfry_raft_term[1h])) > 5
         labels: {severity: warning}
         annotations:
-          summary: "Leadership moved {{ $value }} times within an hour: a slow disk, a bad network or a busy machine."
+          summary: "Leadership moved {{ $value }} times within an hour: a bad network or a busy machine."
           runbook: docs/runbooks.md#belfryleadershipmoves
       - alert: BelfryClockOut
         expr: abs(belfry_clock_ahead_seconds) > 0.25
@@ -172,7 +172,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "One sync in a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}. Near raft.election_max_ms the leader is replaced."
+          summary: "One sync in a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}. Runs are late if most nodes are as slow."
           runbook: docs/runbooks.md#belfryslowdisk
       - alert: BelfryFollowerBehind
         expr: |

@@ -38,11 +38,12 @@ fn flags(cause: Cause) -> Option<&'static str> {
         Cause::StaleRuns => return None,
         // These lie with nodes, which the test kills at its end.
         Cause::NoLeader | Cause::NodeAway => return None,
-        // The tests of channels, of business days and of full disks have these.
+        // The tests of channels, of business days and of full and slow disks have these.
         Cause::SettingsDropped
         | Cause::ChannelFailing
         | Cause::CalendarEnding
         | Cause::TokenExpiring
+        | Cause::DiskSlow
         | Cause::DiskLow => return None,
         // These need another clock. The tests of the API move one.
         Cause::ClockOff | Cause::Ahead | Cause::LongPause | Cause::Unspecified => return None,

@@ -6,7 +6,7 @@
 //! - [`cluster`] starts, stalls, kills and restarts nodes and executors, each ended by its own process id.
 //! - [`netns`] is a network of namespaces that can be cut and made to lose packets, [`proxy`] one that
 //!   delays.
-//! - [`disk`] is a disk that gets full, and files that are damaged.
+//! - [`disk`] is a disk that gets full, and files that are damaged. [`slow_syncs`] is a disk that is slow.
 //! - [`rolling`] is a rolling deploy under load, with an [`executor`] of its own. [`chain`] adds chains and items to it.
 //! - [`mixed`] is a cluster of two releases, through elections and snapshots.
 //! - [`journal`] is a file to which every run appends a line. It shows the real runs, independently of the
@@ -47,5 +47,6 @@ pub mod rolling;
 pub mod scenario;
 pub mod secured;
 pub mod securing;
+pub mod slow_syncs;
 pub mod usage;
 pub mod writes;

@@ -32,6 +32,7 @@ pub(crate) fn traits(cause: Cause) -> Traits {
         Cause::NodeAway => (11, true, false),
         Cause::ClockOff => (12, true, false),
         Cause::DiskLow => (13, true, false),
+        Cause::DiskSlow => (13, true, true),
         Cause::ChannelFailing => (14, true, false),
         Cause::TokenExpiring | Cause::CalendarEnding => (15, true, false),
         Cause::LongPause => (16, true, false),

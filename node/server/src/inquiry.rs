@@ -429,6 +429,7 @@ impl Inquiry {
         };
         let node = |member: &crate::raft::MemberStatus| {
             let is_away = member.answers == Some(false);
+            let disk = self.replica.disk(member.id);
             Node {
                 id: member.id.0,
                 address: member.member.api_address.clone(),
@@ -436,7 +437,8 @@ impl Inquiry {
                 is_away,
                 silent_for: member.silent_for,
                 clock_ahead_ms: ahead(member.id.0, is_away),
-                low_disk_bytes: self.replica.disk(member.id).low_bytes,
+                low_disk_bytes: disk.low_bytes,
+                slow_sync: disk.slow_sync,
             }
         };
         status.members.iter().map(node).collect()

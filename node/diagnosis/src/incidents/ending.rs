@@ -294,6 +294,7 @@ fn without_schedules(key: &str) -> String {
         (Cause::NodeAway, false) => format!("node {subject} answers again, or has left the cluster"),
         (Cause::ClockOff, false) => format!("the clock of node {subject} is no longer off"),
         (Cause::DiskLow, false) => format!("node {subject} no longer reports a nearly full disk"),
+        (Cause::DiskSlow, false) => format!("node {subject} no longer reports a slow disk"),
         (Cause::ChannelFailing, false) => format!("channel {name} no longer fails"),
         // Some warnings end by their age, so these words promise no fix.
         (_, false) => format!("the warning {} about {name} has ended", cause.as_str_name()),

@@ -105,7 +105,10 @@ fn title(why: &Why) -> Option<String> {
         | Why::Limit { pool, limit: Limit::PoolPaused { .. } | Limit::PoolSlots(_) } => {
             format!("Pool {pool}")
         }
-        Why::NodeAway { node, .. } | Why::ClockOff { node, .. } | Why::DiskLow { node, .. } => {
+        Why::NodeAway { node, .. }
+        | Why::ClockOff { node, .. }
+        | Why::DiskLow { node, .. }
+        | Why::DiskSlow { node, .. } => {
             format!("Node {node}")
         }
         Why::ChannelFailing { channel, .. } => format!("Channel {}", short(channel)),
@@ -182,6 +185,7 @@ fn wording(why: &Why, affected: &Affected<'_>) -> Card {
         Why::NodeAway { .. } => whole("No answer"),
         Why::ClockOff { .. } => whole("Clock off"),
         Why::DiskLow { .. } => whole("Disk low"),
+        Why::DiskSlow { .. } => whole("Disk slow"),
         Why::ChannelFailing { error, .. } => {
             quoting(plain("Failing", "It cannot deliver its messages"), "", error)
         }

@@ -121,12 +121,32 @@ pub struct Node {
     pub clock_ahead_ms: Option<i64>,
     /// The free bytes of its disk, if that is nearly full.
     pub low_disk_bytes: Option<u64>,
+    /// The time of a sync of its log, if its disk is slow.
+    pub slow_sync: Option<Duration>,
 }
 
 /// Reports whether enough voters answer to have a leader.
 pub fn has_majority(nodes: &[Node]) -> bool {
     let voters = nodes.iter().filter(|node| node.votes);
     2 * voters.clone().filter(|node| !node.is_away).count() > voters.count()
+}
+
+/// Reports whether each majority of the voters that answer has a slow disk.
+pub(super) fn needs_slow_disks(nodes: &[Node]) -> bool {
+    let voters = nodes.iter().filter(|node| node.votes);
+    2 * voters.clone().filter(|node| !node.is_away && node.slow_sync.is_none()).count() <= voters.count()
+}
+
+impl Facts {
+    /// Leaves out the troubles of nodes, for a question about one schedule. Slow disks stay if its runs wait for them.
+    pub fn of_one_schedule(mut self) -> Self {
+        let are_needed = needs_slow_disks(&self.nodes);
+        self.nodes.retain(|node| are_needed && node.votes && !node.is_away && node.slow_sync.is_some());
+        for node in &mut self.nodes {
+            (node.clock_ahead_ms, node.low_disk_bytes) = (None, None);
+        }
+        self
+    }
 }
 
 /// A schedule that may need a person.

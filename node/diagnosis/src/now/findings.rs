@@ -75,7 +75,8 @@ pub(crate) fn family(cause: Cause) -> Cause {
     match cause {
         Cause::PausedByFailures | Cause::NotServed | Cause::SuccessMissed => Cause::Failing,
         Cause::AtRisk => Cause::NotDone,
-        cause if traits(cause).holds_up && cause != Cause::Slow => Cause::NoExecutor,
+        Cause::Slow | Cause::DiskSlow => cause,
+        cause if traits(cause).holds_up => Cause::NoExecutor,
         cause => cause,
     }
 }
@@ -136,7 +137,10 @@ impl Finding {
                 "skipped"
             }
             Why::KeptOff { .. } => "roster",
-            Why::NodeAway { node, .. } | Why::ClockOff { node, .. } | Why::DiskLow { node, .. } => {
+            Why::NodeAway { node, .. }
+            | Why::ClockOff { node, .. }
+            | Why::DiskLow { node, .. }
+            | Why::DiskSlow { node, .. } => {
                 members.insert(NODE | node);
                 ""
             }

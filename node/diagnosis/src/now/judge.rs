@@ -16,7 +16,7 @@ use belfry_schedule::each::declared;
 use pb::concern::Cause;
 
 use super::executors::{can_run, fits, refusal};
-use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Unsettled, Waits};
+use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Unsettled, Waits, needs_slow_disks};
 use super::held_up::HeldUp;
 use super::{card, words};
 use crate::account::EXIT_CODE;
@@ -149,6 +149,12 @@ pub(super) enum Why {
     DiskLow {
         node: u64,
         free_bytes: u64,
+    },
+    /// `is_needed` if the nodes with fast disks are no majority.
+    DiskSlow {
+        node: u64,
+        sync: Duration,
+        is_needed: bool,
     },
     ChannelFailing {
         channel: String,
@@ -315,6 +321,7 @@ impl Why {
             Why::NodeAway { .. } => Cause::NodeAway,
             Why::ClockOff { .. } => Cause::ClockOff,
             Why::DiskLow { .. } => Cause::DiskLow,
+            Why::DiskSlow { .. } => Cause::DiskSlow,
             Why::ChannelFailing { .. } => Cause::ChannelFailing,
             Why::Dropped(_) => Cause::SettingsDropped,
             Why::CalendarEnding { .. } => Cause::CalendarEnding,
@@ -368,9 +375,10 @@ impl Why {
             | Why::Skipped { schedule }
             | Why::KeptOff { schedule, .. }
             | Why::Slow { schedule, .. } => schedule.clone(),
-            Why::NodeAway { node, .. } | Why::ClockOff { node, .. } | Why::DiskLow { node, .. } => {
-                node.to_string()
-            }
+            Why::NodeAway { node, .. }
+            | Why::ClockOff { node, .. }
+            | Why::DiskLow { node, .. }
+            | Why::DiskSlow { node, .. } => node.to_string(),
             Why::ChannelFailing { channel, .. } => channel.clone(),
             Why::Dropped(dropped) => dropped.resource.clone(),
             Why::CalendarEnding { calendar, .. } => calendar.clone(),
@@ -510,7 +518,10 @@ fn of_nodes(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {
         });
         let clock = node.clock_ahead_ms.map(|ahead_ms| (Why::ClockOff { node: node.id, ahead_ms }, None));
         let disk = node.low_disk_bytes.map(|free_bytes| (Why::DiskLow { node: node.id, free_bytes }, None));
-        [away, clock, disk].into_iter().flatten()
+        let is_needed = node.votes && needs_slow_disks(&facts.nodes);
+        let slow = node.slow_sync.filter(|_| !node.is_away);
+        let slow = slow.map(|sync| (Why::DiskSlow { node: node.id, sync, is_needed }, None));
+        [away, clock, disk, slow].into_iter().flatten()
     })
 }
 

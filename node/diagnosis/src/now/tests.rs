@@ -514,6 +514,32 @@ fn a_token_is_a_cause_for_a_week_before_and_after_its_end() {
 }
 
 #[test]
+fn a_slow_disk_can_wait_and_makes_runs_late_only_if_a_majority_needs_it() {
+    let fast = |id| Node { id, votes: true, ..Default::default() };
+    let slow = |id| Node { slow_sync: Some(Duration::from_millis(700)), ..fast(id) };
+    let said = |nodes: &[Node]| {
+        let concerns = judge(&Facts { nodes: nodes.to_vec(), ..facts(vec![]) });
+        let slow = concerns
+            .into_iter()
+            .filter(|concern| concern.cause() == belfry_proto::v1::concern::Cause::DiskSlow);
+        slow.inspect(|it| assert!(it.can_wait && !it.steps.is_empty())).map(|it| it.text).collect::<Vec<_>>()
+    };
+    let late = |id| format!("The disk of node {id} takes 700ms for a sync, which makes runs late");
+    let spare = "The disk of node 1 takes 700ms for a sync, but runs do not wait for it";
+    assert_eq!(said(&[slow(1), fast(2), fast(3)]), [spare]);
+    assert_eq!(said(&[fast(1), slow(2), slow(3)]), [late(2), late(3)]);
+    assert_eq!(said(&[slow(1), fast(2), Node { is_away: true, ..slow(3) }]), [late(1)]);
+    assert_eq!(said(&[slow(1)]), [late(1)]);
+
+    let of_one = |nodes: &[Node]| {
+        let concerns = judge(&Facts { nodes: nodes.to_vec(), ..facts(vec![]) }.of_one_schedule());
+        concerns.into_iter().map(|concern| concern.text).collect::<Vec<_>>()
+    };
+    assert_eq!(of_one(&[slow(1), fast(2), fast(3)]), [""; 0]);
+    assert_eq!(of_one(&[slow(1), fast(2), Node { is_away: true, ..fast(3) }]), [late(1)]);
+}
+
+#[test]
 fn a_finding_keeps_its_key_while_its_words_change() {
     let of = |free_bytes| {
         let nodes = vec![Node { id: 2, low_disk_bytes: Some(free_bytes), ..Default::default() }];

@@ -147,6 +147,10 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         Why::DiskLow { node, free_bytes } => {
             format!("Node {node} has {} MiB of disk left, and stops when the disk is full", free_bytes >> 20)
         }
+        Why::DiskSlow { node, sync, is_needed } => {
+            let effect = if *is_needed { "which makes runs late" } else { "but runs do not wait for it" };
+            format!("The disk of node {node} takes {}ms for a sync, {effect}", sync.as_millis())
+        }
         Why::ChannelFailing { channel, error } => {
             format!("Channel {} cannot deliver its messages: {error}", short(channel))
         }
@@ -315,6 +319,10 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
         }
         Why::ClockOff { .. } => vec![steps::advice("Fix the time service on that machine", "timedatectl")],
         Why::DiskLow { .. } => vec![steps::advice("Free some space on its disk, or enlarge the disk", "")],
+        Why::DiskSlow { .. } => vec![
+            steps::advice("Look for other writers or a throttled volume on that machine", "iostat -x 1"),
+            steps::advice("Give the node a faster disk, or one of its own", ""),
+        ],
         Why::ChannelFailing { channel, .. } => {
             let test = format!("belfry channel test {}", short(channel));
             vec![steps::advice("Fix the receiver or the channel, then test it", test)]

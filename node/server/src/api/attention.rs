@@ -46,7 +46,7 @@ impl Api {
         let mut facts = if let Scope::Schedule(key) = &scope {
             let ids = self.0.replica.read(|state| with_items(state, key));
             let ids = ids.ok_or(ApiError::ScheduleNotFound { name: request.parent })?;
-            Facts { nodes: Vec::new(), ..self.facts(&question, ids, freshness) }
+            self.facts(&question, ids, freshness).of_one_schedule()
         } else {
             let suspects = self.0.stop.run_until_cancelled(inquiry.candidates(&question)).await;
             let mut facts = self.facts(&question, suspects.ok_or(ApiError::NodeStopping)?, freshness);
@@ -95,7 +95,7 @@ impl Api {
         let is_about = |schedule: &Schedule| is_about(caller, &scope, schedule);
         let question =
             Question { namespaces: namespaces(caller, &scope), is_about: &is_about, now: self.0.clock.now() };
-        Facts { nodes: Vec::new(), ..self.facts(&question, ids.unwrap_or_default(), freshness) }
+        self.facts(&question, ids.unwrap_or_default(), freshness).of_one_schedule()
     }
 
     fn facts(&self, question: &Question<'_>, suspects: BTreeSet<ScheduleId>, freshness: Freshness) -> Facts {
