@@ -34,6 +34,8 @@ pub struct SimDisk {
 /// The speed of a disk, and its faults.
 struct Pace {
     chance: Mutex<Chance>,
+    /// Shortest sync, in milliseconds.
+    sync_ms_min: AtomicU64,
     /// Longest sync, in milliseconds.
     sync_ms_max: AtomicU64,
     /// True while the disk is full: calls to the checkpoint fail.
@@ -48,7 +50,7 @@ const SYNC_MS_MAX: u64 = 6;
 impl Pace {
     fn sync(&self) -> Duration {
         let max = self.sync_ms_max.load(Ordering::Relaxed);
-        self.chance().millis(0..max + 1)
+        self.chance().millis(self.sync_ms_min.load(Ordering::Relaxed)..max + 1)
     }
 
     fn chance(&self) -> MutexGuard<'_, Chance> {
@@ -67,6 +69,7 @@ impl SimDisk {
             identity: Mutex::new(SimIdentity::new(format!("disk-{node}"))),
             pace: Arc::new(Pace {
                 chance,
+                sync_ms_min: AtomicU64::new(0),
                 sync_ms_max: AtomicU64::new(SYNC_MS_MAX),
                 full: AtomicBool::new(false),
                 was_full: AtomicBool::new(false),
@@ -85,7 +88,14 @@ impl SimDisk {
     pub fn set_sync_max(&self, longest: Option<Duration>) {
         let millis =
             longest.map_or(SYNC_MS_MAX, |longest| u64::try_from(longest.as_millis()).unwrap_or(u64::MAX));
+        self.pace.sync_ms_min.store(0, Ordering::Relaxed);
         self.pace.sync_ms_max.store(millis, Ordering::Relaxed);
+    }
+
+    /// Lets each sync take this long, as on a volume that is throttled.
+    pub fn set_sync(&self, each: Duration) {
+        self.set_sync_max(Some(each));
+        self.pace.sync_ms_min.store(self.pace.sync_ms_max.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
     /// Returns true if the disk was full at some time since the present process opened it. A store that has

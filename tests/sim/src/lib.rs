@@ -27,6 +27,7 @@ pub mod record;
 pub mod restore;
 pub mod run;
 pub mod seeds;
+pub mod slow;
 pub mod users;
 pub mod witness;
 

@@ -6,6 +6,7 @@
 //! sim --seeds 99999 --minutes 60 --jobs 1   as many as there is time for, one after the other
 //! sim --seeds 100 --only periods   100 seeds with operators and the witness
 //! sim --fixed --fresh 3        the seeds of the gate
+//! sim --slow --seeds 12        disks and links that stay slow: twelve seeds in a row have all cases
 //! sim --seed 7 --trace t.txt   one seed in this process, as a failure tells you to run it
 //! sim --seed 7 --twice         one seed twice: both must leave the same trace
 //! ```
@@ -19,11 +20,11 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
-use belfry_sim::faults;
 use belfry_sim::record::Record;
 use belfry_sim::run::{self, Options, Verdict};
 use belfry_sim::seeds::{FIXED, Workload};
 use belfry_sim::users::keeper;
+use belfry_sim::{faults, slow};
 use clap::Parser;
 
 /// The profile of this build: `openraft` checks more of itself where debug assertions are on.
@@ -47,6 +48,9 @@ struct Args {
     /// Take only seeds with this workload.
     #[arg(long)]
     only: Option<Workload>,
+    /// Keep disks or links slow instead of drawing faults, and demand progress meanwhile.
+    #[arg(long, conflicts_with_all = ["fixed", "only"])]
+    slow: bool,
     /// Simulate one seed in this process.
     #[arg(long)]
     seed: Option<u64>,
@@ -98,7 +102,7 @@ fn one(args: &Args, seed: u64) -> anyhow::Result<ExitCode> {
     let options = Options { seed, safety_for };
     let record = if args.trace.is_some() { Record::keeping_text() } else { Record::default() };
     end_with_a_panic(seed, record.clone(), args.trace.clone());
-    let verdict = run::run(options, &record);
+    let verdict = if args.slow { slow::run(seed, &record) } else { run::run(options, &record) };
     if let (Some(path), Some(trace)) = (&args.trace, record.lock().text()) {
         std::fs::write(path, trace).with_context(|| format!("cannot write {}", path.display()))?;
     }
@@ -155,6 +159,7 @@ fn this_program(args: &Args, seed: u64) -> anyhow::Result<Command> {
     let mut program = Command::new(std::env::current_exe()?);
     program.args(["--seed", &seed.to_string(), "--seconds", &args.seconds.to_string()]);
     program.args(["--watchdog-seconds", &args.watchdog_seconds.to_string()]);
+    program.args(args.slow.then_some("--slow"));
     Ok(program)
 }
 
@@ -216,8 +221,9 @@ fn many(args: &Args) -> anyhow::Result<ExitCode> {
     );
     for seed in &tally.failed {
         println!(
-            "replay: cargo run --profile {PROFILE} -p belfry-sim --bin sim -- --seed {seed} --seconds {} --trace seed-{seed}.txt",
-            args.seconds
+            "replay: cargo run --profile {PROFILE} -p belfry-sim --bin sim -- --seed {seed} --seconds {}{} --trace seed-{seed}.txt",
+            args.seconds,
+            if args.slow { " --slow" } else { "" }
         );
     }
     let missing: Vec<_> = faults::KINDS

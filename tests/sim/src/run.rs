@@ -77,6 +77,15 @@ pub struct Verdict {
     pub wall: Duration,
 }
 
+impl Verdict {
+    /// The verdict of a simulation that has ended.
+    pub(crate) fn of(seed: u64, record: &Record, simulated: Duration, wall: Duration) -> Self {
+        let inner = record.lock();
+        let (violations, counts) = (inner.violations.clone(), inner.counts.clone());
+        Self { seed, violations, counts, fingerprint: inner.fingerprint(), simulated, wall }
+    }
+}
+
 /// Runs a simulation to its end, and records it.
 #[must_use]
 pub fn run(options: Options, record: &Record) -> Verdict {
@@ -174,15 +183,7 @@ pub fn run(options: Options, record: &Record) -> Verdict {
     let simulated = sim.elapsed();
     // Handles of replicas end before their hosts do.
     record.lock().replicas.clear();
-    let inner = record.lock();
-    Verdict {
-        seed,
-        violations: inner.violations.clone(),
-        counts: inner.counts.clone(),
-        fingerprint: inner.fingerprint(),
-        simulated,
-        wall: wall.elapsed(),
-    }
+    Verdict::of(seed, record, simulated, wall.elapsed())
 }
 
 /// Notes the time and the newest index. Called after each step, because other hosts may know of newly applied

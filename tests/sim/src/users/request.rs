@@ -328,7 +328,7 @@ impl Request {
     }
 }
 
-pub(super) fn seconds(seconds: u64) -> Option<Duration> {
+pub(crate) fn seconds(seconds: u64) -> Option<Duration> {
     Some(Duration { seconds: i64::try_from(seconds).expect("small"), nanos: 0 })
 }
 
