@@ -56,19 +56,20 @@ async fn it_works_without_proc_and_with_256_open_files() {
     assert!(std::process::Command::new("sh").args(install).status().unwrap().success());
     std::fs::set_permissions(&bare, std::fs::Permissions::from_mode(0o755)).unwrap();
     let mut cluster = Setup::new(1).belfry(bare.clone()).start().await.unwrap();
-    assert!(cluster.metric(1, "process_max_fds").await.unwrap() >= 1024.0);
+    assert_eq!(cluster.metric(1, "process_max_fds").await, Some(256.0));
     assert!(cluster.metric(1, "process_cpu_seconds_total").await.is_some());
 
-    let arguments = ["executor", "--endpoint", &cluster.endpoint(1)].map(str::to_owned);
+    let arguments = ["executor", "--slots=96", "--endpoint", &cluster.endpoint(1)].map(str::to_owned);
     cluster.start_executor_of("one", &bare, &arguments).unwrap();
     // The shell ends at SIGTERM at once. Its child takes longer than a look at the group.
-    let child = r#"trap "sleep 0.3; echo tidied up > witness; exit" TERM; echo > begun; while [ -e begun ]; do sleep 0.1; done"#;
+    let child = r#"trap "sleep 0.3; echo tidied up > witness; exit" TERM; ulimit -n > begun; while [ -e begun ]; do sleep 0.1; done"#;
     create(&cluster, "tidy", &format!("cd {}; sh -c '{child}' & wait", folder.path().display())).await;
     let run = json(&cluster, &["schedule", "trigger", "tidy"]).await;
     until("the command begins", async || folder.path().join("begun").exists().then_some(())).await;
     json(&cluster, &["run", "cancel", run["name"].as_str().unwrap(), "--reason", "a test"]).await;
     until_at(&cluster, &[1], "run list tidy", "CANCELLED").await;
     assert_eq!(std::fs::read_to_string(folder.path().join("witness")).unwrap(), "tidied up\n");
+    assert_eq!(std::fs::read_to_string(folder.path().join("begun")).unwrap(), "1024\n", "files for 96 slots");
 
     let name =
         format!("{}/{}", nix::unistd::gethostname().unwrap().display(), cluster.processes()["executor-one"]);
