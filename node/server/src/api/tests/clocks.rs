@@ -219,6 +219,10 @@ async fn clock_6_two_clocks_that_disagree_start_no_timing_until_the_third_is_bac
     first.node.upgraded().await;
     let created_at = true_clock().now();
     every_hour(first).await;
+    // A node takes the date of the log from the entries that it has applied, once a second.
+    for clocked in &nodes {
+        clocked.until(|state| state.schedule_count() == 1).await;
+    }
     let mut sites = Vec::new();
     for clocked in nodes {
         sites.push(clocked.halt().await);
