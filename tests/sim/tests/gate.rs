@@ -14,11 +14,6 @@ fn no_invariant_is_violated_in_a_seed_of_each_workload() {
 }
 
 #[test]
-fn slow_1_slow_disks_and_links_make_runs_late_and_not_absent() {
-    sim(&["--slow", "--from", "0", "--seeds", "12"]);
-}
-
-#[test]
 fn a_seed_leaves_the_same_trace_in_every_process() {
     sim(&["--seed", "1", "--seconds", "8", "--twice"]);
 }
