@@ -74,7 +74,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn much_log_brings_a_checkpoint_and_holds_only_large_proposals() {
         let bulk = Bulk::new();
         let passes = |bytes| bulk.turn(bytes).now_or_never().is_some();

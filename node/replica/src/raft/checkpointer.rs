@@ -151,7 +151,7 @@ mod tests {
     use super::super::tests::create;
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn write_4_a_storm_is_waited_for_but_not_for_ever() {
         // The rate of the storm in bytes per second, its duration in seconds, and the expected wait.
         let storm = STORM_BYTES_PER_SECOND;
@@ -175,7 +175,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn a_checkpoint_is_due_after_the_pause_and_the_storm() {
         let shared = Shared::new(Replicated::default(), usize::MAX);
         let (pause, rest, storm) = (Duration::from_secs(1), Duration::ZERO, Duration::from_secs(5));

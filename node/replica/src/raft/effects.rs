@@ -67,7 +67,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn only_what_came_while_collecting_is_taken() {
         let offer = |run| Effect::Offer(RunId(run));
         let effects = Effects::default();

@@ -295,7 +295,7 @@ mod tests {
         assert!(heard.within(2, Duration::MAX) && !heard.within(1, Duration::MAX));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn a_member_that_stops_answering_is_away_after_a_moment() {
         let answers = Answers::default();
         let later = |seconds| tokio::time::advance(Duration::from_secs(seconds));

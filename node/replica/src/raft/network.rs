@@ -507,7 +507,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn net_5_commits_go_with_the_next_entries() {
         let (sender, requests) = tokio::sync::mpsc::unbounded_channel();
         let requests = tokio_stream::wrappers::UnboundedReceiverStream::new(requests);
@@ -521,7 +521,7 @@ mod tests {
         assert_eq!(next().await, None);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn net_5_a_commit_waits_long_only_on_a_busy_stream() {
         let (sender, requests) = tokio::sync::mpsc::unbounded_channel();
         let requests = tokio_stream::wrappers::UnboundedReceiverStream::new(requests);

@@ -45,7 +45,7 @@ mod tests {
     use crate::codec::testing::frozen;
 
     /// Packing shows only in memory: a read unpacks a row that was packed.
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn pack_1_rows_that_are_over_are_packed_and_what_was_read_is_let_go_of() {
         let replicated = Replicated { state: frozen(1, 20), ..Replicated::default() };
         let shared = Shared::new(replicated, usize::MAX);

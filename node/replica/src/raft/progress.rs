@@ -166,7 +166,7 @@ mod tests {
         );
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn progress_1_a_follower_that_hears_of_commits_and_applies_none_is_stuck() {
         let progress = start(Arc::default());
         progress.heard.note(1, 76);
@@ -175,7 +175,7 @@ mod tests {
         assert_eq!(progress.stuck(), Some(Stuck::Behind { committed: 76, applied: 0 }));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn progress_1_a_node_is_stuck_until_its_disk_goes_on() {
         let port = Arc::new(MemoryLog::new());
         let progress = start(port.clone());

@@ -590,7 +590,7 @@ pub(super) mod tests {
         assert_eq!(restored.digest(), shared.read(State::digest));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn write_3_what_has_changed_waits_for_the_rest_and_for_more() {
         let (shared, rest) = (Shared::new(Replicated::default(), 3), Duration::from_secs(4));
         let began = tokio::time::Instant::now();

@@ -100,14 +100,14 @@ mod tests {
         judged
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn syncs_1_a_disk_is_slow_after_three_slow_syncs_and_until_it_recovers() {
         let syncs = Syncs::new();
         assert_eq!(judged(&syncs, &[2, 4000, 2, 900, 900, 2, 199, 199, 199]).await, [0; 9]);
         assert_eq!(judged(&syncs, &[700, 700, 700, 9000, 2]).await, [0, 0, 700, 700, 0]);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn syncs_1_a_sync_that_hangs_counts_before_its_end() {
         let syncs = Syncs::new();
         let asked_at = syncs.begin();
@@ -119,7 +119,7 @@ mod tests {
         assert_eq!(syncs.slow(), None);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn an_idle_disk_forgets_its_slow_syncs() {
         let syncs = Syncs::new();
         assert_eq!(judged(&syncs, &[700; 5]).await[4], 700);

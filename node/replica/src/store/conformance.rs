@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::{Arc, mpsc};
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -21,11 +22,14 @@ pub(super) fn entries(term: u64, indexes: std::ops::Range<u64>) -> Vec<LogEntry>
 
 pub(super) const VOTE: Vote = Vote { term: 3, node: 2, committed: true };
 
+/// Longest wait for a disk. Only a test that hangs reaches it.
+const PATIENCE: Duration = Duration::from_secs(300);
+
 /// Starts a change and waits until it is durable or has failed.
 pub(super) fn wait(start: impl FnOnce(Durable)) -> io::Result<()> {
     let (told, result) = mpsc::channel();
     start(Box::new(move |outcome| told.send(outcome).expect("the test waits")));
-    result.recv().expect("the callback is called")
+    result.recv_timeout(PATIENCE).expect("the callback is called")
 }
 
 pub(super) fn append(log: &dyn LogPort, entries: Vec<LogEntry>) -> io::Result<()> {
@@ -123,7 +127,7 @@ fn entries_are_readable_before_they_are_durable() {
         let (told, result) = mpsc::channel();
         log.append(entries(1, 1..4), Box::new(move |outcome| told.send(outcome).unwrap()));
         assert_eq!(indexes(&*log), [1, 2, 3]);
-        result.recv().unwrap().unwrap();
+        result.recv_timeout(PATIENCE).unwrap().unwrap();
     });
 }
 

@@ -190,7 +190,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn way_1_the_next_instant_waits_until_the_run_has_begun() {
         let ((mut ledger, first), rights) = (Ledger::overtaken(), RightOfWay::default());
         let run = ledger.0.ready().iter().next().unwrap();
@@ -210,7 +210,7 @@ mod tests {
         assert_eq!(ledger.wait(&rights), None);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn way_2_a_run_without_an_executor_holds_each_instant_for_a_limited_time() {
         let ((mut ledger, first), rights) = (Ledger::overtaken(), RightOfWay::default());
         rights.note_refused(&ledger.0, &[first], UnixMillis(3_600_000), Instant::now());

@@ -26,7 +26,7 @@ fn without_timeouts(config: &mut RaftConfig) {
     config.election_timeout_max = 3 * PATIENCE;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_leader_that_crashes_is_replaced_without_a_timeout() {
     let (mut cluster, old, [ahead, behind]) = three(without_timeouts).await;
     // The voter whose turn is first cannot win.
@@ -40,7 +40,7 @@ async fn a_leader_that_crashes_is_replaced_without_a_timeout() {
     assert!(has(&leader, "second"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn succeed_1_a_leader_stays_if_it_refuses_a_minority() {
     let (cluster, leader, followers) = three(without_timeouts).await;
     let term = cluster.replica(leader).status().term;
@@ -59,7 +59,7 @@ async fn succeed_1_a_leader_stays_if_it_refuses_a_minority() {
     assert_eq!([1, 2, 3].map(|id| cluster.replica(id).status().term), [term; 3]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn confirm_1_late_answers_do_not_confirm_a_deposed_leader() {
     let (cluster, old, others) = three(|config| {
         config.election_timeout_min = Duration::from_secs(3);

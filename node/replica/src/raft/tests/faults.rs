@@ -17,7 +17,7 @@ use super::{create, eventually, until};
 use crate::codec::{decode_block, encode_block};
 use crate::store::{BlockKey, Blocks, CheckpointPort, LogEntry, LogId, LogPort, StoreError};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_log_that_fails_ends_the_node() {
     let mut cluster = Cluster::start([Disk::twin()]).await;
     cluster.write(&create("before")).await;
@@ -34,7 +34,7 @@ async fn a_log_that_fails_ends_the_node() {
     assert_eq!(replica.read_barrier().await, Err(ProposeError::Stopped));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_checkpoint_that_cannot_be_written_ends_the_node() {
     let mut cluster = Cluster::start([Disk::twin()]).await;
     cluster.site(1).disk.twin_mut().checkpoint.fail_writes();
@@ -45,7 +45,7 @@ async fn a_checkpoint_that_cannot_be_written_ends_the_node() {
     assert!(fault.to_string().starts_with("cannot write the checkpoint"), "{fault}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_core_that_panics_ends_the_node() {
     let cluster = Cluster::start([Disk::twin()]).await;
     cluster.write(&create("before")).await;
@@ -69,7 +69,7 @@ async fn refused(cluster: &mut Cluster) -> StartError {
     cluster.site(1).try_start(config).await.unwrap_err()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_checkpoint_with_a_missing_block_is_refused() {
     let mut cluster = checkpointed().await;
     let checkpoint = cluster.site(1).disk.twin_mut().checkpoint.clone();
@@ -80,7 +80,7 @@ async fn a_checkpoint_with_a_missing_block_is_refused() {
     assert!(matches!(error, StartError::Checkpoint(_)) && error.to_string().contains("digest"), "{error}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_checkpoint_with_a_garbled_block_is_refused() {
     let mut cluster = checkpointed().await;
     let checkpoint = cluster.site(1).disk.twin_mut().checkpoint.clone();
@@ -91,7 +91,7 @@ async fn a_checkpoint_with_a_garbled_block_is_refused() {
 }
 
 /// The error of the store is passed on unchanged, because it has its own advice.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_checkpoint_that_cannot_be_read_is_refused_in_the_words_of_the_store() {
     struct Unreadable(fn() -> StoreError);
     impl CheckpointPort for Unreadable {
@@ -132,7 +132,7 @@ async fn a_checkpoint_that_cannot_be_read_is_refused_in_the_words_of_the_store()
 }
 
 /// A newer release has raised the level. This release does not start, and does not speak of damage.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_checkpoint_of_a_newer_release_is_refused_as_newer() {
     let mut cluster = checkpointed().await;
     let checkpoint = cluster.site(1).disk.twin_mut().checkpoint.clone();
@@ -161,7 +161,7 @@ async fn a_checkpoint_of_a_newer_release_is_refused_as_newer() {
     assert!(error.to_string().contains("has format 3") && !error.to_string().contains("damaged"), "{error}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_committed_entry_that_is_not_readable_stops_the_node() {
     let mut cluster = checkpointed().await;
     let log = cluster.site(1).disk.twin_mut().log.clone();

@@ -11,7 +11,7 @@ use super::cluster::{Cluster, has, reached};
 use super::site::{Disk, Site};
 use super::{create, eventually, look_again_soon};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn leadership_is_handed_to_whom_it_is_meant_for() {
     let cluster = Cluster::start([Disk::twin(), Disk::twin(), Disk::twin()]).await;
     cluster.write(&create("before")).await;
@@ -43,14 +43,14 @@ async fn leadership_is_handed_to_whom_it_is_meant_for() {
     assert_eq!(unknown, Err(TransferError::NotAVoter { to: NodeId(9) }));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_lone_node_has_nobody_to_hand_over_to() {
     let cluster = Cluster::start([Disk::twin()]).await;
     let (_, leader) = cluster.leader().await;
     assert_eq!(leader.transfer_leadership(None).await, Err(TransferError::NoSuccessor));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn member_5_a_change_that_was_left_half_done_is_finished() {
     let mut cluster = Cluster::start([Disk::twin(), Disk::twin(), Disk::twin()]).await;
     let at = cluster.write(&create("before")).await;
@@ -98,7 +98,7 @@ async fn member_5_a_change_that_was_left_half_done_is_finished() {
     assert!(has(&leader, "before"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_node_that_lost_its_disk_is_refused() {
     let mut cluster = Cluster::start(Disk::real_three()).await;
     let at = cluster.write(&create("before")).await;
@@ -121,7 +121,7 @@ async fn a_node_that_lost_its_disk_is_refused() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_node_of_another_cluster_is_not_heard() {
     let mut ours = Cluster::start([Disk::twin()]).await;
     ours.write(&create("ours")).await;

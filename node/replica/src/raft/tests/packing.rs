@@ -61,7 +61,7 @@ fn is_compressed(value: &Bytes) -> bool {
     !pb::Block::decode(value.clone()).unwrap().lz4.is_empty()
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn blocks_that_are_not_compressed_stay_readable() {
     let mut node = Node::open(Arc::default());
     node.create(0..2 * SPAN);

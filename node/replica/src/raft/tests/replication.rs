@@ -14,7 +14,7 @@ use super::{command, create, eventually, key, until};
 use crate::codec::{CommandEncoder, encode_command};
 use crate::store::LogPort;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn what_is_acknowledged_survives_the_leader() {
     let mut cluster = Cluster::start(Disk::real_three()).await;
     let at = cluster.write(&create("first")).await;
@@ -38,7 +38,7 @@ async fn what_is_acknowledged_survives_the_leader() {
     assert!(clusters.windows(2).all(|pair| pair[0] == pair[1]), "{clusters:?}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn propose_3_the_leader_goes_before_callers_that_came_earlier() {
     let cluster = Cluster::start([Disk::real(1)]).await;
     let (_, leader) = cluster.leader().await;
@@ -58,7 +58,7 @@ async fn propose_3_the_leader_goes_before_callers_that_came_earlier() {
     proposing.abort();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn propose_2_a_proposal_that_waits_goes_with_the_next_one_or_at_its_time() {
     let cluster = Cluster::start([Disk::real(1)]).await;
     let (_, leader) = cluster.leader().await;
@@ -75,7 +75,7 @@ async fn propose_2_a_proposal_that_waits_goes_with_the_next_one_or_at_its_time()
     eventually("its time", leader.propose_with(&alone, within(Duration::from_millis(5)))).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn everybody_may_restart_at_once() {
     let mut cluster = Cluster::start(Disk::real_three()).await;
     cluster.write(&create("kept")).await;
@@ -90,7 +90,7 @@ async fn everybody_may_restart_at_once() {
     assert!(has(&leader, "kept"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_follower_that_was_away_too_long_gets_a_snapshot() {
     let disks = Disk::real_three();
     let mut cluster = Cluster::start_tuned(disks, |config| config.log_keep_bytes = 0).await;
@@ -122,7 +122,7 @@ async fn a_follower_that_was_away_too_long_gets_a_snapshot() {
     cluster.agree(at).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_lone_node_keeps_what_it_acknowledged() {
     let mut cluster = Cluster::start([Disk::real(1)]).await;
     cluster.leader().await;
@@ -137,7 +137,7 @@ async fn a_lone_node_keeps_what_it_acknowledged() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_node_that_stops_writes_a_checkpoint() {
     let rare = |config: &mut RaftConfig| config.checkpoint_every = Duration::from_secs(3600);
     let mut cluster = Cluster::start_tuned([Disk::real(1)], rare).await;
@@ -148,7 +148,7 @@ async fn a_node_that_stops_writes_a_checkpoint() {
     assert!(cluster.begin(1).await.status().checkpoint_index >= at.index);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn power_loss_takes_only_what_was_not_acknowledged() {
     let mut cluster = Cluster::start([Disk::twin()]).await;
     for number in 0..20 {
@@ -168,7 +168,7 @@ async fn power_loss_takes_only_what_was_not_acknowledged() {
     assert!((0..20).all(|number| has(&replica, &format!("kept-{number}"))));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn followers_say_who_leads() {
     let cluster = Cluster::start([Disk::twin(), Disk::twin(), Disk::twin()]).await;
     let (leader, _) = cluster.leader().await;
@@ -189,7 +189,7 @@ async fn followers_say_who_leads() {
 }
 
 /// LEAD-3.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_follower_that_is_cut_off_knows_no_leader() {
     let mut cluster = Cluster::start([Disk::twin(), Disk::twin(), Disk::twin()]).await;
     let (leader, _) = cluster.leader().await;
@@ -211,7 +211,7 @@ async fn a_follower_that_is_cut_off_knows_no_leader() {
     eventually("a leader to be known again", leadership.wait_for(known)).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_command_that_is_too_large_is_not_proposed() {
     let cluster = Cluster::start_tuned([Disk::twin()], |config| config.command_bytes_max = 100).await;
     let (_, leader) = cluster.leader().await;
@@ -220,7 +220,7 @@ async fn a_command_that_is_too_large_is_not_proposed() {
     assert_eq!(leader.status().last_log_index, before);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn the_leader_collects_effects() {
     let cluster = Cluster::start([Disk::twin()]).await;
     let (_, leader) = cluster.leader().await;
@@ -239,7 +239,7 @@ async fn the_leader_collects_effects() {
     assert_eq!(offered, leader.read(|state| state.ready().iter().map(Effect::Offer).collect::<Vec<_>>()));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn what_is_proposed_together_shares_entries() {
     let mut cluster = Cluster::start(Disk::real_three()).await;
     let (id, leader) = cluster.leader().await;
@@ -305,7 +305,7 @@ async fn what_is_proposed_together_shares_entries() {
     assert!((0..200).all(|number| has(&cluster.replica(id), &format!("taken-{number}"))));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn many_writes_and_reads_at_once() {
     let cluster = Cluster::start(Disk::real_three()).await;
     let (_, leader) = cluster.leader().await;

@@ -51,12 +51,12 @@ impl StoreBuilder<TypeConfig, RaftLog, Machine, (DataFolder, TempDir)> for OnDis
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn memory_twins_pass_the_suite() {
     Suite::test_all(OnMemory).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn log_and_checkpoint_pass_the_suite() {
     Suite::test_all(OnDisk).await.unwrap();
 }

@@ -139,7 +139,7 @@ fn a_truncation_reaches_back_over_segments() {
     assert_eq!(reopened(folder.path()).unwrap().1, entries(2, 16..20));
 }
 
-#[test]
+#[belfry_limit::test]
 fn appends_that_wait_share_a_sync() {
     let folder = tempfile::tempdir().unwrap();
     let log = open(folder.path()).unwrap();
