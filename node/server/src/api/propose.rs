@@ -20,6 +20,7 @@ use crate::access::{Caller, Permit};
 use crate::codec::CommandEncoder;
 use crate::codec::definition::{self, TooNew};
 use crate::errors::ApiError;
+use crate::leader::Leader;
 use crate::shares::pace;
 
 /// The etag that matches every revision of a resource that exists. A change with it creates nothing.
@@ -204,6 +205,7 @@ pub(super) fn is_not_caught_up(error: &ApiError) -> bool {
 
 /// Limits the repetitions of a proposal that was rejected as NOT_CAUGHT_UP.
 pub(super) struct Patience {
+    leader: Arc<Leader>,
     applied: watch::Receiver<LogPosition>,
     tried: u32,
 }
@@ -214,14 +216,16 @@ const WAIT_MAX: Duration = Duration::from_millis(50);
 
 impl Patience {
     pub(super) fn new(api: &Api) -> Self {
-        Self { applied: api.0.replica.applied(), tried: 0 }
+        Self { leader: api.0.leader.clone(), applied: api.0.replica.applied(), tried: 0 }
     }
 
     /// Returns true if the proposal should be repeated. Waits until something was applied.
     pub(super) async fn again(&mut self, error: &ApiError) -> bool {
-        if !is_not_caught_up(error) || self.tried == TRIES {
+        let ApiError::Rejected(Rejection::NotCaughtUp { key }) = error else { return false };
+        if self.tried == TRIES {
             return false;
         }
+        self.leader.release_instants(key);
         self.tried += 1;
         self.applied.borrow_and_update();
         // On a busy cluster something is applied all the time. A short pause keeps the repetitions from being

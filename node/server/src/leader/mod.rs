@@ -382,6 +382,13 @@ impl Leader {
         }
     }
 
+    /// Lets the due instants of a schedule get their rows, although one of its runs has not begun yet (WAY-3).
+    pub(crate) fn release_instants(&self, key: &ScheduleKey) {
+        if let Some(reign) = self.current() {
+            self.replica.read(|state| reign.shared.right_of_way.revoke(state, key));
+        }
+    }
+
     /// Asks an executor to take no more runs and to stop after those that it has.
     /// Returns false if it is not connected.
     pub async fn drain_executor(&self, executor: &str) -> bool {

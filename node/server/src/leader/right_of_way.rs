@@ -8,24 +8,25 @@
 //!   log:       Fire 1 ───────► Fire 2 ─ Begin 1 ───────► Fire 3 ─ Begin 2 ───────►
 //!   ledger:                 1 is offered         1 is merged, and refused    2 is merged, and refused
 //! ```
-//! - WAY-1: after a begin has come too late, the instants of that schedule wait while one of its runs may begin. They stay
-//!   due, and get their rows afterwards.
+//! - WAY-1: after a begin has come too late, the instants of that schedule wait while a run that they would replace may begin.
+//!   They stay due, and get their rows afterwards.
 //! - WAY-2: an instant waits for a limited time, and only for a while after such a begin. So a schedule without an executor
 //!   gets its rows, and other schedules cost nothing.
+//! - WAY-3: a change that needs the rows of all instants so far, such as a deletion, ends the wait.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use belfry_core::definition::OverlapPolicy;
-use belfry_core::run::{Ending, RunState};
-use belfry_core::{RunId, ScheduleId, State, UnixMillis};
+use belfry_core::run::{Ending, Run, RunState, Trigger};
+use belfry_core::{RunId, ScheduleId, ScheduleKey, State, UnixMillis};
 use tokio::time::Instant;
 
 /// The wait of an instant, as a multiple of the time by which a begin was too late. The executor may need the answer to
 /// that begin before it has a slot for the next one, and each begin may wait for the commit before its own.
 const WAIT_BY_DELAY: u32 = 3;
-/// Longest wait of an instant: three commits, each of which is given up after ten seconds.
+/// Longest wait for one event: three commits, each of which is given up after ten seconds.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// Time for which a schedule has the right of way. It then loses one more begin if the cluster is still slow.
 const LASTS_FOR: Duration = Duration::from_secs(60);
@@ -53,23 +54,50 @@ enum Awaited {
 
 impl Awaited {
     fn of(state: &State, id: ScheduleId) -> Option<Self> {
-        if state.active_runs(id).any(|run| state.ready().contains(&run.id)) {
+        let overlap = &state.schedule(id)?.definition.policies.overlap;
+        if state.active_runs(id).any(|run| state.ready().contains(&run.id) && may_be_replaced(run, overlap)) {
             return Some(Self::Begin);
         }
-        let cancels = state.schedule(id)?.definition.policies.overlap == OverlapPolicy::CancelRunning;
+        let cancels = *overlap == OverlapPolicy::CancelRunning;
         (cancels && state.open_runs(id).any(|run| run.rare.cancel.is_none())).then_some(Self::End)
+    }
+}
+
+/// False for a run that no instant replaces. A wait for it would only make instants late, and late ones are merged.
+fn may_be_replaced(run: &Run, overlap: &OverlapPolicy) -> bool {
+    let is_first_attempt = matches!(run.state, RunState::Due { retry: None, .. });
+    let is_late = run.trigger == Trigger::CatchUp;
+    match overlap {
+        OverlapPolicy::HoldOne | OverlapPolicy::Skip | OverlapPolicy::CancelRunning => {
+            is_first_attempt && (is_late || run.trigger == Trigger::Timer)
+        }
+        OverlapPolicy::BufferAll { .. } | OverlapPolicy::Allow { .. } => is_first_attempt && is_late,
     }
 }
 
 impl RightOfWay {
     /// Looks at begins that the ledger has refused by `answered_at` (WAY-1).
     pub(super) fn note_refused(&self, state: &State, runs: &[RunId], answered_at: UnixMillis, now: Instant) {
+        // An executor that has stalled asks for all offers that it has missed. The newest one shows the wait that was missing.
+        let mut replaced_at = BTreeMap::new();
         for run in runs.iter().filter_map(|id| state.run(*id)) {
             if let RunState::Ended { ending: Ending::Merged { .. } | Ending::Skipped(_), at, .. } = run.state
             {
-                self.grant(run.schedule, answered_at.since(at), now);
+                let newest = replaced_at.entry(run.schedule).or_insert(at);
+                *newest = at.max(*newest);
             }
         }
+        for (schedule, at) in replaced_at {
+            self.grant(schedule, answered_at.since(at), now);
+        }
+    }
+
+    /// Ends the right of a schedule, and of the one whose instants it takes (WAY-3).
+    pub(super) fn revoke(&self, state: &State, key: &ScheduleKey) {
+        let Some(schedule) = state.schedule_named(key) else { return };
+        let mut rights = self.lock();
+        rights.remove(&schedule.id);
+        rights.remove(&state.timed_by(schedule).id);
     }
 
     fn grant(&self, schedule: ScheduleId, too_late_by: Duration, now: Instant) {
@@ -140,7 +168,7 @@ impl<'a> Held<'a> {
 #[cfg(test)]
 mod tests {
     use belfry_core::command::{Action, Begin, BeginGroup, Command, Fire, FireGroup};
-    use belfry_core::{AttemptNo, LogPosition, Revision, ScheduleKey};
+    use belfry_core::{AttemptNo, LogPosition, Revision};
     use tokio::time::sleep;
 
     use super::*;
@@ -207,6 +235,37 @@ mod tests {
             3100,
             Action::Begin(vec![BeginGroup { executor: "e".into(), executor_name: "".into(), begins }]),
         );
+        assert_eq!(ledger.wait(&rights), None);
+    }
+
+    #[belfry_limit::test(paused)]
+    async fn way_1_the_offers_that_a_stalled_executor_has_missed_count_once() {
+        let ((mut ledger, first), rights) = (Ledger::overtaken(), RightOfWay::default());
+        let missed = [ledger.fire(3000), first, ledger.fire(4000)];
+        ledger.fire(5000);
+        rights.note_refused(&ledger.0, &missed, UnixMillis(6000), Instant::now());
+        assert_eq!(ledger.wait(&rights), Some(3 * SECOND));
+    }
+
+    #[test]
+    fn way_1_no_instant_waits_for_a_run_that_it_would_not_replace() {
+        let (ledger, _) = Ledger::overtaken();
+        let ready = ledger.0.run(ledger.0.ready().iter().next().unwrap()).unwrap();
+        let replaced = |overlap| {
+            let triggers = [Trigger::Timer, Trigger::CatchUp, Trigger::Manual];
+            triggers.map(|trigger| may_be_replaced(&Run { trigger, ..ready.clone() }, &overlap))
+        };
+        assert_eq!(replaced(OverlapPolicy::HoldOne), [true, true, false]);
+        assert_eq!(replaced(OverlapPolicy::BufferAll { waiting_max: 9 }), [false, true, false]);
+    }
+
+    #[belfry_limit::test(paused)]
+    async fn way_3_a_change_ends_the_wait_of_its_own_schedule() {
+        let ((ledger, first), rights) = (Ledger::overtaken(), RightOfWay::default());
+        rights.note_refused(&ledger.0, &[first], UnixMillis(3000), Instant::now());
+        rights.revoke(&ledger.0, &ScheduleKey::new("default", "other"));
+        assert_eq!(ledger.wait(&rights), Some(3 * SECOND));
+        rights.revoke(&ledger.0, &ScheduleKey::new("default", "s"));
         assert_eq!(ledger.wait(&rights), None);
     }
 
