@@ -61,7 +61,7 @@ build() {
     "$tools/mypy" --cache-dir "$work/mypy" belfry
 
     # The profile of the other tests: a release build takes minutes, and the code is the same. The SDK alone has other features
-    # than the workspace, so a folder of its own costs little, and the build keeps no lock that other tests wait for.
+    # than the workspace, so it has a folder of its own, which tests/guest shares.
     "$tools/maturin" build --quiet --locked --profile dev --target-dir "$root/target/sdk" --out "$work/wheel"
     wheel=$(echo "$work"/wheel/belfry_sdk-*-abi3-*.whl)
     for version in "$oldest" "$newest"; do
