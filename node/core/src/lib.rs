@@ -20,35 +20,57 @@
 //! - Upholds LEDGER-2: pausing and editing create no start and lose no instant.
 //! - Upholds APPLY-1: equal logs give equal states.
 
-pub mod account;
-pub mod answer;
-pub mod backfill;
-pub mod chain;
-pub mod change;
-pub mod channel;
-pub mod chores;
-pub mod command;
-pub mod consequences;
-pub mod coverage;
-pub mod deadline;
-pub mod definition;
-pub mod digest;
-pub mod each;
-pub mod feature;
-pub mod ids;
-pub mod ledger;
-pub mod liveness;
-pub mod object;
-pub mod owner;
-pub mod params;
-pub mod quota;
-pub mod repair;
-pub mod retention;
-pub mod run;
-pub mod schedule;
-pub mod state;
-mod weight;
-pub mod zones;
+mod data;
+mod questions;
+mod rules;
+
+pub use data::{
+    account, answer, backfill, chain, change, channel, chores, command, coverage, definition, digest, each,
+    feature, ids, object, params, run, schedule, zones,
+};
+pub use questions::{consequences, quota, retention};
+
+/// The deadlines of work, and the record of late ends.
+pub mod deadline {
+    pub use crate::data::deadline::*;
+    pub use crate::rules::first_instant;
+}
+
+/// The part of a schedule's time that its ledger covers.
+pub mod ledger {
+    pub use crate::rules::starts_at;
+}
+
+/// The health of a schedule.
+pub mod liveness {
+    pub use crate::questions::liveness::*;
+    pub use crate::rules::wanted_at;
+}
+
+/// Owners, and the plans of their declarations.
+pub mod owner {
+    pub use crate::data::owner::*;
+    pub use crate::questions::set_plan as planner;
+}
+
+/// Repairs, their plans and their progress.
+pub mod repair {
+    pub use crate::data::repair::*;
+    pub use crate::questions::repair::*;
+}
+
+/// The replicated state, with the types of its readers and of its stored form.
+pub mod state {
+    pub use crate::data::stored::*;
+    pub use crate::data::tables::{DueIndex, LeaseIndex, RunIdSet};
+    pub use crate::questions::demand::Demand;
+    pub use crate::questions::excerpt::Excerpt;
+    pub use crate::questions::invariants::Violation;
+    pub use crate::rules::{
+        COUNTER_GAP, ItemChanges, LATE_AFTER_MS, LeftOut, MANUAL_WAITING_MAX, Merges, Repeats, Restoration,
+        RestoreTally, Standing, State, UNKNOWN_KEPT_MAX, counter_after_restore,
+    };
+}
 
 pub use command::{Action, Applied, Changes, Command, Effect, Outcome, Rejection};
 pub use definition::Definition;

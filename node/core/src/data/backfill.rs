@@ -1,0 +1,174 @@
+//! A backfill runs the instants of a past range after the fact, one at a time, each with a row of its own.
+
+use arcstr::ArcStr;
+
+use crate::data::coverage::Kind;
+use crate::data::definition::Timing;
+use crate::data::ids::{BackfillId, ScheduleId, UnixMillis};
+use crate::data::repair::Windows;
+use crate::data::run::{Ending, Verdict};
+
+/// A backfill and its progress.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Backfill {
+    /// Handle.
+    pub id: BackfillId,
+    /// The schedule of the instants.
+    pub schedule: ScheduleId,
+    /// Begin of the range [from_at, until_at).
+    pub from_at: UnixMillis,
+    /// End of the range. It is not part of it.
+    pub until_at: UnixMillis,
+    /// The choice among the instants of the range.
+    pub mode: BackfillMode,
+    /// The choice among the periods, in the mode [`BackfillMode::Missing`].
+    pub scope: BackfillScope,
+    /// The timing at the request. Absent below feature level 7, where the present one counts.
+    pub timing: Option<Timing>,
+    /// The time that is left, if it is a [repair](crate::repair). A repair has no timing. Feature level 8.
+    pub repair: Option<Windows>,
+    /// The request: its actor, reason and instant.
+    pub created: Verdict,
+    /// Number of instants in the range at the request, by the timing at that time.
+    pub expected: u64,
+    /// The last instant that was dealt with.
+    pub cursor: UnixMillis,
+    /// State.
+    pub state: BackfillState,
+    /// Counts of the instants so far.
+    pub counts: BackfillCounts,
+}
+
+/// A request for a backfill.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct BackfillRequest {
+    /// Begin of the range [from_at, until_at).
+    pub from_at: UnixMillis,
+    /// End of the range. It is not part of it.
+    pub until_at: UnixMillis,
+    /// The choice among the instants of the range.
+    pub mode: BackfillMode,
+    /// The choice among the periods, in the mode [`BackfillMode::Missing`].
+    pub scope: BackfillScope,
+    /// Number of instants in the range, as the proposer counted them.
+    pub expected: u64,
+    /// The caller.
+    pub actor: ArcStr,
+    /// Reason, in the caller's words.
+    pub reason: ArcStr,
+}
+
+/// The instants that a backfill runs. The numbers are those of the wire.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BackfillMode {
+    /// Instants that never began and that no other run stands for.
+    Missing = 1,
+    /// All instants, also those that ran.
+    Reprocess = 2,
+}
+
+/// The periods that a backfill of missing instants runs. Feature level 7.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct BackfillScope {
+    /// Also periods whose runs began and failed.
+    pub failed: bool,
+    /// Also the rest of a window of the timing that is partly handed out.
+    pub partial: bool,
+    /// Only owed periods: a resume made the backfill.
+    pub owed_only: bool,
+}
+
+impl BackfillScope {
+    /// Reports whether periods of the account that have this kind get a run.
+    pub fn takes(self, kind: Kind) -> bool {
+        kind == Kind::Missed
+            || (kind == Kind::Failed && self.failed)
+            || (matches!(kind, Kind::Paused | Kind::Frozen | Kind::Upstream) && !self.owed_only)
+    }
+}
+
+/// State of a backfill.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum BackfillState {
+    /// It makes its rows.
+    Running,
+    /// It makes no further rows.
+    Paused(Verdict),
+    /// It was cancelled before its end.
+    Cancelled(Verdict),
+    /// Every instant of the range has been dealt with.
+    Completed {
+        /// Instant of its completion.
+        at: UnixMillis,
+    },
+}
+
+impl BackfillState {
+    /// The state after a verb. A backfill that is over stays as it is.
+    pub fn after(&self, verb: BackfillVerb, verdict: Verdict) -> BackfillState {
+        if self.has_ended() {
+            return self.clone();
+        }
+        match verb {
+            BackfillVerb::Pause => BackfillState::Paused(verdict),
+            BackfillVerb::Resume => BackfillState::Running,
+            BackfillVerb::Cancel => BackfillState::Cancelled(verdict),
+        }
+    }
+
+    /// Reports whether it is over.
+    pub fn has_ended(&self) -> bool {
+        match self {
+            BackfillState::Running | BackfillState::Paused(_) => false,
+            BackfillState::Cancelled(_) | BackfillState::Completed { .. } => true,
+        }
+    }
+}
+
+/// Counts of the instants of a backfill.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct BackfillCounts {
+    /// Rows made.
+    pub created: u64,
+    /// Instants left alone, because they ran according to the ledger.
+    pub present: u64,
+    /// Rows that SUCCEEDED.
+    pub succeeded: u64,
+    /// Rows that are FAILED, TIMED_OUT or UNKNOWN.
+    pub unsuccessful: u64,
+    /// Rows that never ran.
+    pub not_started: u64,
+}
+
+impl BackfillCounts {
+    /// Counts the ending of a row.
+    pub(crate) fn count(&mut self, ending: &Ending) {
+        match ending {
+            Ending::Succeeded => self.succeeded += 1,
+            Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_) => self.unsuccessful += 1,
+            Ending::Skipped(_) | Ending::Merged { .. } | Ending::Expired | Ending::Cancelled(_) => {
+                self.not_started += 1;
+            }
+        }
+    }
+}
+
+/// A verb for a backfill. The numbers are those of the wire.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BackfillVerb {
+    /// Make no further rows.
+    Pause = 1,
+    /// Go on.
+    Resume = 2,
+    /// End it. The row that is running goes on.
+    Cancel = 3,
+}
+
+/// Position of proposed instants in the range of a backfill.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LastInstants {
+    /// The range has no instants behind them.
+    Yes,
+    /// There may be more.
+    No,
+}

@@ -1,0 +1,89 @@
+//! The changes that callers made: by whom, when, and what they replaced.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use arcstr::ArcStr;
+
+use crate::data::definition::Definition;
+use crate::data::ids::{DrawnId, Generation, Revision, ScheduleId, UnixMillis};
+use crate::data::object::Object;
+
+/// The caller of a change, and the name of what it changed. The proposer writes it, and the state machine keeps it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Note {
+    /// The name of the account. Empty if the cluster asks nobody who they are.
+    pub caller: ArcStr,
+    /// The id of its token. Empty for the holder of the cluster key.
+    pub token: ArcStr,
+    /// The subject of a login by an identity provider. Empty below feature level 7.
+    pub subject: ArcStr,
+    /// The name of that subject for people. Empty below feature level 7.
+    pub person: ArcStr,
+    /// The address of the caller.
+    pub address: Option<IpAddr>,
+    /// The API method.
+    pub method: ArcStr,
+    /// The resource name of the changed record.
+    pub resource: ArcStr,
+    /// The fields that the change dropped although its client may not know them, separated by `, `.
+    pub dropped: ArcStr,
+}
+
+/// A change as it is kept.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Change {
+    /// Instant of the change.
+    pub at: UnixMillis,
+    /// The revision that the object got by it.
+    pub revision: Revision,
+    /// The request id.
+    pub request: Option<DrawnId>,
+    /// The caller.
+    pub note: Note,
+    /// The actor that the request named. Empty below feature level 7.
+    pub actor: ArcStr,
+    /// The reason that the request gave. Empty below feature level 7.
+    pub reason: ArcStr,
+    /// The definition that it replaced or deleted. Retention may drop it before the change.
+    pub former: Option<Former>,
+    /// The account, token or namespace that it replaced or deleted. Absent below feature level 7.
+    pub before: Option<Box<Object>>,
+    /// The account, token or namespace that it stored. Absent below feature level 7.
+    pub after: Option<Box<Object>>,
+}
+
+/// A definition of a schedule that is in force no more.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Former {
+    /// The schedule. Another one may have its name by now.
+    pub schedule: ScheduleId,
+    /// Its generation.
+    pub generation: Generation,
+    /// The definition.
+    pub definition: Arc<Definition>,
+}
+
+/// Bytes of a change besides its resource and its definition: some short texts, and the places that point to it.
+const CHANGE_BYTES: u64 = 300;
+
+impl Change {
+    /// Its size in memory, about.
+    pub fn weight_bytes(&self) -> u64 {
+        let objects: u64 = self.before.iter().chain(&self.after).map(|it| it.kind.weight_bytes()).sum();
+        let texts =
+            self.note.resource.len() + self.note.subject.len() + self.note.person.len() + self.reason.len();
+        CHANGE_BYTES + (texts + self.note.dropped.len()) as u64 + self.former_bytes() + objects
+    }
+
+    /// The size of its former definition.
+    pub fn former_bytes(&self) -> u64 {
+        self.former.as_ref().map_or(0, |former| former.definition.declaration.bytes.len() as u64)
+    }
+
+    /// The namespace of the changed schedule, run, backfill or calendar. `None` for changes of the cluster, which
+    /// include the limits of a namespace.
+    pub fn namespace(&self) -> Option<&str> {
+        Some(self.note.resource.strip_prefix("namespaces/")?.split_once('/')?.0)
+    }
+}

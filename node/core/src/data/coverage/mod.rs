@@ -1,0 +1,133 @@
+//! The account of a schedule: the windows that are not served, exactly as they were handed out.
+//!
+//! ```text
+//!   before the creation │ served │ failed │ served │ paused · paused · paused │ open │
+//!   ────────────────────┴────────┴────────┴────────┴──────────────────────────┴──────┴──► handed_until
+//!          implied                 stretch                  stretch             a row
+//! ```
+//!
+//! Rows tell the story of a schedule, and the account decides. A healthy schedule stores nothing.
+//!
+//! A forgotten booking would read as served. The witness of the simulation guards against that.
+//!
+//! - COVER-1: one run at most holds a moment.
+//! - COVER-2: a remedy gets windows with their old nominal times. Edits and retention change nothing here.
+//! - COVER-3: a debt ends only by a success or a dismissal, or when the guard of a chain skips its remedy.
+//!   Served time runs again only if a person says so.
+//! - COVER-4: an account is bounded. Its oldest stretches fold into one that is blurred, and never called served.
+
+mod periods;
+mod stale;
+mod stretch;
+
+use std::collections::BTreeMap;
+
+pub use periods::{Debts, Owed, Periods};
+pub use stale::STALE_MAX;
+pub use stretch::{Kind, Stretch, Window};
+
+use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
+
+/// Number of stretches in one account: 40 KiB.
+pub const STRETCHES_MAX: usize = 1024;
+
+/// The stored part of an account.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Coverage {
+    /// Time that is not served, in order. The time before the creation is implied, unless the first stretch has no start.
+    pub stretches: Vec<Stretch>,
+    /// Runs under way whose windows may not grow any more, each with the start of the part that it answers for.
+    pub own_starts: BTreeMap<RunId, UnixMillis>,
+    /// Runs under way, each with the instants of other schedules that it waits for ([`crate::chain`]).
+    pub awaited: BTreeMap<(RunId, ScheduleId), UnixMillis>,
+    /// The windows of stale runs, in order. Feature level 8, like the next field.
+    pub stale: Vec<Window>,
+    /// Running and UNKNOWN runs, each with the attempt that is stale if it succeeds.
+    pub stale_attempts: BTreeMap<RunId, FencingToken>,
+}
+
+impl Coverage {
+    /// Reports whether the stretches and the stale windows are valid and in order.
+    pub fn is_valid(&self) -> bool {
+        self.stretches.iter().all(Stretch::is_valid)
+            && self.stretches.is_sorted_by(|one, next| one.end <= next.start)
+            && self.stale.iter().all(|window| !window.is_empty())
+            && self.stale.is_sorted_by(|one, next| one.end <= next.start)
+    }
+
+    /// Makes a window one period of a kind, whatever it was.
+    pub(crate) fn book(&mut self, created_at: UnixMillis, window: Window, kind: Kind, now: UnixMillis) {
+        if window.is_empty() {
+            return;
+        }
+        if window.start < created_at && !self.has_before() {
+            self.stretches.insert(0, Stretch::before(created_at));
+        }
+        let booked = (kind != Kind::Served).then(|| Stretch::one(window, kind, now));
+        stretch::replace(&mut self.stretches, window, |_| booked.into_iter().collect());
+        if self.stretches.first() == Some(&Stretch::before(created_at)) {
+            self.stretches.remove(0);
+        }
+    }
+
+    /// Gives the stored periods inside a window another kind. They keep their nominal times.
+    pub(crate) fn rename(&mut self, window: Window, now: UnixMillis, to: impl Fn(Kind) -> Option<Kind>) {
+        let renamed = |former: Stretch| match to(former.kind) {
+            // An old debt that becomes blurred is no new one.
+            Some(kind @ Kind::BlurredOwing) if former.kind.is_debt() => {
+                Stretch { is_latest: former.is_latest, ..former.as_kind(kind, former.booked_at) }
+            }
+            Some(kind) => former.as_kind(kind, now),
+            None => former,
+        };
+        stretch::replace(&mut self.stretches, window, |inside| inside.into_iter().map(renamed).collect());
+    }
+
+    /// Notes a success that comes after the debts up to a nominal time.
+    pub(crate) fn supersede(&mut self, until: UnixMillis) {
+        let older = self.stretches.iter_mut().take_while(|stretch| stretch.end <= until);
+        older.for_each(|stretch| stretch.is_latest = false);
+    }
+
+    /// Folds the oldest stretches, and the time between them, into one (COVER-4).
+    pub(crate) fn fold(&mut self, max: usize) {
+        let Some(surplus) = self.stretches.len().checked_sub(max).filter(|surplus| *surplus > 0) else {
+            return;
+        };
+        let first = usize::from(self.has_before());
+        let folded = &self.stretches[first..=first + surplus];
+        let debts = || folded.iter().filter(|stretch| stretch.kind.is_debt());
+        let window = Window::new(folded[0].start, folded[surplus].end);
+        let blurred = match debts().map(|debt| debt.booked_at).max() {
+            Some(booked_at) => Stretch {
+                is_latest: debts().any(|debt| debt.is_latest),
+                ..Stretch::one(window, Kind::BlurredOwing, booked_at)
+            },
+            None => Stretch::one(window, Kind::Blurred, UnixMillis::default()),
+        };
+        self.stretches.splice(first..=first + surplus, [blurred]);
+        if self.stretches.capacity() > 2 * max {
+            self.stretches.shrink_to(max + 2);
+        }
+    }
+
+    /// The stored stretch that a moment lies in.
+    pub(crate) fn stretch_at(&self, at: UnixMillis) -> Option<&Stretch> {
+        stretch::find(&self.stretches, at)
+    }
+
+    /// The stored time inside a window that is excused.
+    pub(crate) fn excused_in(&self, window: Window) -> Vec<Window> {
+        let excused = self.stretches.iter().filter(|stretch| stretch.kind.is_excused());
+        excused.map(|stretch| stretch.window().within(window)).filter(|part| !part.is_empty()).collect()
+    }
+
+    /// Reports whether any stored time is a debt. A run may hold that time.
+    pub(crate) fn has_debt(&self) -> bool {
+        self.stretches.iter().any(|stretch| stretch.kind.is_debt())
+    }
+
+    fn has_before(&self) -> bool {
+        self.stretches.first().is_some_and(|first| first.start == Window::ALL.start)
+    }
+}

@@ -1,0 +1,184 @@
+//! An account as its readers see it: all time up to the last window, each moment in one state.
+
+use std::collections::BTreeSet;
+
+use super::Coverage;
+use super::stretch::{self, Kind, Stretch, Window};
+use crate::data::definition::Owes;
+use crate::data::ids::UnixMillis;
+use crate::data::run::{Run, Series};
+use crate::data::schedule::Schedule;
+
+/// The time of a schedule, by state.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Periods {
+    /// In order and without gaps, up to the end of the last window.
+    spans: Vec<Stretch>,
+    owes: Owes,
+    /// A run of the timing or a trigger has begun, and is not over.
+    is_running: bool,
+    /// The time that strict links wait for, or will. In order, and no two windows touch.
+    awaited: Vec<Window>,
+}
+
+/// The debts of a schedule. Time that a run holds, or that is UNKNOWN, is not among them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Debts {
+    /// All debts.
+    pub all: Option<Owed>,
+    /// The debts that need a person, by [`Owes`] or because a link waits for them.
+    pub pressing: Option<Owed>,
+}
+
+/// Some owed periods.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Owed {
+    /// Number of periods. Blurred time counts as one.
+    pub count: u64,
+    /// The oldest period.
+    pub oldest: Window,
+    /// The newest period.
+    pub newest: Window,
+    /// The kind of the newest period.
+    pub kind: Kind,
+    /// The time of the last booking.
+    pub booked_at: UnixMillis,
+}
+
+impl Periods {
+    /// Reads an account beside the runs that are not over, and the UNKNOWN ones.
+    pub(crate) fn of<'a>(
+        schedule: &Schedule,
+        (coverage, handed_until): (&Coverage, UnixMillis),
+        active: impl Iterator<Item = &'a Run>,
+        unknown: impl Iterator<Item = &'a Run>,
+    ) -> Self {
+        let never = UnixMillis::default();
+        let handed = Window::new(Window::ALL.start, handed_until);
+        let before = (!coverage.has_before()).then(|| Stretch::before(schedule.created_at));
+        let stored = before.iter().chain(&coverage.stretches).flat_map(|stretch| stretch.cut(handed));
+        let (mut spans, mut reached) = (Vec::with_capacity(2 * coverage.stretches.len() + 2), handed.start);
+        for next in stored.map(Some).chain([None]) {
+            let served = Window::new(reached, next.map_or(handed.end, |next| next.start));
+            spans.extend((!served.is_empty()).then(|| Stretch::one(served, Kind::Served, never)));
+            spans.extend(next);
+            reached = next.map_or(reached, |next| next.end);
+        }
+        let doubted = |span: Stretch| match span.kind {
+            Kind::Served | Kind::Blurred | Kind::BlurredOwing => span,
+            _unserved => span.as_kind(Kind::Unknown, never),
+        };
+        for run in unknown {
+            stretch::replace(&mut spans, run.window(), |inside| inside.into_iter().map(doubted).collect());
+        }
+        let mut is_running = false;
+        for run in active {
+            let held = run.window().within(handed);
+            stretch::replace(&mut spans, held, |_| vec![Stretch::one(held, Kind::Open, never)]);
+            let may_serve = matches!(run.series(), Series::Timing | Series::Manual) && !run.has_own_values();
+            is_running |= run.attempt.0 > 0 && may_serve;
+        }
+        Self { spans, owes: schedule.definition.liveness.owes, is_running, awaited: Vec::new() }
+    }
+
+    /// Makes the debts inside some windows press.
+    pub(crate) fn set_awaited(&mut self, windows: BTreeSet<Window>) {
+        for window in windows {
+            match self.awaited.last_mut() {
+                Some(last) if last.end >= window.start => last.end = last.end.max(window.end),
+                Some(_) | None => self.awaited.push(window),
+            }
+        }
+    }
+
+    /// Reports whether it has a debt that needs no person.
+    pub(crate) fn has_calm_debt(&self) -> bool {
+        self.spans.iter().any(|span| span.kind.is_debt() && !self.presses(span))
+    }
+
+    /// The end of the last window.
+    pub fn handed_until(&self) -> UnixMillis {
+        self.spans.last().map_or(Window::ALL.start, |last| last.end)
+    }
+
+    /// The state of a moment, or `None` after the last window.
+    pub fn state_at(&self, at: UnixMillis) -> Option<Kind> {
+        stretch::find(&self.spans, at).map(|span| span.kind)
+    }
+
+    /// The period that a moment lies in, if the account knows the periods of that time.
+    pub fn period_at(&self, at: UnixMillis) -> Option<(Window, Kind)> {
+        let span = stretch::find(&self.spans, at).filter(|span| span.kind.has_periods())?;
+        let rest = span.ending_in(Window::of_range(at, Window::ALL.end))?;
+        Some((Window::new(rest.start, rest.first), span.kind))
+    }
+
+    /// The time inside a window, oldest first and without gaps. A period that the window cuts becomes a shorter one.
+    pub fn spans(&self, window: Window) -> impl Iterator<Item = Stretch> + '_ {
+        self.near(window).iter().flat_map(move |span| span.cut(window))
+    }
+
+    /// The whole periods whose nominal times lie in a window, oldest first. See [`Stretch::ending_in`].
+    pub fn ending_in(&self, window: Window) -> impl DoubleEndedIterator<Item = Stretch> + '_ {
+        self.near(window).iter().filter_map(move |span| span.ending_in(window))
+    }
+
+    /// The unbroken parts of a window whose states fit.
+    pub fn parts(&self, window: Window, fits: impl Fn(Kind) -> bool) -> Vec<Window> {
+        let mut parts: Vec<Window> = Vec::new();
+        for span in self.spans(window).filter(|span| fits(span.kind)) {
+            match parts.last_mut().filter(|last| last.end == span.start) {
+                Some(last) => last.end = span.end,
+                None => parts.push(span.window()),
+            }
+        }
+        parts
+    }
+
+    /// Reports whether all of a window is served, and no run holds any of it.
+    pub(crate) fn is_served(&self, window: Window) -> bool {
+        self.parts(window, |kind| kind == Kind::Served) == [window]
+    }
+
+    /// The debts.
+    pub fn debts(&self) -> Debts {
+        let debts = || self.spans.iter().filter(|span| span.kind.is_debt());
+        Debts { all: Owed::of(debts()), pressing: Owed::of(debts().filter(|debt| self.presses(debt))) }
+    }
+
+    /// Reports whether a stretch is a debt that needs a person.
+    pub fn presses(&self, span: &Stretch) -> bool {
+        let has_no_successor = match self.owes {
+            Owes::Each => true,
+            // The run that was in the way may still succeed.
+            Owes::Latest => span.is_latest && !(span.kind == Kind::Missed && self.is_running),
+        };
+        let next = self.awaited.get(self.awaited.partition_point(|window| window.end <= span.start));
+        let is_awaited = next.is_some_and(|window| window.start < span.end);
+        span.kind.is_debt() && (has_no_successor || is_awaited)
+    }
+
+    fn near(&self, window: Window) -> &[Stretch] {
+        let from = self.spans.partition_point(|span| span.end <= window.start);
+        let until = self.spans.partition_point(|span| span.start < window.end);
+        &self.spans[from..until.max(from)]
+    }
+}
+
+impl Owed {
+    fn of<'a>(debts: impl Iterator<Item = &'a Stretch>) -> Option<Self> {
+        let each = debts.map(|debt| Owed {
+            count: debt.count.into(),
+            oldest: Window::new(debt.start, debt.first),
+            newest: debt.periods().next_back().unwrap_or(debt.window()),
+            kind: debt.kind,
+            booked_at: debt.booked_at,
+        });
+        each.reduce(|older, newer| Owed {
+            count: older.count + newer.count,
+            oldest: older.oldest,
+            booked_at: older.booked_at.max(newer.booked_at),
+            ..newer
+        })
+    }
+}

@@ -1,0 +1,198 @@
+//! Owners: services that declare all of their schedules as one set with a version.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arcstr::ArcStr;
+
+use crate::data::command::{Action, Retime};
+use crate::data::definition::Definition;
+use crate::data::each::ITEMS_MAX;
+use crate::data::ids::{DrawnId, Revision, ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::object::Calendar;
+use crate::data::schedule::{Pause, Schedule};
+
+/// Schedules of one set. One log entry applies them all.
+pub const MEMBERS_MAX: usize = 250;
+
+/// Sets that an owner keeps for roll-backs: the highest versions.
+pub const SETS_MAX: usize = 5;
+
+/// Items of all schedules that one declaration changes: as many as one schedule can have with its removed ones.
+pub const CHANGED_ITEMS_MAX: usize = 3 * ITEMS_MAX;
+
+/// Former names of one schedule. None is ever dropped, because a link may use it.
+pub const FORMER_NAMES_MAX: usize = 32;
+
+/// Time for which a retired schedule or item is kept at least, so that a roll-back finds it.
+pub const RETIRED_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// A service that declares schedules.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Owner {
+    /// Its namespace and name.
+    pub key: ScheduleKey,
+    /// The revision of its last change.
+    pub revision: Revision,
+    /// The version in force.
+    pub version: u64,
+    /// The kept sets, the lowest version first.
+    pub sets: Vec<Arc<Set>>,
+}
+
+impl Owner {
+    /// The kept set of a version.
+    pub fn set(&self, version: u64) -> Option<&Arc<Set>> {
+        self.sets.iter().find(|set| set.version == version)
+    }
+
+    /// The owner as older command lines read it in a snapshot, because they refuse unknown kinds of objects.
+    pub fn disguise(&self) -> Calendar {
+        Calendar::in_place_of("owners", &self.key)
+    }
+
+    /// The highest version that was ever declared.
+    pub fn highest_version(&self) -> u64 {
+        self.sets.last().map_or(0, |set| set.version)
+    }
+
+    /// The schedules of the version in force.
+    pub fn members(&self) -> &[Member] {
+        self.set(self.version).map_or(&[], |set| &set.members)
+    }
+
+    /// A schedule of the version in force.
+    pub fn member(&self, name: &str) -> Option<&Member> {
+        self.members().iter().find(|member| member.name == name)
+    }
+}
+
+/// The schedules of one version.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Set {
+    /// The version, from 1.
+    pub version: u64,
+    /// The time of its declaration.
+    pub declared_at: UnixMillis,
+    /// Its schedules, as they were declared.
+    pub members: Vec<Member>,
+}
+
+/// A schedule as the code declares it, without edits.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Member {
+    /// Its name in the owner's namespace.
+    pub name: ArcStr,
+    /// Its previous name.
+    pub formerly: Option<ArcStr>,
+    /// Its settings.
+    pub definition: Arc<Definition>,
+}
+
+/// The tie of a schedule to its owner.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Ownership {
+    /// The name of the owner.
+    pub owner: ArcStr,
+    /// Set since the owner's set lacks the schedule.
+    pub retired_at: Option<UnixMillis>,
+    /// Earlier names that still lead to it, the oldest first. After a rename back, the present one is among them.
+    pub former_names: Vec<ArcStr>,
+}
+
+impl Schedule {
+    /// The time since which the set of its owner lacks this schedule or item.
+    #[inline]
+    pub fn retired_at(&self) -> Option<UnixMillis> {
+        self.rare().ownership.as_ref()?.retired_at
+    }
+
+    /// Reports whether the set of its owner lacks this schedule or item.
+    #[inline]
+    pub fn is_retired(&self) -> bool {
+        self.retired_at().is_some()
+    }
+
+    /// Reports whether this is its name, or a former one.
+    pub fn is_called(&self, name: &str) -> bool {
+        let mut former = self.rare().ownership.iter().flat_map(|it| &it.former_names);
+        self.key.name == name || former.any(|former| former == name)
+    }
+
+    /// Reports whether it takes its instants from this upstream schedule.
+    pub fn follows(&self, upstream: &Schedule) -> bool {
+        self.definition.leader().is_some_and(|name| upstream.is_called(name))
+    }
+}
+
+/// The command that puts a set in force, all or nothing.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Declare {
+    /// The owner.
+    pub owner: ScheduleKey,
+    /// The revision of the owner that the plan has read. `None` for a new owner.
+    pub expected: Option<Revision>,
+    /// A new highest version, or a kept one.
+    pub set: Arc<Set>,
+    /// One for each member, upstream schedules first.
+    pub puts: Vec<Put>,
+    /// The schedules to retire.
+    pub leaving: Vec<ScheduleId>,
+}
+
+impl Declare {
+    /// The key of a member from now on.
+    pub(crate) fn key_of(&self, put: &Put) -> ScheduleKey {
+        ScheduleKey::new(self.owner.namespace.clone(), put.name.clone())
+    }
+
+    /// The members that have a stored schedule.
+    pub(crate) fn stored(&self) -> impl Iterator<Item = (ScheduleId, &Put)> {
+        self.puts.iter().filter_map(|put| Some((put.current?.0, put)))
+    }
+
+    /// The owner with this set in force.
+    pub(crate) fn owner_after(&self, former: Option<&Owner>, revision: Revision) -> Owner {
+        let version = self.set.version;
+        let mut sets = former.map(|owner| owner.sets.clone()).unwrap_or_default();
+        sets.retain(|set| set.version != version);
+        sets.drain(..(sets.len() + 1).saturating_sub(SETS_MAX));
+        sets.push(self.set.clone());
+        sets.sort_by_key(|set| set.version);
+        Owner { key: self.owner.clone(), revision, version, sets }
+    }
+}
+
+/// Creates a schedule of an owner, or adopts, restores, renames and changes one as needed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Put {
+    /// Its name from now on.
+    pub name: ArcStr,
+    /// The stored schedule, with the revision that the plan has read.
+    pub current: Option<(ScheduleId, Revision)>,
+    /// The uid of a new schedule.
+    pub uid: DrawnId,
+    /// The pause with which a new schedule begins.
+    pub pause: Option<Pause>,
+    /// Its settings, with the edits that survive.
+    pub definition: Arc<Definition>,
+    /// Its next instant. That of a restored schedule may have passed.
+    pub retime: Retime,
+    /// The revision of the calendars with which that instant was computed.
+    pub calendars: Revision,
+}
+
+impl Put {
+    /// The creation or the edit of the schedule of a key.
+    pub(crate) fn action(&self, key: ScheduleKey) -> Action {
+        let Put { uid, pause, definition, retime, calendars, .. } = self.clone();
+        if self.current.is_some() {
+            return Action::UpdateSchedule { key, expected: None, definition, retime, calendars };
+        }
+        let next_fire_at = match retime {
+            Retime::From(next) => next,
+            Retime::Keep => None,
+        };
+        Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause }
+    }
+}

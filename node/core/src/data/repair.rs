@@ -1,0 +1,163 @@
+//! A repair runs the work that schedules owe, with their current definitions.
+//!
+//! ```text
+//!   Request ──► Planner ──► Plan ──► a person ──► Action::Repair ──► one backfill for each schedule or item
+//!               (reads)                           (rules/repairs.rs)         └──► Tracker (reads)
+//! ```
+//!
+//! Such a backfill has a list of [`Windows`] in the place of a timing. The guard puts its runs into the order of their chain.
+//!
+//! - REPAIR-1: no repair runs time that is UNKNOWN, blurred, excused or held by another run. It runs served time only in
+//!   the mode [`Mode::Stale`].
+//! - REPAIR-2: a plan is a ceiling. Time that is served meanwhile drops out, so a plan that is given twice doubles nothing.
+//! - REPAIR-3: once faults are fixed, pauses lifted and UNKNOWN runs settled, one repair leaves no debt that needs attention.
+//! - REPAIR-4: adjoining periods share one run, unless the schedule asks for each of them. The repair of a schedule
+//!   stops at its first unsuccessful run.
+
+use std::collections::BTreeMap;
+
+use crate::data::chain::When;
+use crate::data::coverage::Window;
+use crate::data::definition::{Definition, MisfirePolicy, Owes};
+use crate::data::ids::{Generation, RunId, ScheduleId};
+use crate::data::run::{Resolution, Run};
+use crate::data::schedule::Schedule;
+
+/// The [size](Target::size) from which on a plan takes no further schedule. A plan is one log entry.
+pub const PAGE_SIZE: usize = 10_000;
+
+/// Number of windows of each kind that one schedule's repair keeps: as many as its coverage can have.
+pub(crate) const WINDOWS_MAX: usize = crate::data::coverage::STRETCHES_MAX;
+
+/// The choices of a person, besides the schedules.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Request {
+    /// The fate of the work.
+    pub mode: Mode,
+    /// Takes every debt with a nominal time in here. `None` takes those that need attention.
+    pub range: Option<Window>,
+    /// The true outcomes of UNKNOWN runs.
+    pub verdicts: BTreeMap<RunId, Resolution>,
+}
+
+/// The fate of the work. The numbers are those of the wire.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Mode {
+    /// Owed work runs.
+    #[default]
+    Run = 1,
+    /// Owed work was done by hand.
+    Done = 2,
+    /// Owed work runs, and stale work runs again.
+    Stale = 3,
+}
+
+/// The most that a repair may do (REPAIR-2).
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Plan {
+    /// The request that it was made for.
+    pub request: Request,
+    /// Upstream schedules come first.
+    pub targets: Vec<Target>,
+}
+
+/// The part of a plan for one schedule or item.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Target {
+    /// The schedule.
+    pub schedule: ScheduleId,
+    /// The definition that the person has agreed to.
+    pub generation: Generation,
+    /// The time to run.
+    pub windows: Windows,
+    /// Failed triggers to repeat.
+    pub triggers: Vec<RunId>,
+    /// Runs that wait for the executors of a former definition, and give way to new ones.
+    pub replaced: Vec<RunId>,
+    /// Belfry's own pause ends.
+    pub resumes: bool,
+}
+
+/// The time that a repair has yet to run. Each list is in order, and its windows share no moment.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Windows {
+    /// Unbroken stretches of owed time.
+    pub owed: Vec<Window>,
+    /// The windows of stale runs.
+    pub stale: Vec<Window>,
+}
+
+impl Plan {
+    /// Reports whether it changes anything.
+    pub fn has_work(&self) -> bool {
+        !self.request.verdicts.is_empty() || self.targets.iter().any(Target::has_work)
+    }
+}
+
+impl Target {
+    /// Reports whether the repair changes this schedule. If not, the plan only names it.
+    pub fn has_work(&self) -> bool {
+        self.resumes || self.count() > 0
+    }
+
+    /// Its share of a [page](PAGE_SIZE).
+    pub fn size(&self) -> usize {
+        self.count().max(1)
+    }
+
+    fn count(&self) -> usize {
+        self.windows.owed.len() + self.windows.stale.len() + self.triggers.len() + self.replaced.len()
+    }
+}
+
+impl Windows {
+    /// The windows of both kinds.
+    pub fn all(&self) -> impl Iterator<Item = Window> + Clone {
+        self.owed.iter().chain(&self.stale).copied()
+    }
+}
+
+impl Definition {
+    /// Reports whether a repair gives each period a run of its own (REPAIR-4).
+    ///
+    /// A schedule that runs after a failure needs that, too. `load` and `undo` both failed at 01:00 and 02:00, and only the
+    /// load of 01:00 is repaired. One `undo` for both hours would take that load back.
+    pub fn repairs_each_period(&self) -> bool {
+        self.liveness.owes == Owes::Each
+            || matches!(self.policies.misfire, MisfirePolicy::FireAll { .. })
+            || self.links().iter().any(|link| link.when == When::Failed)
+    }
+}
+
+impl Schedule {
+    /// Reports whether a pause keeps a repair from repeating a trigger.
+    ///
+    /// A trigger fails at 09:00, and a person pauses the schedule at 09:10: that holds the repair. A pause of 08:00 does
+    /// not, because the trigger was meant to pass it.
+    pub(crate) fn holds_repair_of(&self, trigger: &Run) -> bool {
+        let pause = self.pause.as_ref().and_then(|pause| pause.without_automatic_holds());
+        pause.is_some_and(|pause| {
+            pause.holds_at(pause.paused_at).iter().any(|hold| hold.since > trigger.created_at)
+        })
+    }
+}
+
+/// Sorts windows, and joins those that overlap or adjoin.
+pub(crate) fn joined(windows: impl IntoIterator<Item = Window>) -> Vec<Window> {
+    let mut all: Vec<_> = windows.into_iter().filter(|window| !window.is_empty()).collect();
+    all.sort_unstable();
+    all.dedup_by(|next, last| {
+        let adjoins = next.start <= last.end;
+        if adjoins {
+            last.end = last.end.max(next.end);
+        }
+        adjoins
+    });
+    all
+}
+
+/// Reports whether a window shares a moment with a list of [`Windows`].
+pub(crate) fn touches(windows: &[Window], window: Window) -> bool {
+    let first = windows.partition_point(|it| it.end <= window.start);
+    windows.get(first).is_some_and(|it| !it.within(window).is_empty())
+}

@@ -1,0 +1,11 @@
+//! The stored form of the state: records in blocks, and their digests.
+
+mod canonical;
+mod damage;
+mod records;
+
+pub(crate) use records::DirtyBlocks;
+
+pub use canonical::{Digester, digest_of};
+pub use damage::RestoreError;
+pub use records::{BlockId, BlockKind, Record, Restore, Totals};

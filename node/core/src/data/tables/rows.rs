@@ -1,0 +1,191 @@
+//! The rows of each schedule by their identity.
+//!
+//! - Upholds RUN-1: within a schedule, each series has a nominal time once.
+
+use std::collections::BTreeMap;
+use std::ops::{Bound, RangeBounds};
+
+use smallvec::SmallVec;
+
+use super::table::Table;
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
+use crate::data::run::{Run, Series};
+
+/// Number of rows up to which a list keeps them. Moving so few is no slower than a step in a tree.
+const FEW: usize = 16;
+
+/// The identity of a row within its schedule. Rows are sorted by it.
+pub(crate) type Identity = (UnixMillis, Series);
+
+pub(crate) fn identity_of(run: &Run) -> Identity {
+    (run.nominal_at, run.series())
+}
+
+/// Rows by schedule and identity. A look-up goes to the schedule and searches among its rows alone. In a
+/// storm the schedules are neighbours, and each row is the newest of its schedule.
+#[derive(Clone, Default)]
+pub(crate) struct RowIndex(Table<ScheduleId, Rows>);
+
+/// The rows of one schedule. There is at least one.
+#[derive(Clone)]
+enum Rows {
+    /// A sorted list of [`FEW`] at most.
+    Few(SmallVec<[(Identity, RunId); 1]>),
+    Many(BTreeMap<Identity, RunId>),
+}
+
+impl RowIndex {
+    pub(crate) fn get(&self, schedule: ScheduleId, identity: Identity) -> Option<RunId> {
+        match self.0.get(&schedule)? {
+            Rows::Few(rows) => place_of(rows, identity).ok().map(|place| rows[place].1),
+            Rows::Many(rows) => rows.get(&identity).copied(),
+        }
+    }
+
+    /// Adds a row. Reports `false` if another row has this identity already.
+    #[must_use]
+    pub(crate) fn insert(&mut self, schedule: ScheduleId, identity: Identity, id: RunId) -> bool {
+        let Some(rows) = self.0.get_mut(&schedule) else {
+            self.0.insert(schedule, Rows::Few(SmallVec::from_buf([(identity, id)])));
+            return true;
+        };
+        match rows {
+            Rows::Few(few) => {
+                let Err(place) = place_of(few, identity) else { return false };
+                few.insert(place, (identity, id));
+                if few.len() > FEW {
+                    *rows = Rows::Many(few.drain(..).collect());
+                }
+                true
+            }
+            Rows::Many(rows) => rows.insert(identity, id).is_none(),
+        }
+    }
+
+    pub(crate) fn remove(&mut self, schedule: ScheduleId, identity: Identity) {
+        let is_empty = match self.0.get_mut(&schedule) {
+            None => return,
+            Some(Rows::Few(rows)) => {
+                if let Ok(place) = place_of(rows, identity) {
+                    rows.remove(place);
+                }
+                rows.is_empty()
+            }
+            Some(Rows::Many(rows)) => {
+                rows.remove(&identity);
+                rows.is_empty()
+            }
+        };
+        if is_empty {
+            self.0.remove(&schedule);
+        }
+    }
+
+    /// Rows of a schedule within these bounds, in order.
+    pub(crate) fn range(
+        &self,
+        schedule: ScheduleId,
+        within: impl RangeBounds<Identity>,
+    ) -> impl DoubleEndedIterator<Item = RunId> {
+        self.entries(schedule, within).map(|(_, id)| id)
+    }
+
+    /// The rows of [`RowIndex::range`] with their identities.
+    pub(crate) fn entries(
+        &self,
+        schedule: ScheduleId,
+        within: impl RangeBounds<Identity>,
+    ) -> impl DoubleEndedIterator<Item = (Identity, RunId)> {
+        let (few, many) = match self.0.get(&schedule) {
+            Some(Rows::Few(rows)) => (&rows[..], None),
+            Some(Rows::Many(rows)) => (&[][..], Some(rows)),
+            None => (&[][..], None),
+        };
+        // Number of rows before a bound, or up to it.
+        let before = |bound: &Identity, too: bool| {
+            few.partition_point(|(identity, _)| identity < bound || (too && identity == bound))
+        };
+        let first = match within.start_bound() {
+            Bound::Included(bound) => before(bound, false),
+            Bound::Excluded(bound) => before(bound, true),
+            Bound::Unbounded => 0,
+        };
+        let end = match within.end_bound() {
+            Bound::Included(bound) => before(bound, true),
+            Bound::Excluded(bound) => before(bound, false),
+            Bound::Unbounded => few.len(),
+        };
+        let few = few.get(first..end).unwrap_or_default().iter().copied();
+        let many = many
+            .into_iter()
+            .flat_map(move |rows| rows.range((within.start_bound().cloned(), within.end_bound().cloned())));
+        few.chain(many.map(|(identity, id)| (*identity, *id)))
+    }
+}
+
+fn place_of(rows: &[(Identity, RunId)], identity: Identity) -> Result<usize, usize> {
+    // Most rows are newer than all others.
+    match rows.last() {
+        Some((last, _)) if *last < identity => Err(rows.len()),
+        _ => rows.binary_search_by(|(known, _)| known.cmp(&identity)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::data::ids::BackfillId;
+
+    fn identity() -> impl Strategy<Value = Identity> {
+        let series = prop_oneof![
+            3 => Just(Series::Timing),
+            1 => Just(Series::Manual),
+            1 => (0..2u64).prop_map(|id| Series::Backfill(BackfillId(id))),
+        ];
+        ((0..12i64).prop_map(UnixMillis), series)
+    }
+
+    proptest! {
+        /// Any sequence of changes has the same effect as on a map, on both sides of [`FEW`] and down to
+        /// none.
+        #[test]
+        fn it_is_a_map(
+            steps in prop::collection::vec((prop::bool::weighted(0.7), 0..3u64, identity()), 0..150),
+            (schedule, from, to) in (0..3u64, identity(), identity()),
+        ) {
+            let (mut index, mut map) = (RowIndex::default(), BTreeMap::new());
+            for (number, (insert, schedule, identity)) in (1..).zip(steps) {
+                let schedule = ScheduleId(schedule);
+                if insert {
+                    let is_new = !map.contains_key(&(schedule, identity));
+                    prop_assert_eq!(index.insert(schedule, identity, RunId(number)), is_new);
+                    // Either of the two rows may stay: a second one is a defect that stops the node.
+                    let id = index.get(schedule, identity);
+                    map.insert((schedule, identity), id.expect("one of the two is there"));
+                } else {
+                    index.remove(schedule, identity);
+                    map.remove(&(schedule, identity));
+                }
+                prop_assert_eq!(index.get(schedule, identity), map.get(&(schedule, identity)).copied());
+            }
+            let schedule = ScheduleId(schedule);
+            let (from, to) = (from.min(to), from.max(to));
+            let expected = |within: (Bound<Identity>, Bound<Identity>)| {
+                let of_schedule = map.iter().filter(|((of, identity), _)| *of == schedule && within.contains(identity));
+                of_schedule.map(|(_, id)| *id).collect::<Vec<_>>()
+            };
+            let (included, excluded) = (Bound::Included, Bound::Excluded);
+            for within in [(included(from), included(to)), (included(from), excluded(to)), (included(from), Bound::Unbounded)] {
+                let mut rows: Vec<_> = index.range(schedule, within).collect();
+                prop_assert_eq!(&rows, &expected(within));
+                rows.reverse();
+                prop_assert!(index.range(schedule, within).rev().eq(rows));
+            }
+            prop_assert_eq!(index.0.len(), (0..3).filter(|id| map.keys().any(|(of, _)| *of == ScheduleId(*id))).count());
+        }
+    }
+}

@@ -1,0 +1,466 @@
+//! Plans a repair from the coverage of schedules, one schedule at a time, so that the caller can let go of the state in between.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::walk::{Position, Walk};
+use crate::data::chain::{Obstacle, When};
+use crate::data::coverage::{Kind, Periods, Window};
+use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
+use crate::data::params::have_defaults;
+use crate::data::repair::{Mode, Plan, Request, Target, WINDOWS_MAX, joined, touches};
+use crate::data::run::{Resolution, Run};
+use crate::data::schedule::Schedule;
+use crate::rules::State;
+
+/// Number of the waiting runs of one schedule whose waits are looked up. The oldest ones tell the cause.
+const WAITS_READ_MAX: usize = 4;
+
+/// A plan in the making.
+#[derive(Debug)]
+pub struct Planner {
+    request: Request,
+    walk: Walk<Scope>,
+    visited: BTreeSet<ScheduleId>,
+    /// The time that each schedule has passed downstream. All items of a schedule pass the same, as a rule.
+    passed: BTreeSet<(ScheduleId, Window, Passed)>,
+    /// Number of the items of each group that the plan names.
+    item_counts: BTreeMap<ScheduleId, usize>,
+}
+
+/// The reasons for which a plan looks at a schedule.
+#[derive(Clone, Debug, Default)]
+struct Scope {
+    is_selected: bool,
+    /// The time that upstream schedules will run.
+    upstream: BTreeSet<Window>,
+    /// The stale windows among it, each with its schedule.
+    reruns: BTreeSet<(ScheduleId, Window)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Passed {
+    Owed,
+    Stale,
+}
+
+/// The plan for one schedule or item, with the facts that a person wants to know about it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Entry {
+    /// The work.
+    pub target: Target,
+    /// Number of its owed periods.
+    pub periods: u64,
+    /// Number of the runs for those.
+    pub runs: u64,
+    /// The first and the last nominal time of its work.
+    pub instants: Option<(UnixMillis, UnixMillis)>,
+    /// A run of the schedule waits for this one, which is part of the repair. A group stands for several items.
+    pub follows: Option<ScheduleId>,
+    /// An earlier repair is not over.
+    pub is_under_way: bool,
+    /// The work that is left for a person.
+    pub hindrances: BTreeSet<Hindrance>,
+}
+
+/// A reason why a repair leaves work undone.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Hindrance {
+    /// This run needs a verdict.
+    Unknown(RunId),
+    /// This run waits for the executors of a former definition, and its last attempt may have done the work.
+    Doubtful(RunId),
+    /// This run takes the failure back, so it must end before the work is done again.
+    Undoing(RunId),
+    /// This run is not over, so its work cannot be recorded as done by hand.
+    Open(RunId),
+    /// A person has paused the earlier repair, which this one extends.
+    PausedRepair(BackfillId),
+    /// Some of this time may be served.
+    Blurred(Window),
+    /// The pause of a person holds the runs.
+    Paused,
+    /// The runs cannot get the values of their parameters.
+    Params,
+    /// The schedule owes instants at which it had no items.
+    NoItems,
+    /// A run is stale, and the request does not ask for those.
+    Stale,
+    /// The runs wait for this schedule, which the repair does not reach.
+    Upstream(ScheduleId),
+}
+
+impl State {
+    /// Plans the repair of some schedules in one piece.
+    pub fn plan_repair(&self, request: &Request, selected: impl IntoIterator<Item = ScheduleId>) -> Plan {
+        let mut planner = Planner::new(request.clone());
+        selected.into_iter().filter_map(|id| self.schedule(id)).for_each(|it| planner.select(self, it));
+        let entries = std::iter::from_fn(|| planner.step(self, &mut 0));
+        let targets = entries.filter(|(_, entry)| entry.is_notable()).map(|(_, entry)| entry.target);
+        Plan { request: request.clone(), targets: targets.collect() }
+    }
+
+    /// Reports whether a plan can have an entry for a schedule. It is cheap, and false for nearly all.
+    pub fn may_need_repair(&self, schedule: &Schedule) -> bool {
+        schedule.coverage().is_some()
+            || schedule.counters.unsuccessful > 0
+            || schedule.pause.as_ref().is_some_and(|pause| pause.is_automatic())
+            || !schedule.rare().retired.is_empty()
+            || (schedule.definition.chain.is_some() && self.active_counts(schedule.id).0 > 0)
+    }
+}
+
+impl Planner {
+    /// A planner without schedules.
+    pub fn new(request: Request) -> Self {
+        Self {
+            request,
+            walk: Walk::default(),
+            visited: BTreeSet::new(),
+            passed: BTreeSet::new(),
+            item_counts: BTreeMap::new(),
+        }
+    }
+
+    /// Adds a schedule, with its items, to the selection. All calls come before the first step.
+    pub fn select(&mut self, state: &State, schedule: &Schedule) {
+        self.walk.add(state, schedule).is_selected = true;
+    }
+
+    /// Plans the next schedule. Adds the number of records that it reads to `read`.
+    pub fn step(&mut self, state: &State, read: &mut usize) -> Option<(Position, Entry)> {
+        let (position, schedule, scope) = self.walk.pop(state)?;
+        self.visited.insert(schedule.id);
+        for item in state.items_under(schedule) {
+            *read += 1;
+            if !scope.reruns.is_empty() || state.may_need_repair(item) {
+                let own = self.walk.add(state, item);
+                *own = Scope { is_selected: own.is_selected || scope.is_selected, ..scope.clone() };
+            }
+        }
+        let (waiting, running) = state.active_counts(schedule.id);
+        *read += 1 + waiting + running + schedule.coverage().map_or(0, |it| it.stretches.len());
+        let look = Look {
+            state,
+            schedule,
+            request: &self.request,
+            periods: state.periods(schedule.id),
+            is_selected: scope.is_selected,
+            upstream: joined(scope.upstream),
+            reruns: scope.reruns,
+        };
+        let target = Target { schedule: schedule.id, generation: schedule.generation, ..Target::default() };
+        let mut entry = Entry { target, ..Entry::default() };
+        look.add_debts(&mut entry, read);
+        look.add_triggers(&mut entry);
+        if self.request.mode == Mode::Done {
+            look.add_leftovers(&mut entry);
+        } else {
+            look.add_replacements(&mut entry);
+            look.add_stale(&mut entry);
+            look.add_pause(&mut entry);
+            look.add_waits(&mut entry, &self.visited, read);
+            let passed = look.passed_on(&entry);
+            self.pass_on(state, schedule.id, passed, read);
+        }
+        if schedule.item().is_some() && entry.is_notable() {
+            *self.item_counts.entry(state.declared(schedule.id)).or_default() += 1;
+        }
+        if let Some(group) = entry.follows.map(|id| state.declared(id))
+            && self.item_counts.get(&group).is_some_and(|count| *count > 1)
+        {
+            entry.follows = Some(group);
+        }
+        Some((position, entry))
+    }
+
+    fn pass_on(&mut self, state: &State, own: ScheduleId, mut time: Vec<(Window, Passed)>, read: &mut usize) {
+        let id = state.declared(own);
+        if state.dependents(id).next().is_none() {
+            return;
+        }
+        time.retain(|(window, passed)| self.passed.insert((id, *window, *passed)));
+        if time.is_empty() {
+            return;
+        }
+        for downstream in state.dependents(id) {
+            *read += time.len();
+            let scope = self.walk.add(state, downstream);
+            for (window, passed) in &time {
+                scope.upstream.insert(*window);
+                if *passed == Passed::Stale {
+                    scope.reruns.insert((own, *window));
+                }
+            }
+        }
+    }
+}
+
+impl Entry {
+    /// Reports whether the entry belongs in the plan.
+    pub fn is_notable(&self) -> bool {
+        self.target.has_work() || self.follows.is_some() || self.is_under_way || !self.hindrances.is_empty()
+    }
+
+    fn reach(&mut self, at: UnixMillis) {
+        let (first, last) = self.instants.unwrap_or((at, at));
+        self.instants = Some((first.min(at), last.max(at)));
+    }
+}
+
+/// One schedule as the planner sees it.
+struct Look<'a> {
+    state: &'a State,
+    schedule: &'a Schedule,
+    request: &'a Request,
+    periods: Periods,
+    is_selected: bool,
+    /// The time that upstream schedules will run.
+    upstream: Vec<Window>,
+    /// The stale windows among it, each with its schedule.
+    reruns: BTreeSet<(ScheduleId, Window)>,
+}
+
+impl Look<'_> {
+    /// Reports whether the repair is about the work of this window. That of a trigger is empty.
+    fn concerns(&self, window: Window) -> bool {
+        (self.is_selected && self.request.range.is_none_or(|range| range.has(window.end)))
+            || touches(&self.upstream, window)
+    }
+
+    /// Reports whether a verdict says that a run has not done its work.
+    fn is_called_undone(&self, run: &Run) -> bool {
+        self.request.verdicts.get(&run.id).is_some_and(|verdict| *verdict != Resolution::Succeeded)
+    }
+
+    /// The time in which the nominal times of the wanted debts lie.
+    ///
+    /// If `hourly` runs the hour to 03:00, then `daily` is asked for the day that has this hour, and ends at 24:00.
+    fn wanted(&self) -> Vec<Window> {
+        let whole = |window: &Window| {
+            let last = self.periods.period_at(window.end);
+            Window::new(window.start, last.map_or(window.end, |(period, _)| period.end))
+        };
+        let mut wanted: Vec<_> = self.upstream.iter().map(whole).collect();
+        match self.request.range {
+            _ if !self.is_selected => {}
+            Some(range) => wanted.push(range),
+            None => {
+                let spans = self.periods.spans(Window::ALL);
+                let pressing = spans.filter(|span| self.periods.presses(span) || span.kind == Kind::Unknown);
+                wanted.extend(pressing.map(|span| span.window()));
+                // The verdict "failed" on 02:00 makes a new debt. An older one of 03:00 joins its stretch, and presses with it.
+                let undone =
+                    self.state.unknown_runs(self.schedule.id).filter(|run| self.is_called_undone(run));
+                let undone = joined(undone.map(Run::window));
+                if !undone.is_empty() {
+                    let unserved =
+                        self.periods.parts(Window::ALL, |kind| kind.is_owed() || kind == Kind::Unknown);
+                    wanted.extend(unserved.into_iter().filter(|part| touches(&undone, *part)));
+                }
+            }
+        }
+        joined(wanted)
+    }
+
+    fn add_debts(&self, entry: &mut Entry, read: &mut usize) {
+        let unknown = self.state.unknown_runs(self.schedule.id);
+        let (undone, others): (Vec<_>, Vec<_>) = unknown.partition(|run| self.is_called_undone(run));
+        for run in &others {
+            if self.concerns(run.window()) && !self.request.verdicts.contains_key(&run.id) {
+                entry.hindrances.insert(Hindrance::Unknown(run.id));
+                entry.reach(run.nominal_at);
+            }
+        }
+        *read += undone.len() + others.len();
+        // The verdicts come first, and the time of those runs is owed from then on.
+        let settled =
+            (!undone.is_empty()).then(|| self.state.periods_beside(self.schedule, others.into_iter()));
+        let periods = settled.as_ref().unwrap_or(&self.periods);
+        let wanted = self.wanted();
+        if wanted.is_empty() {
+            return;
+        }
+        let mut owed = Vec::new();
+        for debt in wanted.iter().flat_map(|window| periods.ending_in(*window)).filter(|it| it.kind.is_debt())
+        {
+            if debt.kind.is_blurred() {
+                entry.hindrances.insert(Hindrance::Blurred(debt.window()));
+            } else if self.schedule.is_group() {
+                entry.hindrances.insert(Hindrance::NoItems);
+            } else if let Some(run) = self.undoing(debt.window()) {
+                entry.hindrances.insert(Hindrance::Undoing(run.id));
+            } else if self.request.mode != Mode::Done && !self.has_defaults() {
+                entry.hindrances.insert(Hindrance::Params);
+            } else {
+                entry.periods += u64::from(debt.count);
+                owed.push(debt.window());
+            }
+            entry.reach(debt.first);
+            entry.reach(debt.end);
+        }
+        entry.target.windows.owed = joined(owed);
+        entry.runs = match self.request.mode {
+            Mode::Done => 0,
+            Mode::Run | Mode::Stale if self.schedule.definition.repairs_each_period() => entry.periods,
+            Mode::Run | Mode::Stale => entry.target.windows.owed.len() as u64,
+        };
+    }
+
+    fn has_defaults(&self) -> bool {
+        have_defaults(&self.schedule.key, &self.schedule.definition).is_ok()
+    }
+
+    /// The run that keeps a person from calling the work of a window done. The run of a repair would wait for it.
+    fn undoing(&self, window: Window) -> Option<&Run> {
+        if self.request.mode == Mode::Done { self.state.undoing(self.schedule.id, window) } else { None }
+    }
+
+    /// Names the runs that would do the work again which a person has done by hand, and a pause that stays.
+    fn add_leftovers(&self, entry: &mut Entry) {
+        let open = self.state.active_runs(self.schedule.id).filter(|run| self.concerns(run.window()));
+        entry.hindrances.extend(open.map(|run| Hindrance::Open(run.id)));
+        if self.schedule.pause.as_ref().is_some_and(|pause| pause.is_automatic()) {
+            entry.hindrances.insert(Hindrance::Paused);
+        }
+    }
+
+    fn add_triggers(&self, entry: &mut Entry) {
+        let settled = self.state.unknown_runs(self.schedule.id).filter(|run| self.is_called_undone(run));
+        for run in settled.chain(self.state.failed_trigger_after(self.schedule, &self.request.verdicts)) {
+            if !run.window().is_empty() || !self.concerns(run.window()) {
+                continue;
+            }
+            entry.reach(run.nominal_at);
+            if let Some(undo) = self.state.undoing(self.schedule.id, run.window()) {
+                entry.hindrances.insert(Hindrance::Undoing(undo.id));
+            } else if self.request.mode != Mode::Done && self.schedule.holds_repair_of(run) {
+                entry.hindrances.insert(Hindrance::Paused);
+            } else if self.request.mode == Mode::Done || run.values_under(&self.schedule.definition).is_some()
+            {
+                entry.target.triggers.push(run.id);
+            } else {
+                entry.hindrances.insert(Hindrance::Params);
+            }
+        }
+    }
+
+    fn add_replacements(&self, entry: &mut Entry) {
+        for run in self.state.active_runs(self.schedule.id) {
+            if !self.state.is_stranded(run) || !self.concerns(run.window()) {
+                continue;
+            }
+            entry.reach(run.nominal_at);
+            if self.state.may_have_run(run) {
+                entry.hindrances.insert(Hindrance::Doubtful(run.id));
+            } else if run.values_under(&self.schedule.definition).is_none() {
+                entry.hindrances.insert(Hindrance::Params);
+            } else if entry.target.replaced.len() < WINDOWS_MAX {
+                entry.target.replaced.push(run.id);
+            }
+        }
+    }
+
+    fn add_stale(&self, entry: &mut Entry) {
+        let marked = self.schedule.stale_windows().iter().copied().filter(|window| self.concerns(*window));
+        let overtaken =
+            self.reruns.iter().flat_map(|rerun| self.state.overtaken_by_rerun(self.schedule, *rerun));
+        let served = |window| self.periods.parts(window, |kind| kind == Kind::Served);
+        let stale: BTreeSet<_> = marked.chain(overtaken).flat_map(served).collect();
+        if stale.is_empty() {
+            return;
+        }
+        if self.request.mode != Mode::Stale {
+            entry.hindrances.insert(Hindrance::Stale);
+        } else if self.has_defaults() {
+            stale.iter().for_each(|window| entry.reach(window.end));
+            entry.target.windows.stale = stale.into_iter().take(WINDOWS_MAX).collect();
+        } else {
+            entry.hindrances.insert(Hindrance::Params);
+        }
+    }
+
+    fn add_pause(&self, entry: &mut Entry) {
+        entry.is_under_way = self.state.open_repair(self.schedule.id).is_some();
+        entry.hindrances.extend(self.state.paused_repair(self.schedule.id).map(Hindrance::PausedRepair));
+        let Some(pause) = &self.schedule.pause else { return };
+        let mut waiting = self.state.active_runs(self.schedule.id);
+        let has_work = entry.target.windows.all().next().is_some()
+            || !entry.target.replaced.is_empty()
+            || entry.is_under_way
+            || waiting.any(|run| touches(&self.upstream, run.window()));
+        if has_work && pause.without_automatic_holds().is_some() {
+            entry.hindrances.insert(Hindrance::Paused);
+        }
+        if pause.is_automatic() && (self.is_selected || has_work) {
+            entry.target.resumes = true;
+            for run in self.state.unknown_run_ids(self.schedule.id) {
+                if !self.request.verdicts.contains_key(&run) {
+                    entry.target.resumes = false;
+                    entry.hindrances.insert(Hindrance::Unknown(run));
+                }
+            }
+        }
+    }
+
+    /// Names the schedules that the runs wait for, or will wait for.
+    fn add_waits(&self, entry: &mut Entry, visited: &BTreeSet<ScheduleId>, read: &mut usize) {
+        if self.schedule.definition.chain.is_none() {
+            return;
+        }
+        let runs = self.state.active_runs(self.schedule.id).filter(|run| self.concerns(run.window()));
+        for run in runs.take(WAITS_READ_MAX) {
+            for wait in self.state.waits_of(run) {
+                let needs_person = match wait.obstacle {
+                    Obstacle::Debt { .. } | Obstacle::Unknown => true,
+                    Obstacle::Open(other) => {
+                        self.state.run(other).is_some_and(|it| !self.state.can_go_on(it))
+                    }
+                    Obstacle::NoRow | Obstacle::Backfill => false,
+                };
+                if !visited.contains(&wait.schedule) && needs_person {
+                    entry.hindrances.insert(Hindrance::Upstream(wait.schedule));
+                    entry.reach(run.nominal_at);
+                } else if touches(&self.upstream, run.window()) {
+                    entry.follows = Some(wait.schedule);
+                    entry.reach(run.nominal_at);
+                }
+            }
+        }
+        if entry.target.windows.owed.is_empty() {
+            return;
+        }
+        for (other, _) in self.state.named_by(self.schedule).filter(|(_, when)| *when == When::Succeeded) {
+            let is_in_the_way = |it: &&Schedule| {
+                *read += 1;
+                if visited.contains(&it.id) || !self.state.has_debts(it.id) {
+                    return false;
+                }
+                let periods = self.state.periods(it.id);
+                let mut pressing = periods.spans(Window::ALL).filter(|span| periods.presses(span));
+                pressing.any(|span| touches(&entry.target.windows.owed, span.window()))
+            };
+            let found = self.state.items_under(other).chain([other]).find(is_in_the_way);
+            entry.hindrances.extend(found.map(|it| Hindrance::Upstream(it.id)));
+        }
+    }
+
+    /// The time that this schedule will run because of this repair or an earlier one.
+    fn passed_on(&self, entry: &Entry) -> Vec<(Window, Passed)> {
+        let is_part = |run: &&Run| {
+            touches(&self.upstream, run.window())
+                || self.state.is_repair(run)
+                || entry.target.resumes
+                || entry.target.replaced.contains(&run.id)
+        };
+        let open = self.state.active_runs(self.schedule.id).filter(is_part);
+        let settled = self
+            .state
+            .unknown_runs(self.schedule.id)
+            .filter(|run| self.request.verdicts.contains_key(&run.id));
+        let mut owed = entry.target.windows.owed.clone();
+        owed.extend(open.chain(settled).map(Run::window));
+        owed.extend(self.state.repair_ahead(self.schedule.id).into_iter().flat_map(|ahead| &ahead.owed));
+        let stale = entry.target.windows.stale.iter().map(|window| (*window, Passed::Stale));
+        joined(owed).into_iter().map(|window| (window, Passed::Owed)).chain(stale).collect()
+    }
+}

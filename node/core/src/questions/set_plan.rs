@@ -1,0 +1,215 @@
+//! Pairs the members of a set with stored schedules, and refuses sets that look like mistakes.
+//!
+//! The proposer adds the edits and the next instants, because the core reads neither declarations nor time zones.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arcstr::ArcStr;
+use thiserror::Error;
+
+use crate::data::definition::Definition;
+use crate::data::ids::ScheduleKey;
+use crate::data::owner::{Member, Ownership};
+use crate::data::schedule::Schedule;
+use crate::rules::State;
+
+/// The schedules that a set concerns.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// One for each member, upstream schedules first.
+    pub pairs: Vec<Pair>,
+    /// The schedules of the owner that the set lacks, and that are not retired yet.
+    pub leaving: Vec<Schedule>,
+}
+
+/// A member with its stored schedule.
+#[derive(Clone, Debug)]
+pub struct Pair {
+    /// The new declaration.
+    pub member: Member,
+    /// The stored schedule, which may have another name.
+    pub current: Option<Schedule>,
+    /// The ownership of the stored schedule.
+    pub ownership: Option<Ownership>,
+    /// The declaration in force of the stored schedule. Without one it has no edits to keep.
+    pub former: Option<Arc<Definition>>,
+}
+
+impl Pair {
+    /// Reports whether a retired schedule returns.
+    pub fn restores(&self) -> bool {
+        self.ownership.as_ref().is_some_and(|it| it.retired_at.is_some())
+    }
+}
+
+/// The reason why a set is not applied.
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
+pub enum Refusal {
+    /// A schedule, and its other owner.
+    #[error("schedule {0} belongs to the owner {1}: choose another name, or let that owner remove it first")]
+    OtherOwner(ArcStr, ArcStr),
+    /// Two members that lead to one stored schedule.
+    #[error("{0} and {1} are names of one schedule, now or formerly: declare only one of them")]
+    OneSchedule(ArcStr, ArcStr),
+    /// A former name and a new one that both exist.
+    #[error("{0} cannot be renamed to {1}, because both exist: delete one of them, or drop `formerly`")]
+    BothExist(ArcStr, ArcStr),
+    /// A name that goes, and a new one with its target.
+    #[error(
+        "{0} goes, and {1} comes with the same target: give `formerly` if this is a rename, or else name {0} in `remove`"
+    )]
+    LooksRenamed(ArcStr, ArcStr),
+    /// A member, the former name in its link, and the name in the set. A new cluster would not know the former one.
+    #[error("{0} runs after {1}, which is called {2} in this set: write {2} in its `after`")]
+    FormerLink(ArcStr, String, ArcStr),
+    /// The set has no members.
+    #[error("the set is empty: if that is intended, name all schedules of the owner in `remove`")]
+    Empty,
+    /// A name that goes, and a downstream schedule that stays.
+    #[error("{0} cannot be removed while {1} runs after it: change or delete {1} first")]
+    Awaited(ArcStr, ArcStr),
+}
+
+/// The stored schedule that a member means.
+pub fn stored<'a>(
+    state: &'a State,
+    owner: &ScheduleKey,
+    name: &str,
+    formerly: Option<&str>,
+) -> Option<&'a Schedule> {
+    let named = |name: &str| state.schedule_named(&ScheduleKey::new(owner.namespace.clone(), name));
+    named(name).or_else(|| named(formerly?))
+}
+
+impl Plan {
+    /// Pairs members of different names with the schedules of a state.
+    pub fn of(state: &State, owner: &ScheduleKey, members: &[Member]) -> Result<Self, Refusal> {
+        let mut taken = BTreeMap::new();
+        let mut pairs = Vec::new();
+        for member in members {
+            let pair = pair(state, owner, member)?;
+            if let Some(current) = &pair.current
+                && let Some(first) = taken.insert(current.id, &member.name)
+            {
+                return Err(Refusal::OneSchedule(first.clone(), member.name.clone()));
+            }
+            pairs.push(pair);
+        }
+        let renamed: BTreeMap<_, _> =
+            members.iter().filter_map(|it| Some((it.formerly.as_deref()?, &it.name))).collect();
+        // The first member that names each stored schedule.
+        let mut awaited = BTreeMap::new();
+        for member in members {
+            for link in member.definition.links() {
+                let present = match stored(state, owner, &link.schedule, None) {
+                    Some(upstream) => {
+                        awaited.entry(upstream.id).or_insert(&member.name);
+                        taken.get(&upstream.id).copied()
+                    }
+                    None => renamed.get(link.schedule.as_str()).copied(),
+                };
+                if let Some(present) = present
+                    && *present != link.schedule
+                {
+                    return Err(Refusal::FormerLink(
+                        member.name.clone(),
+                        link.schedule.clone(),
+                        present.clone(),
+                    ));
+                }
+            }
+        }
+        let leaves = |it: &&Schedule| !taken.contains_key(&it.id) && !is_retired(state, it);
+        let leaving: Vec<_> = state.owned_by(owner).filter(leaves).cloned().collect();
+        for upstream in &leaving {
+            let outside = state.dependents(upstream.id).find(|it| {
+                let is_own = state.ownership(it).is_some_and(|ownership| ownership.owner == owner.name);
+                !is_own && !taken.contains_key(&it.id) && !is_retired(state, it) && it.item().is_none()
+            });
+            if let Some(name) = outside.map(|it| &it.key.name).or(awaited.get(&upstream.id).copied()) {
+                return Err(Refusal::Awaited(upstream.key.name.clone(), name.clone()));
+            }
+        }
+        Ok(Self { pairs: upstream_first(pairs), leaving })
+    }
+
+    /// Refuses removals that look like mistakes, unless `remove` names them. A roll-back needs no such check.
+    ///
+    /// `pay` has run on 1 June, and is replaced by `payments` on 15 June. Without `formerly`, the debts and the pause
+    /// of `pay` would stay behind, and the run of 1 July would not cover the first half of June.
+    pub fn check_removals(&self, remove: &[String]) -> Result<(), Refusal> {
+        if self.pairs.is_empty() && remove.is_empty() {
+            return Err(Refusal::Empty);
+        }
+        for old in self.leaving.iter().filter(|it| !remove.iter().any(|name| it.key.name == *name)) {
+            if self.pairs.is_empty() {
+                return Err(Refusal::Empty);
+            }
+            let mut new = self.pairs.iter().filter(|pair| pair.former.is_none());
+            if let Some(new) = new.find(|pair| pair.member.definition.target == old.definition.target) {
+                return Err(Refusal::LooksRenamed(old.key.name.clone(), new.member.name.clone()));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn pair(state: &State, owner: &ScheduleKey, member: &Member) -> Result<Pair, Refusal> {
+    let mut pair = Pair { member: member.clone(), current: None, ownership: None, former: None };
+    let Some(current) = stored(state, owner, &member.name, member.formerly.as_deref()) else {
+        return Ok(pair);
+    };
+    if let Some(formerly) = &member.formerly
+        && let Some(other) = stored(state, owner, formerly, None)
+        && other.id != current.id
+        && !is_retired(state, other)
+    {
+        return Err(Refusal::BothExist(formerly.clone(), member.name.clone()));
+    }
+    pair.current = Some(current.clone());
+    pair.ownership = state.ownership(current).cloned();
+    if let Some(ownership) = &pair.ownership
+        && ownership.retired_at.is_none()
+        && state.owner_of(current).is_some()
+    {
+        if ownership.owner != owner.name {
+            return Err(Refusal::OtherOwner(current.key.name.clone(), ownership.owner.clone()));
+        }
+        let former = state.owner(owner).and_then(|owner| owner.member(&current.key.name));
+        pair.former = former.map(|member| member.definition.clone());
+    }
+    Ok(pair)
+}
+
+fn is_retired(state: &State, schedule: &Schedule) -> bool {
+    state.ownership(schedule).is_some_and(|it| it.retired_at.is_some())
+}
+
+/// Members on a circle come last, and the state machine rejects them.
+fn upstream_first(pairs: Vec<Pair>) -> Vec<Pair> {
+    let places: BTreeMap<_, _> =
+        pairs.iter().enumerate().map(|(place, it)| (it.member.name.as_str(), place)).collect();
+    let upstream_of = |pair: &Pair| -> Vec<usize> {
+        pair.member
+            .definition
+            .links()
+            .iter()
+            .filter_map(|link| places.get(link.schedule.as_str()))
+            .copied()
+            .collect()
+    };
+    let upstream: Vec<_> = pairs.iter().map(upstream_of).collect();
+    // The rounds compare only numbers, so even the deepest set takes less time than reading it.
+    let mut rounds = vec![usize::MAX; pairs.len()];
+    for round in 0..pairs.len() {
+        for (place, named) in upstream.iter().enumerate() {
+            if rounds[place] > round && named.iter().all(|other| rounds[*other] < round) {
+                rounds[place] = round;
+            }
+        }
+    }
+    let mut ordered: Vec<_> = rounds.into_iter().zip(pairs).collect();
+    ordered.sort_by_cached_key(|(round, _)| *round);
+    ordered.into_iter().map(|(_, pair)| pair).collect()
+}

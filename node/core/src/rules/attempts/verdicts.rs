@@ -1,0 +1,78 @@
+//! Decisions of people about runs: to cancel one, and to say what became of an UNKNOWN one.
+
+use crate::data::command::{Effect, Outcome, Rejection};
+use crate::data::feature::Feature;
+use crate::data::ids::{RunId, ScheduleId};
+use crate::data::run::{Cancellation, Reason, Resolution, RunEvent, RunState, Series, Verdict};
+use crate::data::schedule::BELFRY;
+use crate::rules::Step;
+use crate::rules::attempts::leases::unknown_since;
+
+impl Step<'_> {
+    /// Ends a run that waits, or asks the executor of a running one to end it. A run that is over stays as it
+    /// is.
+    pub(crate) fn cancel_run(&mut self, id: RunId, verdict: Verdict) -> Result<Outcome, Rejection> {
+        let run = self.state.runs.get(&id).ok_or(Rejection::RunNotFound { run: id })?;
+        let schedule = run.schedule;
+        self.cancel(id, Cancellation { cause: Reason::CancelRequested, verdict });
+        self.settle(schedule);
+        Ok(Outcome::Run(Box::new(self.state.runs[&id].clone())))
+    }
+
+    /// CANCEL_RUNNING: open runs of the timing make way for a newer instant.
+    pub(crate) fn cancel_open(&mut self, schedule: ScheduleId) {
+        let of_timing = |id: &RunId| self.state.runs[id].series() == Series::Timing;
+        let lanes = self.state.slots[&schedule].lanes();
+        let open: Vec<_> = lanes.open.iter().copied().filter(of_timing).collect();
+        drop(lanes);
+        for id in open {
+            let reason = "a newer instant took its place (CANCEL_RUNNING)".into();
+            let verdict = Verdict { actor: BELFRY.into(), reason, at: self.now };
+            self.cancel(id, Cancellation { cause: Reason::Replaced, verdict });
+        }
+    }
+
+    /// Cancels a run. The caller settles the schedule.
+    pub(crate) fn cancel(&mut self, id: RunId, cancellation: Cancellation) {
+        let run = &self.state.runs[&id];
+        let cause = cancellation.cause;
+        match &run.state {
+            RunState::Ended { .. } => {}
+            RunState::Due { .. } => {
+                self.state
+                    .annotate(id, |run| run.rare.change(|rare| rare.cancel = Some(Box::new(cancellation))));
+                self.end_waiting(id, &RunEvent::Cancel(cause));
+            }
+            // A second request tells the executor again. The first verdict stays.
+            RunState::Running(_) => {
+                self.state.annotate(id, |run| {
+                    run.rare.change(|rare| _ = rare.cancel.get_or_insert_with(|| Box::new(cancellation)))
+                });
+                self.state.cancelling.insert(id);
+                self.touch_run(id);
+                self.effects.push(Effect::Cancel(id));
+            }
+        }
+    }
+
+    /// Settles an UNKNOWN run by the word of an operator.
+    pub(crate) fn resolve_run(
+        &mut self,
+        id: RunId,
+        resolution: Resolution,
+        verdict: Verdict,
+    ) -> Result<Outcome, Rejection> {
+        let run = self.state.runs.get(&id).ok_or(Rejection::RunNotFound { run: id })?;
+        let schedule = run.schedule;
+        let Some(since) = unknown_since(&run.state) else {
+            return Err(Rejection::NotUnknown { state: run.state.name() });
+        };
+        self.state.annotate(id, |run| run.rare.change(|rare| rare.resolution = Some(Box::new(verdict))));
+        // The run ended when its lease was lost, not when the operator decided.
+        let ended_at = if self.state.has(Feature::EndTimes) { since } else { self.now };
+        self.transition_at(id, &RunEvent::Resolve(resolution), ended_at).expect("the row is UNKNOWN");
+        self.recount_unknown(id, since);
+        self.settle(schedule);
+        Ok(Outcome::Run(Box::new(self.state.runs[&id].clone())))
+    }
+}

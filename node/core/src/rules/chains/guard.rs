@@ -1,0 +1,464 @@
+//! The guard of a chain, and its other readers. The invariants are those of [`crate::chain`].
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
+use crate::data::chain::{Judgement, Obstacle, Ruling, Wait, When};
+use crate::data::coverage::{Kind, Periods, Window};
+use crate::data::definition::Owes;
+use crate::data::feature::Feature;
+use crate::data::ids::{ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::run::{Reason, Run, RunState, Trigger};
+use crate::data::schedule::Schedule;
+use crate::rules::State;
+
+/// Number of rows among which to look for one near an instant. The others are triggers and remedies.
+pub(crate) const NEAR_MAX: usize = 256;
+
+/// The schedules that one schedule names, with their accounts.
+pub(crate) struct Guard<'a> {
+    state: &'a State,
+    schedule: &'a Schedule,
+    named: Vec<Named<'a>>,
+    /// The item that the last run waited for. It is often in the way of the next run, too.
+    last_item: Cell<Option<ScheduleId>>,
+    /// Number of items that it has looked at.
+    items_read: Cell<usize>,
+    /// It looks only at the items that the stored judgements name. Readers ask often, and under a lock.
+    is_reader: bool,
+}
+
+struct Named<'a> {
+    schedule: &'a Schedule,
+    /// The schedule that the link names. For an item, that is its group.
+    id: ScheduleId,
+    when: When,
+    is_leader: bool,
+    periods: Periods,
+}
+
+/// The decision about a run that waits for an attempt.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Decision {
+    /// It may begin once it has no wait left.
+    Waits(Vec<Wait>),
+    /// It is skipped because of this schedule.
+    Skip(Reason, ScheduleId),
+}
+
+impl Guard<'_> {
+    /// Reports whether a run may begin (AFTER-1).
+    pub(crate) fn releases(&self, run: &Run) -> bool {
+        self.decide(run) == Decision::Waits(Vec::new())
+    }
+
+    pub(crate) fn items_read(&self) -> usize {
+        self.items_read.get()
+    }
+
+    pub(crate) fn decide(&self, run: &Run) -> Decision {
+        let mut waits = Vec::new();
+        let mut skip = None;
+        for named in &self.named {
+            match self.by_items(named, run) {
+                Ok(wait) => waits.extend(wait),
+                // `alert` runs after `close` and `load:failed`, and a repair at 09:00 reruns `close`. A skip at 09:00 would
+                // clear the mark of `alert`, and the success of `close` at 09:10 would set it again. So the skip waits.
+                Err(reason) if self.state.is_stale_rerun(run) => {
+                    skip = skip.or(Some(Decision::Skip(reason, named.schedule.id)))
+                }
+                Err(reason) => return Decision::Skip(reason, named.schedule.id),
+            }
+        }
+        let is_under_way = |wait: &Wait| matches!(wait.obstacle, Obstacle::Open(_) | Obstacle::Backfill);
+        match skip {
+            Some(skip) if !waits.iter().any(is_under_way) => skip,
+            Some(_) | None => Decision::Waits(waits),
+        }
+    }
+
+    /// The wait of a run for one schedule and all of its items, or the reason to skip it (EACH-5).
+    ///
+    /// One item in the way is enough. Items begin in order, so the search starts with the last one.
+    fn by_items(&self, named: &Named<'_>, run: &Run) -> Result<Option<Wait>, Reason> {
+        let (group, own) = (named.schedule, self.by_link(named, run));
+        let noted = self.schedule.awaited(run.id, group.id).or(named.is_leader.then_some(run.nominal_at));
+        let Some(newest) = noted.filter(|_| group.is_group() && run.is_guarded()) else { return own };
+        let by_item = |item: &Schedule| {
+            self.items_read.update(|count| count + 1);
+            if item.watermark < newest.min(group.watermark) && !item.is_deleted() && !item.is_retired() {
+                return Ok(Some(Wait { schedule: item.id, at: newest, obstacle: Obstacle::NoRow }));
+            }
+            let (id, when, is_leader) = (group.id, named.when, named.is_leader);
+            self.by_link(
+                &Named { schedule: item, id, when, is_leader, periods: self.state.periods_alone(item.id) },
+                run,
+            )
+        };
+        let behind = self.schedule.judgements_of(run.id).find_map(|judgement| match judgement {
+            Judgement::Behind(id) => self.state.schedule(id).filter(|item| item.key.is_within(&group.key)),
+            Judgement::Released(_) => None,
+        });
+        if self.is_reader {
+            return Ok(behind.and_then(|item| by_item(item).ok().flatten()));
+        }
+        let last =
+            behind.filter(|item| !item.is_deleted()).or_else(|| self.state.schedule(self.last_item.get()?));
+        let input = input_of(Window::new(self.state.own_start(run), run.nominal_at), newest);
+        let mut decided = None;
+        for item in last
+            .filter(|item| item.key.is_within(&group.key))
+            .into_iter()
+            .chain(self.state.items_under(group).rev())
+            .filter(|item| !was_retired_before(item, input))
+        {
+            match by_item(item) {
+                Ok(Some(wait)) => {
+                    self.last_item.set(Some(item.id));
+                    return Ok(Some(wait));
+                }
+                // A newer item has no part in that time.
+                Ok(None) if item.created_at >= newest && named.when != When::Failed => {}
+                Ok(None) => decided = Some(Ok(None)),
+                Err(reason) => decided = decided.or(Some(Err(reason))),
+            }
+        }
+        let is_running = |item: &&Schedule| self.state.slots[&item.id].is_active();
+        let removed = self
+            .state
+            .removed_items_of(&group.key)
+            .inspect(|_| self.items_read.update(|count| count + 1))
+            .filter(is_running);
+        if let Some(wait) = removed
+            .filter_map(|item| by_item(item).ok().flatten())
+            .find(|wait| matches!(wait.obstacle, Obstacle::Open(_)))
+        {
+            return Ok(Some(wait));
+        }
+        if decided != Some(Ok(None))
+            && named.when != When::Failed
+            && self.state.is_released_by_former_items(group, Window::new(self.state.own_start(run), newest))
+        {
+            return Ok(None);
+        }
+        // No run will ever serve an instant that has no item.
+        let is_asked_for =
+            run.is_forced() || (matches!(run.trigger, Trigger::Backfill(_)) && !self.state.is_repair(run));
+        let is_awaited = newest > group.created_at.max(self.state.own_start(run)) && !is_asked_for;
+        let is_excused = is_awaited && !self.has_begun(run);
+        decided.unwrap_or(own.and(if is_excused { Err(Reason::AfterExcused) } else { Ok(None) }))
+    }
+
+    /// Reports whether the work of a run may be half done, by an earlier attempt or by a failed run of its period.
+    ///
+    /// `load` fails at 02:00, and `undo` fails at 02:05. A dismissal of `load` at 09:00 has undone nothing, so `undo` is
+    /// still owed. Likewise, a failed `close` is still owed after the items that released it were replaced.
+    fn has_begun(&self, run: &Run) -> bool {
+        let stored = self.schedule.coverage().and_then(|coverage| coverage.stretch_at(run.nominal_at));
+        self.state.has(Feature::GuardedAttempts)
+            && (run.attempt.0 > 0 || stored.is_some_and(|stretch| stretch.kind == Kind::Failed))
+    }
+
+    /// The wait of a run for one schedule, or the reason to skip it.
+    fn by_link(&self, named: &Named<'_>, run: &Run) -> Result<Option<Wait>, Reason> {
+        let other = named.schedule;
+        let wait = |at, obstacle| Ok(Some(Wait { schedule: other.id, at, obstacle }));
+        let noted = self.schedule.awaited(run.id, named.id);
+        if !run.is_guarded() {
+            let Some(at) = noted else { return Ok(None) };
+            let obstacle = if self.state.has(Feature::ManualChains) {
+                self.state.obstacle_in_chain(run, (other.id, named.when), at)?
+            } else {
+                self.state.obstacle_of_trigger((other.id, named.when), at)?
+            };
+            return obstacle.map_or(Ok(None), |obstacle| wait(at, obstacle));
+        }
+        let Some(newest) = noted.or(named.is_leader.then_some(run.nominal_at)) else {
+            return wait(run.nominal_at, Obstacle::NoRow);
+        };
+        let own = Window::new(self.state.own_start(run), run.nominal_at);
+        // `load` failed at 01:00 and 02:00, and its repair is at 01:00. The `undo` of 02:00 waits to see if it is needed.
+        let is_repair = self.state.is_repair(run);
+        let input = input_of(own, newest);
+        if (is_repair || named.when == When::Failed) && self.state.will_repair(other.id, input) {
+            return wait(newest, Obstacle::Backfill);
+        }
+        if is_repair && self.state.has_paused_rerun(other.id, input) && self.state.is_stale_rerun(run) {
+            return wait(newest, Obstacle::Backfill);
+        }
+        // A backfill works by period, whatever the schedules owe. A repair keeps the usual strictness of each link.
+        let is_backfill = matches!(run.trigger, Trigger::Backfill(_)) && !is_repair;
+        let backfill = is_backfill.then(|| self.state.backfill(self.state.open_backfill(other.id)?));
+        let ahead = backfill.flatten().map(|it| Window::of_range(it.cursor.next(), it.until_at));
+        if ahead.is_some_and(|ahead| !ahead.within(Window::new(own.start, newest)).is_empty()) {
+            return wait(newest, Obstacle::Backfill);
+        }
+        let is_lenient = !is_backfill && both_owe_latest(self.schedule, other);
+        // The row may come from a former leader, whose instants this one does not have.
+        let newest = newest.min(other.handed_until);
+        let is_missed = || {
+            let stored = self.schedule.coverage().and_then(|coverage| coverage.stretch_at(run.nominal_at));
+            stored.is_some_and(|stretch| stretch.kind == Kind::Missed)
+        };
+        let is_dismissed = || {
+            let all = named.periods.spans(input_of(own, newest)).map(|span| span.kind);
+            let mut kinds = all.filter(|kind| *kind == Kind::Dismissed || !kind.is_excused());
+            if is_lenient {
+                kinds.last() == Some(Kind::Dismissed)
+            } else {
+                kinds.any(|kind| kind == Kind::Dismissed)
+            }
+        };
+        match named.when.rule(&named.periods, own, newest, is_lenient) {
+            // An instant that was skipped beside a running run ends with that run.
+            Ruling::Go
+                if named.when == When::Ended && named.periods.state_at(newest) == Some(Kind::Missed) =>
+            {
+                let is_cause = |it: &&Run| it.attempt.0 > 0 && !it.rare.beside && it.nominal_at < newest;
+                let cause = self.state.active_runs(other.id).find(is_cause);
+                cause.map_or(Ok(None), |cause| wait(newest, Obstacle::Open(cause.id)))
+            }
+            Ruling::Go => Ok(None),
+            Ruling::Excused if self.has_begun(run) => Ok(None),
+            Ruling::NotNeeded if self.has_begun(run) && is_dismissed() => Ok(None),
+            // A missed period was never judged, so it may not need its run.
+            Ruling::NotNeeded if is_missed() => Err(Reason::NotNeeded),
+            // A person has asked for this very period.
+            Ruling::Excused | Ruling::NotNeeded if run.is_forced() => Ok(None),
+            Ruling::Excused => Err(Reason::AfterExcused),
+            Ruling::NotNeeded => Err(Reason::NotNeeded),
+            Ruling::Wait(span) => {
+                let obstacle = match span.kind {
+                    Kind::Open => (self.state.active_runs(other.id).find(|it| it.window().has(span.end)))
+                        .map_or(Obstacle::NoRow, |holder| Obstacle::Open(holder.id)),
+                    Kind::Unknown => Obstacle::Unknown,
+                    _debt => {
+                        let is_awaited = self.state.has(Feature::AwaitedDebts)
+                            && needs_each_period(self.schedule, named.when);
+                        Obstacle::Debt { is_lenient, presses: is_awaited || named.periods.presses(&span) }
+                    }
+                };
+                wait(span.end, obstacle)
+            }
+        }
+    }
+}
+
+/// The upstream time that a run with the window `own` reads. `newest` is the last upstream instant up to its end.
+pub(crate) fn input_of(own: Window, newest: UnixMillis) -> Window {
+    Window::new(own.start.min(UnixMillis(newest.0.saturating_sub(1))), newest)
+}
+
+/// An item that is retired on 15 June has no run for 30 June, so the closing of June does not wait for it.
+fn was_retired_before(item: &Schedule, input: Window) -> bool {
+    item.is_retired() && item.handed_until <= input.start
+}
+
+/// Reports whether a link between two schedules is lenient: it reads only the newest moment.
+pub(crate) fn both_owe_latest(one: &Schedule, other: &Schedule) -> bool {
+    [one, other].iter().all(|it| it.definition.liveness.owes == Owes::Latest)
+}
+
+/// Reports whether a link of a schedule waits for every upstream period, whatever the upstream schedule owes.
+pub(super) fn needs_each_period(downstream: &Schedule, when: When) -> bool {
+    when == When::Succeeded && downstream.definition.liveness.owes == Owes::Each
+}
+
+/// The downstream schedules that an index of links has for a schedule, in order of creation.
+pub(super) fn linked_to(
+    links: &BTreeSet<(ScheduleId, ScheduleId)>,
+    id: ScheduleId,
+) -> impl Iterator<Item = ScheduleId> {
+    links.range((id, ScheduleId(0))..=(id, ScheduleId(u64::MAX))).map(|(_, downstream)| *downstream)
+}
+
+impl State {
+    /// Reports whether a downstream schedule waits for each period of a schedule or item.
+    pub fn has_strict_dependents(&self, id: ScheduleId) -> bool {
+        linked_to(&self.strict_links, self.declared(id)).next().is_some()
+    }
+
+    /// The items of a schedule, without those that were retired before some time.
+    pub(super) fn items_for<'a>(
+        &'a self,
+        group: &Schedule,
+        input: Window,
+    ) -> impl Iterator<Item = &'a Schedule> + use<'a> {
+        self.items_under(group).filter(move |item| !was_retired_before(item, input))
+    }
+
+    /// The guard of a schedule, if it names others.
+    pub(crate) fn guard<'a>(&'a self, schedule: &'a Schedule) -> Option<Guard<'a>> {
+        let follows = schedule.definition.chain.as_ref()?.follows;
+        let named = self.named_by(schedule).enumerate().map(|(place, (other, when))| Named {
+            schedule: other,
+            id: other.id,
+            when,
+            is_leader: follows && place == 0,
+            periods: self.periods_alone(other.id),
+        });
+        Some(Guard {
+            state: self,
+            schedule,
+            named: named.collect(),
+            last_item: Cell::default(),
+            items_read: Cell::default(),
+            is_reader: false,
+        })
+    }
+
+    /// The schedules that a schedule names, in its order.
+    pub fn named_by<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = (&'a Schedule, When)> {
+        let links = schedule.definition.links().iter().filter(|_| !schedule.is_deleted());
+        links.filter_map(|link| Some((self.beside(&schedule.key, &link.schedule)?, link.when)))
+    }
+
+    /// Reports whether the strict links of a schedule let a released run cover some earlier time, too (AFTER-1).
+    pub(crate) fn may_cover(&self, id: ScheduleId, window: Window) -> bool {
+        let schedule = &self.slots[&id].schedule;
+        self.named_by(schedule).filter(|(other, _)| !both_owe_latest(schedule, other)).all(|(other, when)| {
+            let rule = |it: &Schedule| when.rule(&self.periods_alone(it.id), window, window.end, false);
+            let items = self.items_for(other, window).filter(|item| item.created_at < window.end);
+            let mut rulings: Vec<_> = items.map(rule).collect();
+            if rulings.is_empty() {
+                rulings.push(rule(other));
+            }
+            rulings.contains(&Ruling::Go) && !rulings.iter().any(|it| matches!(it, Ruling::Wait(_)))
+        })
+    }
+
+    /// The schedules that name a schedule, each with the result that it waits for.
+    pub(crate) fn links_to(&self, id: ScheduleId) -> impl Iterator<Item = (&Schedule, When)> {
+        self.dependents(id).flat_map(move |dependent| {
+            let upstream = &self.slots[&id].schedule;
+            let links =
+                dependent.definition.links().iter().filter(move |link| upstream.is_called(&link.schedule));
+            links.map(move |link| (dependent, link.when))
+        })
+    }
+
+    /// Reports whether items that were removed, or have returned since, let a run with some input begin.
+    ///
+    /// `lyon` does its work of 18:00, and is renamed at 18:10 while `close` still waits for something else. That work counts.
+    pub(super) fn is_released_by_former_items(&self, group: &Schedule, input: Window) -> bool {
+        if !group.is_group() || !self.has(Feature::KeptItems) {
+            return false;
+        }
+        let returned = self.items_under(group).filter(|item| item.created_at >= input.end);
+        self.removed_items_of(&group.key).chain(returned).any(|item| {
+            if item.handed_until <= input.start {
+                // It was there all that time and got no instant, so there was no work to wait for.
+                return item.created_at <= input.start && item.watermark >= input.end;
+            }
+            self.periods_alone(item.id).spans(input).any(|span| span.kind == Kind::Served)
+        })
+    }
+
+    /// The schedule of a name in the namespace of a key.
+    pub(crate) fn beside(&self, key: &ScheduleKey, name: &str) -> Option<&Schedule> {
+        match self.names.get_in(&key.namespace, name) {
+            Some(id) => self.schedule(id),
+            // It may be a former name. Only that search needs a key, which allocates.
+            None => self.schedule_named(&ScheduleKey::new(key.namespace.clone(), name)),
+        }
+    }
+
+    /// The schedules that name a schedule, in order of creation.
+    pub fn dependents(&self, id: ScheduleId) -> impl Iterator<Item = &Schedule> {
+        self.dependent_ids(id).map(|dependent| &self.slots[&dependent].schedule)
+    }
+
+    pub(crate) fn dependent_ids(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
+        linked_to(&self.dependents, id)
+    }
+
+    /// The schedules without a timing of their own that run after a schedule, directly or not, in order of creation.
+    pub fn downstream(&self, id: ScheduleId) -> BTreeSet<ScheduleId> {
+        self.reach(id, |_, dependent| dependent.definition.leader().is_some())
+    }
+
+    /// The schedules with a run that waits for a schedule, directly or not. The search stops when no step is left.
+    pub fn held_up_by(&self, id: ScheduleId, steps_left: &mut usize) -> BTreeSet<ScheduleId> {
+        self.reach(self.declared(id), |named, dependent| {
+            let mut step = || steps_left.checked_sub(1).map(|left| *steps_left = left).is_some();
+            let runs = self.with_items(dependent).flat_map(|it| self.active_runs(it.id));
+            step()
+                && runs
+                    .take(NEAR_MAX)
+                    .take_while(|_| step())
+                    .any(|run| self.waits_of(run).iter().any(|wait| self.declared(wait.schedule) == named))
+        })
+    }
+
+    /// The dependents of a schedule, and theirs, as far as each link passes a test.
+    pub(super) fn reach(
+        &self,
+        id: ScheduleId,
+        mut passes: impl FnMut(ScheduleId, &Schedule) -> bool,
+    ) -> BTreeSet<ScheduleId> {
+        let (mut found, mut next) = (BTreeSet::new(), vec![id]);
+        while let Some(named) = next.pop() {
+            for dependent in self.dependents(named) {
+                if !found.contains(&dependent.id) && passes(named, dependent) {
+                    found.insert(dependent.id);
+                    next.push(dependent.id);
+                }
+            }
+        }
+        found
+    }
+
+    /// The waits of a run for other schedules. Empty if none of them keeps it from beginning.
+    pub fn waits_of(&self, run: &Run) -> Vec<Wait> {
+        if !matches!(run.state, RunState::Due { held: Some(Reason::After), .. }) {
+            return Vec::new();
+        }
+        let schedule = &self.slots[&run.schedule].schedule;
+        let is_unjudged = self.has(Feature::Chores) && run.attempt.0 > 0 && !self.is_guarded_retry(run);
+        if schedule.released_since(run.id).is_some() || is_unjudged {
+            return Vec::new();
+        }
+        let Some(guard) = self.guard(schedule) else { return Vec::new() };
+        let guard = Guard { is_reader: self.has(Feature::Chores), ..guard };
+        match (guard.decide(run), guard.named.first()) {
+            (Decision::Waits(waits), _) if !waits.is_empty() => waits,
+            // A chore will judge it.
+            (_, Some(named)) if self.chores().count_in(&schedule.key.namespace) > 0 => {
+                vec![Wait { schedule: named.id, at: run.nominal_at, obstacle: Obstacle::NoRow }]
+            }
+            _released_or_skipped => Vec::new(),
+        }
+    }
+
+    /// Reports whether a run waits for other schedules, and needs no alert of its own for that.
+    pub fn is_waiting_well(&self, run: &Run) -> bool {
+        let waits = self.waits_of(run);
+        !waits.is_empty() && waits.iter().all(|wait| self.is_explained(wait))
+    }
+
+    /// Reports whether a wait ends by itself, or the awaited schedule raises an alert for it.
+    pub fn is_explained(&self, wait: &Wait) -> bool {
+        let other = &self.slots[&wait.schedule].schedule;
+        let is_paused = other.pause.as_ref().is_some_and(|pause| !pause.is_automatic());
+        match wait.obstacle {
+            Obstacle::NoRow | Obstacle::Backfill | Obstacle::Unknown => true,
+            Obstacle::Open(run) => !is_paused || self.is_running(run) || self.ready.contains(&run),
+            Obstacle::Debt { presses, .. } => {
+                let liveness = &other.definition.liveness;
+                presses && !liveness.disabled && (!is_paused || liveness.owes == Owes::Each)
+            }
+        }
+    }
+
+    /// The time from which a run could begin that was wanted at `wanted_at`: the end of the runs that it waited for.
+    pub fn released_at(&self, run: &Run, wanted_at: UnixMillis) -> UnixMillis {
+        if run.state.reason() != Some(Reason::After) || !self.waits_of(run).is_empty() {
+            return wanted_at;
+        }
+        let schedule = &self.slots[&run.schedule].schedule;
+        if !self.has(Feature::Chores) {
+            return self.released_by_rows(schedule, run, wanted_at);
+        }
+        schedule.released_since(run.id).map_or(wanted_at, |since| since.max(wanted_at))
+    }
+}

@@ -1,0 +1,18 @@
+//! Chains.
+
+mod awaited;
+mod by_hand;
+mod chores;
+mod guard;
+mod lineage;
+mod links;
+mod release;
+mod undoing;
+
+pub(crate) use awaited::NeedsCache;
+pub(crate) use chores::READS_PER_ROW;
+pub(crate) use guard::{Decision, NEAR_MAX, both_owe_latest, input_of};
+pub(crate) use lineage::Lineage;
+pub(crate) use release::Waits;
+
+pub use by_hand::LeftOut;

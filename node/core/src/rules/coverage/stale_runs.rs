@@ -1,0 +1,256 @@
+//! Stale runs: runs that began before the upstream work for their time was done.
+//!
+//! Lyon's run of 18:00 is dismissed, so `close` begins at 18:05. A repeat for Lyon succeeds at 21:00. Now `close` is
+//! stale. Its rerun at 21:30 clears the mark, and makes the run of `statements` stale in turn.
+//!
+//! Only a link that waits for a success makes runs stale. Under `latest`, only the newest success can be stale, and
+//! the next one clears it. The windows are copied from the rows. Where retention has dropped those, a schedule
+//! that owes each period gets the window of the upstream work.
+//!
+//! - STALE-1: under `each`, every run that upstream work has overtaken is stale, rerun or dismissed.
+
+use crate::data::chain::When;
+use crate::data::chores::{Chore, Duty, LateWork};
+use crate::data::coverage::{Coverage, Kind, Window};
+use crate::data::definition::Owes;
+use crate::data::feature::Feature;
+use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
+use crate::data::run::{Ending, Run, RunState, Series};
+use crate::data::schedule::Schedule;
+use crate::rules::chains::{NEAR_MAX, READS_PER_ROW, both_owe_latest};
+use crate::rules::{State, Step};
+
+/// Number of rows that one chore reads. More than a schedule keeps by default.
+const READ_MAX: usize = 2048;
+
+impl Step<'_> {
+    /// Has the downstream runs marked that a success has overtaken. It is called before the window is booked.
+    pub(super) fn overtake_downstream(&mut self, id: RunId) {
+        if self.state.dependents.is_empty() || !self.state.has(Feature::StaleRuns) {
+            return;
+        }
+        let run = &self.state.runs[&id];
+        let named = self.state.declared(run.schedule);
+        if self.state.is_named(named)
+            && let Some(work) = self.state.late_work(run)
+        {
+            self.cause(named, Duty::DoneLate(work));
+        }
+    }
+
+    /// Marks the runs of a schedule that went ahead without some work. Gives the rest if there are too many rows.
+    pub(crate) fn mark_stale(&mut self, id: ScheduleId, work: LateWork) -> Option<LateWork> {
+        let (found, rest, read) = self.state.overtaken_by(id, work);
+        self.spend(read / READS_PER_ROW);
+        if found != Coverage::default() {
+            self.state.change_coverage(id, |coverage| {
+                found.stale.into_iter().for_each(|window| coverage.mark_stale(window));
+                coverage.stale_attempts.extend(found.stale_attempts);
+            });
+        }
+        rest
+    }
+
+    /// Brings the marks up to date after the booking of a run. A rerun that fails leaves a debt in place of the mark.
+    pub(super) fn settle_stale(&mut self, id: RunId, booked: Option<Window>) {
+        let run = &self.state.runs[&id];
+        let schedule = &self.state.slots[&run.schedule].schedule;
+        let Some(coverage) = schedule.coverage() else { return };
+        let marked = coverage.stale_attempts.get(&id).copied();
+        if coverage.stale.is_empty() && marked.is_none() {
+            return;
+        }
+        let has_succeeded = run.state.ending() == Some(Ending::Succeeded);
+        let is_stale = has_served(run) && run.state.lease().is_some_and(|lease| Some(lease.token) == marked);
+        let is_unknown = run.state.is_unknown();
+        let window = run.window();
+        let cleared = match schedule.definition.liveness.owes {
+            Owes::Latest if has_succeeded => Some(Window::new(Window::ALL.start, window.end)),
+            Owes::Each if has_succeeded => Some(window),
+            Owes::Latest | Owes::Each => booked,
+        };
+        self.state.change_coverage(run.schedule, |coverage| {
+            if !is_unknown {
+                coverage.stale_attempts.remove(&id);
+            }
+            if let Some(cleared) = cleared {
+                coverage.clear_stale(cleared);
+            }
+            if is_stale {
+                coverage.mark_stale(window);
+            }
+        });
+    }
+
+    /// Clears the marks whose nominal times lie in a window. Gives their number.
+    pub(super) fn dismiss_stale(&mut self, id: ScheduleId, within: Window) -> u64 {
+        let all = self.state.slots[&id].schedule.stale_windows();
+        let count = all.iter().filter(|window| within.has(window.end)).count();
+        if count > 0 {
+            self.state
+                .change_coverage(id, |coverage| coverage.stale.retain(|window| !within.has(window.end)));
+        }
+        count as u64
+    }
+}
+
+impl State {
+    /// Schedules that have stale windows, in order of creation.
+    pub fn stale_schedules(&self) -> impl Iterator<Item = ScheduleId> + '_ {
+        self.with_stale_runs.iter().copied()
+    }
+
+    /// The stale windows of a schedule that no rerun holds, oldest first.
+    pub fn stale_left(&self, id: ScheduleId) -> impl Iterator<Item = Window> + '_ {
+        let all = self.slots[&id].schedule.stale_windows().iter().copied();
+        all.filter(move |window| !self.active_runs(id).any(|run| run.window().has(window.end)))
+    }
+
+    /// The chores that late work of a schedule leaves for those that need its success.
+    pub(crate) fn chores_after(&self, id: ScheduleId, work: LateWork) -> Vec<Chore> {
+        let mut chores = Vec::new();
+        for (dependent, _) in self.links_to(id).filter(|(_, when)| *when == When::Succeeded) {
+            let work = work.across(&self.slots[&id].schedule, dependent);
+            chores.push(Chore { schedule: dependent.id, duty: Duty::MarkStale(work) });
+        }
+        chores
+    }
+
+    /// The marks that some work leaves on a schedule, the rest of the work if there are too many rows, and the number of rows read.
+    fn overtaken_by(&self, id: ScheduleId, work: LateWork) -> (Coverage, Option<LateWork>, usize) {
+        let is_beyond = |run: &Run| has_served(run) && !work.is_needed_by(run);
+        let from = work.first_at.max(self.stale_from(id));
+        let mut all = self.rows_from(id, from).take_while(|run| !is_beyond(run));
+        let mut rows: Vec<_> = all.by_ref().take(READ_MAX).collect();
+        let rest = all.next().map(|next| LateWork { first_at: next.nominal_at.max(from.next()), ..work });
+        drop(all);
+        let mut read = rows.len();
+        rows.retain(|run| !run.window().is_empty() && work.is_needed_by(run));
+        // A rerun may have succeeded while this chore waited. The last run of each moment decides.
+        rows.sort_by_key(|run| (run.state.ended_at(), run.id));
+        let mut found = self.overtaken_without_rows(id, work, &mut read);
+        for run in rows {
+            let early = run.state.lease().map(|lease| lease.token).filter(|token| *token <= work.token);
+            let may_succeed = matches!(run.state, RunState::Running(_)) || run.state.is_unknown();
+            match early {
+                Some(token) if may_succeed => _ = found.stale_attempts.insert(run.id, token),
+                Some(_) if has_served(run) => found.mark_stale(run.window()),
+                None if has_served(run) => found.clear_stale(run.window()),
+                Some(_) | None => {}
+            }
+        }
+        (found, rest, read)
+    }
+
+    /// The marks for the time of some work that a schedule has served by runs whose rows are dropped.
+    ///
+    /// `close` went ahead without Lyon on 1 June, and its row is gone when Lyon makes up for that day on 1 August. Served
+    /// time stores no borders, so the mark gets those of Lyon's run.
+    fn overtaken_without_rows(&self, id: ScheduleId, work: LateWork, read: &mut usize) -> Coverage {
+        let schedule = &self.slots[&id].schedule;
+        let mut found = Coverage::default();
+        if schedule.definition.liveness.owes != Owes::Each || schedule.is_group() {
+            return found;
+        }
+        let window = Window::new(work.start_at, work.last_at);
+        found.stale = self.periods_alone(id).parts(window, |kind| kind == Kind::Served);
+        schedule.stale_windows().iter().for_each(|marked| found.clear_stale(*marked));
+        for (place, run) in self.rows_from(id, window.start.next()).enumerate() {
+            *read += 1;
+            if place == READ_MAX {
+                // Retention drops the oldest rows first.
+                found.clear_stale(Window::new(run.window_start_at, window.end));
+                break;
+            }
+            if has_served(run) {
+                found.clear_stale(run.window());
+            }
+            if found.stale.is_empty() {
+                break;
+            }
+        }
+        found.stale.retain(|part| part.end >= work.first_at);
+        found
+    }
+
+    /// The windows of a schedule that will be stale once an upstream schedule or item has run a window again.
+    pub(crate) fn overtaken_by_rerun(
+        &self,
+        schedule: &Schedule,
+        (upstream, window): (ScheduleId, Window),
+    ) -> Vec<Window> {
+        let named = self.declared(upstream);
+        let link =
+            self.named_by(schedule).find(|(other, when)| other.id == named && *when == When::Succeeded);
+        let Some(((other, _), upstream)) = link.zip(self.schedule(upstream)) else { return Vec::new() };
+        let work = self.work_of(upstream, window, None).across(other, schedule);
+        self.overtaken_by(schedule.id, work).0.stale
+    }
+
+    /// The work of a run that has succeeded. `None` for the first run of its time, which downstream runs have waited for.
+    fn late_work(&self, run: &Run) -> Option<LateWork> {
+        let schedule = &self.slots[&run.schedule].schedule;
+        let window = run.window();
+        let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
+        let made_up = stored.find_map(|stretch| stretch.cut(window).next()).map(|stretch| stretch.first);
+        if window.is_empty() || (made_up.is_none() && !run.is_remedy()) {
+            return None;
+        }
+        Some(self.work_of(schedule, window, made_up))
+    }
+
+    /// The work of a window. `made_up` is the first of its instants that was not served before.
+    fn work_of(&self, schedule: &Schedule, window: Window, made_up: Option<UnixMillis>) -> LateWork {
+        let row_after = |at: UnixMillis| {
+            self.rows_from(schedule.id, at.next()).take(NEAR_MAX).find(|row| !row.window().is_empty())
+        };
+        let first_row = row_after(window.start).map(|row| row.nominal_at);
+        let next_at = match row_after(window.end) {
+            Some(next) if next.window_start_at <= window.end && next.merged_count == 0 => next.nominal_at,
+            None if schedule.handed_until <= window.end => Window::ALL.end,
+            // The ledger has dropped the row of the next instant: 16:00 and 17:00 were merged into 18:00, which alone is left.
+            Some(_) | None => window.end.next(),
+        };
+        LateWork {
+            start_at: window.start,
+            first_at: made_up.into_iter().chain(first_row).fold(window.end, UnixMillis::min),
+            last_at: window.end,
+            next_at,
+            token: FencingToken(self.totals.next_token),
+        }
+    }
+
+    /// The earliest nominal time at which a run of a schedule can be stale.
+    fn stale_from(&self, id: ScheduleId) -> UnixMillis {
+        if self.slots[&id].schedule.definition.liveness.owes == Owes::Each {
+            return Window::ALL.start;
+        }
+        let mut newest = Window::ALL.start;
+        for run in self.rows_before(id, (Window::ALL.end, Series::Timing)).take(NEAR_MAX) {
+            newest = run.nominal_at;
+            if run.state.ending() == Some(Ending::Succeeded) && !run.has_own_values() {
+                break;
+            }
+        }
+        newest
+    }
+}
+
+impl LateWork {
+    /// The work as one link sees it. A lenient link needs only the newest instant, not all of a window.
+    fn across(self, upstream: &Schedule, downstream: &Schedule) -> Self {
+        if both_owe_latest(downstream, upstream) { Self { last_at: Window::ALL.start, ..self } } else { self }
+    }
+
+    /// Reports whether a run from its first instant on needed it.
+    ///
+    /// The hourly work of 15:00 is needed by the daily run of the next 02:30, whose window has it. The daily work of 00:00
+    /// is needed by the hourly runs from 00:00 to 23:00.
+    fn is_needed_by(&self, run: &Run) -> bool {
+        run.window_start_at < self.last_at || run.nominal_at < self.next_at
+    }
+}
+
+fn has_served(run: &Run) -> bool {
+    run.state.ending() == Some(Ending::Succeeded) && !run.window().is_empty()
+}

@@ -1,0 +1,173 @@
+//! Items that leave a group which stays.
+//!
+//! - EACH-7: a removed item with unfinished periods is kept until the next instant, and under `Owes::Each` until an instant
+//!   at which it has none. If `lyon` fails on 31 May and is removed on 1 June, it still owes May, and the closing of May
+//!   waits until a person repairs or dismisses that.
+//! - EACH-8: a name that returns before the next instant continues at its last window. If `lyon` is removed on 15 June and
+//!   added again a minute later, its run of 30 June covers the time from 31 May.
+
+use arcstr::ArcStr;
+
+use crate::data::command::Outcome;
+use crate::data::coverage::{Kind, Window};
+use crate::data::definition::Owes;
+use crate::data::each::ITEMS_MAX;
+use crate::data::feature::Feature;
+use crate::data::ids::{RunId, ScheduleId, ScheduleKey};
+use crate::data::params::Values;
+use crate::data::run::{Run, RunState, Trigger, Verdict};
+use crate::data::schedule::{BELFRY, Rare, Schedule};
+use crate::data::stored::BlockId;
+use crate::rules::state::Sign;
+use crate::rules::{State, Step};
+
+/// The reason in the cancelled rows of an item.
+pub(super) const WAS_REMOVED: &str = "the item was removed";
+
+/// Number of departed items that a group remembers: the longest list, and the wrong list that replaced it.
+const DEPARTED_MAX: usize = 2 * ITEMS_MAX;
+
+impl Step<'_> {
+    /// Deletes an item, or keeps it for its unfinished periods (EACH-7) or for a roll-back (OWNER-3).
+    pub(super) fn remove_item(&mut self, id: ScheduleId, reason: &str) {
+        if !self.state.outlasts_removal(&self.state.slots[&id].schedule) {
+            self.delete_item(id, reason);
+            return;
+        }
+        self.schedule_mut(id).change_rare(|rare| rare.is_removed = true);
+        self.cancel_backfills(id);
+        if self.state.retires_on_removal(&self.state.slots[&id].schedule) {
+            return self.begin_retirement(id);
+        }
+        for run in self.rows_to_cancel(id) {
+            let row = &self.state.runs[&run];
+            // The guard may have ended this row after the former one was cancelled.
+            let is_owed = row.state.ending().is_none() && !row.is_remedy();
+            let own = Window::new(self.state.own_start(row), row.nominal_at);
+            let debt = if row.attempt.0 > 0 { Kind::Failed } else { Kind::Missed };
+            self.cancel_because(run, reason);
+            if is_owed {
+                self.rename(id, &[own], |kind| (kind == Kind::Cancelled).then_some(debt));
+            }
+        }
+    }
+
+    /// Deletes an item and dismisses its debts. Its waiting rows get the reason.
+    pub(super) fn delete_item(&mut self, id: ScheduleId, reason: &str) -> Outcome {
+        for run in self.rows_to_cancel(id) {
+            self.cancel_because(run, reason);
+        }
+        self.retire_item(id)
+    }
+
+    /// The waiting rows of an item that leaves. An executor gets one if it has none, so that the ledger shows why it left.
+    fn rows_to_cancel(&mut self, id: ScheduleId) -> Vec<RunId> {
+        let waiting = self.state.active_runs(id).filter(|run| matches!(run.state, RunState::Due { .. }));
+        let mut waiting: Vec<_> = waiting.map(|run| run.id).collect();
+        if waiting.is_empty() && self.state.slots[&id].schedule.definition.has_roster() {
+            waiting.push(self.add_manual(self.now, id, Trigger::Manual, BELFRY.into(), Values::default()));
+        }
+        waiting
+    }
+
+    fn cancel_because(&mut self, run: RunId, reason: &str) {
+        let verdict = Verdict { actor: BELFRY.into(), reason: reason.into(), at: self.now };
+        self.cancel_run(run, verdict).expect("callers name rows that exist");
+    }
+
+    /// Lets a removed item that was kept take instants again.
+    pub(super) fn readmit_item(&mut self, id: ScheduleId) {
+        self.schedule_mut(id).change_rare(|rare| rare.is_removed = false);
+    }
+
+    /// Gives an instant of a removed item a CANCELLED row, and deletes the item unless it must stay (EACH-7).
+    pub(crate) fn fire_removed(&mut self, id: ScheduleId, window: Window) {
+        let run = self.state.next_run_id();
+        let due = Run::due(run, &self.state.slots[&id].schedule, window.end, Trigger::Timer, self.now);
+        self.add_row(Run { window_start_at: window.start, ..due });
+        self.state.take_place(run);
+        self.cancel_because(run, WAS_REMOVED);
+        let item = &self.state.slots[&id].schedule;
+        if item.definition.liveness.owes == Owes::Latest || !self.state.has_unfinished_periods(id) {
+            self.move_next(id, None);
+            self.retire(id);
+        }
+    }
+
+    /// Remembers where the windows of some items end, as far as those items are deleted (EACH-8).
+    pub(crate) fn note_departed(&mut self, group: ScheduleId, items: &[ScheduleId]) {
+        if !self.state.has(Feature::KeptItems) || items.is_empty() {
+            return;
+        }
+        let mut ends = Vec::new();
+        for item in items.iter().map(|id| &self.state.slots[id].schedule) {
+            let mut end = item.handed_until;
+            // The first window of a downstream item begins with that of its upstream schedule.
+            if end == item.created_at
+                && item.coverage().is_none()
+                && let Some(upstream) =
+                    item.definition.leader().and_then(|name| self.state.beside(&item.key, name))
+            {
+                end = end.min(upstream.handed_until);
+            }
+            if item.is_deleted() {
+                ends.extend(item.item().map(|name| (ArcStr::from(name), end)));
+            }
+        }
+        self.change_departed(group, |rare| {
+            for (name, end) in ends {
+                if rare.departed.len() < DEPARTED_MAX || rare.departed.contains_key(&name) {
+                    rare.departed.insert(name, end);
+                }
+            }
+        });
+    }
+
+    /// Forgets the departed items of a group that has had another instant.
+    pub(super) fn forget_departed(&mut self, group: ScheduleId) {
+        if !self.state.slots[&group].schedule.rare().departed.is_empty() {
+            self.change_departed(group, |rare| rare.departed.clear());
+        }
+    }
+
+    fn change_departed(&mut self, group: ScheduleId, change: impl FnOnce(&mut Rare)) {
+        self.state.touch(BlockId::of_schedule(group));
+        self.state.weigh(Sign::Minus, group);
+        self.state.slot_mut(group).schedule.change_rare(change);
+        self.state.weigh(Sign::Plus, group);
+    }
+}
+
+impl State {
+    /// Reports whether an item is kept if it is removed now (EACH-7).
+    ///
+    /// Under `Owes::Latest` a host is not: it alone could do its work, and its next run after a return does.
+    pub fn outlasts_removal(&self, item: &Schedule) -> bool {
+        if self.retires_on_removal(item) {
+            return true;
+        }
+        let may_stay = !item.definition.has_roster() || item.definition.liveness.owes == Owes::Each;
+        self.has(Feature::KeptItems) && may_stay && self.has_unfinished_periods(item.id)
+    }
+
+    fn retires_on_removal(&self, item: &Schedule) -> bool {
+        !item.definition.has_roster() && self.ownership(item).is_some()
+    }
+
+    /// Reports whether some time of a schedule is owed, UNKNOWN, held by a run, or stale under `Owes::Each`.
+    pub fn has_unfinished_periods(&self, id: ScheduleId) -> bool {
+        let mut runs = self.active_runs(id).chain(self.unknown_runs(id));
+        let schedule = &self.slots[&id].schedule;
+        let is_stale =
+            schedule.definition.liveness.owes == Owes::Each && !schedule.stale_windows().is_empty();
+        self.has_debts(id) || is_stale || runs.any(|run| !run.window().is_empty())
+    }
+
+    /// The items on the list or the roster of a group, without the removed ones that are kept.
+    pub fn listed_items_of<'a>(
+        &'a self,
+        group: &ScheduleKey,
+    ) -> impl Iterator<Item = &'a Schedule> + use<'a> {
+        self.items_of(group).filter(|item| !item.is_removed())
+    }
+}

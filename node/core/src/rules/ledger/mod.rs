@@ -1,0 +1,6 @@
+//! Ledger.
+
+mod pruning;
+mod start;
+
+pub use start::starts_at;

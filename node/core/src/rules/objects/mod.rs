@@ -1,0 +1,5 @@
+//! Objects.
+
+mod channels;
+mod edits;
+mod sessions;

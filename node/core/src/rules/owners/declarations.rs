@@ -1,0 +1,195 @@
+//! Puts the set of an owner in force, by the rules for single schedules.
+//!
+//! - OWNER-1: a declaration changes all of its schedules or none. So every reason for which those rules could refuse is
+//!   checked first, in `set_checks.rs`.
+
+use std::sync::Arc;
+
+use arcstr::ArcStr;
+
+use crate::data::command::{Outcome, Rejection};
+use crate::data::ids::{ScheduleId, ScheduleKey};
+use crate::data::object::{Object, ObjectKind, ObjectName};
+use crate::data::owner::{Declare, Owner, Ownership, Put};
+use crate::data::params::have_defaults;
+use crate::data::run::{Run, RunState, Trigger};
+use crate::data::schedule::Schedule;
+use crate::data::stored::BlockId;
+use crate::rules::items::regroups;
+use crate::rules::state::Sign;
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    pub(crate) fn declare(&mut self, declare: &Declare) -> Result<Outcome, Rejection> {
+        self.state.check_declare(declare)?;
+        self.check_instants(declare)?;
+        self.are_links_checked = true;
+        let stand_ins: Vec<_> =
+            declare.stored().filter_map(|(id, _)| Some((id, self.state.stand_in(declare, id)?.id))).collect();
+        // Names go first, because the new links use them.
+        for (id, put) in declare.stored() {
+            self.adopt(id, &declare.owner);
+            if self.state.slots[&id].schedule.key.name != put.name {
+                self.rename_schedule(id, &put.name);
+            }
+        }
+        for put in &declare.puts {
+            if self.put(declare, put).is_err() {
+                self.leave_out(declare.key_of(put));
+            }
+        }
+        declare.leaving.iter().for_each(|id| self.begin_retirement(*id));
+        stand_ins.into_iter().for_each(|(id, stand_in)| self.pass_over_replaced(id, stand_in));
+        // A schedule that returns is behind, and its downstream schedules could take no edit from then on.
+        for (id, put) in declare.stored() {
+            if self.state.slots[&id].schedule.is_retired() {
+                self.end_retirement(id, put.retime, put.calendars);
+            }
+        }
+        Ok(self.store_owner(declare))
+    }
+
+    fn put(&mut self, declare: &Declare, put: &Put) -> Result<(), Rejection> {
+        let key = declare.key_of(put);
+        let action = put.action(key.clone());
+        match put.current {
+            Some((id, _)) if regroups(&self.state.slots[&id].schedule.definition, &put.definition) => {
+                self.regroup(id, action)?
+            }
+            Some(_) | None => self.act(action)?,
+        };
+        self.adopt(self.state.find(&key)?, &declare.owner);
+        Ok(())
+    }
+
+    fn adopt(&mut self, id: ScheduleId, owner: &ScheduleKey) {
+        let former = self.state.ownership(&self.state.slots[&id].schedule);
+        if former.is_none_or(|former| former.owner != owner.name) {
+            let ownership = Ownership { owner: owner.name.clone(), ..former.cloned().unwrap_or_default() };
+            self.set_ownership(id, Some(Arc::new(ownership)));
+        }
+    }
+
+    pub(super) fn set_ownership(&mut self, id: ScheduleId, ownership: Option<Arc<Ownership>>) {
+        self.state.weigh(Sign::Minus, id);
+        self.state.index_ownership(Sign::Minus, id);
+        self.schedule_mut(id).change_rare(|rare| rare.ownership = ownership);
+        self.state.index_ownership(Sign::Plus, id);
+        self.state.weigh(Sign::Plus, id);
+    }
+
+    fn store_owner(&mut self, declare: &Declare) -> Outcome {
+        let revision = self.revision();
+        let kind =
+            ObjectKind::Owner(Arc::new(declare.owner_after(self.state.owner(&declare.owner), revision)));
+        let name = ObjectName::Owner(declare.owner.clone());
+        let id = self.state.object_ids.get(&name).copied().unwrap_or_else(|| self.state.next_object_id());
+        let object = Object { id, revision, updated_at: self.now, closed: None, kind };
+        self.state.touch(BlockId::of_object(id));
+        self.state.object_ids.insert(name, id);
+        self.state.usage.object(Sign::Plus, &object.kind, &self.state.slots);
+        if let Some(former) = self.state.objects.insert(id, object.clone()) {
+            self.state.usage.object(Sign::Minus, &former.kind, &self.state.slots);
+        }
+        Outcome::Object(Box::new(object))
+    }
+
+    /// Gives the current definition to the waiting runs of an owned schedule that have its former handler.
+    ///
+    /// A deploy at 09:05 renames the handler. The run of 09:00 fails at 09:06 in an old process, which then ends. Its retry
+    /// goes to the new handler, with the same window and idempotency key. The caller offers the runs again.
+    pub(crate) fn redefine_waiting(&mut self, id: ScheduleId) {
+        let schedule = &self.state.slots[&id].schedule;
+        let mut in_use = schedule.rare().retired.iter();
+        let has_new_handler =
+            in_use.any(|(_, former)| former.target.handler != schedule.definition.target.handler);
+        if !has_new_handler || self.state.ownership(schedule).is_none() {
+            return;
+        }
+        let generation = schedule.generation;
+        for run in self.state.active_runs(id).map(|run| run.id).collect::<Vec<_>>() {
+            if self.state.takes_current_definition(&self.state.runs[&run]) {
+                self.state.unwatch_deadline(run);
+                self.state.leave_place(run);
+                self.state.annotate(run, |run| run.generation = generation);
+                self.touch_run(run);
+                self.state.take_place(run);
+                self.state.watch_deadline(run);
+            }
+        }
+    }
+}
+
+impl State {
+    fn takes_current_definition(&self, run: &Run) -> bool {
+        let slot = &self.slots[&run.schedule];
+        let Schedule { key, definition, .. } = &slot.schedule;
+        let former = slot.schedule.definition_of(run.generation);
+        // An offer may be under way, so a run never moves to another pool or to other labels.
+        let is_renamed = former.target.handler != definition.target.handler
+            && former.pool == definition.pool
+            && former.executor_labels == definition.executor_labels;
+        if !is_renamed || !matches!(run.state, RunState::Due { .. }) {
+            return false;
+        }
+        // CATCH-1: under another misfire policy, this retry could become a second open recovery.
+        let is_late_retry = run.trigger == Trigger::CatchUp && run.attempt.0 > 0;
+        if is_late_retry && slot.lanes().recovering.is_some_and(|other| other != run.id) {
+            return false;
+        }
+        // PARAMS-2: a dry run must not reach a handler that does not know its parameter.
+        former.params == definition.params
+            || (!run.has_own_values() && have_defaults(key, definition).is_ok())
+    }
+
+    /// Puts a schedule that is not deleted into the indexes of owners and former names, or takes it out.
+    pub(crate) fn index_ownership(&mut self, sign: Sign, id: ScheduleId) {
+        let schedule = &self.slots[&id].schedule;
+        let (Some(ownership), None) = (&schedule.rare().ownership, schedule.item()) else { return };
+        let key = |name: &ArcStr| ScheduleKey::new(schedule.key.namespace.clone(), name.clone());
+        let names = ownership.former_names.iter().map(key);
+        match sign {
+            Sign::Plus => {
+                self.owned.insert((key(&ownership.owner), id));
+                self.former_names.extend(names.map(|name| (name, id)));
+            }
+            Sign::Minus => {
+                self.owned.remove(&(key(&ownership.owner), id));
+                names.for_each(|name| _ = self.former_names.remove(&name));
+            }
+        }
+    }
+
+    // ---- readers
+
+    /// The owner of a name.
+    pub fn owner(&self, key: &ScheduleKey) -> Option<&Owner> {
+        self.object(&ObjectName::Owner(key.clone()))?.owner()
+    }
+
+    /// The owner of a schedule, unless that owner was deleted.
+    pub fn owner_of(&self, schedule: &Schedule) -> Option<&Owner> {
+        let name = self.ownership(schedule)?.owner.clone();
+        self.owner(&ScheduleKey::new(schedule.key.namespace.clone(), name))
+    }
+
+    /// Owners in order of name, from `from` on.
+    pub fn owners_from<'a>(&'a self, from: &ScheduleKey) -> impl Iterator<Item = &'a Owner> + use<'a> {
+        self.objects_from(&ObjectName::Owner(from.clone())).map_while(Object::owner)
+    }
+
+    /// The schedules of an owner in order of creation, with the retired ones and without items.
+    pub fn owned_by<'a>(&'a self, owner: &ScheduleKey) -> impl Iterator<Item = &'a Schedule> + use<'a> {
+        let all = (owner.clone(), ScheduleId(0))..=(owner.clone(), ScheduleId(u64::MAX));
+        self.owned.range(all).filter_map(|(_, id)| self.schedule(*id))
+    }
+
+    /// The ownership of a schedule. An item has that of its group, unless it is retired.
+    pub fn ownership<'a>(&'a self, schedule: &'a Schedule) -> Option<&'a Ownership> {
+        let own = schedule.rare().ownership.as_deref();
+        if own.is_some() || self.owned.is_empty() || schedule.item().is_none() || schedule.is_deleted() {
+            return own;
+        }
+        self.schedule_named(&schedule.key.declared())?.rare().ownership.as_deref()
+    }
+}

@@ -1,0 +1,6 @@
+//! Owners.
+
+mod declarations;
+mod renames;
+mod retirement;
+mod set_checks;

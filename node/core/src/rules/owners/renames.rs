@@ -1,0 +1,72 @@
+//! Renames. A schedule keeps its handle, so its rows, coverage and pause need no change.
+//!
+//! - OWNER-2: a former name leads to its schedule until that is deleted. If `pay` becomes `payments` at 10:00, and an old
+//!   process ensures `pay` at 10:05, there is still one schedule. Links keep the name that their definition has.
+
+use std::sync::Arc;
+
+use arcstr::ArcStr;
+
+use crate::data::ids::{ScheduleId, ScheduleKey};
+use crate::data::stored::BlockId;
+use crate::rules::state::Sign;
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Gives an owned schedule and its items a name that leads to no other schedule.
+    pub(super) fn rename_schedule(&mut self, id: ScheduleId, name: &ArcStr) {
+        let old = self.state.slots[&id].schedule.key.clone();
+        let new = ScheduleKey::new(old.namespace.clone(), name.clone());
+        // Guards find the work of deleted items by the name of their group.
+        let items = self.state.items_of(&old).chain(self.state.removed_items_of(&old));
+        let items: Vec<_> = items.filter_map(|it| Some((it.id, new.with_item(it.item()?)))).collect();
+        let running = self.state.running_by_group.get(&old.to_string());
+        if running > 0 {
+            self.state.running_by_group.take_away(&old.to_string(), running);
+            self.state.running_by_group.add(&new.to_string(), running);
+        }
+        self.move_to(id, new);
+        for (item, key) in items {
+            self.move_to(item, key);
+        }
+        let mut ownership = self.state.slots[&id].schedule.rare().ownership.clone();
+        if let Some(ownership) = &mut ownership
+            && !ownership.former_names.contains(&old.name)
+        {
+            Arc::make_mut(ownership).former_names.push(old.name);
+        }
+        self.set_ownership(id, ownership);
+    }
+
+    fn move_to(&mut self, id: ScheduleId, key: ScheduleKey) {
+        let old = self.state.slots[&id].schedule.key.clone();
+        if self.state.slots[&id].schedule.is_deleted() {
+            self.state.deleted.remove(&(old, id));
+            self.state.deleted.insert((key.clone(), id));
+            self.state.touch(BlockId::of_schedule(id));
+        } else {
+            self.state.names.insert(&key, id);
+            self.state.names.remove(&old);
+            self.schedule_mut(id);
+        }
+        self.state.weigh(Sign::Minus, id);
+        self.state.slot_mut(id).schedule.key = key;
+        self.state.weigh(Sign::Plus, id);
+    }
+}
+
+impl State {
+    /// The schedule or item of a present or former name.
+    pub(crate) fn id_named(&self, key: &ScheduleKey) -> Option<ScheduleId> {
+        self.names.get(key).or_else(|| self.names.get(&self.renamed(key)?))
+    }
+
+    /// The present key for one that has a former name of a schedule.
+    pub fn renamed(&self, key: &ScheduleKey) -> Option<ScheduleKey> {
+        if self.former_names.is_empty() {
+            return None;
+        }
+        let present = &self.slots[self.former_names.get(&key.declared())?].schedule.key;
+        Some(key.item().map_or_else(|| present.clone(), |item| present.with_item(item)))
+    }
+}

@@ -1,0 +1,393 @@
+//! Backfills: periods of the past, run one at a time.
+//!
+//! The account has the periods that were handed out and not served. Time that was never handed out is cut by the
+//! timing: the leader evaluates it and proposes instants. When a row ends, its backfill asks for the next instants.
+
+use crate::data::backfill::{
+    Backfill, BackfillCounts, BackfillMode, BackfillRequest, BackfillState, BackfillVerb, LastInstants,
+};
+use crate::data::command::{Outcome, Rejection};
+use crate::data::coverage::{Kind, Window};
+use crate::data::feature::Feature;
+use crate::data::ids::{BackfillId, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::object::{Object, ObjectKind};
+use crate::data::params::have_defaults;
+use crate::data::repair::Windows;
+use crate::data::run::{Ending, Rare, Reason, Run, RunEvent, Trigger, Verdict};
+use crate::data::schedule::BELFRY;
+use crate::data::stored::BlockId;
+use crate::rules::schedules::NAMESAKES_MAX;
+use crate::rules::state::Sign;
+use crate::rules::{State, Step};
+
+/// Number of ended backfills that a schedule keeps.
+const ENDED_MAX: usize = 20;
+
+impl Step<'_> {
+    pub(crate) fn create_backfill(
+        &mut self,
+        key: ScheduleKey,
+        request: BackfillRequest,
+    ) -> Result<Outcome, Rejection> {
+        let schedule = self.state.find(&key)?;
+        if request.from_at >= request.until_at || request.until_at > self.now.next() {
+            return Err(Rejection::Malformed {
+                why: "the range of a backfill ends before it begins, or after now",
+            });
+        }
+        self.state.backfill_possible(schedule, request.mode, request.from_at, request.until_at)?;
+        Ok(self.add_backfill(schedule, request))
+    }
+
+    pub(crate) fn add_backfill(&mut self, schedule: ScheduleId, request: BackfillRequest) -> Outcome {
+        let id = self.insert_backfill(schedule, request, None);
+        Outcome::Object(Box::new(self.state.objects[&ObjectId(id.0)].clone()))
+    }
+
+    pub(super) fn insert_backfill(
+        &mut self,
+        schedule: ScheduleId,
+        request: BackfillRequest,
+        repair: Option<Windows>,
+    ) -> BackfillId {
+        self.state.forget_old_backfills(schedule);
+        let id = self.state.next_object_id();
+        self.wake_dependents(schedule);
+        let timing = &self.state.timed_by(&self.state.slots[&schedule].schedule).definition.timing;
+        let backfill = Backfill {
+            id: BackfillId(id.0),
+            schedule,
+            from_at: request.from_at,
+            until_at: request.until_at,
+            mode: request.mode,
+            scope: request.scope,
+            timing: (self.state.has(Feature::Coverage) && repair.is_none()).then(|| timing.clone()),
+            repair,
+            created: Verdict { actor: request.actor, reason: request.reason, at: self.now },
+            expected: request.expected,
+            cursor: UnixMillis(request.from_at.0.saturating_sub(1)),
+            state: BackfillState::Running,
+            counts: BackfillCounts::default(),
+        };
+        let kind = ObjectKind::Backfill(Box::new(backfill));
+        let object = Object { id, revision: self.revision(), updated_at: self.now, closed: None, kind };
+        self.state.touch(BlockId::of_object(id));
+        self.state.backfills.insert((schedule, BackfillId(id.0)));
+        self.state.objects.insert(id, object);
+        self.state.ask_for_more(BackfillId(id.0));
+        self.state.weigh_backfill(Sign::Plus, BackfillId(id.0));
+        BackfillId(id.0)
+    }
+
+    /// Makes the row of the next instant that wants one.
+    ///
+    /// `instants` are the next ones of the timing after the cursor, and `previous` is the one before them.
+    /// `last` says that the range has none behind them.
+    pub(crate) fn advance_backfill(
+        &mut self,
+        id: BackfillId,
+        previous: Option<UnixMillis>,
+        instants: &[UnixMillis],
+        last: LastInstants,
+    ) -> Outcome {
+        if !self.state.advancing.contains(&id) {
+            return Outcome::Advanced(0);
+        }
+        if !self.state.has(Feature::Coverage) {
+            return self.advance_by_rows(id, previous, instants, last);
+        }
+        let schedule = self.state.backfill(id).expect("a backfill that advances exists").schedule;
+        self.hand_out_triggered(schedule);
+        let backfill = self.state.backfill(id).expect("it was just found");
+        let (instants, last) =
+            if backfill.scope.owed_only { (&[][..], LastInstants::Yes) } else { (instants, last) };
+        let mut ahead = Window::of_range(backfill.cursor.next(), backfill.until_at);
+        if last == LastInstants::No {
+            ahead.end = ahead.end.min(instants.last().copied().unwrap_or(ahead.start));
+        }
+        let next = self.state.next_window(backfill, ahead, previous, instants);
+        let passed = Window::new(ahead.start, next.map_or(ahead.end, |next| UnixMillis(next.end.0 - 1)));
+        let backfill = self.backfill_mut(id);
+        for at in instants.iter().filter(|at| passed.has(**at)) {
+            backfill.counts.present += 1;
+            backfill.cursor = *at;
+        }
+        let Some(window) = next else {
+            if last == LastInstants::Yes {
+                backfill.expected = backfill.counts.created + backfill.counts.present;
+                self.complete_backfill(id);
+            }
+            return Outcome::Advanced(0);
+        };
+        // The periods of the account may be more than the instants of the timing.
+        backfill.expected = backfill.expected.max(backfill.counts.created + backfill.counts.present + 1);
+        // After an edit, the timing has instants beyond the last window. The next window must not have that time again.
+        let start = self.state.hand_out(schedule, window.end);
+        // The next instant would have covered the time in between.
+        let has_next = self.state.next_instant(&self.state.slots[&schedule].schedule).is_some();
+        self.book(
+            schedule,
+            Window::new(start, window.start),
+            if has_next { Kind::Missed } else { Kind::Before },
+        );
+        self.book(schedule, Window::new(start.max(window.start), window.end), Kind::Missed);
+        self.add_backfill_row(id, window);
+        Outcome::Advanced(1)
+    }
+
+    pub(crate) fn complete_backfill(&mut self, id: BackfillId) {
+        let at = self.now;
+        let backfill = self.backfill_mut(id);
+        backfill.state = BackfillState::Completed { at };
+        let schedule = backfill.schedule;
+        self.state.advancing.remove(&id);
+        // A schedule that deletes itself may have waited for this backfill.
+        self.settle(schedule);
+    }
+
+    pub(crate) fn add_backfill_row(&mut self, id: BackfillId, window: Window) {
+        let schedule = self.insert_backfill_row(id, window);
+        self.settle(schedule);
+    }
+
+    /// Gives the schedule, which the caller settles.
+    pub(super) fn insert_backfill_row(&mut self, id: BackfillId, window: Window) -> ScheduleId {
+        let backfill = self.backfill_mut(id);
+        backfill.cursor = window.end;
+        backfill.counts.created += 1;
+        let (schedule, actor) = (backfill.schedule, backfill.created.actor.clone());
+        let run = self.state.next_run_id();
+        let due =
+            Run::due(run, &self.state.slots[&schedule].schedule, window.end, Trigger::Backfill(id), self.now);
+        let rare = Rare { actor, ..Rare::default() }.into();
+        self.add_row(Run { rare, window_start_at: window.start, ..due });
+        self.state.take_place(run);
+        self.state.advancing.remove(&id);
+        schedule
+    }
+
+    pub(crate) fn control_backfill(
+        &mut self,
+        id: BackfillId,
+        verb: BackfillVerb,
+        verdict: Verdict,
+    ) -> Result<Outcome, Rejection> {
+        let backfill = self.state.backfill(id).ok_or(Rejection::BackfillNotFound { backfill: id })?;
+        let schedule = backfill.schedule;
+        if !backfill.state.has_ended() {
+            let is_its = |run: &RunId| self.state.runs[run].trigger == Trigger::Backfill(id);
+            let waiting = self.state.slots[&schedule].lanes().backfill.iter().copied().find(is_its);
+            let state = backfill.state.after(verb, verdict);
+            self.backfill_mut(id).state = state;
+            self.state.ask_for_more(id);
+            if let (BackfillVerb::Cancel, Some(waiting)) = (verb, waiting) {
+                self.end_waiting(waiting, &RunEvent::Cancel(Reason::BackfillCancelled));
+            }
+            self.settle(schedule);
+        }
+        let object = self.state.objects[&ObjectId(id.0)].clone();
+        Ok(Outcome::Object(Box::new(object)))
+    }
+
+    /// Counts the ending of a row with its backfill, which may go on now.
+    pub(crate) fn count_backfilled(&mut self, id: BackfillId, ending: &Ending) {
+        if let Some(schedule) = self.state.backfill(id).map(|backfill| backfill.schedule) {
+            self.backfill_mut(id).counts.count(ending);
+            self.note_repair_ending(schedule, id, *ending);
+            self.state.ask_for_more(id);
+        }
+    }
+
+    /// Takes back that a row was counted as UNKNOWN. The caller counts its true ending.
+    pub(crate) fn uncount_backfilled(&mut self, id: BackfillId) {
+        if self.state.backfill(id).is_some() {
+            let counts = &mut self.backfill_mut(id).counts;
+            counts.unsuccessful = counts.unsuccessful.saturating_sub(1);
+        }
+    }
+
+    /// Cancels the open backfill and the repair of a schedule that is deleted.
+    pub(crate) fn cancel_backfills(&mut self, schedule: ScheduleId) {
+        if let Some(id) = self.state.open_repair(schedule) {
+            self.stop_repair(id, "its schedule was deleted");
+        }
+        if let Some(id) = self.state.open_backfill(schedule) {
+            let reason = "its schedule was deleted".into();
+            let verdict = Verdict { actor: BELFRY.into(), reason, at: self.now };
+            self.backfill_mut(id).state = BackfillState::Cancelled(verdict);
+            self.state.advancing.remove(&id);
+        }
+    }
+
+    /// The backfill, marked as changed.
+    pub(crate) fn backfill_mut(&mut self, id: BackfillId) -> &mut Backfill {
+        self.state.touch(BlockId::of_object(ObjectId(id.0)));
+        if let Some(schedule) = self.state.backfill(id).map(|backfill| backfill.schedule) {
+            self.wake_dependents(schedule);
+        }
+        let (revision, now) = (self.revision(), self.now);
+        let object = self.state.objects.get_mut(&ObjectId(id.0)).expect("callers name backfills that exist");
+        (object.revision, object.updated_at) = (revision, now);
+        match &mut object.kind {
+            ObjectKind::Backfill(backfill) => backfill,
+            _other => {
+                unreachable!("a backfill's handle is a backfill")
+            }
+        }
+    }
+}
+
+impl State {
+    /// Refuses a second backfill, and one of missing instants whose range has time that may have been served.
+    pub fn backfill_possible(
+        &self,
+        schedule: ScheduleId,
+        mode: BackfillMode,
+        from_at: UnixMillis,
+        until_at: UnixMillis,
+    ) -> Result<(), Rejection> {
+        self.runs_itself(schedule)?;
+        self.no_backfill_is_open(schedule)?;
+        let declared = &self.slots[&schedule].schedule;
+        have_defaults(&declared.key, &declared.definition)?;
+        let unknown_until = match mode {
+            BackfillMode::Reprocess => None,
+            BackfillMode::Missing if !self.has(Feature::Coverage) => {
+                declared.rare().pruned_until.filter(|until| from_at <= *until)
+            }
+            BackfillMode::Missing => {
+                let blurred = self.periods_alone(schedule).parts(Window::ALL, Kind::is_blurred);
+                let range = Window::of_range(from_at, until_at);
+                blurred.iter().rfind(|part| !part.within(range).is_empty()).map(|part| part.end)
+            }
+        };
+        match unknown_until {
+            Some(until) => Err(Rejection::LedgerTooShort { key: declared.key.clone(), pruned_until: until }),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn no_backfill_is_open(&self, schedule: ScheduleId) -> Result<(), Rejection> {
+        let key = || self.slots[&schedule].schedule.key.clone();
+        self.open_backfill(schedule)
+            .map_or(Ok(()), |backfill| Err(Rejection::BackfillRunning { key: key(), backfill }))
+    }
+
+    /// The next window that a backfill runs, among those that end in `ahead` (COVER-2).
+    fn next_window(
+        &self,
+        backfill: &Backfill,
+        ahead: Window,
+        previous: Option<UnixMillis>,
+        instants: &[UnixMillis],
+    ) -> Option<Window> {
+        let periods = self.periods_alone(backfill.schedule);
+        // A removed item is kept only for the work that it has left (EACH-7).
+        if self.slots[&backfill.schedule].schedule.is_removed() {
+            return periods.ending_in(ahead).find(|span| span.kind.is_owed())?.periods().next();
+        }
+        let starts = instants.iter().scan(previous, |previous, at| {
+            Some(previous.replace(*at).unwrap_or(UnixMillis(at.0.saturating_sub(1))))
+        });
+        let timed = starts.zip(instants).map(|(start, at)| Window::new(start, *at).within(Window::ALL));
+        // An instant that has come and has no row yet is the ticker's.
+        // So are those of a retired schedule, if it returns.
+        let schedule = &self.slots[&backfill.schedule].schedule;
+        let next_fire_at =
+            if schedule.is_retired() { Some(schedule.watermark.next()) } else { self.next_instant(schedule) };
+        let is_free = |window: &Window| next_fire_at.is_none_or(|next| window.end < next);
+        let mut timed = timed.filter(|window| ahead.has(window.end) && !window.is_empty() && is_free(window));
+        if backfill.mode == BackfillMode::Reprocess {
+            let mut held = periods.parts(Window::ALL, |kind| kind == Kind::Open);
+            let key = &self.slots[&backfill.schedule].schedule.key;
+            if key.item().is_some() && self.has(Feature::KeptItems) {
+                // `lyon` is removed at 18:10 and returns at 19:10, while its former run of 18:00 is still under way.
+                let former = self.deleted_named(key).take(NAMESAKES_MAX);
+                held.extend(former.flat_map(|item| self.active_runs(item.id)).map(Run::window));
+            }
+            return timed.find(|window| held.iter().all(|part| part.within(*window).is_empty()));
+        }
+        let unserved = periods.ending_in(ahead).find(|span| backfill.scope.takes(span.kind));
+        let untouched = timed.find(|window| periods.spans(*window).all(|span| span.kind == Kind::Before));
+        let before = if backfill.scope.partial {
+            periods.parts(Window::ALL, |kind| kind == Kind::Before)
+        } else {
+            vec![]
+        };
+        // The rest of a window that is partly handed out: from an instant to the end of such time, or from its start on.
+        let borders = || previous.iter().chain(instants).copied();
+        let rests = before.into_iter().filter_map(|part| {
+            let end = borders()
+                .find(|at| *at > part.start.max(ahead.start))
+                .map_or(part.end, |at| at.min(part.end));
+            let start = borders().rfind(|at| *at < end)?.max(part.start);
+            Some(Window::new(start, end)).filter(|rest| ahead.has(rest.end) && is_free(rest))
+        });
+        let unserved = unserved.and_then(|span| span.periods().next());
+        unserved.into_iter().chain(untouched).chain(rests).min_by_key(|window| window.end)
+    }
+
+    /// Reports whether a run was made by a backfill that is over.
+    pub(crate) fn is_abandoned(&self, run: RunId) -> bool {
+        match self.runs[&run].trigger {
+            Trigger::Backfill(id) => self.backfill(id).is_none_or(|backfill| backfill.state.has_ended()),
+            Trigger::Timer | Trigger::CatchUp | Trigger::Manual | Trigger::Resume | Trigger::Repeat => false,
+        }
+    }
+
+    /// Makes room for one more backfill among the ended ones.
+    fn forget_old_backfills(&mut self, schedule: ScheduleId) {
+        let ended: Vec<_> = self
+            .backfills_of(schedule)
+            .filter(|backfill| backfill.state.has_ended())
+            .map(|backfill| backfill.id)
+            .collect();
+        let surplus = (ended.len() + 1).saturating_sub(ENDED_MAX);
+        ended.into_iter().take(surplus).for_each(|id| self.forget_backfill(schedule, id));
+    }
+
+    pub(crate) fn forget_backfills(&mut self, schedule: ScheduleId) {
+        let all: Vec<_> = self.backfills_of(schedule).map(|backfill| backfill.id).collect();
+        all.into_iter().for_each(|id| self.forget_backfill(schedule, id));
+    }
+
+    fn forget_backfill(&mut self, schedule: ScheduleId, id: BackfillId) {
+        self.backfills.remove(&(schedule, id));
+        self.advancing.remove(&id);
+        self.weigh_backfill(Sign::Minus, id);
+        self.objects.remove(&ObjectId(id.0));
+        self.touch(BlockId::of_object(ObjectId(id.0)));
+    }
+
+    // ---- readers
+
+    /// A backfill.
+    pub fn backfill(&self, id: BackfillId) -> Option<&Backfill> {
+        match self.objects.get(&ObjectId(id.0)).map(|object| &object.kind) {
+            Some(ObjectKind::Backfill(backfill)) => Some(backfill),
+            Some(_) | None => None,
+        }
+    }
+
+    /// A backfill with its revision.
+    pub fn backfill_object(&self, id: BackfillId) -> Option<&Object> {
+        self.objects.get(&ObjectId(id.0)).filter(|object| matches!(object.kind, ObjectKind::Backfill(_)))
+    }
+
+    /// Backfills of a schedule, oldest first.
+    pub fn backfills_of(&self, schedule: ScheduleId) -> impl Iterator<Item = &Backfill> {
+        let (first, last) = ((schedule, BackfillId(0)), (schedule, BackfillId(u64::MAX)));
+        self.backfills.range(first..=last).filter_map(|(_, id)| self.backfill(*id))
+    }
+
+    /// The backfill of a schedule that is not over, if there is one. A repair may be open beside it.
+    pub fn open_backfill(&self, schedule: ScheduleId) -> Option<BackfillId> {
+        let backfills = self.backfills_of(schedule).filter(|it| !it.state.has_ended() && it.repair.is_none());
+        backfills.map(|backfill| backfill.id).next()
+    }
+
+    /// Backfills that want their next instant.
+    pub fn advancing(&self) -> impl Iterator<Item = &Backfill> {
+        self.advancing.iter().filter_map(|id| self.backfill(*id))
+    }
+}

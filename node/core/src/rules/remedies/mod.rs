@@ -1,0 +1,7 @@
+//! Remedies.
+
+mod backfills;
+mod repairs;
+mod repeats;
+
+pub use repeats::Repeats;

@@ -1,0 +1,515 @@
+//! Carries out the plan of a repair, and makes its rows one after the other. The invariants are those of [`crate::repair`].
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::data::backfill::{Backfill, BackfillMode, BackfillRequest, BackfillScope, BackfillState};
+use crate::data::chain::When;
+use crate::data::chores::Duty;
+use crate::data::command::{Outcome, Rejection};
+use crate::data::coverage::{Kind, Periods, Window};
+use crate::data::feature::Feature;
+use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
+use crate::data::params::have_defaults;
+use crate::data::repair::{Mode, Plan, Target, WINDOWS_MAX, Windows, joined, touches};
+use crate::data::run::{
+    Cancellation, Ending, Reason, Resolution, Run, RunEvent, RunState, Series, Trigger, Verdict,
+};
+use crate::data::schedule::{BELFRY, Schedule};
+use crate::rules::attempts::failed_at;
+use crate::rules::chains::input_of;
+use crate::rules::firing::MANUAL_WAITING_MAX;
+use crate::rules::remedies::repeats::{Repeats, repeat};
+use crate::rules::state::Sign;
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Carries out as much of a plan as is still needed (REPAIR-2). The plan has been with a client, so no part of it is trusted.
+    pub(crate) fn repair(
+        &mut self,
+        namespace: &str,
+        plan: Plan,
+        asked: &Verdict,
+    ) -> Result<Outcome, Rejection> {
+        let first = self.state.check_plan(namespace, &plan)?;
+        for (run, resolution) in plan.request.verdicts {
+            // Its executor may have reported meanwhile, and knows best.
+            if self.state.unknown.contains(&run) {
+                self.resolve_run(run, resolution, asked.clone())?;
+            }
+        }
+        let until = plan.request.range.unwrap_or(Window::ALL).end;
+        let mut repaired = BTreeSet::new();
+        for mut target in plan.targets.into_iter().filter(Target::has_work) {
+            // A one-off may have deleted itself after its verdict.
+            if self.state.slots[&target.schedule].schedule.is_deleted() || !repaired.insert(target.schedule) {
+                continue;
+            }
+            if plan.request.mode != Mode::Stale {
+                target.windows.stale.clear();
+            }
+            match plan.request.mode {
+                Mode::Done => self.record_done(target, asked),
+                Mode::Run | Mode::Stale => self.start_repair(target, until, asked),
+            }
+        }
+        self.hold_handlers(repaired);
+        Ok(Outcome::Repaired { first, at: self.now })
+    }
+
+    fn start_repair(&mut self, target: Target, until: UnixMillis, asked: &Verdict) {
+        let Target { schedule: id, mut windows, .. } = target;
+        // An earlier repair stops if its row is replaced. This one takes over the rest.
+        let earlier = self.state.repair_ahead(id).cloned().unwrap_or_default();
+        let mut repeated = Vec::new();
+        for run in target.replaced {
+            match self.withdraw(id, run, asked) {
+                Some(Withdrawn::Owed(window)) => windows.owed.push(window),
+                Some(Withdrawn::AskedFor) => repeated.push(run),
+                None => {}
+            }
+        }
+        for run in repeated {
+            self.repeat_as_defined(run, asked);
+        }
+        for run in target.triggers {
+            if let Some(failed) = self.state.run(run)
+                && failed.schedule == id
+                && self.state.is_unanswered(failed)
+                && !self.state.slots[&id].schedule.holds_repair_of(failed)
+            {
+                self.repeat_as_defined(run, asked);
+            }
+        }
+        self.mark_planned_stale(id, &windows.stale);
+        let schedule = &self.state.slots[&id].schedule;
+        if !schedule.is_group() && !schedule.is_deleted() {
+            let may_grow = target.resumes || !schedule.definition.repairs_each_period();
+            let mut windows = self.state.still_needed(schedule, windows, may_grow.then_some(until));
+            windows.owed.extend(earlier.owed);
+            windows.stale.extend(earlier.stale);
+            self.queue_windows(id, windows, asked);
+        }
+        // The pause ends last, or an earlier repair would make its next row before this one has joined it.
+        if target.resumes {
+            self.lift_automatic_holds(id);
+        }
+        self.settle(id);
+    }
+
+    /// Ends Belfry's own pause, unless a run is UNKNOWN. Instants without a row need none first, because that pause excuses nothing.
+    fn lift_automatic_holds(&mut self, id: ScheduleId) {
+        let Some(pause) = &self.state.slots[&id].schedule.pause else { return };
+        if pause.is_automatic() && self.state.unknown_run_ids(id).next().is_none() {
+            self.set_pause(id, pause.without_automatic_holds());
+            self.schedule_mut(id).counters.consecutive_failures = 0;
+        }
+    }
+
+    /// Cancels a run that waits for the executors of a former definition.
+    ///
+    /// The run of 02:00 waits for the pool `old`, and the schedule moves to `new` at 07:50. The repair runs the window of
+    /// that row in `new`, whatever the timing is by then.
+    fn withdraw(&mut self, schedule: ScheduleId, id: RunId, asked: &Verdict) -> Option<Withdrawn> {
+        let run = self.state.run(id)?;
+        if run.schedule != schedule || !self.state.is_stranded(run) || self.state.may_have_run(run) {
+            return None;
+        }
+        run.values_under(&self.state.slots[&schedule].schedule.definition)?;
+        let is_named = matches!(run.trigger, Trigger::Manual | Trigger::Repeat);
+        let window = run.window();
+        self.cancel(id, Cancellation { cause: Reason::Replaced, verdict: asked.clone() });
+        let is_owed = self.state.periods_alone(schedule).state_at(window.end).is_some_and(Kind::is_owed);
+        Some(if is_owed && !is_named { Withdrawn::Owed(window) } else { Withdrawn::AskedFor })
+    }
+
+    /// Repeats a run with its values and the current definition.
+    fn repeat_as_defined(&mut self, id: RunId, asked: &Verdict) {
+        let run = &self.state.runs[&id];
+        let schedule = &self.state.slots[&run.schedule].schedule;
+        let Some(params) = run.values_under(&schedule.definition) else { return };
+        if schedule.is_group() || schedule.is_deleted() || self.state.held_by(run).is_some() {
+            return;
+        }
+        let mut last = repeat(schedule, Some(run), run.window(), asked, true);
+        last.generation = schedule.generation;
+        last.rare.change(|rare| rare.params = params);
+        self.add_repeats(Repeats { last, earlier: Vec::new(), definition: schedule.definition.clone() });
+    }
+
+    /// Marks the planned runs that the reruns upstream will make stale, so that each waits for all of those and runs once.
+    fn mark_planned_stale(&mut self, id: ScheduleId, planned: &[Window]) {
+        if planned.is_empty() {
+            return;
+        }
+        let state = &*self.state;
+        let schedule = &state.slots[&id].schedule;
+        let mut found = BTreeSet::new();
+        for (other, _) in state.named_by(schedule) {
+            let marks = state
+                .with_items(other)
+                .flat_map(|it| it.stale_windows().iter().map(|window| (*window, it.id)));
+            for (window, upstream) in marks.collect::<BTreeMap<_, _>>() {
+                found.extend(state.overtaken_by_rerun(schedule, (upstream, window)));
+            }
+        }
+        found.retain(|window| planned.contains(window));
+        self.state
+            .change_coverage(id, |coverage| found.into_iter().for_each(|window| coverage.mark_stale(window)));
+    }
+
+    /// Adds a SUCCEEDED row without an attempt for each stretch and each failed trigger.
+    fn record_done(&mut self, target: Target, asked: &Verdict) {
+        let id = target.schedule;
+        let schedule = &self.state.slots[&id].schedule;
+        if schedule.is_group() {
+            return;
+        }
+        let planned = target.windows.owed.len();
+        let mut owed = self.state.still_needed(schedule, target.windows, None).owed;
+        owed.truncate(planned);
+        owed.retain(|window| self.state.undoing(id, *window).is_none());
+        let row_of =
+            |window: Window| repeat(schedule, self.state.debtor(id, window.end), window, asked, true);
+        let mut rows: Vec<_> = owed.into_iter().map(row_of).collect();
+        for run in BTreeSet::from_iter(target.triggers).into_iter().filter_map(|run| self.state.run(run)) {
+            if run.schedule == id && self.state.is_unanswered(run) {
+                rows.push(repeat(schedule, Some(run), run.window(), asked, true));
+            }
+        }
+        for mut row in rows {
+            let run = self.state.next_run_id();
+            row.rare.change(|rare| rare.resolution = Some(Box::new(asked.clone())));
+            self.add_row(Run { id: run, generation: target.generation, ..row });
+            self.state.take_place(run);
+            self.continue_chain(run);
+            self.end_waiting(run, &RunEvent::Resolve(Resolution::Succeeded));
+        }
+        self.settle(id);
+    }
+
+    /// Adds windows to the open repair of a schedule, or begins one.
+    fn queue_windows(&mut self, schedule: ScheduleId, mut windows: Windows, asked: &Verdict) {
+        let Some(from_at) = windows.all().map(|window| window.start.next()).min() else { return };
+        let id = self.state.open_repair(schedule).unwrap_or_else(|| {
+            let request = BackfillRequest {
+                from_at,
+                until_at: from_at,
+                mode: BackfillMode::Missing,
+                scope: BackfillScope { failed: true, partial: false, owed_only: true },
+                expected: 0,
+                actor: asked.actor.clone(),
+                reason: asked.reason.clone(),
+            };
+            self.insert_backfill(schedule, request, Some(Windows::default()))
+        });
+        let former = self.state.backfill(id).and_then(|it| it.repair.clone()).unwrap_or_default();
+        windows.owed.extend(former.owed);
+        windows.stale.extend(former.stale);
+        let declared = &self.state.slots[&schedule].schedule;
+        let windows = self.state.still_needed(declared, windows, None);
+        let runs = self.state.count_runs(declared, &windows);
+        let is_paused = self.state.paused_repair(schedule).is_some();
+        let backfill = self.backfill_mut(id);
+        backfill.from_at = backfill.from_at.min(from_at);
+        backfill.until_at = windows.all().map(|window| window.end.next()).fold(backfill.until_at, Ord::max);
+        backfill.expected = backfill.counts.created + runs;
+        if !is_paused {
+            backfill.state = BackfillState::Running;
+        }
+        self.keep_windows(id, windows);
+    }
+
+    fn keep_windows(&mut self, id: BackfillId, windows: Windows) {
+        self.state.weigh_backfill(Sign::Minus, id);
+        self.backfill_mut(id).repair = Some(windows);
+        self.state.weigh_backfill(Sign::Plus, id);
+    }
+
+    /// Makes the next row of a schedule's repair once the former one has ended, or completes the repair.
+    pub(crate) fn advance_repair(&mut self, schedule: ScheduleId) {
+        let Some((id, ahead)) = self.state.open_repair(schedule).zip(self.state.repair_ahead(schedule))
+        else {
+            return;
+        };
+        if self.state.has_open_row(schedule, id) {
+            return;
+        }
+        let declared = &self.state.slots[&schedule].schedule;
+        let periods = self.state.periods_alone(schedule);
+        let mut ahead = ahead.clone();
+        let next = std::iter::from_fn(|| take_next(&mut ahead, declared, &periods))
+            // RUN-1. Time that this repair has had before waits for another one.
+            .find(|window| self.state.run_at(schedule, window.end, Series::Backfill(id)).is_none());
+        let Some(window) = next else {
+            let backfill = self.backfill_mut(id);
+            backfill.expected = backfill.counts.created;
+            return self.end_repair(id, BackfillState::Completed { at: self.now });
+        };
+        if declared.pause.is_some() || self.state.undoing(schedule, window).is_some() {
+            return;
+        }
+        if have_defaults(&declared.key, &declared.definition).is_err() {
+            return self.stop_repair(id, "a parameter of its schedule has no default");
+        }
+        if declared.definition.chain.is_some() {
+            // A chore judges the row. The guard may skip it, and a thousand more.
+            self.cause(schedule, Duty::JUDGE);
+        }
+        self.keep_windows(id, ahead);
+        self.insert_backfill_row(id, window);
+    }
+
+    /// Stops a repair whose run has not succeeded (REPAIR-4).
+    ///
+    /// The hours from 01:00 to 08:00 are owed, and the database is still down. The run of 01:00 fails, and the other
+    /// seven hours stay owed without a run.
+    pub(super) fn note_repair_ending(&mut self, schedule: ScheduleId, id: BackfillId, ending: Ending) {
+        let goes_on = matches!(
+            ending,
+            Ending::Succeeded
+                | Ending::Skipped(Reason::NotNeeded | Reason::AfterExcused)
+                | Ending::Cancelled(Reason::NotNeeded | Reason::AfterExcused)
+        );
+        if !goes_on && self.state.open_repair(schedule) == Some(id) {
+            self.stop_repair(id, &format!("its last run ended as {}", ending.name()));
+        }
+    }
+
+    /// Cancels a released rerun and its repair if its input [stays stale](State::stopped_upstream). Reports whether it did.
+    pub(crate) fn stop_futile_rerun(&mut self, id: RunId) -> bool {
+        let run = &self.state.runs[&id];
+        let Trigger::Backfill(repair) = run.trigger else { return false };
+        let Some(upstream) = self.state.stopped_upstream(run, repair) else { return false };
+        let reason = format!("the repair of {} has stopped, so its input is still stale", upstream.key.name);
+        self.stop_repair(repair, &reason);
+        self.end_waiting(id, &RunEvent::Cancel(Reason::BackfillCancelled));
+        true
+    }
+
+    pub(super) fn stop_repair(&mut self, id: BackfillId, reason: &str) {
+        let verdict = Verdict { actor: BELFRY.into(), reason: reason.into(), at: self.now };
+        self.end_repair(id, BackfillState::Cancelled(verdict));
+    }
+
+    fn end_repair(&mut self, id: BackfillId, state: BackfillState) {
+        self.keep_windows(id, Windows::default());
+        self.backfill_mut(id).state = state;
+        self.state.ask_for_more(id);
+    }
+}
+
+/// The work that a cancelled run leaves behind.
+enum Withdrawn {
+    Owed(Window),
+    /// A person has asked for that run, although its time may not be owed.
+    AskedFor,
+}
+
+/// Takes the window of the next run out of a repair, and all time before it that needs no run (REPAIR-1).
+fn take_next(ahead: &mut Windows, schedule: &Schedule, periods: &Periods) -> Option<Window> {
+    let owed = ahead.owed.iter().find_map(|window| {
+        if schedule.definition.repairs_each_period() {
+            periods.spans(*window).find(|span| span.kind.is_owed())?.periods().next()
+        } else {
+            periods.parts(*window, Kind::is_owed).first().copied()
+        }
+    });
+    let stale = ahead.stale.iter().copied().find(|window| is_stale(schedule, periods, *window));
+    let next = owed.into_iter().chain(stale).min()?;
+    ahead.stale.retain(|window| window.end > next.end);
+    ahead.owed.retain_mut(|window| {
+        window.start = window.start.max(next.end);
+        !window.is_empty()
+    });
+    Some(next)
+}
+
+fn is_stale(schedule: &Schedule, periods: &Periods, window: Window) -> bool {
+    schedule.stale_windows().iter().any(|marked| marked.within(window) == window) && periods.is_served(window)
+}
+
+impl State {
+    /// Refuses a plan that reaches outside its namespace, or whose definitions have changed. Gives its first schedule.
+    fn check_plan(&self, namespace: &str, plan: &Plan) -> Result<ScheduleId, Rejection> {
+        if !self.has(Feature::Repairs) {
+            return Err(Rejection::Malformed { why: "repairs need feature level 8" });
+        }
+        let own = |id: ScheduleId| self.schedule(id).filter(|it| it.key.namespace == namespace);
+        let gone = || Rejection::PlanChanged { key: None };
+        let mut first = None;
+        for target in plan.targets.iter().filter(|target| target.has_work()) {
+            let schedule = own(target.schedule).ok_or_else(gone)?;
+            if schedule.generation != target.generation {
+                return Err(Rejection::PlanChanged { key: Some(schedule.key.declared()) });
+            }
+            first = first.or(Some(schedule.id));
+        }
+        for run in plan.request.verdicts.keys().filter_map(|run| self.run(*run)) {
+            first = first.or(Some(own(run.schedule).ok_or_else(gone)?.id));
+        }
+        first.ok_or_else(gone)
+    }
+
+    /// The part of some windows that a repair may run now (REPAIR-1).
+    ///
+    /// With `grows_until`, the newest one takes in the owed time that adjoins it. A job that polls fails again at 08:05,
+    /// while a person reads the plan of 08:03: its one run covers that period, too. So does the repair that ends a pause.
+    fn still_needed(
+        &self,
+        schedule: &Schedule,
+        windows: Windows,
+        grows_until: Option<UnixMillis>,
+    ) -> Windows {
+        let periods = self.periods_alone(schedule.id);
+        let mut planned = joined(windows.owed.into_iter().map(|window| window.within(Window::ALL)));
+        if let Some((newest, until)) = planned.last_mut().zip(grows_until) {
+            let later = periods.ending_in(Window::new(newest.end, until).within(Window::ALL));
+            newest.end = later.take_while(|span| span.kind.is_owed()).fold(newest.end, |_, span| span.end);
+        }
+        let owed = planned.into_iter().flat_map(|window| periods.parts(window, Kind::is_owed));
+        let mut stale = windows.stale;
+        stale.retain(|window| is_stale(schedule, &periods, *window));
+        stale.sort_unstable();
+        stale.dedup_by(|next, last| next.start < last.end);
+        stale.truncate(WINDOWS_MAX);
+        Windows { owed: owed.take(WINDOWS_MAX).collect(), stale }
+    }
+
+    fn count_runs(&self, schedule: &Schedule, windows: &Windows) -> u64 {
+        if !schedule.definition.repairs_each_period() {
+            return windows.all().count() as u64;
+        }
+        let periods = self.periods_alone(schedule.id);
+        let spans = windows.owed.iter().flat_map(|window| periods.spans(*window));
+        spans.map(|span| u64::from(span.count)).sum::<u64>() + windows.stale.len() as u64
+    }
+
+    /// Reports whether a trigger has ended without success, and no repeat has taken its work up since.
+    fn is_unanswered(&self, run: &Run) -> bool {
+        let has_failed_since =
+            |other: &Run| other.id > run.id && failed_at(other).is_some() && other.window().is_empty();
+        run.window().is_empty()
+            && self.state_of_window(run).is_none()
+            && !self.repeats_at(run.schedule, run.nominal_at).any(has_failed_since)
+            && self.undoing(run.schedule, run.window()).is_none()
+            && self.waiting_triggers(run.schedule) < MANUAL_WAITING_MAX
+    }
+
+    // ---- readers
+
+    /// The last run of a schedule, if it is a trigger that failed. A success or a dismissal answers it.
+    pub fn failed_trigger(&self, schedule: &Schedule) -> Option<&Run> {
+        if schedule.counters.consecutive_failures == 0 {
+            return None;
+        }
+        let run = self.run(schedule.counters.last_failure.get()?.0)?;
+        self.is_failed_trigger(run).then_some(run)
+    }
+
+    /// Reports whether a run is a trigger that failed, and no repeat has answered it.
+    pub(crate) fn is_failed_trigger(&self, run: &Run) -> bool {
+        let has_failed = matches!(run.state.ending(), Some(Ending::Failed(_) | Ending::TimedOut))
+            || self.is_stopped_trigger(run);
+        has_failed
+            && run.window().is_empty()
+            && self.held_by(run).is_none()
+            && self.served_by(run).is_none()
+            && !self.is_refused_by_guard(run)
+    }
+
+    /// Reports whether the guard has skipped the last repeat of a failed trigger. That answers the failure, as it ends a debt.
+    fn is_refused_by_guard(&self, run: &Run) -> bool {
+        self.repeats_at(run.schedule, run.nominal_at).rfind(|repeat| repeat.window().is_empty()).is_some_and(
+            |repeat| {
+                matches!(
+                    repeat.state.ending(),
+                    Some(Ending::Skipped(Reason::AfterExcused | Reason::NotNeeded))
+                )
+            },
+        )
+    }
+
+    /// Reports whether a run waits for other executors than its schedule has now.
+    pub fn is_stranded(&self, run: &Run) -> bool {
+        matches!(run.state, RunState::Due { .. })
+            && run.generation != self.slots[&run.schedule].schedule.generation
+            && self.waits_elsewhere(run)
+    }
+
+    /// Reports whether a run waits for another attempt, and the result of its last one is unknown.
+    pub fn may_have_run(&self, run: &Run) -> bool {
+        matches!(&run.state, RunState::Due { retry: Some(retry), .. } if retry.is_lost())
+            || self.report(run.id).is_some_and(|report| report.is_unknown)
+    }
+
+    /// Reports whether a run that is not over needs only time and an executor.
+    pub(crate) fn can_go_on(&self, run: &Run) -> bool {
+        if self.is_stranded(run) && self.may_have_run(run) {
+            return false;
+        }
+        if self.is_running(run.id) || self.ready.contains(&run.id) {
+            return true;
+        }
+        self.slots[&run.schedule].schedule.pause.is_none() && self.waits_of(run).is_empty()
+    }
+
+    /// The repair of a schedule that is not over, if there is one.
+    #[inline]
+    pub fn open_repair(&self, schedule: ScheduleId) -> Option<BackfillId> {
+        self.repairs.get(&schedule).copied()
+    }
+
+    /// The repair of a schedule, if a person has paused it. Another repair ends only the pause after a restore.
+    pub(crate) fn paused_repair(&self, schedule: ScheduleId) -> Option<BackfillId> {
+        let id = self.open_repair(schedule)?;
+        matches!(&self.backfill(id)?.state, BackfillState::Paused(by) if by.actor != BELFRY).then_some(id)
+    }
+
+    /// The time for which the repair of a schedule has yet to make rows. A paused repair has none.
+    pub fn repair_ahead(&self, schedule: ScheduleId) -> Option<&Windows> {
+        let backfill = self.backfill(self.open_repair(schedule)?)?;
+        if backfill.state == BackfillState::Running { backfill.repair.as_ref() } else { None }
+    }
+
+    /// Reports whether the repair of a schedule has yet to reach some moment of a window.
+    pub(crate) fn will_repair(&self, schedule: ScheduleId, window: Window) -> bool {
+        self.repair_ahead(schedule).is_some_and(|it| touches(&it.owed, window) || touches(&it.stale, window))
+    }
+
+    /// Reports whether a person has paused the repair of a schedule before a stale moment of a window.
+    pub(crate) fn has_paused_rerun(&self, schedule: ScheduleId, window: Window) -> bool {
+        let ahead = self.paused_repair(schedule).and_then(|id| self.backfill(id)?.repair.as_ref());
+        ahead.is_some_and(|ahead| touches(&ahead.stale, window))
+    }
+
+    /// Reports whether a run is the row of a repair for stale time.
+    pub(crate) fn is_stale_rerun(&self, run: &Run) -> bool {
+        self.is_repair(run) && touches(self.slots[&run.schedule].schedule.stale_windows(), run.window())
+    }
+
+    /// The upstream schedule or item whose repair has stopped before it renewed the input of a waiting rerun.
+    ///
+    /// A repair of 09:00 is to rerun `close` and then `statements`. A person cancels the part of `close` at 09:01. A rerun
+    /// of `statements` would read the old closing, and be needed once more later. So it stops too, and both stay stale.
+    fn stopped_upstream(&self, run: &Run, repair: BackfillId) -> Option<&Schedule> {
+        let schedule = &self.slots[&run.schedule].schedule;
+        if run.attempt.0 > 0 || !self.is_stale_rerun(run) {
+            return None;
+        }
+        let began_at = self.backfill(repair)?.created.at;
+        let has_stopped = |it: &Backfill| {
+            it.repair.is_some() && matches!(&it.state, BackfillState::Cancelled(by) if by.at >= began_at)
+        };
+        self.named_by(schedule).filter(|(_, when)| *when == When::Succeeded).find_map(|(upstream, _)| {
+            let newest = schedule.awaited(run.id, upstream.id).unwrap_or(run.nominal_at);
+            let input = input_of(run.window(), newest);
+            self.with_items(upstream)
+                .find(|it| touches(it.stale_windows(), input) && self.backfills_of(it.id).any(has_stopped))
+        })
+    }
+
+    /// Reports whether a run is the row of a repair for some time. The repeat of a failed trigger is none.
+    pub fn is_repair(&self, run: &Run) -> bool {
+        matches!(run.trigger, Trigger::Backfill(id) if self.backfill(id).is_some_and(|it| it.repair.is_some()))
+    }
+}

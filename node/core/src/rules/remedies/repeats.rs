@@ -1,0 +1,227 @@
+//! Repeats: runs that are made again, by the word of a person.
+//!
+//! - REPEAT-1: a repeat has the definition of the run that it repeats, and is a row of its own. The repeated row stays as
+//!   it is.
+//! - REPEAT-2: a repeat gets the parts of the window that are left. If none is, it gets the whole window, because a person
+//!   has named the run. It never gets time that another run holds (COVER-1).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::data::change::Former;
+use crate::data::command::{Outcome, Rejection};
+use crate::data::coverage::{Kind, Window};
+use crate::data::definition::Definition;
+use crate::data::feature::Feature;
+use crate::data::ids::{Generation, RunId, ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::params::have_defaults;
+use crate::data::run::{Ending, Rare, Repeated, Run, Series, Trigger, Verdict};
+use crate::data::schedule::Schedule;
+use crate::data::stored::BlockId;
+use crate::rules::firing::MANUAL_WAITING_MAX;
+use crate::rules::state::Sign;
+use crate::rules::{State, Step};
+
+/// The times of two changes may differ by this much from their order: by the clocks of two leaders.
+const ORDERED_WITHIN: Duration = Duration::from_secs(3600);
+
+/// The rows of a repeat, without their handles.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Repeats {
+    /// The row with the last nominal time.
+    pub last: Run,
+    /// The windows of further rows, if served time divides the window.
+    pub earlier: Vec<Window>,
+    /// The definition of all of them.
+    pub definition: Arc<Definition>,
+}
+
+impl Step<'_> {
+    /// Makes the rows of a repeat. They wait their turn as triggers do.
+    pub(crate) fn add_repeats(&mut self, Repeats { last, earlier, definition }: Repeats) -> Outcome {
+        let (schedule, generation) = (last.schedule, last.generation);
+        let declared = &self.state.slots[&schedule].schedule;
+        if generation != declared.generation && !declared.rare().retired.contains_key(&generation) {
+            self.state.touch(BlockId::of_schedule(schedule));
+            self.state.weigh(Sign::Minus, schedule);
+            let declared = &mut self.state.slot_mut(schedule).schedule;
+            declared.change_rare(|rare| rare.retired.extend([(generation, definition)]));
+            self.state.weigh(Sign::Plus, schedule);
+        }
+        let mut id = RunId::default();
+        for Window { start, end } in earlier.into_iter().chain([last.window()]) {
+            id = self.state.next_run_id();
+            self.add_row(Run {
+                id,
+                window_start_at: start,
+                nominal_at: end,
+                scheduled_at: end,
+                ..last.clone()
+            });
+            self.state.take_place(id);
+        }
+        self.continue_chain(id);
+        self.settle(schedule);
+        Outcome::Run(Box::new(self.state.runs[&id].clone()))
+    }
+}
+
+impl State {
+    /// The rows that repeat a run (REPEAT-2). An error if the run cannot be repeated.
+    pub fn repeats_of(&self, id: RunId, unless_served: bool, asked: &Verdict) -> Result<Repeats, Rejection> {
+        let run = self.runs.get(&id).ok_or(Rejection::RunNotFound { run: id })?;
+        let schedule = &self.slots[&run.schedule].schedule;
+        let key = || schedule.key.clone();
+        if schedule.is_deleted() {
+            return Err(Rejection::ScheduleDeleted { key: key() });
+        }
+        if run.state.ending().is_none() {
+            return Err(Rejection::NotOver { state: run.state.name() });
+        }
+        self.has_room_for(schedule, 1)?;
+        let definition =
+            self.definition_then(schedule.id, run.generation, run.created_at).ok_or_else(|| {
+                Rejection::DefinitionForgotten {
+                    key: key(),
+                    then: run.generation,
+                    current: schedule.generation,
+                }
+            })?;
+        let mut earlier = if self.has(Feature::Coverage) || unless_served {
+            self.left_of(run, unless_served)?
+        } else {
+            Vec::new()
+        };
+        self.has_room_for(schedule, earlier.len())?;
+        let window = earlier.pop().unwrap_or(run.window());
+        let is_guarded = unless_served && self.has(Feature::GuardedAttempts);
+        Ok(Repeats { last: repeat(schedule, Some(run), window, asked, is_guarded), earlier, definition })
+    }
+
+    /// The row that makes up for an owed period. It has the definition of the run that left the debt, while that is known.
+    pub fn make_up_of(
+        &self,
+        key: &ScheduleKey,
+        nominal_at: UnixMillis,
+        asked: &Verdict,
+    ) -> Result<Repeats, Rejection> {
+        let schedule = &self.slots[&self.find(key)?].schedule;
+        self.runs_itself(schedule.id)?;
+        let periods = self.periods_alone(schedule.id);
+        let period =
+            periods.period_at(nominal_at).filter(|(window, kind)| window.end == nominal_at && kind.is_owed());
+        let refusal = || Rejection::NotOwed { key: key.clone(), state: periods.state_at(nominal_at) };
+        let (window, _) = period.ok_or_else(refusal)?;
+        self.has_room_for(schedule, 1)?;
+        let run = self.debtor(schedule.id, nominal_at);
+        let then = run.and_then(|run| self.definition_then(schedule.id, run.generation, run.created_at));
+        let mut last = repeat(schedule, run, window, asked, self.has(Feature::GuardedAttempts));
+        let definition = then.unwrap_or_else(|| {
+            last.generation = schedule.generation;
+            schedule.definition.clone()
+        });
+        have_defaults(key, &definition)?;
+        Ok(Repeats { last, earlier: Vec::new(), definition })
+    }
+
+    /// The newest run that has left the period of a nominal time unserved, if the ledger has it.
+    pub fn debtor(&self, schedule: ScheduleId, nominal_at: UnixMillis) -> Option<&Run> {
+        let rows = self.rows_from(schedule, nominal_at).take_while(|run| run.nominal_at == nominal_at);
+        let has_booked = |run: &&Run| !run.window().is_empty() && (run.attempt.0 > 0 || !run.is_remedy());
+        let is_unserved = |run: &&Run| run.state.ending().is_some_and(|ending| ending != Ending::Succeeded);
+        rows.filter(has_booked).filter(is_unserved).max_by_key(|run| run.id)
+    }
+
+    /// The parts of a run's window whose work is left. None stands for the whole window.
+    fn left_of(&self, run: &Run, unless_served: bool) -> Result<Vec<Window>, Rejection> {
+        let is_left = |kind: Kind| {
+            kind.is_owed() || kind.is_excused() || (kind == Kind::Unknown && run.state.is_unknown())
+        };
+        let wants_all = !unless_served && run.state.ending() == Some(Ending::Succeeded);
+        let left = self.periods_alone(run.schedule).parts(run.window(), |kind| is_left(kind) && !wants_all);
+        let state = match self.held_by(run) {
+            _ if !left.is_empty() => None,
+            Some(_) if unless_served || !run.window().is_empty() => Some(Kind::Open),
+            Some(_) | None => self.state_of_window(run).filter(|kind| unless_served && !is_left(*kind)),
+        };
+        match state {
+            Some(_) => Err(Rejection::NotOwed { key: self.slots[&run.schedule].schedule.key.clone(), state }),
+            None => Ok(left),
+        }
+    }
+
+    fn has_room_for(&self, schedule: &Schedule, more: usize) -> Result<(), Rejection> {
+        self.runs_itself(schedule.id)?;
+        let waiting = self.waiting_triggers(schedule.id);
+        match waiting + more > MANUAL_WAITING_MAX {
+            true => Err(Rejection::TooManyWaiting { key: schedule.key.clone(), waiting }),
+            false => Ok(()),
+        }
+    }
+
+    /// The definition of a generation: the present one, one that waiting runs need, or one that a change since
+    /// `made_at` replaced and the list of changes still has.
+    pub fn definition_then(
+        &self,
+        id: ScheduleId,
+        generation: Generation,
+        made_at: UnixMillis,
+    ) -> Option<Arc<Definition>> {
+        let schedule = self.schedule(id)?;
+        if generation == schedule.generation {
+            return Some(schedule.definition.clone());
+        }
+        if let Some(retired) = schedule.rare().retired.get(&generation) {
+            return Some(retired.clone());
+        }
+        let (_, former) = self.replacement_of(id, generation, made_at)?;
+        Some(former.definition.of_items().unwrap_or(&former.definition).clone())
+    }
+
+    /// The sequence of the change since `made_at` that replaced a generation, and the definition that it replaced.
+    pub(crate) fn replacement_of(
+        &self,
+        id: ScheduleId,
+        generation: Generation,
+        made_at: UnixMillis,
+    ) -> Option<(u64, &Former)> {
+        let since =
+            self.changes_before(u64::MAX).take_while(|(_, change)| change.at.plus(ORDERED_WITHIN) >= made_at);
+        let mut replaced = since.filter_map(|(sequence, change)| Some((sequence, change.former.as_ref()?)));
+        // An item has the generations of its group, whose changes are kept.
+        let id = self.find(&self.schedule(id)?.key.declared()).ok()?;
+        replaced.find(|(_, former)| former.schedule == id && former.generation == generation)
+    }
+
+    /// The newest run that repeats a run.
+    pub fn newest_repeat_of(&self, run: &Run) -> Option<&Run> {
+        let is_repeat = |repeat: &&Run| {
+            repeat.rare.repeats.as_ref().is_some_and(|repeated| repeated.series == run.series())
+        };
+        self.repeats_at(run.schedule, run.nominal_at).rev().find(is_repeat)
+    }
+}
+
+/// The row that runs a window again. `run` is the one that it repeats, if the ledger has it.
+pub(super) fn repeat(
+    schedule: &Schedule,
+    run: Option<&Run>,
+    window: Window,
+    asked: &Verdict,
+    is_guarded: bool,
+) -> Run {
+    let series = run.map_or(Series::Timing, Run::series);
+    let rare = Rare {
+        actor: asked.actor.clone(),
+        params: run.map(|run| run.rare.params.clone()).unwrap_or_default(),
+        repeats: Some(Box::new(Repeated { series, reason: asked.reason.clone(), is_guarded })),
+        ..Rare::default()
+    };
+    Run {
+        generation: run.map_or(schedule.generation, |run| run.generation),
+        window_start_at: window.start,
+        merged_count: run.filter(|run| run.window() == window).map_or(0, |run| run.merged_count),
+        rare: rare.into(),
+        ..Run::due(RunId::default(), schedule, window.end, Trigger::Repeat, asked.at)
+    }
+}

@@ -1,0 +1,272 @@
+//! Pauses: holds are set and lifted, and a resume makes up for the pause.
+//!
+//! - HOLD-1: a schedule is paused while any of its holds lasts. A hold is changed only by its own actor and reason.
+
+use arcstr::ArcStr;
+
+use crate::data::backfill::{BackfillMode, BackfillRequest, BackfillScope};
+use crate::data::command::{Outcome, Rejection, ResumeMissed, ScheduleChange};
+use crate::data::coverage::{Kind, Window};
+use crate::data::feature::Feature;
+use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::params::{Values, have_defaults};
+use crate::data::run::{Series, Trigger};
+use crate::data::schedule::{BELFRY, HOLDS_MAX, Hold, Pause};
+use crate::data::stored::BlockId;
+use crate::rules::firing::MANUAL_WAITING_MAX;
+use crate::rules::state::Sign;
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    pub(crate) fn pause_schedule(
+        &mut self,
+        key: ScheduleKey,
+        expected: Option<Revision>,
+        hold: Hold,
+    ) -> Result<Outcome, Rejection> {
+        let id = self.state.find_at(&key, expected)?;
+        let pause = self.may_pause(id, hold)?;
+        self.set_pause(id, Some(pause));
+        self.schedule_mut(id);
+        self.settle(id);
+        Ok(self.state.schedule_outcome(id))
+    }
+
+    /// Refuses a hold that a schedule cannot take now. Gives its pause with the hold.
+    pub(crate) fn may_pause(&self, id: ScheduleId, hold: Hold) -> Result<Pause, Rejection> {
+        if hold.until.is_some_and(|until| until <= self.now) {
+            return Err(Rejection::Malformed { why: "the pause ends before it begins" });
+        }
+        if self.state.slots[&id].schedule.pause.as_ref().is_some_and(|former| !former.holds(self.now)) {
+            // The instants inside the former pause must have their SKIPPED rows before another one begins.
+            self.caught_up(id)?;
+        }
+        self.state.pause_with(id, hold)
+    }
+
+    pub(crate) fn resume_schedule(
+        &mut self,
+        key: ScheduleKey,
+        expected: Option<Revision>,
+        reason: Option<&str>,
+        missed: ResumeMissed,
+        actor: ArcStr,
+    ) -> Result<Outcome, Rejection> {
+        let id = self.state.find_at(&key, expected)?;
+        let Some(pause) = self.state.slots[&id].schedule.pause.clone() else {
+            return Ok(self.state.schedule_outcome(id));
+        };
+        if let Some(left) = self.may_resume(id, reason, missed)? {
+            if left.holds_at(self.now) != pause.holds_at(self.now) {
+                self.set_pause(id, Some(left.clone()));
+                if pause.is_automatic() && !left.is_automatic() {
+                    self.state.slot_mut(id).schedule.counters.consecutive_failures = 0;
+                }
+                self.schedule_mut(id);
+            }
+            return Ok(self.state.schedule_outcome(id));
+        }
+        if self.state.has(Feature::Coverage) {
+            self.resume(id, &pause, missed, actor)?;
+        } else {
+            self.resume_by_rows(id, &pause, missed, actor)?;
+        }
+        self.schedule_mut(id);
+        self.settle(id);
+        Ok(self.state.schedule_outcome(id))
+    }
+
+    /// Refuses a resume that a paused schedule cannot take now. Gives the pause that its other holds leave.
+    pub(crate) fn may_resume(
+        &self,
+        id: ScheduleId,
+        reason: Option<&str>,
+        missed: ResumeMissed,
+    ) -> Result<Option<Pause>, Rejection> {
+        let left = self.state.pause_without(id, reason, missed, self.now)?;
+        if left.is_none() {
+            // The instants inside the pause must have their SKIPPED rows before it ends.
+            self.caught_up(id)?;
+        }
+        Ok(left)
+    }
+
+    /// Refuses to make up for a pause. The runs get no values from a caller, and a schedule has one backfill at a time.
+    pub(crate) fn may_make_up(&self, id: ScheduleId, by_backfill: bool) -> Result<(), Rejection> {
+        let schedule = &self.state.slots[&id].schedule;
+        have_defaults(&schedule.key.declared(), &schedule.definition)?;
+        if by_backfill {
+            self.state.no_backfill_is_open(id)?;
+        }
+        Ok(())
+    }
+
+    /// Ends a pause. To make up for it, its periods become debts. So those that get no run stay owed.
+    fn resume(
+        &mut self,
+        id: ScheduleId,
+        pause: &Pause,
+        missed: ResumeMissed,
+        actor: ArcStr,
+    ) -> Result<(), Rejection> {
+        let inside = Window::new(pause.paused_at, Window::ALL.end);
+        // The instants that Belfry's own hold has skipped are debts already.
+        let has_debts = self.state.has(Feature::ExcusesByPeople);
+        let is_skipped = |kind: Kind| kind == Kind::Paused || (kind == Kind::Missed && has_debts);
+        let is_wanted =
+            |kind: Kind| (is_skipped(kind) || kind == Kind::Blurred) && missed != ResumeMissed::Skip;
+        let wanted: Vec<_> =
+            self.state.periods_alone(id).ending_in(inside).filter(|span| is_wanted(span.kind)).collect();
+        let paused = || wanted.iter().filter(|span| is_skipped(span.kind));
+        let backfill = match missed {
+            ResumeMissed::FireAll { from_at, expected } => {
+                let newest =
+                    paused().flat_map(|span| span.periods()).rev().take_while(|period| period.end >= from_at);
+                newest.zip(1..=expected).last()
+            }
+            ResumeMissed::Skip | ResumeMissed::Coalesce => None,
+        };
+        if paused().next().is_some() {
+            self.may_make_up(id, backfill.is_some())?;
+        }
+        if let Some((oldest, expected)) = backfill {
+            let (mode, scope) =
+                (BackfillMode::Missing, BackfillScope { owed_only: true, ..Default::default() });
+            let (from_at, until_at) = (oldest.end, self.state.slots[&id].schedule.handed_until.next());
+            let (reason, actor) = (format!("resumed from: {}", pause.reason).into(), actor.clone());
+            self.add_backfill(
+                id,
+                BackfillRequest { from_at, until_at, mode, scope, expected, actor, reason },
+            );
+        }
+        self.set_pause(id, None);
+        // Periods that another run holds are wanted, too: that run may end without serving them.
+        let stored = self.state.slots[&id].schedule.coverage().into_iter().flat_map(|all| &all.stretches);
+        let stored = stored.filter(|span| is_wanted(span.kind)).filter_map(|span| span.ending_in(inside));
+        let windows: Vec<_> = stored.map(|span| span.window()).collect();
+        self.rename(id, &windows, |kind| {
+            Some(if is_skipped(kind) { Kind::Missed } else { Kind::BlurredOwing })
+        });
+        self.owe_downstream(id, &windows);
+        if missed == ResumeMissed::Coalesce {
+            let mut runs: Vec<(Window, u64)> = Vec::new();
+            for span in paused() {
+                match runs.last_mut().filter(|(window, _)| window.end == span.start) {
+                    Some((window, count)) => {
+                        (window.end, *count) = (span.end, *count + u64::from(span.count))
+                    }
+                    None => runs.push((span.window(), span.count.into())),
+                }
+            }
+            // A trigger may have that very nominal time. A later one would reach into the next window.
+            runs.retain(|(window, _)| self.state.run_at(id, window.end, Series::Manual).is_none());
+            for (window, count) in runs.into_iter().take(MANUAL_WAITING_MAX) {
+                self.add_resume(id, window, count, actor.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds one run for some instants of a pause.
+    pub(crate) fn add_resume(&mut self, id: ScheduleId, window: Window, instants: u64, actor: ArcStr) {
+        let run = self.add_manual(window.end, id, Trigger::Resume, actor, Values::default());
+        let run = self.state.runs.get_mut(&run).expect("it was just added");
+        run.window_start_at = window.start;
+        run.merged_count = u32::try_from(instants).unwrap_or(u32::MAX);
+    }
+
+    /// Ends pauses whose time is up, once the instants inside them have their rows.
+    pub(crate) fn end_pauses(&mut self, schedules: Vec<ScheduleId>) -> Outcome {
+        let mut ended = 0;
+        for id in schedules {
+            let Some(slot) = self.state.slots.get(&id) else { continue };
+            let until = slot.schedule.pause.as_ref().and_then(|pause| pause.until);
+            let over = until.is_some_and(|until| {
+                let has_rows = self.state.next_instant(&slot.schedule).is_none_or(|next| next >= until);
+                until <= self.now && has_rows && !self.state.stale.contains(&id)
+            });
+            if over {
+                self.set_pause(id, None);
+                self.schedule_mut(id);
+                self.settle(id);
+                ended += 1;
+            }
+        }
+        Outcome::Expired(ended)
+    }
+
+    /// Replaces the pause of a schedule, and watches its end.
+    pub(crate) fn set_pause(&mut self, id: ScheduleId, pause: Option<Pause>) {
+        self.state.touch(BlockId::of_schedule(id));
+        self.tell_of(id, ScheduleChange::Changed);
+        let until = pause.as_ref().and_then(|pause| pause.until);
+        if pause.is_none()
+            && self.state.has(Feature::ResumeClearsFailures)
+            && !self.state.keeps_failed_trigger(id)
+        {
+            // A person has looked at the failures before the pause: they count no more.
+            self.state.slot_mut(id).schedule.counters.consecutive_failures = 0;
+        }
+        self.state.weigh(Sign::Minus, id);
+        let former = std::mem::replace(&mut self.state.slot_mut(id).schedule.pause, pause.map(Box::new));
+        self.state.weigh(Sign::Plus, id);
+        if let Some(until) = former.and_then(|former| former.until) {
+            self.state.pause_ends.remove(&(until, id));
+        }
+        if let Some(until) = until {
+            self.state.pause_ends.insert((until, id));
+        }
+    }
+}
+
+impl State {
+    /// Reports whether the count of failures outlasts a pause. It is the only record that a failed trigger is not yet
+    /// answered, so it starts again only where `pause_after_failures` needs that.
+    fn keeps_failed_trigger(&self, id: ScheduleId) -> bool {
+        let schedule = &self.slots[&id].schedule;
+        let last = schedule.counters.last_failure.get().and_then(|(run, _)| self.run(run));
+        self.has(Feature::Coverage)
+            && schedule.definition.policies.pause_after_failures.is_none()
+            && last.is_some_and(|run| run.window().is_empty())
+    }
+
+    /// The pause of a schedule with one more hold. Below feature level 7 the hold replaces the former one.
+    pub fn pause_with(&self, id: ScheduleId, hold: Hold) -> Result<Pause, Rejection> {
+        let schedule = &self.slots[&id].schedule;
+        // A pause whose time is up is over, even if the leader has not ended it yet.
+        let Some(former) = schedule.pause.as_ref().filter(|former| former.holds(hold.since)) else {
+            return Ok(hold.into());
+        };
+        if !self.has(Feature::Holds) {
+            return Ok(Pause { paused_at: former.paused_at, skipped: former.skipped, ..hold.into() });
+        }
+        let mut holds = former.holds_at(hold.since);
+        let is_full = holds.len() >= HOLDS_MAX && (hold.actor != BELFRY || holds.len() > HOLDS_MAX);
+        match holds.iter_mut().find(|other| other.actor == hold.actor && other.reason == hold.reason) {
+            Some(same) => same.until = hold.until,
+            None if is_full => return Err(Rejection::TooManyHolds { key: schedule.key.clone() }),
+            None => holds.push(hold),
+        }
+        Ok(former.of_holds(holds).expect("it has the new hold"))
+    }
+
+    /// The pause that is left of a schedule without the holds of one reason, or without any.
+    pub fn pause_without(
+        &self,
+        id: ScheduleId,
+        reason: Option<&str>,
+        missed: ResumeMissed,
+        now: UnixMillis,
+    ) -> Result<Option<Pause>, Rejection> {
+        let schedule = &self.slots[&id].schedule;
+        let (Some(pause), Some(reason)) = (&schedule.pause, reason) else { return Ok(None) };
+        let mut holds = pause.holds_at(now);
+        holds.retain(|hold| hold.reason != reason);
+        match pause.of_holds(holds) {
+            Some(Pause { actor, reason, .. }) if missed != ResumeMissed::Skip => {
+                Err(Rejection::StillHeld { key: schedule.key.clone(), actor, reason })
+            }
+            left => Ok(left),
+        }
+    }
+}

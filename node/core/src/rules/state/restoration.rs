@@ -1,0 +1,184 @@
+//! A state that begins anew in another cluster, from a snapshot of a cluster that went on after it was taken.
+//!
+//! No ledger has the runs that the former cluster began since then. So by default every run that it may have
+//! begun counts as begun:
+//!
+//! - RESTORE-1: rows that waited in the snapshot end as RESTORED, and instants up to `skip_until` get a row
+//!   that says so. None of them begins, and each counts for `max_runs`. Their time is blurred, and so is all time
+//!   that a remedy of the former cluster may have served. An operator who knows better reprocesses it.
+//! - RESTORE-2: rows that were RUNNING stay so, because their executors may still report. If none does within
+//!   the lease, the policy for unknown outcomes decides.
+//! - RESTORE-3: tokens, and the handles of runs, schedules, objects and changes, jump to the time of the restore. So no
+//!   former cluster can have handed them out, not even one that was restored from the same snapshot. Idempotency keys
+//!   rest on this: they contain the handle of a backfill or a repeat, and the uid of an item follows from its handle.
+//! - RESTORE-4: backfills are paused, because the former cluster may have gone on with them.
+//! - RESTORE-5: the feature level rises, so that only nodes that know these rules take part.
+//! - RESTORE-6: the state names its origin and the time of its restore. So nodes and executors can tell which of two
+//!   clusters replaces the other.
+
+use arcstr::ArcStr;
+
+use crate::data::backfill::{BackfillState, BackfillVerb};
+use crate::data::command::FireTally;
+use crate::data::coverage::{Kind, Window};
+use crate::data::feature::Feature;
+use crate::data::ids::{BackfillId, LogPosition, UnixMillis};
+use crate::data::object::ObjectName;
+use crate::data::run::{Reason, Run, RunEvent, RunState, Series, Verdict};
+use crate::data::schedule::BELFRY;
+use crate::data::stored::{Restore, Totals};
+use crate::rules::{State, Step};
+
+/// Least value of the counters of a restored cluster, in every release. A cluster that begins a million runs a
+/// second needs eleven days for as many.
+pub const COUNTER_GAP: u64 = 1_000_000_000_000;
+
+/// The value at which a counter goes on after a restore at `now` (RESTORE-3): the microseconds since the epoch.
+///
+/// No cluster counts a million a second, so no counter overtakes the clock. The values stay below 2^53, where
+/// JSON numbers end, until the year 2255.
+pub fn counter_after_restore(counter: u64, now: UnixMillis) -> u64 {
+    let millis = u64::try_from(now.0).unwrap_or(0);
+    match millis.saturating_mul(1000) {
+        micros if micros > counter.max(COUNTER_GAP) => micros,
+        // The clock is wrong, or was wrong at an earlier restore. A later try still jumps further.
+        _ => counter.saturating_add(COUNTER_GAP).saturating_add(millis),
+    }
+}
+
+/// The terms on which a state begins anew.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Restoration {
+    /// The id of the cluster that the snapshot is from.
+    pub former_cluster: ArcStr,
+    /// True if all tokens of accounts are revoked.
+    pub drop_tokens: bool,
+    /// Begin of the log of the new cluster. The revisions of the restored state stay below it.
+    pub at: LogPosition,
+    /// The current time.
+    pub now: UnixMillis,
+    /// The last instant at which the former cluster may have begun runs. `None` if it began none since the
+    /// snapshot: then policies decide about waiting and missed runs as usual.
+    pub skip_until: Option<UnixMillis>,
+}
+
+/// Counts of the records that a restoration changed.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct RestoreTally {
+    /// Rows that waited, and ended as RESTORED.
+    pub not_run: u64,
+    /// Rows whose executors may still report.
+    pub running: u64,
+    /// Backfills that wait for an operator.
+    pub paused_backfills: u64,
+    /// Tokens of accounts that were revoked.
+    pub dropped_tokens: u64,
+}
+
+impl State {
+    /// Turns a state that was read from a snapshot into that of a new cluster.
+    pub fn begin_anew(&mut self, restoration: &Restoration) -> RestoreTally {
+        let Restoration { ref former_cluster, drop_tokens, at, now, skip_until } = *restoration;
+        let totals = self.totals_mut();
+        // The sequence of answers never leaves the cluster, and their index allows no gap of this size.
+        let Totals { next_token, next_run, next_schedule, next_object, next_change, .. } = totals;
+        for counter in [next_token, next_run, next_schedule, next_object, next_change] {
+            *counter = counter_after_restore(*counter, now);
+        }
+        totals.restored_until = skip_until;
+        totals.restore = Some(match totals.restore.take() {
+            Some(Restore { origin, at }) => Restore { origin, at: now.max(UnixMillis(at.0 + 1)) },
+            None => Restore { origin: former_cluster.clone(), at: now },
+        });
+        let running = self.runs.values().filter(|run| matches!(run.state, RunState::Running(_))).count();
+        let mut tally = RestoreTally { running: running as u64, ..RestoreTally::default() };
+        let mut step = Step::new(self, at, now);
+        step.raise_feature_level(Feature::RestoreOrigin.level());
+        // The former cluster has done them since, so their rows and debts fall under the rules below.
+        step.take_all_chores();
+        step.follow_chains(&mut FireTally::default());
+        step.drop_all_sessions();
+        if drop_tokens {
+            tally.dropped_tokens = step.drop_tokens();
+        }
+        if skip_until.is_some() {
+            tally.paused_backfills = step.pause_backfills();
+            step.blur_accounts();
+            tally.not_run = step.end_waiting_runs();
+        }
+        step.follow_chains(&mut FireTally::default());
+        step.forget_leaving();
+        tally
+    }
+
+    /// The restore that made this cluster, if there was one.
+    pub fn last_restore(&self) -> Option<&Restore> {
+        self.totals.restore.as_ref()
+    }
+}
+
+impl Step<'_> {
+    fn drop_tokens(&mut self) -> u64 {
+        let tokens = self.state.tokens().map(|token| ObjectName::Token(token.account.clone(), token.hash));
+        let tokens: Vec<_> = tokens.collect();
+        tokens.iter().for_each(|token| self.remove_object(token));
+        tokens.len() as u64
+    }
+
+    /// RESTORE-4. Comes before any run ends, because a backfill would make its next row then.
+    fn pause_backfills(&mut self) -> u64 {
+        let running = |id: &BackfillId| {
+            self.state.backfill(*id).is_some_and(|backfill| backfill.state == BackfillState::Running)
+        };
+        let running: Vec<_> = self.state.backfills.iter().map(|(_, id)| *id).filter(running).collect();
+        for id in &running {
+            let reason = "the cluster was restored from a snapshot: see what has run, then resume it".into();
+            let verdict = Verdict { actor: BELFRY.into(), reason, at: self.now };
+            self.control_backfill(*id, BackfillVerb::Pause, verdict).expect("it was just found");
+        }
+        running.len() as u64
+    }
+
+    /// RESTORE-1. A debt stays a debt, and no remedy runs it unasked.
+    fn blur_accounts(&mut self) {
+        for id in self.state.slots.keys().collect::<Vec<_>>() {
+            // A person has asked for the periods that an open backfill has ahead.
+            if let Some(backfill) = self.state.open_backfill(id).and_then(|open| self.state.backfill(open)) {
+                let (periods, scope) = (self.state.periods_alone(id), backfill.scope);
+                let ahead = periods.ending_in(Window::of_range(backfill.cursor.next(), backfill.until_at));
+                let wanted: Vec<_> =
+                    ahead.filter(|span| scope.takes(span.kind)).map(|span| span.window()).collect();
+                self.rename(id, &wanted, |_| Some(Kind::BlurredOwing));
+            }
+            self.rename(id, &[Window::ALL], |kind| match kind {
+                Kind::Failed | Kind::Missed => Some(Kind::BlurredOwing),
+                Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Upstream => {
+                    Some(Kind::Blurred)
+                }
+                _settled => None,
+            });
+        }
+    }
+
+    /// RESTORE-1.
+    fn end_waiting_runs(&mut self) -> u64 {
+        let waits = |run: &Run| match &run.state {
+            RunState::Due { retry: None, .. } => Some((run.id, RunEvent::Skip(Reason::Restored))),
+            // A run between two attempts has begun before. Its next attempt is taken back.
+            RunState::Due { retry: Some(_), .. } => Some((run.id, RunEvent::Cancel(Reason::Restored))),
+            RunState::Running(_) | RunState::Ended { .. } => None,
+        };
+        let waiting: Vec<_> = self.state.runs.values().filter_map(waits).collect();
+        let is_first = |run: &&Run| run.series() == Series::Timing && run.attempt.0 == 0;
+        let first = waiting.iter().map(|(id, _)| &self.state.runs[id]).filter(is_first);
+        let begun: Vec<_> = first.map(|run| run.schedule).collect();
+        for (id, event) in &waiting {
+            self.end_waiting(*id, event);
+        }
+        begun.into_iter().for_each(|schedule| self.count_begun(schedule));
+        for schedule in self.state.slots.keys().collect::<Vec<_>>() {
+            self.settle(schedule);
+        }
+        waiting.len() as u64
+    }
+}

@@ -1,0 +1,258 @@
+//! The bytes that each namespace stores, and the pools that it may use.
+//!
+//! Retention limits ended rows, reports and changes. Everything else that editors can add is counted here, so that
+//! the API can refuse more before one namespace fills the memory of the nodes. `apply` decides nothing by the bytes.
+//!
+//! - USAGE-1: the counts follow from the records. The rules take a record out before they change its weight, and put
+//!   it in afterwards.
+
+use arcstr::ArcStr;
+
+use crate::data::feature::Feature;
+use crate::data::ids::{BackfillId, DrawnId, ObjectId, RunId, ScheduleId};
+use crate::data::object::ObjectKind;
+use crate::data::run::{Reason, Run, RunState};
+use crate::data::schedule::Schedule;
+use crate::data::tables::{Counts, ItemDefinitions, Slot, Table};
+use crate::data::weight;
+use crate::data::weight::APART_SCARCE;
+use crate::rules::State;
+use crate::rules::firing::APART_MAX;
+
+/// Number of rows that wait for other schedules in one namespace, from which on each schedule keeps only
+/// [`APART_SCARCE`] beyond its policy: 60 MB. The older ones are skipped and owed.
+const HELD_ROWS_MAX: u64 = 200_000;
+
+/// The pool that every namespace may use, unless it names others.
+const DEFAULT_POOL: &str = "default";
+
+/// Counts that follow from schedules, objects and waiting rows.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) struct Usage {
+    /// Stored bytes by namespace.
+    bytes: Counts,
+    in_all: u64,
+    /// Ended rows that count, by namespace.
+    heavy_rows: Counts,
+    /// Rows that wait for other schedules, by namespace.
+    held: Counts,
+    /// Schedules that are in the pool with the name of their namespace, by that name.
+    in_own_pool: Counts,
+    /// Number of namespaces that name a pool, by pool.
+    given: Counts,
+    /// The items that use each definition, which counts once.
+    pub(crate) items: ItemDefinitions,
+}
+
+/// The direction in which a record changes the counts.
+#[derive(Clone, Copy)]
+pub(crate) enum Sign {
+    Plus,
+    Minus,
+}
+
+impl Sign {
+    pub(crate) fn count(self, counts: &mut Counts, name: &str, number: u64) {
+        match self {
+            Sign::Plus => counts.add(name, number),
+            Sign::Minus => counts.take_away(name, number),
+        }
+    }
+}
+
+impl Usage {
+    fn bytes(&mut self, sign: Sign, namespace: &str, bytes: u64) {
+        sign.count(&mut self.bytes, namespace, bytes);
+        match sign {
+            Sign::Plus => self.in_all += bytes,
+            Sign::Minus => self.in_all -= bytes,
+        }
+    }
+
+    /// Counts a schedule. A deleted one counts for as long as it is kept.
+    fn schedule(&mut self, sign: Sign, schedule: &Schedule) {
+        let namespace = &schedule.key.namespace;
+        let mut bytes = weight::of_schedule(schedule);
+        for definition in schedule.definitions() {
+            let is_its_own = definition.stand_in().is_none_or(|stand_in| match sign {
+                Sign::Plus => self.items.insert(namespace, stand_in, schedule.id),
+                Sign::Minus => self.items.remove(namespace, stand_in, schedule.id),
+            });
+            if is_its_own {
+                bytes += weight::of_definition(definition);
+            }
+        }
+        self.bytes(sign, namespace, bytes);
+        if *schedule.definition.pool == **namespace {
+            sign.count(&mut self.in_own_pool, namespace, 1);
+        }
+    }
+
+    /// Counts a row.
+    #[inline]
+    pub(crate) fn row(&mut self, sign: Sign, run: &Run, slots: &Table<ScheduleId, Slot>) {
+        let namespace = || &slots[&run.schedule].schedule.key.namespace;
+        let bytes = weight::of_row(run);
+        if bytes > 0 {
+            self.bytes(sign, namespace(), bytes);
+        }
+        match run.state {
+            RunState::Due { held: Some(Reason::After), .. } => sign.count(&mut self.held, namespace(), 1),
+            RunState::Ended { .. } if bytes > 0 => sign.count(&mut self.heavy_rows, namespace(), 1),
+            RunState::Due { .. } | RunState::Running(_) | RunState::Ended { .. } => {}
+        }
+    }
+
+    pub(crate) fn object(&mut self, sign: Sign, kind: &ObjectKind, slots: &Table<ScheduleId, Slot>) {
+        match kind {
+            ObjectKind::Calendar(calendar) => {
+                self.bytes(sign, &calendar.key.namespace, kind.weight_bytes());
+            }
+            ObjectKind::Channel(channel) => self.bytes(sign, &channel.key.namespace, kind.weight_bytes()),
+            ObjectKind::Owner(owner) => self.bytes(sign, &owner.key.namespace, kind.weight_bytes()),
+            ObjectKind::Backfill(backfill) => {
+                let namespace = &slots[&backfill.schedule].schedule.key.namespace;
+                self.bytes(sign, namespace, kind.weight_bytes());
+            }
+            ObjectKind::Namespace(namespace) => {
+                namespace.pools.iter().for_each(|pool| sign.count(&mut self.given, pool, 1));
+            }
+            ObjectKind::Pool(_) | ObjectKind::Account(_) | ObjectKind::Token(_) => {}
+        }
+    }
+}
+
+/// The account of a request id, if it has one: its name stands before a slash.
+pub(super) fn account_of(id: &DrawnId) -> Option<&str> {
+    Some(id.as_text()?.split_once('/')?.0)
+}
+
+impl State {
+    /// Puts a schedule into the counts, or takes it out (USAGE-1).
+    pub(crate) fn weigh(&mut self, sign: Sign, id: ScheduleId) {
+        self.usage.schedule(sign, &self.slots[&id].schedule);
+        self.touch_next_keepers(id);
+    }
+
+    /// Puts a backfill into the counts, or takes it out (USAGE-1).
+    pub(crate) fn weigh_backfill(&mut self, sign: Sign, id: BackfillId) {
+        self.usage.object(sign, &self.objects[&ObjectId(id.0)].kind, &self.slots);
+    }
+
+    /// Counts all records anew. Linear in their number.
+    pub(crate) fn count_usage(&self) -> Usage {
+        let mut usage = Usage::default();
+        self.slots.iter().for_each(|(_, slot)| usage.schedule(Sign::Plus, &slot.schedule));
+        self.runs.values().for_each(|run| usage.row(Sign::Plus, run, &self.slots));
+        self.objects.values().for_each(|object| usage.object(Sign::Plus, &object.kind, &self.slots));
+        usage
+    }
+
+    /// The bytes of a namespace's schedules, calendars, channels, backfills and waiting rows in memory, about.
+    pub fn stored_bytes(&self, namespace: &str) -> u64 {
+        self.usage.bytes.get(namespace)
+    }
+
+    /// The bytes of all namespaces together.
+    pub fn stored_bytes_in_all(&self) -> u64 {
+        self.usage.in_all
+    }
+
+    /// The namespaces with ended rows that count, because of their long texts.
+    pub(crate) fn with_heavy_rows(&self) -> impl Iterator<Item = &str> {
+        self.usage.heavy_rows.iter().map(|(namespace, _)| namespace)
+    }
+
+    /// Number of rows of a schedule that may wait for other schedules beyond the limit of its overlap policy.
+    pub(crate) fn apart_max(&self, schedule: &Schedule) -> usize {
+        let is_scarce =
+            self.has(Feature::HeldRowsLimit) && self.usage.held.get(&schedule.key.namespace) > HELD_ROWS_MAX;
+        if is_scarce { APART_SCARCE } else { APART_MAX }
+    }
+
+    /// Changes the texts of a row (USAGE-1).
+    pub(crate) fn annotate(&mut self, id: RunId, change: impl FnOnce(&mut Run)) {
+        let run = self.runs.get_mut(&id).expect("callers name rows that exist");
+        self.usage.row(Sign::Minus, run, &self.slots);
+        change(run);
+        self.usage.row(Sign::Plus, run, &self.slots);
+    }
+
+    /// Reports whether a request id has its answer already.
+    pub fn has_answered(&self, id: &DrawnId) -> bool {
+        self.answers.get(id).is_some()
+    }
+
+    /// Number of answers that are kept for the account of a request id.
+    pub fn answers_beside(&self, id: &DrawnId) -> u64 {
+        account_of(id).map_or(0, |account| self.answers_by_account.get(account))
+    }
+
+    /// The pools that the editors of a namespace may use.
+    ///
+    /// The pool with its own name may be meant for another namespace, and have the secrets of that one. So it is closed
+    /// while another namespace names it, unless this one has a schedule there already.
+    pub fn pools_of<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a str> {
+        let named = self.namespace(namespace).map(|it| &it.pools).filter(|pools| !pools.is_empty());
+        let is_free = self.usage.given.get(namespace) == 0 || self.usage.in_own_pool.get(namespace) > 0;
+        let own = (is_free && namespace != DEFAULT_POOL).then_some(namespace);
+        let usual = [DEFAULT_POOL].into_iter().chain(own).filter(move |_| named.is_none());
+        named.into_iter().flatten().map(ArcStr::as_str).chain(usual)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::data::chain::{Chain, Link, When};
+    use crate::data::command::{Fire, FireGroup};
+    use crate::data::definition::{Declaration, OverlapPolicy, Target, Timing};
+    use crate::{Action, Command, Definition, FEATURE_LEVEL, LogPosition, Revision, ScheduleKey, UnixMillis};
+
+    /// The waiting rows and the debts of a schedule after ten instants whose upstream runs never begin. The count of
+    /// `namespace` starts at `held`, which saves making that many rows.
+    fn waiting_and_owed(level: u32, namespace: &str, held: u64) -> (usize, u64) {
+        let mut state = State::default();
+        state.usage.held.add(namespace, held);
+        let apply = |state: &mut State, now: i64, action: Action| {
+            let command = Command { now: UnixMillis(now), request: None, note: None, action };
+            state.apply(LogPosition { term: 1, index: 1 }, command).outcome.unwrap();
+        };
+        apply(&mut state, 0, Action::RaiseFeatureLevel(level));
+        let target = Target { handler: "command".into(), payload: Bytes::new() };
+        let mut up =
+            Definition::new(Declaration { bytes: Bytes::new(), former: None }, Timing::of("1"), target);
+        let links = vec![Link { schedule: "up".into(), when: When::Succeeded }];
+        let down = Definition { chain: Some(Box::new(Chain { links, follows: true })), ..up.clone() };
+        up.policies.overlap = OverlapPolicy::BufferAll { waiting_max: 100 };
+        let [up, down] = [("up", up), ("down", down)].map(|(name, definition)| {
+            let key = ScheduleKey::new("own", name);
+            let create = Action::CreateSchedule {
+                key: key.clone(),
+                uid: name.into(),
+                definition: definition.into(),
+                next_fire_at: Some(UnixMillis(1)),
+                calendars: Revision(0),
+                pause: None,
+            };
+            apply(&mut state, 0, create);
+            state.schedule_named(&key).unwrap().clone()
+        });
+        for now in 1..=10 {
+            let fires = vec![Fire::new(up.id, up.generation, Some(UnixMillis(now + 1)))];
+            apply(&mut state, now, Action::Fire(vec![FireGroup { nominal_at: UnixMillis(now), fires }]));
+        }
+        let owed = state.periods_alone(down.id).debts().all.map_or(0, |owed| owed.count);
+        (state.active_runs(down.id).count(), owed)
+    }
+
+    #[test]
+    fn a_namespace_with_too_many_held_rows_owes_the_older_ones() {
+        assert_eq!(waiting_and_owed(FEATURE_LEVEL, "own", HELD_ROWS_MAX - 10), (10, 0));
+        assert_eq!(waiting_and_owed(FEATURE_LEVEL, "own", HELD_ROWS_MAX - 9), (3, 7));
+        assert_eq!(waiting_and_owed(FEATURE_LEVEL, "other", HELD_ROWS_MAX + 1), (10, 0));
+        assert_eq!(waiting_and_owed(7, "own", HELD_ROWS_MAX + 1), (10, 0));
+    }
+}

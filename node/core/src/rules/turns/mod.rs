@@ -1,0 +1,5 @@
+//! Turns.
+
+mod freezes;
+mod places;
+mod ready;
