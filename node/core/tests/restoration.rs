@@ -82,7 +82,7 @@ impl World {
         else {
             panic!("not fired")
         };
-        assert_eq!(tally.stale, 0);
+        assert_eq!(tally.refused, 0);
         self.state.runs_from(RunId(0)).last().unwrap().id
     }
 

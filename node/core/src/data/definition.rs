@@ -151,7 +151,7 @@ pub struct Timing {
     pub calendars: Vec<String>,
     /// One of the calendars is a freeze calendar.
     pub can_freeze: bool,
-    /// A change of the working days can move its instants. The schedule is then stale after each row and each new
+    /// A change of the working days can move its instants. The schedule is then outdated after each row and each new
     /// timing, so that the leader notes its [occurrences](crate::schedule::Rare::occurrences) before a calendar changes.
     pub moves: bool,
     /// It may have no instant on purpose: the schedule then runs by hand.

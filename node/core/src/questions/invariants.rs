@@ -192,9 +192,9 @@ impl State {
             say("ANSWERS-1", "an answer cannot be found by its request id".to_owned());
         }
         for (id, slot) in self.slots.iter() {
-            let stale =
+            let is_outdated =
                 !slot.schedule.is_deleted() && self.calendars_revision(id) != slot.schedule.timed_with;
-            if stale != self.stale.contains(&id) {
+            if is_outdated != self.outdated.contains(&id) {
                 say("LEDGER-2", format!("schedule {id} is not known to wait for its calendars"));
             }
         }

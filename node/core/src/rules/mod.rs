@@ -84,7 +84,7 @@ impl Step<'_> {
             Action::AmendChannels(amendments) => self.state.amend_channels(amendments),
             Action::ChangeRoster(change) => Ok(self.change_roster(change)),
             Action::DoChores { batch } => self.do_chores(batch),
-            Action::Retime(retimed) => Ok(self.retime_stale(retimed)),
+            Action::Retime(retimed) => Ok(self.retime_outdated(retimed)),
             Action::Rezone { version, rezoned, last } => Ok(self.rezone(version, rezoned, last)),
             Action::CreateBackfill { key, request } => self.create_backfill(key, request),
             Action::AdvanceBackfill { backfill, previous, instants, last } => {

@@ -143,9 +143,9 @@ impl World {
                 let object = |id: BackfillId| render_object(&self.state.backfill_object(id).unwrap().clone());
                 return ids.into_iter().map(|id| format!("  {}\n", object(id))).collect();
             }
-            "stale" => {
-                let stale: Vec<_> = self.state.stale().map(|id| id.0).collect();
-                return format!("  {stale:?}\n");
+            "outdated" => {
+                let outdated: Vec<_> = self.state.outdated().map(|id| id.0).collect();
+                return format!("  {outdated:?}\n");
             }
             "schedule" => return self.schedule(words.words[1]),
             "restart" => {

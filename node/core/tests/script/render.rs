@@ -92,8 +92,8 @@ pub(super) fn render(applied: &Applied) -> String {
         Ok(Outcome::Dismissed { count, .. }) => format!("  dismissed={count}\n"),
         Ok(Outcome::Run(run)) => format!("  {}\n", render_run(run)),
         Ok(Outcome::Fired(tally)) => format!(
-            "  created={} late={} skipped={} merged={} stale={}\n",
-            tally.created, tally.late, tally.skipped, tally.merged, tally.stale
+            "  created={} late={} skipped={} merged={} refused={}\n",
+            tally.created, tally.late, tally.skipped, tally.merged, tally.refused
         ),
         Ok(Outcome::Begun(results)) => results
             .iter()

@@ -3,9 +3,9 @@
 //! It reads the due index and never computes "the next time after now". An instant that passed without a
 //! leader is therefore due, not lost. One timer serves all schedules; an idle schedule costs nothing.
 //!
-//! A changed calendar makes its schedules stale, and the ticker computes their next instants again before it fires
+//! A changed calendar makes its schedules outdated, and the ticker computes their next instants again before it fires
 //! them. Instants before the change follow the former calendar. A schedule whose instants a holiday can move is also
-//! stale after each row, and the ticker then stores which occurrences have passed. So no calendar changes in between,
+//! outdated after each row, and the ticker then stores which occurrences have passed. So no calendar changes in between,
 //! and a `Fire` carries nothing for it.
 
 pub(super) mod searches;
@@ -77,21 +77,21 @@ struct DueSchedule {
 }
 
 /// A schedule whose calendars changed since its next instant was computed.
-struct StaleSchedule {
+struct OutdatedSchedule {
     id: ScheduleId,
     generation: Generation,
     definition: Arc<Definition>,
     calendars: Calendars,
     watermark: UnixMillis,
     occurrences: Occurrences,
-    cause: Staleness,
+    cause: Event,
     /// The revision of the calendars that its next instant was computed with.
     timed_with: Revision,
 }
 
-/// The event that made a schedule stale.
+/// The event that made a schedule outdated.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Staleness {
+enum Event {
     Calendar,
     /// A timing that moves has fired at the watermark.
     Row,
@@ -99,7 +99,7 @@ enum Staleness {
     Timing,
 }
 
-impl StaleSchedule {
+impl OutdatedSchedule {
     /// The next instant after a change of the calendars at `after`, or after the watermark, and the occurrences to store.
     fn retimed(
         &self,
@@ -108,8 +108,8 @@ impl StaleSchedule {
         budget: &mut Budget,
     ) -> Result<Retimed, Spent> {
         let (mut occurrences, watermark) = (self.occurrences.clone(), self.watermark.0);
-        let next = if self.cause != Staleness::Calendar {
-            occurrences.note(timing, watermark, self.cause == Staleness::Row, budget)?;
+        let next = if self.cause != Event::Calendar {
+            occurrences.note(timing, watermark, self.cause == Event::Row, budget)?;
             occurrences.next(timing, watermark, budget)?
         } else if !self.definition.timing.moves {
             occurrences.forget_before(watermark);
@@ -156,11 +156,12 @@ pub(super) async fn run(shared: Arc<Shared>, watchdog: Arc<Watchdog>, mut handov
         applied.mark_unchanged();
         let (now, timings) = (shared.clock.now(), &shared.timings);
         // A round of firing follows each round of retiming, so that edits of calendars hold up no other schedule.
-        let stale = shared.replica.read(|state| collect_stale(state, timings, batch_max, &mut left_out));
-        let had_stale = !stale.is_empty();
-        if had_stale {
-            let (retimed, costly) = retime(timings, stale, now, Effort::Quick, &mut left_out);
-            costly.into_iter().for_each(|stale| hand_over(Search::Stale(stale), &mut left_out));
+        let outdated =
+            shared.replica.read(|state| collect_outdated(state, timings, batch_max, &mut left_out));
+        let had_outdated = !outdated.is_empty();
+        if had_outdated {
+            let (retimed, costly) = retime(timings, outdated, now, Effort::Quick, &mut left_out);
+            costly.into_iter().for_each(|outdated| hand_over(Search::Outdated(outdated), &mut left_out));
             if propose_retimed(&shared, now, retimed).await {
                 watchdog.note_round();
             } else {
@@ -193,7 +194,7 @@ pub(super) async fn run(shared: Arc<Shared>, watchdog: Arc<Watchdog>, mut handov
             }
             continue;
         }
-        if had_stale {
+        if had_outdated {
             continue;
         }
         watchdog.note_round();
@@ -265,7 +266,7 @@ fn look_at(
     left_out: &mut LeftOut,
 ) -> Option<DueSchedule> {
     let schedule = state.schedule(id).filter(|schedule| !left_out.contains_key(&(id, schedule.generation)));
-    let schedule = schedule.filter(|schedule| !state.is_stale(id) && !state.awaits_chores(schedule))?;
+    let schedule = schedule.filter(|schedule| !state.is_outdated(id) && !state.awaits_chores(schedule))?;
     let (generation, definition) = (schedule.generation, schedule.definition.clone());
     let calendars = match timings.calendars(state, &schedule.key.namespace, &definition.timing) {
         Ok(calendars) => calendars,
@@ -280,15 +281,15 @@ fn look_at(
 }
 
 /// Collects at most `batch_max` schedules whose next instant must be computed again.
-fn collect_stale(
+fn collect_outdated(
     state: &State,
     timings: &Timings,
     batch_max: usize,
     left_out: &mut LeftOut,
-) -> Vec<StaleSchedule> {
-    let mut stale = Vec::new();
-    for id in state.stale() {
-        if stale.len() == batch_max {
+) -> Vec<OutdatedSchedule> {
+    let mut outdated = Vec::new();
+    for id in state.outdated() {
+        if outdated.len() == batch_max {
             break;
         }
         let schedule =
@@ -301,12 +302,12 @@ fn collect_stale(
                 let has_row =
                     schedule.handed_until >= watermark && schedule.handed_until != schedule.created_at;
                 let cause = match definition.timing.moves && schedule.timed_with == Schedule::UNTIMED {
-                    true if has_row => Staleness::Row,
-                    true => Staleness::Timing,
-                    false => Staleness::Calendar,
+                    true if has_row => Event::Row,
+                    true => Event::Timing,
+                    false => Event::Calendar,
                 };
                 let occurrences = occurrences(schedule, &definition.timing);
-                stale.push(StaleSchedule {
+                outdated.push(OutdatedSchedule {
                     id,
                     generation,
                     definition,
@@ -320,7 +321,7 @@ fn collect_stale(
             Err(fault) => give_up(id, schedule.generation, &fault, left_out),
         }
     }
-    stale
+    outdated
 }
 
 /// Computes the next instant of each schedule by its current calendars. The search starts at the
@@ -329,13 +330,13 @@ fn collect_stale(
 /// instant before the change is lost. Also returns the schedules that need more effort.
 fn retime(
     timings: &Timings,
-    stale: Vec<StaleSchedule>,
+    outdated: Vec<OutdatedSchedule>,
     now: UnixMillis,
     effort: Effort,
     left_out: &mut LeftOut,
-) -> (Vec<Retimed>, Vec<StaleSchedule>) {
-    let (mut retimed, mut costly) = (Vec::with_capacity(stale.len()), Vec::new());
-    for (index, schedule) in stale.into_iter().enumerate() {
+) -> (Vec<Retimed>, Vec<OutdatedSchedule>) {
+    let (mut retimed, mut costly) = (Vec::with_capacity(outdated.len()), Vec::new());
+    for (index, schedule) in outdated.into_iter().enumerate() {
         let after = schedule.watermark.max(schedule.calendars.changed_at().min(now));
         let timing = (&schedule.definition.timing, &schedule.calendars);
         let compiled = compile(timings, timing, effort, index == 0);

@@ -13,7 +13,7 @@ use crate::witness::{first_name, second};
 
 impl Life {
     pub(super) fn lead(&mut self) {
-        for id in self.state().stale().collect::<Vec<_>>() {
+        for id in self.state().outdated().collect::<Vec<_>>() {
             let schedule = self.schedule(id);
             let mut next = schedule.next_fire_at.map(second);
             // An item has returned from its retirement.
@@ -69,7 +69,10 @@ impl Life {
         let frozen = if is_frozen { "*" } else { "" };
         let exact = schedule.next_fire_at.map_or(0.0, seconds);
         let fired = self.apply(&format!("fire {name}@{exact}->{}{spread}{frozen}", or_never(next)));
-        assert!(matches!(fired, Some(Outcome::Fired(tally)) if tally.stale == 0), "a due instant is refused");
+        assert!(
+            matches!(fired, Some(Outcome::Fired(tally)) if tally.refused == 0),
+            "a due instant is refused"
+        );
         self.witness.instant(&first_name(&name), at, is_frozen);
     }
 

@@ -74,7 +74,7 @@ pub struct FireTally {
     /// Older rows that became MERGED.
     pub merged: u32,
     /// Fires that were void, because the schedule had moved on.
-    pub stale: u32,
+    pub refused: u32,
 }
 
 /// The result of one begin.

@@ -71,16 +71,16 @@ impl Coverage {
     }
 
     /// Gives the stored periods inside a window another kind. They keep their nominal times.
-    pub(crate) fn rename(&mut self, window: Window, now: UnixMillis, to: impl Fn(Kind) -> Option<Kind>) {
-        let renamed = |former: Stretch| match to(former.kind) {
-            // An old debt that becomes blurred is no new one.
+    pub(crate) fn rebook(&mut self, window: Window, now: UnixMillis, to: impl Fn(Kind) -> Option<Kind>) {
+        let rebooked = |former: Stretch| match to(former.kind) {
+            // A debt that becomes blurred keeps its age, so it raises no second alert.
             Some(kind @ Kind::BlurredOwing) if former.kind.is_debt() => {
                 Stretch { is_latest: former.is_latest, ..former.as_kind(kind, former.booked_at) }
             }
             Some(kind) => former.as_kind(kind, now),
             None => former,
         };
-        stretch::replace(&mut self.stretches, window, |inside| inside.into_iter().map(renamed).collect());
+        stretch::replace(&mut self.stretches, window, |inside| inside.into_iter().map(rebooked).collect());
     }
 
     /// Notes a success that comes after the debts up to a nominal time.

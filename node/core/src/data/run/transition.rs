@@ -46,7 +46,7 @@ impl RunState {
             (RunState::Due { retry: Some(retry), .. }, RunEvent::Complete(token, result))
                 if retry.is_lost() && retry.lease.token == *token =>
             {
-                match settled(*result) {
+                match ending_of(*result) {
                     Some(ending) => Ok(ended(ending, Some(retry.lease.clone()))),
                     None => Err(IllegalTransition { from: self.name(), event: event.name() }),
                 }
@@ -60,7 +60,7 @@ impl RunState {
             }
 
             (RunState::Running(lease), RunEvent::Complete(token, result)) if lease.token == *token => {
-                Ok(match settled(*result) {
+                Ok(match ending_of(*result) {
                     Some(ending) => ended(ending, Some(lease.clone())),
                     None => RunState::Due { held: Some(Reason::NoExecutor), retry: None },
                 })
@@ -90,7 +90,7 @@ impl RunState {
                 RunState::Ended { ending: Ending::Unknown(reason), lease: Some(lease), .. },
                 RunEvent::Complete(token, result),
             ) if lease.token == *token => {
-                Ok(ended(settled(*result).unwrap_or(Ending::Skipped(*reason)), Some(lease.clone())))
+                Ok(ended(ending_of(*result).unwrap_or(Ending::Skipped(*reason)), Some(lease.clone())))
             }
             (
                 RunState::Ended { ending: Ending::Unknown(_), lease: Some(lease), .. },
@@ -210,7 +210,7 @@ pub struct IllegalTransition {
 }
 
 /// The ending for a result, or `None` for a lease that was handed back.
-fn settled(result: AttemptResult) -> Option<Ending> {
+fn ending_of(result: AttemptResult) -> Option<Ending> {
     match result {
         AttemptResult::Succeeded => Some(Ending::Succeeded),
         // The cluster has no request to cancel this run. So it did not do its work.

@@ -37,7 +37,7 @@ impl Step<'_> {
         if let Trigger::Backfill(backfill) = run.trigger {
             self.count_backfilled(backfill, &ending);
         }
-        let in_a_row = if self.state.settles_last_failure(id, ending) {
+        let in_a_row = if self.state.answers_last_failure(id, ending) {
             0
         } else if is_past || is_aside {
             self.state.slots[&schedule].schedule.counters.consecutive_failures
@@ -197,7 +197,7 @@ impl State {
     }
 
     /// Reports whether a run repeats the extra run that failed last, and the guard has found it needless.
-    fn settles_last_failure(&self, id: RunId, ending: Ending) -> bool {
+    fn answers_last_failure(&self, id: RunId, ending: Ending) -> bool {
         if ending != Ending::Skipped(Reason::NotNeeded) {
             return false;
         }

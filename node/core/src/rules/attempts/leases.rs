@@ -89,14 +89,14 @@ impl Step<'_> {
         if let Some(at) = start_deadline {
             self.state.deadlines.remove(&(at, begin.run));
         }
-        self.state.leave_place(begin.run);
+        self.state.leave_lane(begin.run);
         self.state.watch_lease(begin.run, &lease, schedule, generation);
         let run = self.transition(begin.run, &RunEvent::Begin(lease)).expect("a ready row is DUE");
         run.attempt = begin.attempt;
         if !self.state.has(Feature::Coverage) {
             self.state.note_window(begin.run);
         }
-        self.state.take_place(begin.run);
+        self.state.enter_lane(begin.run);
         if is_first {
             self.count_begun(schedule);
         }
@@ -106,7 +106,7 @@ impl Step<'_> {
             self.skip_overlapped(begin.run, (former_begun_at, now));
         }
         // From here on, this run holds the rows of the timing that wait behind it.
-        self.settle(schedule);
+        self.reconcile(schedule);
         BeginResult::Begun { token, lateness, again: false }
     }
 
@@ -135,7 +135,7 @@ impl Step<'_> {
     }
 
     /// Takes back that a run of the timing was counted as begun. If the timing had ended with it, it goes on:
-    /// the schedule becomes stale, so that the leader computes its next instant.
+    /// the schedule becomes outdated, so that the leader computes its next instant.
     fn uncount_begun(&mut self, id: ScheduleId) {
         self.state.touch(BlockId::of_schedule(id));
         let schedule = &mut self.state.slot_mut(id).schedule;
@@ -147,7 +147,7 @@ impl Step<'_> {
             && schedule.definition.leader().is_none()
         {
             schedule.timed_with = Schedule::UNTIMED;
-            self.state.stale.insert(id);
+            self.state.outdated.insert(id);
         }
         self.renew_lineage(id);
     }
@@ -171,7 +171,7 @@ impl Step<'_> {
         // The attempt may have ended long ago, while there was no leader to report to.
         let begun_at = run.state.lease().map_or(self.now, |lease| lease.begun_at);
         let ended_at = self.now.minus(completion.ended_ago).max(begun_at).min(self.now);
-        self.weigh(run, ended_at, completion);
+        self.interpret(run, ended_at, completion);
         if completion.result.is_unknown() && unknown_since.is_some() {
             // The row stays UNKNOWN, and gets the words of its executor.
             if run.state.lease().is_none_or(|lease| lease.token != completion.token) {
@@ -198,7 +198,7 @@ impl Step<'_> {
             // A run keeps its place between two attempts.
             RunState::Due { retry: Some(_), .. } | RunState::Running(_) => {}
             RunState::Ended { .. } => {
-                self.state.leave_place(id);
+                self.state.leave_lane(id);
                 match unknown_since {
                     Some(since) => self.recount_unknown(id, since),
                     None => self.count_ending(id),
@@ -206,7 +206,7 @@ impl Step<'_> {
                 self.skip_overlapped(id, (begun_at, ended_at));
             }
         }
-        self.settle_after(schedule, ended_at);
+        self.reconcile_after(schedule, ended_at);
         CompletionResult::Accepted { ended: self.state.runs[&id].state.ending() }
     }
 
@@ -251,7 +251,7 @@ impl Step<'_> {
     /// Takes a lease back that was handed back. The attempt does not count. The row takes its place again, or
     /// makes way for a newer one.
     fn wait_again(&mut self, id: RunId) {
-        self.state.leave_place(id);
+        self.state.leave_lane(id);
         let run = self.state.runs.get_mut(&id).expect("it was just moved");
         run.attempt.0 -= 1;
         let (schedule, first) = (run.schedule, run.attempt.0 == 0);
@@ -267,7 +267,7 @@ impl Step<'_> {
             self.end_waiting(id, &RunEvent::Cancel(reason));
             return;
         }
-        self.state.take_place(id);
+        self.state.enter_lane(id);
         self.state.watch_deadline(id);
         let slot = &self.state.slots[&schedule];
         let is_chained = slot.schedule.definition.chain.is_some();
@@ -306,11 +306,11 @@ impl Step<'_> {
             self.state.doubt_lost_attempt(loss.run);
             self.end_lease(loss.run, &lease, schedule, generation);
             if self.state.runs[&loss.run].state.ended_at().is_some() {
-                self.state.leave_place(loss.run);
+                self.state.leave_lane(loss.run);
             }
             self.count_ending(loss.run);
             lost.push((loss.run, self.state.runs[&loss.run].state.ending()));
-            self.settle(schedule);
+            self.reconcile(schedule);
         }
         Outcome::Lost(lost)
     }
@@ -341,7 +341,7 @@ impl Step<'_> {
                 continue;
             }
             self.end_waiting(id, &RunEvent::Expire);
-            self.settle(self.state.runs[&id].schedule);
+            self.reconcile(self.state.runs[&id].schedule);
             expired += 1;
         }
         Outcome::Expired(expired)

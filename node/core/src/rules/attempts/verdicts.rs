@@ -15,7 +15,7 @@ impl Step<'_> {
         let run = self.state.runs.get(&id).ok_or(Rejection::RunNotFound { run: id })?;
         let schedule = run.schedule;
         self.cancel(id, Cancellation { cause: Reason::CancelRequested, verdict });
-        self.settle(schedule);
+        self.reconcile(schedule);
         Ok(Outcome::Run(Box::new(self.state.runs[&id].clone())))
     }
 
@@ -32,7 +32,7 @@ impl Step<'_> {
         }
     }
 
-    /// Cancels a run. The caller settles the schedule.
+    /// Cancels a run. The caller reconciles the schedule.
     pub(crate) fn cancel(&mut self, id: RunId, cancellation: Cancellation) {
         let run = &self.state.runs[&id];
         let cause = cancellation.cause;
@@ -72,7 +72,7 @@ impl Step<'_> {
         let ended_at = if self.state.has(Feature::EndTimes) { since } else { self.now };
         self.transition_at(id, &RunEvent::Resolve(resolution), ended_at).expect("the row is UNKNOWN");
         self.recount_unknown(id, since);
-        self.settle(schedule);
+        self.reconcile(schedule);
         Ok(Outcome::Run(Box::new(self.state.runs[&id].clone())))
     }
 }

@@ -48,7 +48,7 @@ impl Step<'_> {
                 Ok(run) => {
                     let id = self.state.next_run_id();
                     self.add_row(Run { id, ..run });
-                    self.state.take_place(id);
+                    self.state.enter_lane(id);
                     made.push(id);
                 }
                 Err(why) => {
@@ -61,7 +61,7 @@ impl Step<'_> {
         }
         for run in made {
             self.await_upstream(run);
-            self.settle_extra(run);
+            self.reconcile_extra(run);
         }
     }
 
@@ -81,13 +81,13 @@ impl Step<'_> {
         }
     }
 
-    /// Settles the schedule of a new extra run. The caller has not asked for that schedule by name, so its pause holds.
-    pub(super) fn settle_extra(&mut self, run: RunId) {
+    /// Reconciles the schedule of a new extra run. The caller has not asked for that schedule by name, so its pause holds.
+    pub(super) fn reconcile_extra(&mut self, run: RunId) {
         let schedule = self.state.runs[&run].schedule;
         if self.state.slots[&schedule].schedule.pause.is_some() {
             self.end_waiting(run, &RunEvent::Skip(Reason::Paused));
         }
-        self.settle(schedule);
+        self.reconcile(schedule);
     }
 
     /// Merges an extra run that [has advanced](State::has_advanced) into a scheduled run that will do its work.

@@ -148,7 +148,7 @@ impl Step<'_> {
             }
             Duty::Judge(from) => {
                 self.judge_from(id, from);
-                self.settle_judged(id, self.now);
+                self.reconcile_judged(id, self.now);
                 self.chained_items(id).map(to(Duty::JUDGE)).collect()
             }
             Duty::Wake => self.state.dependent_ids(id).map(to(Duty::JUDGE)).collect(),

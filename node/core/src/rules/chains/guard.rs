@@ -117,7 +117,7 @@ impl Guard<'_> {
                     self.last_item.set(Some(item.id));
                     return Ok(Some(wait));
                 }
-                // A newer item has no part in that time.
+                // An item that is added on 15 June has no run for 31 May, so it cannot release the closing of May.
                 Ok(None) if item.created_at >= newest && named.when != When::Failed => {}
                 Ok(None) => decided = Some(Ok(None)),
                 Err(reason) => decided = decided.or(Some(Err(reason))),

@@ -78,7 +78,7 @@ impl State {
         let lineage = self.lineage(schedule);
         let head = self.in_lineage(schedule, lineage.head);
         let counts = head.definition.timing.fixed_delay.is_some() && self.slots[&head.id].is_active();
-        let has_more = head.next_fire_at.is_some() || counts || self.stale.contains(&head.id);
+        let has_more = head.next_fire_at.is_some() || counts || self.outdated.contains(&head.id);
         (has_more && !lineage.is_exhausted) || self.lacked_instant(schedule, lineage).is_some()
     }
 

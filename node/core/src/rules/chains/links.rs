@@ -114,7 +114,7 @@ impl Step<'_> {
         let skipped = self.state.without_other_excuses(id, &periods, skipped, &mut reads);
         self.spend(reads / READS_PER_ROW);
         if !skipped.is_empty() {
-            self.rename(id, &skipped, |_| Some(Kind::Missed));
+            self.rebook(id, &skipped, |_| Some(Kind::Missed));
             self.owe_downstream(id, &skipped);
         }
     }
@@ -181,7 +181,7 @@ impl Step<'_> {
             let notes: Vec<_> = notes.collect();
             self.state.change_coverage(*id, |coverage| coverage.awaited.extend(notes));
             self.state.watch_deadline(run);
-            self.settle_extra(run);
+            self.reconcile_extra(run);
         }
     }
 

@@ -26,7 +26,7 @@ impl Step<'_> {
         let offered: BTreeSet<_> = handlers.filter(|id| !state.slots[id].lanes().ready.is_empty()).collect();
         for id in offered {
             self.judge_from(id, RunId(0));
-            self.settle_judged(id, self.now);
+            self.reconcile_judged(id, self.now);
         }
     }
 

@@ -144,7 +144,7 @@ impl Step<'_> {
                 // The `:failed` run of 03:00 has widened over the debt of 02:00. The guard has judged both hours.
                 Some(kind) if ending == Ending::Cancelled(Reason::NotNeeded) && ends_failures => {
                     coverage.book(created_at, own, kind, now);
-                    coverage.rename(window, now, |former| {
+                    coverage.rebook(window, now, |former| {
                         matches!(former, Kind::Missed | Kind::Failed).then_some(kind)
                     });
                 }
@@ -153,12 +153,12 @@ impl Step<'_> {
                 None => {
                     let Some(excuse) = excuse_by_guard(ending) else { return };
                     let ends = |kind| kind == Kind::Missed || (kind == Kind::Failed && ends_failures);
-                    coverage.rename(window, now, |kind| ends(kind).then_some(excuse));
+                    coverage.rebook(window, now, |kind| ends(kind).then_some(excuse));
                 }
             }
         });
         let is_decided = booking.is_some() || excuse_by_guard(ending).is_some();
-        self.settle_stale(id, is_decided.then_some(own));
+        self.update_stale_marks(id, is_decided.then_some(own));
     }
 
     /// Books the true ending of a run that was UNKNOWN. Without a success, its debt appears now.
@@ -177,11 +177,11 @@ impl Step<'_> {
         let never_began =
             matches!(ending, Ending::Skipped(_)) && run.attempt.0 <= 1 && run.trigger != Trigger::Repeat;
         let (schedule, window, now) = (run.schedule, run.window(), self.now);
-        self.settle_stale(id, None);
+        self.update_stale_marks(id, None);
         let Some((own, _)) = self.state.periods_alone(schedule).period_at(window.end) else { return };
         let debt = if never_began { Kind::Missed } else { Kind::Failed };
         self.state.change_coverage(schedule, |coverage| {
-            coverage.rename(own.within(window), now, |kind| (kind == Kind::Failed).then_some(debt));
+            coverage.rebook(own.within(window), now, |kind| (kind == Kind::Failed).then_some(debt));
         });
     }
 
@@ -192,7 +192,7 @@ impl Step<'_> {
     }
 
     /// Gives some stored periods of a schedule another kind.
-    pub(crate) fn rename(
+    pub(crate) fn rebook(
         &mut self,
         schedule: ScheduleId,
         windows: &[Window],
@@ -201,7 +201,7 @@ impl Step<'_> {
         let now = self.now;
         if self.state.slots[&schedule].schedule.coverage().is_some() {
             self.state.change_coverage(schedule, |coverage| {
-                windows.iter().for_each(|window| coverage.rename(*window, now, &to));
+                windows.iter().for_each(|window| coverage.rebook(*window, now, &to));
             });
         }
     }
@@ -212,7 +212,7 @@ impl Step<'_> {
         let debts: Vec<_> =
             self.state.periods_alone(id).ending_in(within).filter(|span| span.kind.is_debt()).collect();
         let windows: Vec<_> = debts.iter().map(|debt| debt.window()).collect();
-        self.rename(id, &windows, Kind::dismissed);
+        self.rebook(id, &windows, Kind::dismissed);
         // A failed trigger has no period. The dismissal answers it, too.
         let counters = &self.state.slots[&id].schedule.counters;
         let last = counters.last_failure.get().and_then(|(run, _)| self.state.run(run));
@@ -225,7 +225,7 @@ impl Step<'_> {
         if !debts.is_empty() || stale > 0 {
             self.schedule_mut(id);
         }
-        self.settle(id);
+        self.reconcile(id);
         let count = stale + debts.iter().map(|debt| u64::from(debt.count)).sum::<u64>();
         Ok(Outcome::Dismissed { schedule: Box::new(self.state.slots[&id].schedule.clone()), count })
     }
@@ -326,7 +326,7 @@ impl State {
         let ended_at = run.state.ended_at().unwrap_or(run.created_at);
         self.change_coverage(run.schedule, |coverage| {
             coverage.stale_attempts.remove(&run.id);
-            coverage.rename(run.window(), ended_at, |kind| (kind != Kind::Dismissed).then_some(blurred));
+            coverage.rebook(run.window(), ended_at, |kind| (kind != Kind::Dismissed).then_some(blurred));
         });
     }
 

@@ -52,7 +52,7 @@ impl Step<'_> {
     }
 
     /// Brings the marks up to date after the booking of a run. A rerun that fails leaves a debt in place of the mark.
-    pub(super) fn settle_stale(&mut self, id: RunId, booked: Option<Window>) {
+    pub(super) fn update_stale_marks(&mut self, id: RunId, booked: Option<Window>) {
         let run = &self.state.runs[&id];
         let schedule = &self.state.slots[&run.schedule].schedule;
         let Some(coverage) = schedule.coverage() else { return };

@@ -39,7 +39,7 @@ impl Step<'_> {
                         self.fire_followers(fire.schedule, window, &mut tally);
                     }
                 } else {
-                    tally.stale += 1;
+                    tally.refused += 1;
                 }
             }
         }
@@ -53,7 +53,7 @@ impl Step<'_> {
             !self.state.owned.is_empty() && self.state.may_follow_retirement(fire.schedule, nominal_at);
         let window = Window::new(self.move_on(nominal_at, &fire), nominal_at);
         if !self.state.groups.is_empty() && self.leaves_to_items(fire.schedule, nominal_at) {
-            self.settle(fire.schedule);
+            self.reconcile(fire.schedule);
             return window;
         }
         if !self.state.groups.is_empty() && self.state.slots[&fire.schedule].schedule.is_removed() {
@@ -96,7 +96,7 @@ impl Step<'_> {
             }
             self.queue(id, tally);
         }
-        self.settle(fire.schedule);
+        self.reconcile(fire.schedule);
         window
     }
 
@@ -125,7 +125,7 @@ impl Step<'_> {
         let has_rules = || timing.fixed_delay.is_none() && schedule.definition.leader().is_none();
         if timing.moves || (has_occurrences && has_rules()) {
             schedule.timed_with = Schedule::UNTIMED;
-            self.state.stale.insert(fire.schedule);
+            self.state.outdated.insert(fire.schedule);
         } else if has_occurrences {
             schedule.change_rare(|rare| rare.occurrences = Vec::new());
         }
@@ -227,7 +227,7 @@ impl Step<'_> {
         let slot = &self.state.slots[&schedule];
         let policies = &slot.schedule.definition.policies;
         if let (MisfirePolicy::FireAll { count_max, .. }, true) = (policies.misfire, late) {
-            self.state.take_place(id);
+            self.state.enter_lane(id);
             self.state.watch_deadline(id);
             // Several rows are too many after an edit that lowered the limit, or after a run was handed back.
             while self.state.slots[&schedule].lanes().backlog.len() > count_max as usize {
@@ -253,7 +253,7 @@ impl Step<'_> {
         if policies.overlap == OverlapPolicy::CancelRunning {
             self.cancel_open(schedule);
         }
-        self.state.take_place(id);
+        self.state.enter_lane(id);
         if let Some(at) = start_deadline {
             self.state.deadlines.insert((at, id));
         }
@@ -297,13 +297,13 @@ impl Step<'_> {
         self.end_waiting(older, &RunEvent::Merge(newer));
     }
 
-    /// Ends a row that waits. The caller settles the schedule.
+    /// Ends a row that waits. The caller reconciles the schedule.
     pub(crate) fn end_waiting(&mut self, id: RunId, event: &RunEvent) {
         if matches!(event, RunEvent::Expire | RunEvent::Skip(Reason::Misfire | Reason::BufferFull)) {
             self.state.keep_place(id, self.now);
         }
         self.state.unwatch_deadline(id);
-        self.state.leave_place(id);
+        self.state.leave_lane(id);
         self.transition(id, event).expect("a waiting row is DUE");
         self.count_ending(id);
     }
@@ -350,7 +350,7 @@ impl State {
         self.slots.get(&fire.schedule).is_some_and(|slot| {
             slot.schedule.next_fire_at == Some(nominal_at)
                 && slot.schedule.generation == fire.generation
-                && !self.stale.contains(&fire.schedule)
+                && !self.outdated.contains(&fire.schedule)
                 && !self.is_firing(fire.schedule)
                 && fire.next_fire_at.is_none_or(|next| next > nominal_at)
         })

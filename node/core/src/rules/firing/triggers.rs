@@ -28,11 +28,11 @@ impl Step<'_> {
         self.state.annotate(id, |run| run.rare.change(|rare| rare.beside = overlap == TriggerOverlap::Allow));
         self.take_unsent_period(id);
         self.state.watch_deadline(id);
-        self.settle(schedule);
+        self.reconcile(schedule);
         Ok(Outcome::Run(Box::new(self.state.runs[&id].clone())))
     }
 
-    /// Adds a trigger or a resume to its lane. The caller settles the schedule.
+    /// Adds a trigger or a resume to its lane. The caller reconciles the schedule.
     pub(crate) fn add_manual(
         &mut self,
         mut nominal_at: UnixMillis,
@@ -47,7 +47,7 @@ impl Step<'_> {
         let id = self.state.next_run_id();
         let due = Run::due(id, &self.state.slots[&schedule].schedule, nominal_at, trigger, self.now);
         self.add_row(Run { rare: Rare { actor, params, ..Rare::default() }.into(), ..due });
-        self.state.take_place(id);
+        self.state.enter_lane(id);
         id
     }
 }

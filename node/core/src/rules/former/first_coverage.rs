@@ -21,7 +21,7 @@ pub(crate) struct Entry {
 
 impl State {
     /// Gives every schedule its account. Once in the life of a cluster, and linear.
-    pub(super) fn open_accounts(&mut self) {
+    pub(super) fn open_coverage(&mut self) {
         for id in self.slots.keys().collect::<Vec<_>>() {
             self.fix_windows(id);
             let schedule = &self.slots[&id].schedule;
@@ -119,7 +119,7 @@ impl State {
             // The next run was to cover this time, whatever became of its rows.
             let kept_from = self.totals.restored_until.map_or(since, |until| until.max(since));
             let unserved = Window::new(kept_from, handed_until);
-            coverage.rename(unserved, failed_at.unwrap_or(created_at), |kind| match kind {
+            coverage.rebook(unserved, failed_at.unwrap_or(created_at), |kind| match kind {
                 Kind::Before | Kind::Blurred => Some(Kind::Cancelled),
                 Kind::BlurredOwing => Some(Kind::Failed),
                 _known => None,

@@ -61,7 +61,7 @@ impl Step<'_> {
                     let waiting =
                         schedule.definition.chain.iter().flat_map(|_| self.state.items_under(schedule));
                     let items: Vec<_> = waiting.map(|item| item.id).collect();
-                    items.into_iter().chain([id]).for_each(|id| self.settle(id));
+                    items.into_iter().chain([id]).for_each(|id| self.reconcile(id));
                 }
             }
         }

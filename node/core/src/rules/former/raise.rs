@@ -22,7 +22,7 @@ impl Step<'_> {
             self.state.note_what_was_pruned();
         }
         if gains(Feature::Coverage) {
-            self.state.open_accounts();
+            self.state.open_coverage();
         }
         if gains(Feature::RetriesTakeTurns)
             || gains(Feature::IndependentTriggers)
@@ -40,7 +40,7 @@ impl Step<'_> {
             let state = &*self.state;
             let has_retry = |id: &ScheduleId| state.open_runs(*id).any(|run| state.is_guarded_retry(run));
             for id in state.slots.keys().filter(has_retry).collect::<Vec<_>>() {
-                self.settle(id);
+                self.reconcile(id);
             }
         }
         if gains(Feature::SharedDefinitions) {

@@ -165,7 +165,7 @@ impl Step<'_> {
         let mut outcome = self.act_alone(own)?;
         if let Outcome::Deleted { cancelled, .. } = &mut outcome {
             for id in items {
-                if let Outcome::Deleted { cancelled: more, .. } = self.retire_item(id) {
+                if let Outcome::Deleted { cancelled: more, .. } = self.delete_and_forget(id) {
                     *cancelled += more;
                 }
             }
@@ -280,10 +280,10 @@ impl Step<'_> {
         self.left_out.get_or_insert(Rejection::Items { key, why: LEFT_OUT });
     }
 
-    pub(crate) fn retire_item(&mut self, id: ScheduleId) -> Outcome {
+    pub(crate) fn delete_and_forget(&mut self, id: ScheduleId) -> Outcome {
         self.end_timing(id);
         self.leaving.push(id);
-        self.retire(id)
+        self.mark_deleted(id)
     }
 
     /// Lets executors join and leave a roster. The leader tries again if the group or an item is behind.

@@ -83,7 +83,7 @@ impl Step<'_> {
             joined(mixed).into_iter().for_each(|window| self.book(id, window, Kind::Blurred));
         }
         for item in self.state.items_of(&key).map(|item| item.id).collect::<Vec<_>>() {
-            self.retire_item(item);
+            self.delete_and_forget(item);
         }
         self.forget_departed(id);
     }

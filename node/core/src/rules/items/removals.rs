@@ -47,7 +47,7 @@ impl Step<'_> {
             let debt = if row.attempt.0 > 0 { Kind::Failed } else { Kind::Missed };
             self.cancel_because(run, reason);
             if is_owed {
-                self.rename(id, &[own], |kind| (kind == Kind::Cancelled).then_some(debt));
+                self.rebook(id, &[own], |kind| (kind == Kind::Cancelled).then_some(debt));
             }
         }
     }
@@ -57,7 +57,7 @@ impl Step<'_> {
         for run in self.rows_to_cancel(id) {
             self.cancel_because(run, reason);
         }
-        self.retire_item(id)
+        self.delete_and_forget(id)
     }
 
     /// The waiting rows of an item that leaves. An executor gets one if it has none, so that the ledger shows why it left.
@@ -85,12 +85,12 @@ impl Step<'_> {
         let run = self.state.next_run_id();
         let due = Run::due(run, &self.state.slots[&id].schedule, window.end, Trigger::Timer, self.now);
         self.add_row(Run { window_start_at: window.start, ..due });
-        self.state.take_place(run);
+        self.state.enter_lane(run);
         self.cancel_because(run, WAS_REMOVED);
         let item = &self.state.slots[&id].schedule;
         if item.definition.liveness.owes == Owes::Latest || !self.state.has_unfinished_periods(id) {
             self.move_next(id, None);
-            self.retire(id);
+            self.mark_deleted(id);
         }
     }
 

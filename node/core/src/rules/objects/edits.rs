@@ -80,7 +80,7 @@ impl Step<'_> {
         self.state.usage.object(Sign::Plus, &object.kind, &self.state.slots);
         if let ObjectName::Calendar(key) = &name {
             let users = self.state.calendar_users.get(key).into_iter().flatten();
-            self.state.stale.extend(users);
+            self.state.outdated.extend(users);
         }
         self.state.object_ids.insert(name, id);
         if matches!(object.kind, ObjectKind::Token(_)) {
@@ -148,7 +148,7 @@ impl Step<'_> {
     }
 
     /// Moves the next instants of schedules whose calendars changed.
-    pub(crate) fn retime_stale(&mut self, retimed: Vec<Retimed>) -> Outcome {
+    pub(crate) fn retime_outdated(&mut self, retimed: Vec<Retimed>) -> Outcome {
         let mut moved = 0;
         for retimed in retimed {
             let id = retimed.schedule;
@@ -156,7 +156,7 @@ impl Step<'_> {
             let schedule = &slot.schedule;
             let fits = schedule.generation == retimed.generation
                 && !schedule.is_deleted()
-                && self.state.stale.contains(&id)
+                && self.state.outdated.contains(&id)
                 && self.state.calendars_revision(id) == retimed.calendars
                 && retimed.next_fire_at.is_none_or(|next| next > schedule.watermark);
             if !fits {
@@ -171,9 +171,9 @@ impl Step<'_> {
             if schedule.rare().occurrences != retimed.occurrences {
                 schedule.change_rare(|rare| rare.occurrences = retimed.occurrences);
             }
-            self.state.stale.remove(&id);
+            self.state.outdated.remove(&id);
             // A schedule that deletes itself may have waited for this.
-            self.settle(id);
+            self.reconcile(id);
         }
         Outcome::Retimed(moved)
     }
@@ -322,13 +322,13 @@ impl State {
     }
 
     /// Schedules whose calendars changed since their next instant was computed.
-    pub fn stale(&self) -> impl Iterator<Item = ScheduleId> + '_ {
-        self.stale.iter().copied()
+    pub fn outdated(&self) -> impl Iterator<Item = ScheduleId> + '_ {
+        self.outdated.iter().copied()
     }
 
-    /// Reports whether a schedule is one of [`State::stale`].
-    pub fn is_stale(&self, id: ScheduleId) -> bool {
-        self.stale.contains(&id)
+    /// Reports whether a schedule is one of [`State::outdated`].
+    pub fn is_outdated(&self, id: ScheduleId) -> bool {
+        self.outdated.contains(&id)
     }
 
     /// A calendar, with the instant of its last change.

@@ -110,10 +110,10 @@ impl Step<'_> {
         for run in self.state.active_runs(id).map(|run| run.id).collect::<Vec<_>>() {
             if self.state.takes_current_definition(&self.state.runs[&run]) {
                 self.state.unwatch_deadline(run);
-                self.state.leave_place(run);
+                self.state.leave_lane(run);
                 self.state.annotate(run, |run| run.generation = generation);
                 self.touch_run(run);
-                self.state.take_place(run);
+                self.state.enter_lane(run);
                 self.state.watch_deadline(run);
             }
         }

@@ -26,7 +26,7 @@ impl Step<'_> {
             self.set_ownership(id, Some(Arc::clone(if is_item { &of_item } else { &retired })));
             self.move_next(id, None);
             self.renew_lineage(id);
-            self.settle(id);
+            self.reconcile(id);
         }
     }
 
@@ -108,7 +108,7 @@ impl Step<'_> {
             self.state.watch_calendars(id);
         }
         self.renew_lineage(id);
-        self.settle(id);
+        self.reconcile(id);
     }
 
     /// Books the window of a returned item as missed, because downstream runs have not waited for it (STALE-1).
@@ -130,7 +130,7 @@ impl Step<'_> {
         }
         let group = self.state.declared(id);
         for id in self.state.with_items(schedule).map(|it| it.id).collect::<Vec<_>>() {
-            self.retire_item(id);
+            self.delete_and_forget(id);
         }
         if group != id {
             self.note_departed(group, &[id]);

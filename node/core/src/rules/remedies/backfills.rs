@@ -142,15 +142,15 @@ impl Step<'_> {
         let schedule = backfill.schedule;
         self.state.advancing.remove(&id);
         // A schedule that deletes itself may have waited for this backfill.
-        self.settle(schedule);
+        self.reconcile(schedule);
     }
 
     pub(crate) fn add_backfill_row(&mut self, id: BackfillId, window: Window) {
         let schedule = self.insert_backfill_row(id, window);
-        self.settle(schedule);
+        self.reconcile(schedule);
     }
 
-    /// Gives the schedule, which the caller settles.
+    /// Gives the schedule, which the caller reconciles.
     pub(super) fn insert_backfill_row(&mut self, id: BackfillId, window: Window) -> ScheduleId {
         let backfill = self.backfill_mut(id);
         backfill.cursor = window.end;
@@ -161,7 +161,7 @@ impl Step<'_> {
             Run::due(run, &self.state.slots[&schedule].schedule, window.end, Trigger::Backfill(id), self.now);
         let rare = Rare { actor, ..Rare::default() }.into();
         self.add_row(Run { rare, window_start_at: window.start, ..due });
-        self.state.take_place(run);
+        self.state.enter_lane(run);
         self.state.advancing.remove(&id);
         schedule
     }
@@ -183,7 +183,7 @@ impl Step<'_> {
             if let (BackfillVerb::Cancel, Some(waiting)) = (verb, waiting) {
                 self.end_waiting(waiting, &RunEvent::Cancel(Reason::BackfillCancelled));
             }
-            self.settle(schedule);
+            self.reconcile(schedule);
         }
         let object = self.state.objects[&ObjectId(id.0)].clone();
         Ok(Outcome::Object(Box::new(object)))

@@ -93,7 +93,7 @@ impl Step<'_> {
         if target.resumes {
             self.lift_automatic_holds(id);
         }
-        self.settle(id);
+        self.reconcile(id);
     }
 
     /// Ends Belfry's own pause, unless a run is UNKNOWN. Instants without a row need none first, because that pause excuses nothing.
@@ -180,11 +180,11 @@ impl Step<'_> {
             let run = self.state.next_run_id();
             row.rare.change(|rare| rare.resolution = Some(Box::new(asked.clone())));
             self.add_row(Run { id: run, generation: target.generation, ..row });
-            self.state.take_place(run);
+            self.state.enter_lane(run);
             self.continue_chain(run);
             self.end_waiting(run, &RunEvent::Resolve(Resolution::Succeeded));
         }
-        self.settle(id);
+        self.reconcile(id);
     }
 
     /// Adds windows to the open repair of a schedule, or begins one.

@@ -58,10 +58,10 @@ impl Step<'_> {
                 scheduled_at: end,
                 ..last.clone()
             });
-            self.state.take_place(id);
+            self.state.enter_lane(id);
         }
         self.continue_chain(id);
-        self.settle(schedule);
+        self.reconcile(schedule);
         Outcome::Run(Box::new(self.state.runs[&id].clone()))
     }
 }

@@ -153,7 +153,7 @@ impl Step<'_> {
         self.state.watch_calendars(id);
         self.state.watch_links(id);
         self.renew_lineage(id);
-        self.settle(id);
+        self.reconcile(id);
         Ok(self.state.schedule_outcome(id))
     }
 
@@ -190,7 +190,7 @@ impl Step<'_> {
         }
     }
 
-    /// Moves the next instant. The caller settles the schedule, because runs may begin once it is not behind
+    /// Moves the next instant. The caller reconciles the schedule, because runs may begin once it is not behind
     /// any more.
     pub(crate) fn move_next(&mut self, id: ScheduleId, next: Option<UnixMillis>) {
         self.state.touch(BlockId::of_schedule(id));
@@ -217,7 +217,7 @@ impl Step<'_> {
         self.state.is_not_named(id, &[])?;
         self.state.may_delete(id, dismiss)?;
         self.end_timing(id);
-        Ok(self.retire(id))
+        Ok(self.mark_deleted(id))
     }
 
     /// Refuses to delete a schedule whose instants still lack their rows.
@@ -247,7 +247,7 @@ impl Step<'_> {
     }
 
     /// Deletes a schedule. Runs that wait become CANCELLED, and runs that are running end as they end.
-    pub(crate) fn retire(&mut self, id: ScheduleId) -> Outcome {
+    pub(crate) fn mark_deleted(&mut self, id: ScheduleId) -> Outcome {
         let now = self.now;
         self.unwatch_links(id);
         let slot = self.state.slot_mut(id);
@@ -274,9 +274,9 @@ impl Step<'_> {
                 cancelled += 1;
             }
         }
-        self.state.forget_retired(id);
+        self.state.forget_former_definitions(id);
         self.keep_judgements(id, Vec::new());
-        self.rename(id, &[Window::ALL], Kind::dismissed);
+        self.rebook(id, &[Window::ALL], Kind::dismissed);
         let schedule = Box::new(self.schedule_mut(id).clone());
         self.state.deleted.insert((key, id));
         self.tell_of_deleted(id);
@@ -286,7 +286,7 @@ impl Step<'_> {
     /// Goes on after the last run of a timing that names no next instant. A fixed delay begins to count; a
     /// schedule that is over may delete itself, once nothing else of it runs.
     pub(crate) fn after_last_run(&mut self, id: ScheduleId, ended_at: UnixMillis) {
-        if self.state.stale.contains(&id) {
+        if self.state.outdated.contains(&id) {
             // The calendars changed: there may be a next instant.
             return;
         }
@@ -312,7 +312,7 @@ impl Step<'_> {
         let is_idle = !self.state.slots[&id].is_active() && self.state.open_backfill(id).is_none();
         let is_in_chain = || self.state.goes_on(schedule) || self.state.dependents(id).next().is_some();
         if deletes_itself && is_idle && !is_in_chain() && self.state.is_done(id) {
-            self.retire(id);
+            self.mark_deleted(id);
             self.leaving.push(id);
         }
     }
@@ -328,7 +328,7 @@ impl Step<'_> {
     pub(crate) fn caught_up(&self, id: ScheduleId) -> Result<(), Rejection> {
         let schedule = &self.state.slots[&id].schedule;
         if self.state.next_instant(schedule).is_some_and(|next| next <= self.now)
-            || self.state.stale.contains(&id)
+            || self.state.outdated.contains(&id)
         {
             return Err(Rejection::NotCaughtUp { key: schedule.key.clone() });
         }

@@ -28,7 +28,7 @@ impl Step<'_> {
         let pause = self.may_pause(id, hold)?;
         self.set_pause(id, Some(pause));
         self.schedule_mut(id);
-        self.settle(id);
+        self.reconcile(id);
         Ok(self.state.schedule_outcome(id))
     }
 
@@ -72,7 +72,7 @@ impl Step<'_> {
             self.resume_by_rows(id, &pause, missed, actor)?;
         }
         self.schedule_mut(id);
-        self.settle(id);
+        self.reconcile(id);
         Ok(self.state.schedule_outcome(id))
     }
 
@@ -144,7 +144,7 @@ impl Step<'_> {
         let stored = self.state.slots[&id].schedule.coverage().into_iter().flat_map(|all| &all.stretches);
         let stored = stored.filter(|span| is_wanted(span.kind)).filter_map(|span| span.ending_in(inside));
         let windows: Vec<_> = stored.map(|span| span.window()).collect();
-        self.rename(id, &windows, |kind| {
+        self.rebook(id, &windows, |kind| {
             Some(if is_skipped(kind) { Kind::Missed } else { Kind::BlurredOwing })
         });
         self.owe_downstream(id, &windows);
@@ -183,12 +183,12 @@ impl Step<'_> {
             let until = slot.schedule.pause.as_ref().and_then(|pause| pause.until);
             let over = until.is_some_and(|until| {
                 let has_rows = self.state.next_instant(&slot.schedule).is_none_or(|next| next >= until);
-                until <= self.now && has_rows && !self.state.stale.contains(&id)
+                until <= self.now && has_rows && !self.state.outdated.contains(&id)
             });
             if over {
                 self.set_pause(id, None);
                 self.schedule_mut(id);
-                self.settle(id);
+                self.reconcile(id);
                 ended += 1;
             }
         }

@@ -34,13 +34,13 @@ impl State {
     }
 
     /// Puts a run that is not over into its lane.
-    pub(crate) fn take_place(&mut self, id: RunId) {
+    pub(crate) fn enter_lane(&mut self, id: RunId) {
         let run = &self.runs[&id];
         self.slots.get_mut(&run.schedule).expect("every row has its schedule").enter(run);
     }
 
     /// Takes a run out of every lane.
-    pub(crate) fn leave_place(&mut self, id: RunId) {
+    pub(crate) fn leave_lane(&mut self, id: RunId) {
         if self.slot_mut(self.runs[&id].schedule).leave(id) {
             self.ready.remove(&id);
         }
@@ -170,9 +170,9 @@ impl State {
             self.calendar_users.entry(key).or_default().insert(id);
         }
         if self.calendars_revision(id) == self.slots[&id].schedule.timed_with {
-            self.stale.remove(&id);
+            self.outdated.remove(&id);
         } else {
-            self.stale.insert(id);
+            self.outdated.insert(id);
         }
     }
 
@@ -187,7 +187,7 @@ impl State {
                 }
             }
         }
-        self.stale.remove(&id);
+        self.outdated.remove(&id);
     }
 
     /// The newest revision of the calendars that a schedule uses; 0 if it uses none.

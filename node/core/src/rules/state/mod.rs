@@ -87,7 +87,7 @@ pub struct State {
     /// The facts that each follower takes from its leaders.
     pub(crate) lineages: BTreeMap<ScheduleId, Lineage>,
     /// Schedules whose calendars changed since their next instant was computed.
-    pub(crate) stale: BTreeSet<ScheduleId>,
+    pub(crate) outdated: BTreeSet<ScheduleId>,
     pub(crate) backfills: BTreeSet<(ScheduleId, BackfillId)>,
     /// Backfills that want their next instant.
     pub(crate) advancing: BTreeSet<BackfillId>,

@@ -103,7 +103,7 @@ impl State {
         }
         if skip_until.is_some() {
             tally.paused_backfills = step.pause_backfills();
-            step.blur_accounts();
+            step.blur_coverage();
             tally.not_run = step.end_waiting_runs();
         }
         step.follow_chains(&mut FireTally::default());
@@ -140,7 +140,7 @@ impl Step<'_> {
     }
 
     /// RESTORE-1. A debt stays a debt, and no remedy runs it unasked.
-    fn blur_accounts(&mut self) {
+    fn blur_coverage(&mut self) {
         for id in self.state.slots.keys().collect::<Vec<_>>() {
             // A person has asked for the periods that an open backfill has ahead.
             if let Some(backfill) = self.state.open_backfill(id).and_then(|open| self.state.backfill(open)) {
@@ -148,9 +148,9 @@ impl Step<'_> {
                 let ahead = periods.ending_in(Window::of_range(backfill.cursor.next(), backfill.until_at));
                 let wanted: Vec<_> =
                     ahead.filter(|span| scope.takes(span.kind)).map(|span| span.window()).collect();
-                self.rename(id, &wanted, |_| Some(Kind::BlurredOwing));
+                self.rebook(id, &wanted, |_| Some(Kind::BlurredOwing));
             }
-            self.rename(id, &[Window::ALL], |kind| match kind {
+            self.rebook(id, &[Window::ALL], |kind| match kind {
                 Kind::Failed | Kind::Missed => Some(Kind::BlurredOwing),
                 Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Upstream => {
                     Some(Kind::Blurred)
@@ -177,7 +177,7 @@ impl Step<'_> {
         }
         begun.into_iter().for_each(|schedule| self.count_begun(schedule));
         for schedule in self.state.slots.keys().collect::<Vec<_>>() {
-            self.settle(schedule);
+            self.reconcile(schedule);
         }
         waiting.len() as u64
     }

@@ -174,7 +174,7 @@ impl State {
         let (is_due, is_over) = (matches!(run.state, RunState::Due { .. }), run.state.ended_at().is_some());
         self.insert_run(run);
         if !is_over {
-            self.take_place(id);
+            self.enter_lane(id);
         }
         if is_due {
             self.watch_deadline(id);

@@ -34,12 +34,12 @@ struct Turn {
 impl Step<'_> {
     /// Draws the consequences of a change of a schedule or its runs: other runs may begin, a fixed delay may
     /// count, and a schedule that is over may delete itself.
-    pub(crate) fn settle(&mut self, schedule: ScheduleId) {
-        self.settle_after(schedule, self.now);
+    pub(crate) fn reconcile(&mut self, schedule: ScheduleId) {
+        self.reconcile_after(schedule, self.now);
     }
 
     /// Draws the consequences of an attempt that ended at `ended_at`. A fixed delay counts from then on.
-    pub(crate) fn settle_after(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
+    pub(crate) fn reconcile_after(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
         let slot = &self.state.slots[&schedule];
         let declared = &slot.schedule;
         if self.state.is_plain(declared) {
@@ -53,11 +53,11 @@ impl Step<'_> {
         if declared.definition.chain.is_some() || !declared.rare().judgements.is_empty() {
             self.judge_anew(schedule);
         }
-        self.settle_judged(schedule, ended_at);
+        self.reconcile_judged(schedule, ended_at);
     }
 
-    /// Settles a schedule whose guard has decided. A step for a further feature needs its line in [`State::is_plain`].
-    pub(crate) fn settle_judged(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
+    /// Reconciles a schedule whose guard has decided. A step for a further feature needs its line in [`State::is_plain`].
+    pub(crate) fn reconcile_judged(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
         if self.state.open_repair(schedule).is_some() {
             self.advance_repair(schedule);
         }
@@ -74,7 +74,7 @@ impl Step<'_> {
         let is_idle = !slot.is_active() || self.state.counts_delay(schedule, &slot.schedule.definition);
         let is_over = slot.schedule.next_fire_at.is_none() && rare.deleted_at.is_none() && is_idle;
         if !rare.retired.is_empty() {
-            self.state.forget_retired(schedule);
+            self.state.forget_former_definitions(schedule);
         }
         if is_over {
             self.after_last_run(schedule, ended_at);
@@ -160,7 +160,7 @@ fn held_back(slot: &Slot, free: usize) -> Option<Reason> {
 }
 
 impl State {
-    /// Reports whether a schedule uses no feature that has a step of its own in [`Step::settle_judged`].
+    /// Reports whether a schedule uses no feature that has a step of its own in [`Step::reconcile_judged`].
     fn is_plain(&self, schedule: &Schedule) -> bool {
         let definition = &schedule.definition;
         !schedule.has_rare()
@@ -321,7 +321,7 @@ impl State {
     }
 
     /// Forgets the older definitions that no open or waiting run was made from.
-    pub(crate) fn forget_retired(&mut self, schedule: ScheduleId) {
+    pub(crate) fn forget_former_definitions(&mut self, schedule: ScheduleId) {
         let slot = &self.slots[&schedule];
         if slot.schedule.rare().retired.is_empty() {
             return;

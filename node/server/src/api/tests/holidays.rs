@@ -49,7 +49,9 @@ impl Office {
 
     async fn rest(&self) {
         let now = self.0.clock.now();
-        self.0.until(|state| state.stale().next().is_none() && state.due().until(now).next().is_none()).await;
+        self.0
+            .until(|state| state.outdated().next().is_none() && state.due().until(now).next().is_none())
+            .await;
     }
 
     async fn go_to(&self, time: &str) {

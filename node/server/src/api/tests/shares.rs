@@ -139,7 +139,7 @@ async fn schedules_with_costly_timings_fire_beside_the_ticker() {
         create_costly(&alone, &format!("s{number}"), pb::Timing { calendars, ..costly(number) }).await;
     }
     close(&alone, "2026-11-23T00:45", "2026-11-23T01:15").await;
-    alone.until(|state| state.stale().next().is_none()).await;
+    alone.until(|state| state.outdated().next().is_none()).await;
 
     let alone = alone.be_away_for(4 * HOUR).await;
     alone.until(|state| state.due().until(UnixMillis(NOW.0 + 4 * HOUR)).next().is_none()).await;

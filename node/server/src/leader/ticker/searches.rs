@@ -19,7 +19,7 @@ use belfry_core::{Generation, ScheduleId};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{DueSchedule, Effort, LeftOut, RETRY_AFTER, Shared, StaleSchedule};
+use super::{DueSchedule, Effort, LeftOut, OutdatedSchedule, RETRY_AFTER, Shared};
 use crate::shares::pace;
 
 /// Time after which a namespace begins no further search in its turn.
@@ -30,7 +30,7 @@ const TURN_MAX: usize = 1024;
 /// A schedule that the ticker has handed over.
 pub(super) enum Search {
     Due(DueSchedule),
-    Stale(StaleSchedule),
+    Outdated(OutdatedSchedule),
 }
 
 type Key = (ScheduleId, Generation);
@@ -51,7 +51,7 @@ pub(in crate::leader) struct Searcher {
 #[derive(Default)]
 struct Queue {
     due: VecDeque<DueSchedule>,
-    stale: VecDeque<StaleSchedule>,
+    outdated: VecDeque<OutdatedSchedule>,
 }
 
 pub(in crate::leader) fn open() -> (Handover, Searcher) {
@@ -63,7 +63,7 @@ impl Search {
     pub(super) fn key(&self) -> Key {
         match self {
             Self::Due(due) => (due.id, due.generation),
-            Self::Stale(stale) => (stale.id, stale.generation),
+            Self::Outdated(outdated) => (outdated.id, outdated.generation),
         }
     }
 }
@@ -85,7 +85,7 @@ impl Searcher {
                 continue;
             };
             self.take_turn(&shared, &mut queue).await;
-            if !queue.due.is_empty() || !queue.stale.is_empty() {
+            if !queue.due.is_empty() || !queue.outdated.is_empty() {
                 self.queues.insert(namespace.clone(), queue);
             }
             last = namespace;
@@ -97,31 +97,31 @@ impl Searcher {
         let queue = self.queues.entry(of.unwrap_or_default()).or_default();
         match search {
             Search::Due(due) => queue.due.push_back(due),
-            Search::Stale(stale) => queue.stale.push_back(stale),
+            Search::Outdated(outdated) => queue.outdated.push_back(outdated),
         }
     }
 
     async fn take_turn(&self, shared: &Shared, queue: &mut Queue) {
         let (now, begun_at, mut faulty) = (shared.clock.now(), Instant::now(), LeftOut::new());
         let due: Vec<_> = queue.due.drain(..queue.due.len().min(TURN_MAX)).collect();
-        let stale: Vec<_> = queue.stale.drain(..queue.stale.len().min(TURN_MAX)).collect();
+        let outdated: Vec<_> = queue.outdated.drain(..queue.outdated.len().min(TURN_MAX)).collect();
         let mut done: Vec<Key> = due.iter().map(|it| (it.id, it.generation)).collect();
-        done.extend(stale.iter().map(|it| (it.id, it.generation)));
+        done.extend(outdated.iter().map(|it| (it.id, it.generation)));
         let (timings, batch_max) = (&shared.timings, shared.limits.fire_batch_max);
         let effort = || Effort::Until(Instant::now() + TURN);
-        let ((groups, due), (retimed, stale)) = pace::aside(|| {
+        let ((groups, due), (retimed, outdated)) = pace::aside(|| {
             let fired = super::compute(timings, due, now, (batch_max, effort()), &mut faulty);
-            (fired, super::retime(timings, stale, now, effort(), &mut faulty))
+            (fired, super::retime(timings, outdated, now, effort(), &mut faulty))
         });
         let rested_at = Instant::now() + begun_at.elapsed();
         super::tell(shared, &mut faulty);
         // Faulty schedules never go back, so the ticker leaves them out until they are edited.
         let mut kept = faulty;
         kept.extend(due.iter().map(|it| ((it.id, it.generation), None)));
-        kept.extend(stale.iter().map(|it| ((it.id, it.generation), None)));
+        kept.extend(outdated.iter().map(|it| ((it.id, it.generation), None)));
         done.retain(|key| !kept.contains_key(key));
         due.into_iter().rev().for_each(|due| queue.due.push_front(due));
-        stale.into_iter().rev().for_each(|stale| queue.stale.push_front(stale));
+        outdated.into_iter().rev().for_each(|outdated| queue.outdated.push_front(outdated));
         if !(super::propose(shared, now, groups).await && super::propose_retimed(shared, now, retimed).await)
         {
             sleep(RETRY_AFTER).await;
