@@ -26,10 +26,9 @@ use crate::data::schedule::Hold;
 use state::Step;
 
 pub use chains::LeftOut;
-pub use coverage::UNKNOWN_KEPT_MAX;
 pub use firing::{MANUAL_WAITING_MAX, Merges, Standing, first_instant, wanted_at};
 pub use items::ItemChanges;
-pub use ledger::starts_at;
+pub use ledger::{UNKNOWN_KEPT_MAX, starts_at};
 pub use remedies::Repeats;
 pub use state::{COUNTER_GAP, LATE_AFTER_MS, Restoration, RestoreTally, State, counter_after_restore};
 

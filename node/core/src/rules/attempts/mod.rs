@@ -1,5 +1,7 @@
 //! Attempts.
 
+mod begins;
+mod completions;
 mod durations;
 mod endings;
 mod late_ends;

@@ -30,7 +30,7 @@ const EARLIER_UNKNOWN: &str = "an earlier attempt may have done the work; this o
 
 impl Step<'_> {
     /// Turns a completion into the one that the ledger takes. A blocked try becomes a hand-back, or the end of its attempt.
-    pub(crate) fn interpret(&self, run: &Run, ended_at: UnixMillis, completion: &mut Completion) {
+    pub(super) fn interpret(&self, run: &Run, ended_at: UnixMillis, completion: &mut Completion) {
         let report = &mut completion.report;
         match (completion.result, &run.state) {
             (AttemptResult::Blocked | AttemptResult::BlockedHere, RunState::Running(lease)) => {

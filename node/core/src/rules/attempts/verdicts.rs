@@ -2,11 +2,10 @@
 
 use crate::data::command::{Effect, Outcome, Rejection};
 use crate::data::feature::Feature;
-use crate::data::ids::{RunId, ScheduleId};
-use crate::data::run::{Cancellation, Reason, Resolution, RunEvent, RunState, Series, Verdict};
-use crate::data::schedule::BELFRY;
+use crate::data::ids::RunId;
+use crate::data::run::{Cancellation, Reason, Resolution, RunEvent, RunState, Verdict};
 use crate::rules::Step;
-use crate::rules::attempts::leases::unknown_since;
+use crate::rules::attempts::completions::unknown_since;
 
 impl Step<'_> {
     /// Ends a run that waits, or asks the executor of a running one to end it. A run that is over stays as it
@@ -17,19 +16,6 @@ impl Step<'_> {
         self.cancel(id, Cancellation { cause: Reason::CancelRequested, verdict });
         self.reconcile(schedule);
         Ok(Outcome::Run(Box::new(self.state.runs[&id].clone())))
-    }
-
-    /// CANCEL_RUNNING: open runs of the timing make way for a newer instant.
-    pub(crate) fn cancel_open(&mut self, schedule: ScheduleId) {
-        let of_timing = |id: &RunId| self.state.runs[id].series() == Series::Timing;
-        let lanes = self.state.slots[&schedule].lanes();
-        let open: Vec<_> = lanes.open.iter().copied().filter(of_timing).collect();
-        drop(lanes);
-        for id in open {
-            let reason = "a newer instant took its place (CANCEL_RUNNING)".into();
-            let verdict = Verdict { actor: BELFRY.into(), reason, at: self.now };
-            self.cancel(id, Cancellation { cause: Reason::Replaced, verdict });
-        }
     }
 
     /// Cancels a run. The caller reconciles the schedule.

@@ -15,7 +15,7 @@ use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Run, RunState, Trigger};
 use crate::data::schedule::Schedule;
 use crate::rules::State;
-use crate::rules::chains::guard::linked_to;
+use crate::rules::chains::links::linked_to;
 
 /// Number of downstream schedules whose backfills make a debt press. The backfill of a further one is reported once
 /// its run is overdue.

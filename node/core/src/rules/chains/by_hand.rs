@@ -6,10 +6,10 @@
 //! - MANUAL-1: a trigger and the repeats of its failed runs let each schedule downstream succeed at most once. A
 //!   scheduled run that they release counts as that run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::data::chain::{Obstacle, Wait, When};
-use crate::data::command::Action;
+use crate::data::command::{Action, Outcome, Rejection, TriggerOverlap};
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::params::{Param, Values};
@@ -82,7 +82,7 @@ impl Step<'_> {
     }
 
     /// Reconciles the schedule of a new extra run. The caller has not asked for that schedule by name, so its pause holds.
-    pub(super) fn reconcile_extra(&mut self, run: RunId) {
+    fn reconcile_extra(&mut self, run: RunId) {
         let schedule = self.state.runs[&run].schedule;
         if self.state.slots[&schedule].schedule.pause.is_some() {
             self.end_waiting(run, &RunEvent::Skip(Reason::Paused));
@@ -130,6 +130,57 @@ impl Step<'_> {
             self.hold(extra, Reason::After);
             self.end_waiting(extra, &RunEvent::Merge(scheduled));
             waits.remove(&extra);
+        }
+    }
+
+    /// Carries out a trigger or a backfill for a schedule and all that is downstream of it, or for none of them.
+    pub(crate) fn act_downstream(&mut self, action: Action) -> Result<Outcome, Rejection> {
+        let followers = self.state.downstream_of(&action)?;
+        let request = match &action {
+            Action::CreateBackfill { request, .. } => Some(request.clone()),
+            _trigger => None,
+        };
+        let now = self.now;
+        if let Action::TriggerSchedule { key, .. } = &action
+            && self.state.has(Feature::ManualChains)
+        {
+            // All runs get one nominal time, by which they find each other.
+            let head = self.state.find(key)?;
+            let all = || followers.keys().chain([&head]);
+            while all().any(|id| self.state.run_at(*id, self.now, Series::Manual).is_some()) {
+                self.now = self.now.next();
+            }
+        }
+        let outcome = self.act(action);
+        self.now = now;
+        let outcome = outcome?;
+        if let Outcome::Run(first) = &outcome {
+            self.trigger_followers(first, &followers);
+        } else if let Some(request) = request {
+            followers.into_keys().for_each(|id| drop(self.add_backfill(id, request.clone())));
+        }
+        Ok(outcome)
+    }
+
+    fn trigger_followers(&mut self, first: &Run, followers: &BTreeMap<ScheduleId, Values>) {
+        let mut runs = BTreeMap::from([(first.schedule, first.id)]);
+        for (id, values) in followers {
+            // PARAMS-2: work that follows a dry run serves no period either.
+            let declared = &self.state.slots[id].schedule.definition.params;
+            let values = if first.has_own_values() { values.as_own(declared) } else { values.clone() };
+            let run =
+                self.add_manual(first.nominal_at, *id, Trigger::Manual, first.rare.actor.clone(), values);
+            runs.insert(*id, run);
+        }
+        for id in followers.keys() {
+            let (state, run) = (&*self.state, runs[id]);
+            let schedule = &state.slots[id].schedule;
+            let awaited = state.named_by(schedule).filter_map(|(other, _)| runs.get(&other.id));
+            let notes = awaited.map(|it| ((run, state.runs[it].schedule), state.runs[it].nominal_at));
+            let notes: Vec<_> = notes.collect();
+            self.state.change_coverage(*id, |coverage| coverage.awaited.extend(notes));
+            self.state.watch_deadline(run);
+            self.reconcile_extra(run);
         }
     }
 }
@@ -330,6 +381,31 @@ impl State {
             && head.definition.timing.allows_never
             && head.next_fire_at.is_none()
             && !head.is_exhausted()
+    }
+
+    /// The followers that a trigger or a backfill takes along, each with those of the given values that it declares.
+    /// An error if one of them cannot take part.
+    pub fn downstream_of(&self, action: &Action) -> Result<BTreeMap<ScheduleId, Values>, Rejection> {
+        let (Action::TriggerSchedule { key, .. } | Action::CreateBackfill { key, .. }) = action else {
+            return Err(Rejection::Malformed { why: "only triggers and backfills go downstream" });
+        };
+        let (head, mut followers) = (self.find(key)?, BTreeMap::new());
+        self.goes_downstream(head)?;
+        for id in self.taken_along(head, action) {
+            self.goes_downstream(id)?;
+            let Schedule { key, definition, .. } = &self.slots[&id].schedule;
+            let mut given = BTreeMap::new();
+            if let Action::CreateBackfill { request, .. } = action {
+                self.backfill_possible(id, request.mode, request.from_at, request.until_at)?;
+            } else if let Action::TriggerSchedule { params, .. } = action {
+                self.has_room_for_trigger(id, TriggerOverlap::Wait)?;
+                given.clone_from(params);
+                given.retain(|name, _| definition.params.iter().any(|param| param.name == *name));
+            }
+            let values = Values::resolve(&definition.params, &given);
+            followers.insert(id, values.map_err(|error| Rejection::Params { key: key.clone(), error })?);
+        }
+        Ok(followers)
     }
 }
 

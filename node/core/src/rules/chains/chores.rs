@@ -4,7 +4,6 @@ use arcstr::ArcStr;
 
 use crate::data::chores::{Chore, Chores, Duty};
 use crate::data::command::{Action, Changes, FireTally, Outcome, Rejection};
-use crate::data::coverage::Window;
 use crate::data::feature::Feature;
 use crate::data::ids::ScheduleId;
 use crate::data::schedule::Schedule;
@@ -35,21 +34,6 @@ impl Step<'_> {
     /// Notes a chore, which is queued at the end of the command.
     pub(crate) fn cause(&mut self, schedule: ScheduleId, duty: Duty) {
         self.caused.insert(Chore { schedule, duty });
-    }
-
-    /// Passes an instant on to the followers of a schedule (AFTER-3). They get their rows now if the batch has room, so
-    /// that this command can fire the next instant, too.
-    pub(crate) fn fire_followers(&mut self, head: ScheduleId, window: Window, tally: &mut FireTally) {
-        if !self.state.has(Feature::Chores) {
-            return self.fire_followers_at_once(head, window, tally);
-        }
-        if self.state.followers(head).next().is_some() {
-            self.enqueue(Chore { schedule: head, duty: Duty::Fire { head, window } });
-            let namespace = self.state.slots[&head].schedule.key.namespace.clone();
-            if self.tended.contains(&namespace) {
-                self.work_off(&namespace, tally);
-            }
-        }
     }
 
     /// Judges the runs that wait for what this command has changed, as far as its batch goes (AFTER-2).
@@ -95,7 +79,7 @@ impl Step<'_> {
         std::mem::take(&mut self.caused).into_iter().for_each(|chore| self.enqueue(chore));
     }
 
-    fn enqueue(&mut self, chore: Chore) {
+    pub(super) fn enqueue(&mut self, chore: Chore) {
         let Some(schedule) = self.state.schedule(chore.schedule) else { return };
         let namespace = schedule.key.namespace.clone();
         if self.state.chores().count_in(&namespace) == 0 {
@@ -105,7 +89,7 @@ impl Step<'_> {
     }
 
     /// Does the chores of a namespace until none is left or the budget is spent (CHORE-1).
-    fn work_off(&mut self, namespace: &ArcStr, tally: &mut FireTally) {
+    pub(super) fn work_off(&mut self, namespace: &ArcStr, tally: &mut FireTally) {
         while self.budget > 0
             && let Some(chore) = self.state.totals_mut().chores.pop(namespace)
         {
@@ -178,6 +162,14 @@ impl Step<'_> {
     fn chained_items(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
         let schedule = &self.state.slots[&id].schedule;
         schedule.definition.chain.iter().flat_map(|_| self.state.items_under(schedule)).map(|item| item.id)
+    }
+
+    /// Has the dependents of a schedule judged, after a change that watchers do not hear of.
+    pub(crate) fn wake_dependents(&mut self, id: ScheduleId) {
+        let id = self.state.declared(id);
+        if self.state.is_named(id) {
+            self.cause(id, Duty::Wake);
+        }
     }
 }
 

@@ -1,16 +1,17 @@
-//! The guard of a chain, and its other readers. The invariants are those of [`crate::chain`].
+//! The guard of a chain: it decides whether a run may begin, waits or is skipped.
+//!
+//! - Upholds AFTER-1.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 
 use crate::data::chain::{Judgement, Obstacle, Ruling, Wait, When};
 use crate::data::coverage::{Kind, Periods, Window};
-use crate::data::definition::Owes;
 use crate::data::feature::Feature;
-use crate::data::ids::{ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Reason, Run, RunState, Trigger};
 use crate::data::schedule::Schedule;
 use crate::rules::State;
+use crate::rules::chains::links::{both_owe_latest, needs_each_period};
 
 /// Number of rows among which to look for one near an instant. The others are triggers and remedies.
 pub(crate) const NEAR_MAX: usize = 256;
@@ -254,30 +255,7 @@ fn was_retired_before(item: &Schedule, input: Window) -> bool {
     item.is_retired() && item.handed_until <= input.start
 }
 
-/// Reports whether a link between two schedules is lenient: it reads only the newest moment.
-pub(crate) fn both_owe_latest(one: &Schedule, other: &Schedule) -> bool {
-    [one, other].iter().all(|it| it.definition.liveness.owes == Owes::Latest)
-}
-
-/// Reports whether a link of a schedule waits for every upstream period, whatever the upstream schedule owes.
-pub(super) fn needs_each_period(downstream: &Schedule, when: When) -> bool {
-    when == When::Succeeded && downstream.definition.liveness.owes == Owes::Each
-}
-
-/// The downstream schedules that an index of links has for a schedule, in order of creation.
-pub(super) fn linked_to(
-    links: &BTreeSet<(ScheduleId, ScheduleId)>,
-    id: ScheduleId,
-) -> impl Iterator<Item = ScheduleId> {
-    links.range((id, ScheduleId(0))..=(id, ScheduleId(u64::MAX))).map(|(_, downstream)| *downstream)
-}
-
 impl State {
-    /// Reports whether a downstream schedule waits for each period of a schedule or item.
-    pub fn has_strict_dependents(&self, id: ScheduleId) -> bool {
-        linked_to(&self.strict_links, self.declared(id)).next().is_some()
-    }
-
     /// The items of a schedule, without those that were retired before some time.
     pub(super) fn items_for<'a>(
         &'a self,
@@ -307,12 +285,6 @@ impl State {
         })
     }
 
-    /// The schedules that a schedule names, in its order.
-    pub fn named_by<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = (&'a Schedule, When)> {
-        let links = schedule.definition.links().iter().filter(|_| !schedule.is_deleted());
-        links.filter_map(|link| Some((self.beside(&schedule.key, &link.schedule)?, link.when)))
-    }
-
     /// Reports whether the strict links of a schedule let a released run cover some earlier time, too (AFTER-1).
     pub(crate) fn may_cover(&self, id: ScheduleId, window: Window) -> bool {
         let schedule = &self.slots[&id].schedule;
@@ -324,16 +296,6 @@ impl State {
                 rulings.push(rule(other));
             }
             rulings.contains(&Ruling::Go) && !rulings.iter().any(|it| matches!(it, Ruling::Wait(_)))
-        })
-    }
-
-    /// The schedules that name a schedule, each with the result that it waits for.
-    pub(crate) fn links_to(&self, id: ScheduleId) -> impl Iterator<Item = (&Schedule, When)> {
-        self.dependents(id).flat_map(move |dependent| {
-            let upstream = &self.slots[&id].schedule;
-            let links =
-                dependent.definition.links().iter().filter(move |link| upstream.is_called(&link.schedule));
-            links.map(move |link| (dependent, link.when))
         })
     }
 
@@ -352,60 +314,6 @@ impl State {
             }
             self.periods_alone(item.id).spans(input).any(|span| span.kind == Kind::Served)
         })
-    }
-
-    /// The schedule of a name in the namespace of a key.
-    pub(crate) fn beside(&self, key: &ScheduleKey, name: &str) -> Option<&Schedule> {
-        match self.names.get_in(&key.namespace, name) {
-            Some(id) => self.schedule(id),
-            // It may be a former name. Only that search needs a key, which allocates.
-            None => self.schedule_named(&ScheduleKey::new(key.namespace.clone(), name)),
-        }
-    }
-
-    /// The schedules that name a schedule, in order of creation.
-    pub fn dependents(&self, id: ScheduleId) -> impl Iterator<Item = &Schedule> {
-        self.dependent_ids(id).map(|dependent| &self.slots[&dependent].schedule)
-    }
-
-    pub(crate) fn dependent_ids(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
-        linked_to(&self.dependents, id)
-    }
-
-    /// The schedules without a timing of their own that run after a schedule, directly or not, in order of creation.
-    pub fn downstream(&self, id: ScheduleId) -> BTreeSet<ScheduleId> {
-        self.reach(id, |_, dependent| dependent.definition.leader().is_some())
-    }
-
-    /// The schedules with a run that waits for a schedule, directly or not. The search stops when no step is left.
-    pub fn held_up_by(&self, id: ScheduleId, steps_left: &mut usize) -> BTreeSet<ScheduleId> {
-        self.reach(self.declared(id), |named, dependent| {
-            let mut step = || steps_left.checked_sub(1).map(|left| *steps_left = left).is_some();
-            let runs = self.with_items(dependent).flat_map(|it| self.active_runs(it.id));
-            step()
-                && runs
-                    .take(NEAR_MAX)
-                    .take_while(|_| step())
-                    .any(|run| self.waits_of(run).iter().any(|wait| self.declared(wait.schedule) == named))
-        })
-    }
-
-    /// The dependents of a schedule, and theirs, as far as each link passes a test.
-    pub(super) fn reach(
-        &self,
-        id: ScheduleId,
-        mut passes: impl FnMut(ScheduleId, &Schedule) -> bool,
-    ) -> BTreeSet<ScheduleId> {
-        let (mut found, mut next) = (BTreeSet::new(), vec![id]);
-        while let Some(named) = next.pop() {
-            for dependent in self.dependents(named) {
-                if !found.contains(&dependent.id) && passes(named, dependent) {
-                    found.insert(dependent.id);
-                    next.push(dependent.id);
-                }
-            }
-        }
-        found
     }
 
     /// The waits of a run for other schedules. Empty if none of them keeps it from beginning.
@@ -428,37 +336,5 @@ impl State {
             }
             _released_or_skipped => Vec::new(),
         }
-    }
-
-    /// Reports whether a run waits for other schedules, and needs no alert of its own for that.
-    pub fn is_waiting_well(&self, run: &Run) -> bool {
-        let waits = self.waits_of(run);
-        !waits.is_empty() && waits.iter().all(|wait| self.is_explained(wait))
-    }
-
-    /// Reports whether a wait ends by itself, or the awaited schedule raises an alert for it.
-    pub fn is_explained(&self, wait: &Wait) -> bool {
-        let other = &self.slots[&wait.schedule].schedule;
-        let is_paused = other.pause.as_ref().is_some_and(|pause| !pause.is_automatic());
-        match wait.obstacle {
-            Obstacle::NoRow | Obstacle::Backfill | Obstacle::Unknown => true,
-            Obstacle::Open(run) => !is_paused || self.is_running(run) || self.ready.contains(&run),
-            Obstacle::Debt { presses, .. } => {
-                let liveness = &other.definition.liveness;
-                presses && !liveness.disabled && (!is_paused || liveness.owes == Owes::Each)
-            }
-        }
-    }
-
-    /// The time from which a run could begin that was wanted at `wanted_at`: the end of the runs that it waited for.
-    pub fn released_at(&self, run: &Run, wanted_at: UnixMillis) -> UnixMillis {
-        if run.state.reason() != Some(Reason::After) || !self.waits_of(run).is_empty() {
-            return wanted_at;
-        }
-        let schedule = &self.slots[&run.schedule].schedule;
-        if !self.has(Feature::Chores) {
-            return self.released_by_rows(schedule, run, wanted_at);
-        }
-        schedule.released_since(run.id).map_or(wanted_at, |since| since.max(wanted_at))
     }
 }

@@ -1,190 +1,21 @@
-//! Chains: their links, the rows of followers, and actions that go downstream. The invariants are those of [`crate::chain`].
+//! Links: the schedules that a schedule runs after, and those that run after it.
+//!
+//! - Upholds AFTER-4.
 
-use std::cell::OnceCell;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::iter::empty;
 
-use crate::data::chain::{ChainProblem, DEPENDENTS_MAX, Link, Ruling, When};
+use crate::data::chain::{ChainProblem, DEPENDENTS_MAX, When};
 use crate::data::chores::Duty;
-use crate::data::command::{Action, Fire, FireTally, Outcome, Prune, Rejection, TriggerOverlap};
-use crate::data::coverage::{Kind, Periods, Stretch, Window};
-use crate::data::definition::{Definition, OverlapPolicy};
+use crate::data::command::Rejection;
+use crate::data::definition::{Definition, OverlapPolicy, Owes};
 use crate::data::feature::Feature;
 use crate::data::ids::{ScheduleId, ScheduleKey};
-use crate::data::params::Values;
-use crate::data::repair::joined;
-use crate::data::run::{Run, Series, Trigger};
 use crate::data::schedule::Schedule;
-use crate::data::tables::Slot;
-use crate::rules::chains::chores::READS_PER_ROW;
-use crate::rules::chains::guard::{input_of, needs_each_period};
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
-/// Number of upstream coverages that one chore reads for excuses. Further periods become debts, and the guard skips their runs.
-const EXCUSES_READ_MAX: usize = 1024;
-
 impl Step<'_> {
-    /// Makes the row of a follower for a row of its leader (AFTER-3). Returns false if it takes no such row.
-    pub(crate) fn fire_follower(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
-        let keeps_time = self.state.has(Feature::ExcusesByPeople);
-        let is_backfilled = self.state.open_backfill(id).is_some();
-        let Some(Slot { schedule, .. }) = self.state.slots.get_mut(&id) else { return false };
-        if window.end <= schedule.watermark || schedule.is_exhausted() || schedule.is_deleted() {
-            return false;
-        }
-        if schedule.is_retired() {
-            return false;
-        }
-        // The first window is that of the leader, too.
-        if schedule.handed_until == schedule.created_at && schedule.coverage().is_none() && !is_backfilled {
-            // A schedule from 09:00 has had no instant when it is put behind an hourly one at 11:30. It still covers 09:00 to 11:00.
-            schedule.handed_until =
-                if keeps_time { window.start.min(schedule.created_at) } else { window.start };
-        }
-        let fire = Fire::new(id, schedule.generation, None);
-        self.fire_one(window.end, fire, tally);
-        true
-    }
-
-    /// Has the dependents of a schedule judged, after a change that watchers do not hear of.
-    pub(crate) fn wake_dependents(&mut self, id: ScheduleId) {
-        let id = self.state.declared(id);
-        if self.state.is_named(id) {
-            self.cause(id, Duty::Wake);
-        }
-    }
-
-    /// Prunes. The time of an UNKNOWN run changes its state when the row goes.
-    pub(crate) fn prune(&mut self, prune: Prune) -> Outcome {
-        for id in &prune.runs {
-            // A removed item goes with its last row, and guards have counted its work.
-            let is_of_removed = |run: &Run| {
-                self.state.has(Feature::KeptItems) && self.state.slots[&run.schedule].schedule.is_deleted()
-            };
-            if !self.state.dependents.is_empty()
-                && (self.state.unknown.contains(id) || self.state.run(*id).is_some_and(is_of_removed))
-            {
-                self.wake_dependents(self.state.runs[id].schedule);
-            }
-        }
-        prune.retired.iter().for_each(|id| self.delete_retired(*id));
-        self.state.prune(prune)
-    }
-
-    /// Turns periods that were skipped because of a schedule into debts, when that schedule serves their time after all.
-    /// It is called before the window is booked.
-    pub(crate) fn owe_skipped(&mut self, id: ScheduleId, served: Window) {
-        let schedule = &self.state.slots[&id].schedule;
-        let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-        let mut made_up: Vec<_> = stored.map(|stretch| stretch.window().within(served)).collect();
-        if schedule.item().is_some() && self.state.has(Feature::DebtsGoDownstream) {
-            // `close` is skipped on 31 May, when all items are paused. An item of 15 June may still backfill May.
-            made_up.push(Window::new(served.start, schedule.created_at).within(served));
-        } else if schedule.coverage().is_none() {
-            return;
-        }
-        made_up.retain(|window| !window.is_empty());
-        let id = self.state.declared(id);
-        if !self.state.has(Feature::Chores) {
-            return self.owe_at_once(id, &made_up);
-        }
-        if self.state.is_named(id) {
-            made_up.into_iter().for_each(|window| self.cause(id, Duty::Served(window)));
-        }
-    }
-
-    /// Makes debts of the periods that a schedule has skipped because another one was excused for these windows.
-    pub(crate) fn owe(&mut self, id: ScheduleId, made_up: &[Window]) {
-        let schedule = &self.state.slots[&id].schedule;
-        let periods = match schedule.coverage() {
-            // A run may hold a skipped period now, and end without serving it.
-            Some(stored) if self.state.has(Feature::DebtsGoDownstream) => {
-                Periods::of(schedule, (stored, schedule.handed_until), empty(), empty())
-            }
-            Some(_) | None => self.state.periods_alone(id),
-        };
-        let touched = made_up.iter().flat_map(|window| {
-            let end = periods.period_at(window.end).map_or(window.end, |(period, _)| period.end);
-            periods.ending_in(Window::new(window.start, end))
-        });
-        let skipped = touched.filter(|span| span.kind == Kind::Upstream);
-        let mut reads = 0;
-        let skipped = self.state.without_other_excuses(id, &periods, skipped, &mut reads);
-        self.spend(reads / READS_PER_ROW);
-        if !skipped.is_empty() {
-            self.rebook(id, &skipped, |_| Some(Kind::Missed));
-            self.owe_downstream(id, &skipped);
-        }
-    }
-
-    /// Passes on that excused time of a schedule has become owed.
-    ///
-    /// `extract` is paused at 02:00, so `load` and then `publish` are skipped. A resume at 08:00 makes up for the pause.
-    /// From then on both owe 02:00, and a repair of `publish` waits for `load`.
-    pub(crate) fn owe_downstream(&mut self, id: ScheduleId, owed: &[Window]) {
-        if owed.is_empty() || !self.state.has(Feature::DebtsGoDownstream) {
-            return;
-        }
-        let id = self.state.declared(id);
-        if self.state.is_named(id) {
-            owed.iter().for_each(|window| self.cause(id, Duty::Served(*window)));
-            self.cause(id, Duty::Wake);
-        }
-    }
-
-    /// Carries out a trigger or a backfill for a schedule and all that is downstream of it, or for none of them.
-    pub(crate) fn act_downstream(&mut self, action: Action) -> Result<Outcome, Rejection> {
-        let followers = self.state.downstream_of(&action)?;
-        let request = match &action {
-            Action::CreateBackfill { request, .. } => Some(request.clone()),
-            _trigger => None,
-        };
-        let now = self.now;
-        if let Action::TriggerSchedule { key, .. } = &action
-            && self.state.has(Feature::ManualChains)
-        {
-            // All runs get one nominal time, by which they find each other.
-            let head = self.state.find(key)?;
-            let all = || followers.keys().chain([&head]);
-            while all().any(|id| self.state.run_at(*id, self.now, Series::Manual).is_some()) {
-                self.now = self.now.next();
-            }
-        }
-        let outcome = self.act(action);
-        self.now = now;
-        let outcome = outcome?;
-        if let Outcome::Run(first) = &outcome {
-            self.trigger_followers(first, &followers);
-        } else if let Some(request) = request {
-            followers.into_keys().for_each(|id| drop(self.add_backfill(id, request.clone())));
-        }
-        Ok(outcome)
-    }
-
-    fn trigger_followers(&mut self, first: &Run, followers: &BTreeMap<ScheduleId, Values>) {
-        let mut runs = BTreeMap::from([(first.schedule, first.id)]);
-        for (id, values) in followers {
-            // PARAMS-2: work that follows a dry run serves no period either.
-            let declared = &self.state.slots[id].schedule.definition.params;
-            let values = if first.has_own_values() { values.as_own(declared) } else { values.clone() };
-            let run =
-                self.add_manual(first.nominal_at, *id, Trigger::Manual, first.rare.actor.clone(), values);
-            runs.insert(*id, run);
-        }
-        for id in followers.keys() {
-            let (state, run) = (&*self.state, runs[id]);
-            let schedule = &state.slots[id].schedule;
-            let awaited = state.named_by(schedule).filter_map(|(other, _)| runs.get(&other.id));
-            let notes = awaited.map(|it| ((run, state.runs[it].schedule), state.runs[it].nominal_at));
-            let notes: Vec<_> = notes.collect();
-            self.state.change_coverage(*id, |coverage| coverage.awaited.extend(notes));
-            self.state.watch_deadline(run);
-            self.reconcile_extra(run);
-        }
-    }
-
     /// Takes back [`State::watch_links`]. A named schedule may have waited for that to delete itself.
     pub(crate) fn unwatch_links(&mut self, id: ScheduleId) {
         self.state.index_handler(Sign::Minus, id);
@@ -201,91 +32,6 @@ impl Step<'_> {
 }
 
 impl State {
-    /// The time among some skipped periods of a schedule that no link excuses any more.
-    ///
-    /// `close` runs after `post` and `rates`. At 18:00 `post` fails and `rates` is paused, so `close` is skipped. The
-    /// repair of `post` leaves it excused, because `rates` still is.
-    fn without_other_excuses(
-        &self,
-        id: ScheduleId,
-        periods: &Periods,
-        skipped: impl Iterator<Item = Stretch>,
-        reads: &mut usize,
-    ) -> Vec<Window> {
-        let schedule = &self.slots[&id].schedule;
-        let has_same_periods =
-            schedule.definition.links().len() == 1 && schedule.definition.leader().is_some();
-        if has_same_periods || !self.has(Feature::DebtsGoDownstream) {
-            return skipped.map(|span| span.window()).collect();
-        }
-        let mut owed = Vec::new();
-        for span in skipped {
-            for period in span.periods() {
-                if *reads >= EXCUSES_READ_MAX {
-                    owed.push(Window::new(period.start, span.end));
-                    break;
-                }
-                if !self
-                    .named_by(schedule)
-                    .any(|(upstream, when)| self.excuses(upstream, when, period, reads))
-                {
-                    owed.push(period);
-                }
-            }
-        }
-        // One run for 18:00 and 19:00 was skipped because the daily work of 18:00 was excused. Both hours are owed again.
-        let end = owed.last().map_or(Window::ALL.end, |last| last.end);
-        let later =
-            periods.spans(Window::new(end, Window::ALL.end)).take_while(|span| span.kind == Kind::Upstream);
-        for period in later.flat_map(Stretch::periods) {
-            if *reads >= EXCUSES_READ_MAX
-                || self.named_by(schedule).any(|(upstream, when)| self.excuses(upstream, when, period, reads))
-            {
-                break;
-            }
-            if self.named_by(schedule).all(|(upstream, _)| {
-                self.newest_instant(upstream, period.end, &OnceCell::new()) > period.start
-            }) {
-                break;
-            }
-            owed.push(period);
-        }
-        joined(owed)
-    }
-
-    /// Reports whether a link skips a period because all upstream work for it is excused.
-    fn excuses(&self, upstream: &Schedule, when: When, period: Window, reads: &mut usize) -> bool {
-        *reads += 1 + self.item_count_of(upstream) + self.removed_items_of(&upstream.key).count();
-        let newest = self.newest_instant(upstream, period.end, &OnceCell::new());
-        let is_excused =
-            |it: &Schedule| when.rule(&self.periods_alone(it.id), period, newest, false) == Ruling::Excused;
-        let mut items = self
-            .items_for(upstream, input_of(period, newest))
-            .filter(|item| item.created_at < newest)
-            .peekable();
-        if self.is_released_by_former_items(upstream, Window::new(period.start, newest)) {
-            return false;
-        }
-        if items.peek().is_some() {
-            return items.all(is_excused);
-        }
-        let has_lost_its_items = upstream.is_group() && newest > upstream.created_at.max(period.start);
-        has_lost_its_items || is_excused(upstream)
-    }
-
-    /// The schedules that get an instant from a follower, the first one last.
-    pub(crate) fn fired_after(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
-        self.followers(id).chain(self.items_under(&self.slots[&id].schedule).rev().map(|item| item.id))
-    }
-
-    /// The dependents of a schedule that do not wait for its failure.
-    pub(crate) fn needing_work_of(&self, id: ScheduleId) -> impl Iterator<Item = &Schedule> {
-        let needs_it = move |link: &Link| {
-            link.when != When::Failed && self.slots[&id].schedule.is_called(&link.schedule)
-        };
-        self.dependents(id).filter(move |dependent| dependent.definition.links().iter().any(needs_it))
-    }
-
     /// Reports whether another schedule names this one.
     pub(crate) fn is_named(&self, id: ScheduleId) -> bool {
         self.dependent_ids(id).next().is_some()
@@ -390,28 +136,74 @@ impl State {
         })
     }
 
-    /// The followers that a trigger or a backfill takes along, each with those of the given values that it declares.
-    /// An error if one of them cannot take part.
-    pub fn downstream_of(&self, action: &Action) -> Result<BTreeMap<ScheduleId, Values>, Rejection> {
-        let (Action::TriggerSchedule { key, .. } | Action::CreateBackfill { key, .. }) = action else {
-            return Err(Rejection::Malformed { why: "only triggers and backfills go downstream" });
-        };
-        let (head, mut followers) = (self.find(key)?, BTreeMap::new());
-        self.goes_downstream(head)?;
-        for id in self.taken_along(head, action) {
-            self.goes_downstream(id)?;
-            let Schedule { key, definition, .. } = &self.slots[&id].schedule;
-            let mut given = BTreeMap::new();
-            if let Action::CreateBackfill { request, .. } = action {
-                self.backfill_possible(id, request.mode, request.from_at, request.until_at)?;
-            } else if let Action::TriggerSchedule { params, .. } = action {
-                self.has_room_for_trigger(id, TriggerOverlap::Wait)?;
-                given.clone_from(params);
-                given.retain(|name, _| definition.params.iter().any(|param| param.name == *name));
-            }
-            let values = Values::resolve(&definition.params, &given);
-            followers.insert(id, values.map_err(|error| Rejection::Params { key: key.clone(), error })?);
-        }
-        Ok(followers)
+    /// Reports whether a downstream schedule waits for each period of a schedule or item.
+    pub fn has_strict_dependents(&self, id: ScheduleId) -> bool {
+        linked_to(&self.strict_links, self.declared(id)).next().is_some()
     }
+
+    /// The schedules that a schedule names, in its order.
+    pub fn named_by<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = (&'a Schedule, When)> {
+        let links = schedule.definition.links().iter().filter(|_| !schedule.is_deleted());
+        links.filter_map(|link| Some((self.beside(&schedule.key, &link.schedule)?, link.when)))
+    }
+
+    /// The schedules that name a schedule, each with the result that it waits for.
+    pub(crate) fn links_to(&self, id: ScheduleId) -> impl Iterator<Item = (&Schedule, When)> {
+        self.dependents(id).flat_map(move |dependent| {
+            let upstream = &self.slots[&id].schedule;
+            let links =
+                dependent.definition.links().iter().filter(move |link| upstream.is_called(&link.schedule));
+            links.map(move |link| (dependent, link.when))
+        })
+    }
+
+    /// The schedules that name a schedule, in order of creation.
+    pub fn dependents(&self, id: ScheduleId) -> impl Iterator<Item = &Schedule> {
+        self.dependent_ids(id).map(|dependent| &self.slots[&dependent].schedule)
+    }
+
+    pub(crate) fn dependent_ids(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
+        linked_to(&self.dependents, id)
+    }
+
+    /// The schedules without a timing of their own that run after a schedule, directly or not, in order of creation.
+    pub fn downstream(&self, id: ScheduleId) -> BTreeSet<ScheduleId> {
+        self.reach(id, |_, dependent| dependent.definition.leader().is_some())
+    }
+
+    /// The dependents of a schedule, and theirs, as far as each link passes a test.
+    pub(super) fn reach(
+        &self,
+        id: ScheduleId,
+        mut passes: impl FnMut(ScheduleId, &Schedule) -> bool,
+    ) -> BTreeSet<ScheduleId> {
+        let (mut found, mut next) = (BTreeSet::new(), vec![id]);
+        while let Some(named) = next.pop() {
+            for dependent in self.dependents(named) {
+                if !found.contains(&dependent.id) && passes(named, dependent) {
+                    found.insert(dependent.id);
+                    next.push(dependent.id);
+                }
+            }
+        }
+        found
+    }
+}
+
+/// Reports whether a link between two schedules is lenient: it reads only the newest moment.
+pub(crate) fn both_owe_latest(one: &Schedule, other: &Schedule) -> bool {
+    [one, other].iter().all(|it| it.definition.liveness.owes == Owes::Latest)
+}
+
+/// Reports whether a link of a schedule waits for every upstream period, whatever the upstream schedule owes.
+pub(super) fn needs_each_period(downstream: &Schedule, when: When) -> bool {
+    when == When::Succeeded && downstream.definition.liveness.owes == Owes::Each
+}
+
+/// The downstream schedules that an index of links has for a schedule, in order of creation.
+pub(super) fn linked_to(
+    links: &BTreeSet<(ScheduleId, ScheduleId)>,
+    id: ScheduleId,
+) -> impl Iterator<Item = ScheduleId> {
+    links.range((id, ScheduleId(0))..=(id, ScheduleId(u64::MAX))).map(|(_, downstream)| *downstream)
 }

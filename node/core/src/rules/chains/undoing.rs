@@ -13,7 +13,7 @@ use crate::data::coverage::Window;
 use crate::data::ids::{RunId, ScheduleId};
 use crate::data::run::Run;
 use crate::data::schedule::Schedule;
-use crate::rules::chains::guard::linked_to;
+use crate::rules::chains::links::linked_to;
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 

@@ -12,19 +12,15 @@ use crate::data::command::{Fire, FireGroup, FireTally, Freeze, Outcome, Schedule
 use crate::data::coverage::{Kind, Window};
 use crate::data::definition::{MisfirePolicy, OverlapPolicy};
 use crate::data::feature::Feature;
-use crate::data::ids::{RunId, ScheduleId, UnixMillis};
-use crate::data::run::{Ending, Reason, Run, RunEvent, RunState, Trigger};
+use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::data::run::{Ending, Reason, Run, RunState, Trigger};
 use crate::data::schedule::Schedule;
 use crate::data::stored::BlockId;
-use crate::data::tables::Slot;
-use crate::rules::state::{LATE_AFTER_MS, start_deadline_of};
+use crate::rules::state::LATE_AFTER_MS;
 use crate::rules::{State, Step};
 
 /// [`LATE_AFTER_MS`] as a duration.
 const LATE_AFTER: Duration = Duration::from_millis(LATE_AFTER_MS.unsigned_abs());
-
-/// Number of rows that may wait beyond the limit of their policy, because skipped instants lie between them.
-pub(crate) const APART_MAX: usize = 100;
 
 impl Step<'_> {
     /// Makes the rows of instants that have come.
@@ -216,134 +212,9 @@ impl Step<'_> {
             | OverlapPolicy::CancelRunning => None,
         }
     }
-
-    /// Puts the row of an instant into its lane. Older rows make way as the policies say.
-    ///
-    /// HOLD_ONE and COALESCE are one rule: the newest row waits, and an older row that has not begun becomes
-    /// MERGED into it. So 13 hours of backlog become one run.
-    fn queue(&mut self, id: RunId, tally: &mut FireTally) {
-        let run = &self.state.runs[&id];
-        let (schedule, late) = (run.schedule, run.trigger == Trigger::CatchUp);
-        let slot = &self.state.slots[&schedule];
-        let policies = &slot.schedule.definition.policies;
-        if let (MisfirePolicy::FireAll { count_max, .. }, true) = (policies.misfire, late) {
-            self.state.enter_lane(id);
-            self.state.watch_deadline(id);
-            // Several rows are too many after an edit that lowered the limit, or after a run was handed back.
-            while self.state.slots[&schedule].lanes().backlog.len() > count_max as usize {
-                let oldest = self.state.slots[&schedule].lanes().backlog.first().copied();
-                let oldest = oldest.expect("it was just counted");
-                self.end_waiting(oldest, &RunEvent::Skip(Reason::Misfire));
-                tally.skipped += 1;
-            }
-            return;
-        }
-        let newest = slot.lanes().waiting.last().copied();
-        let start_deadline = start_deadline_of(run, slot.schedule.definition_of(run.generation));
-        let older = match policies.overlap {
-            OverlapPolicy::HoldOne | OverlapPolicy::Skip | OverlapPolicy::CancelRunning => newest,
-            OverlapPolicy::BufferAll { .. } => newest.filter(|_| self.state.coalesces(slot, late)),
-            // Rows that are ready have places of their own. Behind them, one row waits.
-            OverlapPolicy::Allow { .. } => {
-                newest.filter(|newest| self.state.coalesces(slot, late) || !self.state.ready.contains(newest))
-            }
-        };
-        // The guard decides which rows of a chain merge.
-        let older = older.filter(|_| slot.schedule.definition.chain.is_none());
-        if policies.overlap == OverlapPolicy::CancelRunning {
-            self.cancel_open(schedule);
-        }
-        self.state.enter_lane(id);
-        if let Some(at) = start_deadline {
-            self.state.deadlines.insert((at, id));
-        }
-        let Some(older) = older else { return };
-        if self.state.adjoins(older, id) {
-            self.merge(older, id);
-            tally.merged += 1;
-            return;
-        }
-        let slot = &self.state.slots[&schedule];
-        let oldest = slot.lanes().waiting.first().copied();
-        if slot.lanes().waiting.len() > slot.schedule.definition.policies.overlap.waiting_max() + APART_MAX {
-            self.end_waiting(oldest.unwrap_or(older), &RunEvent::Skip(Reason::BufferFull));
-            tally.skipped += 1;
-        }
-    }
-
-    /// Merges a row that has not begun into a newer one, which stands for its instants too.
-    pub(crate) fn merge(&mut self, older: RunId, newer: RunId) {
-        let former = &self.state.runs[&older];
-        let (window_start_at, count) = (former.window_start_at, former.merged_count.saturating_add(1));
-        let (schedule, own_start) = (former.schedule, self.state.own_start(former));
-        let has_no_window = former.window().is_empty() && self.state.has(Feature::Coverage);
-        if own_start != window_start_at {
-            self.state.change_coverage(schedule, |coverage| {
-                _ = coverage.own_starts.entry(newer).or_insert(own_start)
-            });
-        }
-        let run = self.state.runs.get_mut(&newer).expect("callers merge rows that exist");
-        if !has_no_window {
-            run.window_start_at = window_start_at;
-        }
-        run.merged_count = run.merged_count.saturating_add(count);
-        self.touch_run(newer);
-        if self.state.has(Feature::WaitReasons) {
-            let reason = self.state.why_not_begun(&self.state.runs[&older]);
-            self.hold(older, reason);
-        }
-        self.state.pass_wait_on(older, newer);
-        self.state.pass_place_on(older, newer, self.now);
-        self.end_waiting(older, &RunEvent::Merge(newer));
-    }
-
-    /// Ends a row that waits. The caller reconciles the schedule.
-    pub(crate) fn end_waiting(&mut self, id: RunId, event: &RunEvent) {
-        if matches!(event, RunEvent::Expire | RunEvent::Skip(Reason::Misfire | Reason::BufferFull)) {
-            self.state.keep_place(id, self.now);
-        }
-        self.state.unwatch_deadline(id);
-        self.state.leave_lane(id);
-        self.transition(id, event).expect("a waiting row is DUE");
-        self.count_ending(id);
-    }
-
-    /// Skips the instants that a run overlapped, under SKIP.
-    ///
-    /// A row that is made late waits for the end of the run that is open then: that run may have been over at
-    /// the instant, with no leader to report to. Once it has ended, the instants between its begin and its
-    /// end are skipped, and the others run. Merged instants share the fate of the newest one. The end of an
-    /// UNKNOWN run is not known, so it skips nothing.
-    pub(crate) fn skip_overlapped(&mut self, id: RunId, (begun_at, until): (UnixMillis, UnixMillis)) {
-        let run = &self.state.runs[&id];
-        let slot = &self.state.slots[&run.schedule];
-        let skips = slot.schedule.definition.policies.overlap == OverlapPolicy::Skip && !run.rare.beside;
-        if !skips || self.state.is_repair(run) || !self.state.has(Feature::EndTimes) {
-            return;
-        }
-        let overlapped = |id: &RunId| {
-            let waiting = &self.state.runs[id];
-            waiting.trigger == Trigger::CatchUp
-                && waiting.scheduled_at > begun_at
-                && waiting.scheduled_at < until
-        };
-        let lanes = slot.lanes();
-        let overlapped: Vec<_> =
-            lanes.waiting.iter().chain(&lanes.backlog).copied().filter(overlapped).collect();
-        drop(lanes);
-        for id in overlapped {
-            self.end_waiting(id, &RunEvent::Skip(Reason::Overlap));
-        }
-    }
 }
 
 impl State {
-    /// Reports whether one run can stand for two rows: no other window lies between theirs (COVER-1).
-    pub(crate) fn adjoins(&self, older: RunId, newer: RunId) -> bool {
-        let older = self.runs[&older].window();
-        older.end == self.runs[&newer].window_start_at || older.is_empty() || !self.has(Feature::Coverage)
-    }
-
     /// The compare of a compare-and-set: the schedule still expects this instant, by the timing and the
     /// calendars that the next one was computed from.
     fn takes(&self, nominal_at: UnixMillis, fire: &Fire) -> bool {
@@ -354,12 +225,5 @@ impl State {
                 && !self.is_firing(fire.schedule)
                 && fire.next_fire_at.is_none_or(|next| next > nominal_at)
         })
-    }
-
-    /// Reports whether a missed instant and the one that waits before it become one run.
-    fn coalesces(&self, slot: &Slot, late: bool) -> bool {
-        let missed = |id: &RunId| self.runs[id].trigger == Trigger::CatchUp;
-        late && slot.schedule.definition.policies.misfire == MisfirePolicy::Coalesce
-            && slot.lanes().waiting.last().is_some_and(missed)
     }
 }

@@ -7,9 +7,10 @@
 use std::collections::BTreeMap;
 
 use crate::data::definition::WindowPolicy;
+use crate::data::feature::Feature;
 use crate::data::ids::{RunId, UnixMillis};
-use crate::data::run::{Ending, Run, Series, Trigger};
-use crate::rules::State;
+use crate::data::run::{Ending, Run, RunEvent, Series, Trigger};
+use crate::rules::{State, Step};
 
 /// The run that stands for a row in the end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -93,4 +94,40 @@ pub fn wanted_at(state: &State, run: &Run, looked_at: &mut usize) -> UnixMillis 
     let gap = window / (i64::from(run.merged_count) + 1);
     let merged = gap.saturating_mul(i64::from(run.merged_count));
     UnixMillis(run.scheduled_at.0.saturating_sub(merged))
+}
+
+impl Step<'_> {
+    /// Merges a row that has not begun into a newer one, which stands for its instants too.
+    pub(crate) fn merge(&mut self, older: RunId, newer: RunId) {
+        let former = &self.state.runs[&older];
+        let (window_start_at, count) = (former.window_start_at, former.merged_count.saturating_add(1));
+        let (schedule, own_start) = (former.schedule, self.state.own_start(former));
+        let has_no_window = former.window().is_empty() && self.state.has(Feature::Coverage);
+        if own_start != window_start_at {
+            self.state.change_coverage(schedule, |coverage| {
+                _ = coverage.own_starts.entry(newer).or_insert(own_start)
+            });
+        }
+        let run = self.state.runs.get_mut(&newer).expect("callers merge rows that exist");
+        if !has_no_window {
+            run.window_start_at = window_start_at;
+        }
+        run.merged_count = run.merged_count.saturating_add(count);
+        self.touch_run(newer);
+        if self.state.has(Feature::WaitReasons) {
+            let reason = self.state.why_not_begun(&self.state.runs[&older]);
+            self.hold(older, reason);
+        }
+        self.state.pass_wait_on(older, newer);
+        self.state.pass_place_on(older, newer, self.now);
+        self.end_waiting(older, &RunEvent::Merge(newer));
+    }
+}
+
+impl State {
+    /// Reports whether one run can stand for two rows: no other window lies between theirs (COVER-1).
+    pub(crate) fn adjoins(&self, older: RunId, newer: RunId) -> bool {
+        let older = self.runs[&older].window();
+        older.end == self.runs[&newer].window_start_at || older.is_empty() || !self.has(Feature::Coverage)
+    }
 }

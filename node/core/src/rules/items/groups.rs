@@ -17,8 +17,8 @@ use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::params::have_defaults;
 use crate::data::run::Series;
 use crate::data::schedule::{Hold, Schedule};
+use crate::rules::firing::retime_of;
 use crate::rules::items::removals::WAS_REMOVED;
-use crate::rules::schedules::retime_of;
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
@@ -522,24 +522,11 @@ impl State {
         item.and_then(|item| self.names.get(&item.key.declared())).unwrap_or(id)
     }
 
-    /// The removed items of a name that still have rows.
-    pub fn removed_items_of<'a>(&'a self, group: &'a ScheduleKey) -> impl Iterator<Item = &'a Schedule> + 'a {
-        let deleted = self.deleted.range((group.with_item(""), ScheduleId(0))..);
-        deleted.take_while(|(key, _)| key.is_within(group)).filter_map(|(_, id)| self.schedule(*id))
-    }
-
     /// Number of items in a namespace, or in all of them.
     pub fn item_count(&self, namespace: Option<&str>) -> u64 {
         let counts = &self.items_by_namespace;
         namespace
             .map_or_else(|| counts.iter().map(|(_, count)| count).sum(), |namespace| counts.get(namespace))
-    }
-
-    /// Number of further runs that the group of an item may begin. `None` if it has no limit (EACH-3).
-    #[inline]
-    pub fn room_in_group(&self, item: &Schedule) -> Option<u64> {
-        let max = u64::from(item.items_running_max()?);
-        Some(max.saturating_sub(self.running_by_group.get(&item.key.declared().to_string())))
     }
 
     /// Checks EACH-1 and EACH-2 for one schedule.

@@ -1,18 +1,34 @@
-//! Records that retention lets go of, and reports as they are kept.
-
-use bytes::Bytes;
+//! Records that retention lets go of.
 
 use crate::data::answer::Subject;
 use crate::data::change::Change;
 use crate::data::command::{Outcome, Prune};
-use crate::data::coverage::Coverage;
 use crate::data::feature::Feature;
-use crate::data::ids::{RunId, ScheduleId};
-use crate::data::run::Report;
+use crate::data::ids::RunId;
+use crate::data::run::Run;
 use crate::data::stored::BlockId;
 use crate::data::tables::identity_of;
-use crate::rules::State;
 use crate::rules::state::Sign;
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Prunes. The time of an UNKNOWN run changes its state when the row goes.
+    pub(crate) fn prune(&mut self, prune: Prune) -> Outcome {
+        for id in &prune.runs {
+            // A removed item goes with its last row, and guards have counted its work.
+            let is_of_removed = |run: &Run| {
+                self.state.has(Feature::KeptItems) && self.state.slots[&run.schedule].schedule.is_deleted()
+            };
+            if !self.state.dependents.is_empty()
+                && (self.state.unknown.contains(id) || self.state.run(*id).is_some_and(is_of_removed))
+            {
+                self.wake_dependents(self.state.runs[id].schedule);
+            }
+        }
+        prune.retired.iter().for_each(|id| self.delete_retired(*id));
+        self.state.prune(prune)
+    }
+}
 
 impl State {
     /// Drops the records that [`crate::retention::select`] chose, as far as they may still go.
@@ -47,12 +63,6 @@ impl State {
         Outcome::Pruned(pruned)
     }
 
-    fn take_change(&mut self, sequence: u64) -> Option<Change> {
-        let change = self.noted.remove(sequence)?;
-        self.touch(BlockId::of_change(sequence));
-        Some(change)
-    }
-
     /// Drops the row of a run that has ended. The last row of a deleted schedule takes the schedule with it.
     fn drop_row(&mut self, id: RunId) -> bool {
         let ended = self.runs.get(&id).is_some_and(|run| run.state.ended_at().is_some());
@@ -79,68 +89,6 @@ impl State {
             self.note_pruned(&run);
         }
         self.forget_deleted(run.schedule);
-        true
-    }
-
-    fn drop_answer(&mut self, sequence: u64) -> bool {
-        let Some(answer) = self.answers.remove(sequence) else { return false };
-        self.touch(BlockId::of_answer(sequence));
-        self.uncount_answer(&answer);
-        if let Subject::Schedule(id) = answer.subject {
-            self.forget_deleted(id);
-        }
-        true
-    }
-
-    /// Forgets a deleted schedule that no row and no answer names any more.
-    pub(crate) fn forget_deleted(&mut self, id: ScheduleId) {
-        let Some(slot) = self.slots.get(&id) else { return };
-        if slot.rows > 0 || !slot.schedule.is_deleted() || self.is_answer(Subject::Schedule(id)) {
-            return;
-        }
-        self.deleted.remove(&(slot.schedule.key.clone(), id));
-        self.forget_backfills(id);
-        if self.slots[&id].schedule.coverage().is_some() {
-            self.change_coverage(id, |coverage| *coverage = Coverage::default());
-        }
-        for end in self.slots[&id].schedule.late_ends() {
-            self.late_ends.remove(&(end.revision, id, end.run));
-        }
-        self.weigh(Sign::Minus, id);
-        self.slots.remove(&id);
-        self.touch(BlockId::of_schedule(id));
-    }
-
-    pub(crate) fn keep_report(&mut self, id: RunId, report: Report) {
-        self.reports_weight_bytes += report.weight_bytes();
-        let schedule = self.runs[&id].schedule;
-        let namespace = self.slots[&schedule].schedule.key.namespace.clone();
-        self.reports_by_namespace.entry(namespace).or_default().insert(schedule, id, &report);
-        self.reports.insert(id, report);
-        self.touch(BlockId::of_report(id));
-    }
-
-    pub(crate) fn drop_report(&mut self, id: RunId) -> bool {
-        let Some(report) = self.reports.remove(&id) else { return false };
-        self.reports_weight_bytes -= report.weight_bytes();
-        if let Some(run) = self.runs.get(&id) {
-            let namespace = &self.slots[&run.schedule].schedule.key.namespace;
-            let reports = self.reports_by_namespace.get_mut(namespace).expect("every report is counted");
-            reports.remove(run.schedule, id, &report);
-            if reports.runs.is_empty() {
-                self.reports_by_namespace.remove(namespace);
-            }
-        }
-        self.touch(BlockId::of_report(id));
-        true
-    }
-
-    /// Drops the output of a run, and keeps the rest of its report.
-    fn drop_output(&mut self, id: RunId) -> bool {
-        let report = self.reports.get(&id).filter(|report| !report.output_tail.is_empty()).cloned();
-        let Some(report) = report else { return false };
-        self.drop_report(id);
-        self.keep_report(id, Report { output_tail: Bytes::new(), output_dropped: true, ..report });
         true
     }
 }

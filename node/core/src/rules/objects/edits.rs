@@ -1,16 +1,9 @@
-//! Calendars, pools and namespaces: declared, used, and full. Accounts and tokens: declared.
+//! Objects are declared, replaced and deleted.
 
-use std::sync::Arc;
-
-use arcstr::ArcStr;
-
-use crate::data::account::{Account, TOKENS_MAX, Token, TokenHash};
-use crate::data::command::{Effect, Outcome, Rejection, Retimed};
-use crate::data::definition::Definition;
+use crate::data::command::{Effect, Outcome, Rejection};
 use crate::data::feature::Feature;
-use crate::data::ids::{Generation, ObjectId, Revision, ScheduleId, ScheduleKey, UnixMillis};
-use crate::data::object::{Calendar, Closed, Declared, Namespace, Object, ObjectKind, ObjectName, Pool};
-use crate::data::run::{Ending, Reason, Run, Series};
+use crate::data::ids::Revision;
+use crate::data::object::{Closed, Declared, Object, ObjectKind, ObjectName};
 use crate::data::stored::BlockId;
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
@@ -121,82 +114,6 @@ impl Step<'_> {
         self.effects.extend(Effect::limit(name));
         self.state.touch(BlockId::of_object(id));
     }
-
-    /// Refuses a token that its account cannot have. Removes those of the account that are of no use any more.
-    fn make_room_for(&mut self, token: &Token) -> Result<(), Rejection> {
-        let (account, own) = (&token.account, ObjectName::Token(token.account.clone(), token.hash));
-        let owner = ObjectName::Account(account.clone());
-        if self.state.object(&owner).is_none() {
-            return Err(Rejection::ObjectNotFound { name: owner });
-        }
-        if self.state.token(&token.hash).is_some_and(|known| known.account != *account) {
-            return Err(Rejection::TokenTaken);
-        }
-        let (mut spent, mut kept) = (Vec::new(), 0);
-        for object in self.state.tokens_of(account) {
-            let ObjectKind::Token(other) = &object.kind else { continue };
-            match other.is_spent(self.now) {
-                true => spent.push(ObjectName::Token(account.clone(), other.hash)),
-                false => kept += usize::from(other.hash != token.hash),
-            }
-        }
-        if kept >= TOKENS_MAX {
-            return Err(Rejection::TooManyTokens { account: account.clone() });
-        }
-        spent.iter().filter(|name| **name != own).for_each(|name| self.remove_object(name));
-        Ok(())
-    }
-
-    /// Moves the next instants of schedules whose calendars changed.
-    pub(crate) fn retime_outdated(&mut self, retimed: Vec<Retimed>) -> Outcome {
-        let mut moved = 0;
-        for retimed in retimed {
-            let id = retimed.schedule;
-            let Some(slot) = self.state.slots.get(&id) else { continue };
-            let schedule = &slot.schedule;
-            let fits = schedule.generation == retimed.generation
-                && !schedule.is_deleted()
-                && self.state.outdated.contains(&id)
-                && self.state.calendars_revision(id) == retimed.calendars
-                && retimed.next_fire_at.is_none_or(|next| next > schedule.watermark);
-            if !fits {
-                continue;
-            }
-            // A schedule that has begun as many runs as it may stays over.
-            let next = retimed.next_fire_at.filter(|_| !schedule.is_exhausted());
-            moved += u32::from(schedule.next_fire_at != next);
-            self.move_next(id, next);
-            let schedule = &mut self.state.slot_mut(id).schedule;
-            schedule.timed_with = retimed.calendars;
-            if schedule.rare().occurrences != retimed.occurrences {
-                schedule.change_rare(|rare| rare.occurrences = retimed.occurrences);
-            }
-            self.state.outdated.remove(&id);
-            // A schedule that deletes itself may have waited for this.
-            self.reconcile(id);
-        }
-        Outcome::Retimed(moved)
-    }
-
-    /// Notes that a pool or a namespace was full until now. Called when a run ends, while that run still
-    /// counts.
-    pub(crate) fn note_full(&mut self, schedule: ScheduleId, generation: Generation) {
-        if self.state.object_ids.is_empty() || !self.state.has(Feature::WaitReasons) {
-            return;
-        }
-        let schedule = &self.state.slots[&schedule].schedule;
-        let (namespace, pool) = (&schedule.key.namespace, &schedule.definition_of(generation).pool);
-        let (reason, name) = match self.state.no_room(namespace, pool) {
-            Some(full @ Reason::PoolFull) => (full, ObjectName::Pool(pool.as_str().into())),
-            Some(full @ Reason::NamespaceFull) => (full, ObjectName::Namespace(namespace.clone())),
-            // The end of a pause is noted when the pause ends.
-            Some(_) | None => return,
-        };
-        let id = self.state.object_ids[&name];
-        self.state.touch(BlockId::of_object(id));
-        let object = self.state.objects.get_mut(&id).expect("every name has its object");
-        object.closed = Some(Closed { reason, until: self.now });
-    }
 }
 
 impl State {
@@ -213,98 +130,7 @@ impl State {
         Ok(found)
     }
 
-    /// Refuses a definition whose calendars do not exist.
-    pub(crate) fn check_calendars(
-        &self,
-        schedule: &ScheduleKey,
-        definition: &Definition,
-    ) -> Result<(), Rejection> {
-        for calendar in &definition.timing.calendars {
-            let key = ScheduleKey::new(schedule.namespace.clone(), calendar.as_str());
-            let name = ObjectName::Calendar(key);
-            if !self.object_ids.contains_key(&name) {
-                return Err(Rejection::ObjectNotFound { name });
-            }
-        }
-        Ok(())
-    }
-
-    // ---- room for runs
-
-    /// Reports whether pool and namespace have room for a run. Judged inside the log entry, so limits hold
-    /// across leaders.
-    pub(crate) fn has_room(&self, namespace: &str, pool: &str) -> bool {
-        self.no_room(namespace, pool).is_none()
-    }
-
-    /// The reason why pool and namespace take no more runs, if they do not.
-    fn no_room(&self, namespace: &str, pool: &str) -> Option<Reason> {
-        let closed = |id: Option<&ObjectId>| self.closed_by(&self.objects.get(id?)?.kind);
-        closed(self.object_ids.pool(pool)).or_else(|| closed(self.object_ids.namespace(namespace)))
-    }
-
-    /// The reason why an object that is declared like this takes no more runs, if it does not.
-    fn closed_by(&self, kind: &ObjectKind) -> Option<Reason> {
-        match kind {
-            ObjectKind::Pool(Pool { paused: Some(_), .. }) => Some(Reason::PoolPaused),
-            ObjectKind::Pool(Pool { name, slots, .. }) => {
-                slots.is_some_and(|slots| self.running_in_pool(name) >= slots).then_some(Reason::PoolFull)
-            }
-            ObjectKind::Namespace(Namespace { name, running_max, .. }) => running_max
-                .is_some_and(|max| self.running_in_namespace(name) >= max)
-                .then_some(Reason::NamespaceFull),
-            ObjectKind::Calendar(_)
-            | ObjectKind::Backfill(_)
-            | ObjectKind::Account(_)
-            | ObjectKind::Token(_)
-            | ObjectKind::Owner(_)
-            | ObjectKind::Channel(_) => None,
-        }
-    }
-
-    /// The reason why a run that was ready did not begin.
-    pub(crate) fn why_not_begun(&self, run: &Run) -> Reason {
-        let schedule = &self.slots[&run.schedule].schedule;
-        // An item of a rolling group waits for the runs before it.
-        let usual = if schedule.items_running_max().is_some() { Reason::Overlap } else { Reason::NoExecutor };
-        if self.object_ids.is_empty() {
-            return usual;
-        }
-        let (namespace, pool) = (&schedule.key.namespace, &schedule.definition_of(run.generation).pool);
-        let was_closed = |id: Option<&ObjectId>| {
-            let closed = self.objects.get(id?)?.closed;
-            closed.filter(|closed| closed.until > run.expected_at()).map(|closed| closed.reason)
-        };
-        self.no_room(namespace, pool)
-            .or_else(|| was_closed(self.object_ids.pool(pool)))
-            .or_else(|| was_closed(self.object_ids.namespace(namespace)))
-            .or_else(|| self.waited_in_freeze(run).then_some(Reason::Blackout))
-            .unwrap_or(usual)
-    }
-
-    /// Reports whether the instant after that of a waiting run was frozen. The state knows of a freeze by such rows
-    /// alone.
-    fn waited_in_freeze(&self, run: &Run) -> bool {
-        let can_freeze = self.slots[&run.schedule].schedule.definition.timing.can_freeze;
-        if !can_freeze || !self.has(Feature::FreezeReasons) || run.series() != Series::Timing {
-            return false;
-        }
-        let next =
-            self.rows_from(run.schedule, run.nominal_at.next()).find(|row| row.series() == Series::Timing);
-        next.is_some_and(|next| next.state.ending() == Some(Ending::Skipped(Reason::Blackout)))
-    }
-
     // ---- readers
-
-    /// The schedules and items whose own timing uses a calendar.
-    pub fn users_of_calendar(&self, key: &ScheduleKey) -> impl Iterator<Item = ScheduleId> {
-        self.calendar_users.get(key).into_iter().flatten().copied()
-    }
-
-    /// Reports whether any schedule uses a calendar.
-    pub fn uses_calendars(&self) -> bool {
-        !self.calendar_users.is_empty()
-    }
 
     /// The object of a name.
     pub fn object(&self, name: &ObjectName) -> Option<&Object> {
@@ -314,100 +140,6 @@ impl State {
     /// Objects in order of name, from `from` on.
     pub fn objects_from<'a>(&'a self, from: &ObjectName) -> impl Iterator<Item = &'a Object> + use<'a> {
         self.object_ids.range(from.clone()..).filter_map(|(_, id)| self.objects.get(id))
-    }
-
-    /// The calendars that schedules use.
-    pub fn calendars_in_use(&self) -> impl Iterator<Item = &Calendar> {
-        self.calendar_users.keys().filter_map(|key| Some(self.calendar(key)?.0))
-    }
-
-    /// Schedules whose calendars changed since their next instant was computed.
-    pub fn outdated(&self) -> impl Iterator<Item = ScheduleId> + '_ {
-        self.outdated.iter().copied()
-    }
-
-    /// Reports whether a schedule is one of [`State::outdated`].
-    pub fn is_outdated(&self, id: ScheduleId) -> bool {
-        self.outdated.contains(&id)
-    }
-
-    /// A calendar, with the instant of its last change.
-    pub fn calendar(&self, key: &ScheduleKey) -> Option<(&Calendar, UnixMillis)> {
-        match self.object(&ObjectName::Calendar(key.clone())) {
-            Some(Object { kind: ObjectKind::Calendar(calendar), updated_at, .. }) => {
-                Some((calendar, *updated_at))
-            }
-            Some(_) | None => None,
-        }
-    }
-
-    /// A pool, if a user declared it.
-    pub fn pool(&self, name: &str) -> Option<&Pool> {
-        match self.objects.get(self.object_ids.pool(name)?) {
-            Some(Object { kind: ObjectKind::Pool(pool), .. }) => Some(pool),
-            Some(_) | None => None,
-        }
-    }
-
-    /// A namespace, if a user declared it.
-    pub fn namespace(&self, name: &str) -> Option<&Namespace> {
-        match self.objects.get(self.object_ids.namespace(name)?) {
-            Some(Object { kind: ObjectKind::Namespace(namespace), .. }) => Some(namespace),
-            Some(_) | None => None,
-        }
-    }
-
-    /// The accounts.
-    pub fn accounts(&self) -> impl Iterator<Item = &Arc<Account>> {
-        let kinds = self.objects_from(&ObjectName::Account("".into())).map(|object| &object.kind);
-        kinds.map_while(|kind| match kind {
-            ObjectKind::Account(account) => Some(account),
-            _behind_the_last => None,
-        })
-    }
-
-    /// An account.
-    pub fn account(&self, name: &str) -> Option<&Arc<Account>> {
-        match self.object(&ObjectName::Account(name.into())) {
-            Some(Object { kind: ObjectKind::Account(account), .. }) => Some(account),
-            Some(_) | None => None,
-        }
-    }
-
-    /// The token that a caller shows, by its hash.
-    pub fn token(&self, hash: &TokenHash) -> Option<&Token> {
-        match &self.objects.get(self.tokens.get(hash)?)?.kind {
-            ObjectKind::Token(token) => Some(token),
-            _other => None,
-        }
-    }
-
-    /// The tokens of an account, as objects.
-    pub fn tokens_of(&self, account: &str) -> impl Iterator<Item = &Object> {
-        let account = ArcStr::from(account);
-        let from = ObjectName::Token(account.clone(), TokenHash::default());
-        let to = ObjectName::Token(account, [u8::MAX; 32]);
-        self.object_ids.range(from..=to).filter_map(|(_, id)| self.objects.get(id))
-    }
-
-    /// The tokens of all accounts.
-    pub fn tokens(&self) -> impl Iterator<Item = &Token> {
-        self.tokens.keys().filter_map(|hash| self.token(hash)).filter(|token| token.session.is_none())
-    }
-
-    /// Number of runs that hold a slot of a pool.
-    pub fn running_in_pool(&self, pool: &str) -> u32 {
-        u32::try_from(self.running_by_pool.get(pool)).unwrap_or(u32::MAX)
-    }
-
-    /// Number of running runs of a namespace.
-    pub fn running_in_namespace(&self, namespace: &str) -> u32 {
-        u32::try_from(self.running_by_namespace.get(namespace)).unwrap_or(u32::MAX)
-    }
-
-    /// Number of schedules of a namespace that are not deleted.
-    pub fn schedules_in(&self, namespace: &str) -> u64 {
-        self.names.len_in(namespace) as u64
     }
 }
 

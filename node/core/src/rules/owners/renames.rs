@@ -8,8 +8,6 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 
 use crate::data::ids::{ScheduleId, ScheduleKey};
-use crate::data::stored::BlockId;
-use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
@@ -37,30 +35,9 @@ impl Step<'_> {
         }
         self.set_ownership(id, ownership);
     }
-
-    fn move_to(&mut self, id: ScheduleId, key: ScheduleKey) {
-        let old = self.state.slots[&id].schedule.key.clone();
-        if self.state.slots[&id].schedule.is_deleted() {
-            self.state.deleted.remove(&(old, id));
-            self.state.deleted.insert((key.clone(), id));
-            self.state.touch(BlockId::of_schedule(id));
-        } else {
-            self.state.names.insert(&key, id);
-            self.state.names.remove(&old);
-            self.schedule_mut(id);
-        }
-        self.state.weigh(Sign::Minus, id);
-        self.state.slot_mut(id).schedule.key = key;
-        self.state.weigh(Sign::Plus, id);
-    }
 }
 
 impl State {
-    /// The schedule or item of a present or former name.
-    pub(crate) fn id_named(&self, key: &ScheduleKey) -> Option<ScheduleId> {
-        self.names.get(key).or_else(|| self.names.get(&self.renamed(key)?))
-    }
-
     /// The present key for one that has a former name of a schedule.
     pub fn renamed(&self, key: &ScheduleKey) -> Option<ScheduleKey> {
         if self.former_names.is_empty() {

@@ -390,4 +390,30 @@ impl State {
     pub fn advancing(&self) -> impl Iterator<Item = &Backfill> {
         self.advancing.iter().filter_map(|id| self.backfill(*id))
     }
+
+    /// Notes whether a backfill wants its next instant: it does while it is running and none of its rows
+    /// waits or runs.
+    pub(crate) fn ask_for_more(&mut self, id: BackfillId) {
+        let Some(backfill) = self.backfill(id) else { return };
+        if backfill.repair.is_some() {
+            // A repair needs no instants.
+            let schedule = backfill.schedule;
+            if !backfill.state.has_ended() {
+                self.repairs.insert(schedule, id);
+            } else if self.open_repair(schedule) == Some(id) {
+                self.repairs.remove(&schedule);
+            }
+        } else if backfill.state == BackfillState::Running && !self.has_open_row(backfill.schedule, id) {
+            self.advancing.insert(id);
+        } else {
+            self.advancing.remove(&id);
+        }
+    }
+
+    /// Reports whether a row of a backfill waits or runs.
+    pub(crate) fn has_open_row(&self, schedule: ScheduleId, id: BackfillId) -> bool {
+        let lanes = self.slots[&schedule].lanes();
+        let is_its = |run: &RunId| self.runs[run].trigger == Trigger::Backfill(id);
+        lanes.backfill.iter().chain(&lanes.recovering).any(is_its)
+    }
 }

@@ -1,15 +1,13 @@
 //! Requests that clients repeat, because an answer was lost (API-2).
 
-use arcstr::ArcStr;
-
 use crate::data::answer::{Answer, Subject};
-use crate::data::change::{Change, Former, Note};
+use crate::data::change::Note;
 use crate::data::command::{Action, Outcome, Rejection, RequestKey};
 use crate::data::feature::Feature;
-use crate::data::ids::{DrawnId, ScheduleKey};
-use crate::data::object::{Object, ObjectKind};
-use crate::data::schedule::Schedule;
-use crate::data::stored::BlockId;
+use crate::data::ids::DrawnId;
+use crate::data::stored::{BlockId, RestoreError};
+use crate::data::tables::AnswerList;
+use crate::rules::requests::audit::words_of;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
@@ -59,63 +57,6 @@ impl Step<'_> {
         Ok(outcome)
     }
 
-    /// Keeps the change of one schedule by a declaration like a single edit, so that its history shows it.
-    fn keep_note_of_member(
-        &mut self,
-        note: &Note,
-        key: &ScheduleKey,
-        former: Option<Former>,
-        request: Option<&RequestKey>,
-    ) {
-        let Some(id) = self.state.id_named(key) else { return };
-        let method = if former.is_some() { "UpdateSchedule" } else { "CreateSchedule" };
-        let resource = format!("namespaces/{}/schedules/{}", key.namespace, key.name);
-        let note = Note { method: method.into(), resource: resource.into(), ..note.clone() };
-        let outcome = self.state.schedule_outcome(id);
-        self.keep_note(note, Default::default(), (former, None), request, &outcome);
-    }
-
-    /// Keeps the change of a caller, unless it changed nothing.
-    fn keep_note(
-        &mut self,
-        note: Note,
-        (actor, reason): (ArcStr, ArcStr),
-        (former, before): (Option<Former>, Option<Box<Object>>),
-        request: Option<&RequestKey>,
-        outcome: &Outcome,
-    ) {
-        let revision = self.revision();
-        let has_changed = match outcome {
-            Outcome::Schedule(schedule) | Outcome::Dismissed { schedule, .. } => {
-                schedule.revision == revision
-            }
-            Outcome::Object(object) => {
-                object.revision == revision || !self.state.objects.contains_key(&object.id)
-            }
-            Outcome::Run(run) => self.changes.runs.contains(&run.id),
-            _other => true,
-        };
-        if !has_changed || !self.state.has(Feature::Audit) {
-            return;
-        }
-        let note = if self.state.has(Feature::Sessions) {
-            note
-        } else {
-            Note { subject: ArcStr::new(), person: ArcStr::new(), ..note }
-        };
-        let request = request.map(|request| request.id.clone());
-        let after = match outcome {
-            Outcome::Object(object) => self.state.for_the_audit(self.state.objects.get(&object.id)),
-            _other => None,
-        };
-        let change = Change { at: self.now, revision, request, note, actor, reason, former, before, after };
-        let sequence = self.state.totals.next_change;
-        self.state.totals_mut().next_change += 1;
-        self.state.touch(BlockId::of_change(sequence));
-        self.noted = Some(Box::new(change.clone()));
-        self.state.noted.insert(sequence, change);
-    }
-
     fn remember(&mut self, request: RequestKey, outcome: &Outcome) {
         let subject = match outcome {
             Outcome::Schedule(schedule)
@@ -146,78 +87,7 @@ impl Step<'_> {
     }
 }
 
-fn former_of(schedule: &Schedule) -> Former {
-    Former { schedule: schedule.id, generation: schedule.generation, definition: schedule.definition.clone() }
-}
-
-/// The actor and the reason of an action. Both are empty if it has none.
-fn words_of(action: &Action) -> (ArcStr, ArcStr) {
-    match action {
-        Action::PauseSchedule { actor, reason, .. } => (actor.into(), reason.into()),
-        Action::ResumeSchedule { actor, reason, .. } => {
-            (actor.clone(), reason.as_deref().unwrap_or("").into())
-        }
-        Action::Downstream(action) => words_of(action),
-        Action::CreateBackfill { request, .. } => (request.actor.clone(), request.reason.clone()),
-        Action::CancelRun { actor, reason, .. }
-        | Action::ResolveRun { actor, reason, .. }
-        | Action::RepeatRun { actor, reason, .. }
-        | Action::Repair { actor, reason, .. }
-        | Action::MakeUp { actor, reason, .. }
-        | Action::DismissDebt { actor, reason, .. }
-        | Action::ControlBackfill { actor, reason, .. } => (actor.clone(), reason.clone()),
-        _without_words => Default::default(),
-    }
-}
-
 impl State {
-    /// The definition that an action replaces or deletes.
-    fn definition_before(&self, action: &Action) -> Option<Former> {
-        let (Action::UpdateSchedule { key, .. } | Action::DeleteSchedule { key, .. }) = action else {
-            return None;
-        };
-        self.schedule_named(key).map(former_of)
-    }
-
-    /// The schedules of a declaration, each with the definition that it has now.
-    fn members_before(&self, action: &Action) -> Vec<(ScheduleKey, Option<Former>)> {
-        let Action::Declare(declare) = action else { return Vec::new() };
-        let leaving = declare.leaving.iter().filter_map(|id| self.schedule(*id));
-        let mut members: Vec<_> = leaving.map(|it| (it.key.clone(), Some(former_of(it)))).collect();
-        for put in &declare.puts {
-            let current = put.current.and_then(|(id, _)| self.schedule(id));
-            members.push((declare.key_of(put), current.map(former_of)));
-        }
-        members
-    }
-
-    /// The account, token or namespace that an action replaces or deletes.
-    fn object_before(&self, action: &Action) -> Option<Box<Object>> {
-        self.for_the_audit(match action {
-            Action::PutObject { declared, .. } => self.object(&declared.name()),
-            Action::DeleteObject { name, .. } => self.object(name),
-            _other => None,
-        })
-    }
-
-    /// A copy of an object that gives rights.
-    fn for_the_audit(&self, object: Option<&Object>) -> Option<Box<Object>> {
-        if !self.has(Feature::AuditDetails) {
-            return None;
-        }
-        let object = object?;
-        match object.kind {
-            ObjectKind::Account(_) | ObjectKind::Token(_) | ObjectKind::Namespace(_) => {
-                Some(Box::new(object.clone()))
-            }
-            ObjectKind::Calendar(_)
-            | ObjectKind::Pool(_)
-            | ObjectKind::Backfill(_)
-            | ObjectKind::Owner(_)
-            | ObjectKind::Channel(_) => None,
-        }
-    }
-
     /// The answer to a repetition of the request that was answered with this record.
     fn repeat(&self, subject: Subject, action: &Action, id: &DrawnId) -> Result<Outcome, Rejection> {
         let outcome = match subject {
@@ -234,4 +104,84 @@ impl State {
         };
         outcome.ok_or_else(|| Rejection::RequestIdReused { id: id.clone() })
     }
+
+    fn count_answer(&mut self, answer: &Answer) {
+        if let Some(account) = account_of(&answer.id) {
+            self.answers_by_account.add(account, 1);
+        }
+        let subject = answer.subject;
+        match subject {
+            Subject::Schedule(id) => self.slot_mut(id).answers += 1,
+            Subject::Run(_) | Subject::Object(_) => *self.answered.entry(subject).or_default() += 1,
+        }
+    }
+
+    fn uncount_answer(&mut self, answer: &Answer) {
+        if let Some(account) = account_of(&answer.id) {
+            self.answers_by_account.take_away(account, 1);
+        }
+        let subject = answer.subject;
+        match subject {
+            Subject::Schedule(id) => self.slot_mut(id).answers -= 1,
+            Subject::Run(_) | Subject::Object(_) => {
+                let left = self.answered.get_mut(&subject).expect("every answer is counted");
+                *left -= 1;
+                if *left == 0 {
+                    self.answered.remove(&subject);
+                }
+            }
+        }
+    }
+
+    /// Answers with their sequences, in the order they were given.
+    pub fn answers(&self) -> impl Iterator<Item = (u64, &Answer)> {
+        self.answers.iter()
+    }
+
+    /// Reports whether a record answers a request that may still be repeated. Such a record stays (API-2).
+    pub fn is_answer(&self, subject: Subject) -> bool {
+        match subject {
+            Subject::Schedule(id) => self.slots.get(&id).is_some_and(|slot| slot.answers > 0),
+            Subject::Run(_) | Subject::Object(_) => self.answered.contains_key(&subject),
+        }
+    }
+
+    /// Reports whether a request id has its answer already.
+    pub fn has_answered(&self, id: &DrawnId) -> bool {
+        self.answers.get(id).is_some()
+    }
+
+    /// Number of answers that are kept for the account of a request id.
+    pub fn answers_beside(&self, id: &DrawnId) -> u64 {
+        account_of(id).map_or(0, |account| self.answers_by_account.get(account))
+    }
+
+    pub(crate) fn drop_answer(&mut self, sequence: u64) -> bool {
+        let Some(answer) = self.answers.remove(sequence) else { return false };
+        self.touch(BlockId::of_answer(sequence));
+        self.uncount_answer(&answer);
+        if let Subject::Schedule(id) = answer.subject {
+            self.forget_deleted(id);
+        }
+        true
+    }
+
+    pub(crate) fn restore_answers(&mut self, answers: AnswerList) -> Result<(), RestoreError> {
+        let answers = answers.into_index(self.totals.next_answer)?;
+        for (sequence, answer) in answers.iter() {
+            if let Subject::Schedule(schedule) = answer.subject
+                && !self.slots.contains_key(&schedule)
+            {
+                return Err(RestoreError::Dangling { what: "answer", id: sequence });
+            }
+            self.count_answer(answer);
+        }
+        self.answers = answers;
+        Ok(())
+    }
+}
+
+/// The account of a request id, if it has one: its name stands before a slash.
+fn account_of(id: &DrawnId) -> Option<&str> {
+    Some(id.as_text()?.split_once('/')?.0)
 }

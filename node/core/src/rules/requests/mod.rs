@@ -1,3 +1,4 @@
 //! Requests.
 
 mod answers;
+mod audit;

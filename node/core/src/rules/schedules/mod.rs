@@ -1,6 +1,8 @@
 //! Schedules.
 
+mod deletion;
 mod edits;
+mod names;
 mod pauses;
 
-pub(crate) use edits::{NAMESAKES_MAX, retime_of};
+pub(crate) use names::NAMESAKES_MAX;

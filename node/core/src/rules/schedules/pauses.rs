@@ -269,4 +269,9 @@ impl State {
             left => Ok(left),
         }
     }
+
+    /// Pauses that end by themselves, earliest first.
+    pub fn pause_ends(&self) -> impl Iterator<Item = (UnixMillis, ScheduleId)> + '_ {
+        self.pause_ends.iter().copied()
+    }
 }

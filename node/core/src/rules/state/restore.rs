@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::data::answer::Subject;
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, LogPosition, Revision, ScheduleId, UnixMillis};
 use crate::data::object::{Object, ObjectKind};
@@ -179,20 +178,6 @@ impl State {
         if is_due {
             self.watch_deadline(id);
         }
-        Ok(())
-    }
-
-    fn restore_answers(&mut self, answers: AnswerList) -> Result<(), RestoreError> {
-        let answers = answers.into_index(self.totals.next_answer)?;
-        for (sequence, answer) in answers.iter() {
-            if let Subject::Schedule(schedule) = answer.subject
-                && !self.slots.contains_key(&schedule)
-            {
-                return Err(RestoreError::Dangling { what: "answer", id: sequence });
-            }
-            self.count_answer(answer);
-        }
-        self.answers = answers;
         Ok(())
     }
 }

@@ -11,13 +11,10 @@ use arcstr::ArcStr;
 
 use crate::data::change::Change;
 use crate::data::chores::Chore;
-use crate::data::command::{Changes, DeletedSchedule, Effect, Rejection, ScheduleChange};
+use crate::data::command::{Changes, Effect, Rejection, ScheduleChange};
 use crate::data::definition::Definition;
-use crate::data::ids::{LogPosition, Revision, RunId, ScheduleId, UnixMillis};
-use crate::data::run::{IllegalTransition, Run, RunEvent};
-use crate::data::stored::BlockId;
+use crate::data::ids::{LogPosition, Revision, ScheduleId, UnixMillis};
 use crate::rules::State;
-use crate::rules::state::usage::Sign;
 
 /// One command that is being applied.
 pub(crate) struct Step<'a> {
@@ -106,76 +103,10 @@ impl<'a> Step<'a> {
         edit
     }
 
-    /// Forgets the schedules that deleted themselves.
-    pub(super) fn forget_leaving(&mut self) {
-        for id in std::mem::take(&mut self.leaving) {
-            self.state.forget_deleted(id);
-        }
-    }
-
-    // ---- changes of rows
-
-    pub(crate) fn add_row(&mut self, run: Run) -> RunId {
-        let id = run.id;
-        self.touch_run(id);
-        self.state.insert_run(run);
-        id
-    }
-
-    /// Moves a run along its life cycle now. An illegal move changes nothing.
-    pub(crate) fn transition(&mut self, id: RunId, event: &RunEvent) -> Result<&mut Run, IllegalTransition> {
-        self.transition_at(id, event, self.now)
-    }
-
-    /// Moves a run along its life cycle at an instant that may have passed.
-    pub(crate) fn transition_at(
-        &mut self,
-        id: RunId,
-        event: &RunEvent,
-        at: UnixMillis,
-    ) -> Result<&mut Run, IllegalTransition> {
-        let run = self.state.runs.get_mut(&id).expect("callers move rows that exist");
-        let state = run.state.after(event, at)?;
-        self.state.census.take_away(&run.state);
-        self.state.census.add(&state);
-        if state.is_unknown() {
-            self.state.unknown.insert(id);
-            self.state.unknown_of.insert((run.schedule, id));
-        } else if run.state.is_unknown() {
-            self.state.unknown.remove(&id);
-            self.state.unknown_of.remove(&(run.schedule, id));
-        }
-        self.state.usage.row(Sign::Minus, run, &self.state.slots);
-        if state.ended_at().is_some() {
-            run.queued_at = None;
-        }
-        run.state = state;
-        self.state.usage.row(Sign::Plus, run, &self.state.slots);
-        self.state.dirty.insert(BlockId::of_run(id));
-        self.changes.tell_of_run(id);
-        Ok(run)
-    }
-
-    /// Marks a row as changed.
-    pub(crate) fn touch_run(&mut self, id: RunId) {
-        self.state.touch(BlockId::of_run(id));
-        self.changes.tell_of_run(id);
-    }
-
-    // ---- news of schedules
-
     /// Tells watchers of a change of a schedule.
     pub(crate) fn tell_of(&mut self, id: ScheduleId, change: ScheduleChange) {
         if self.changes.schedules.last().is_none_or(|(last, _)| *last != id) {
             self.changes.schedules.push((id, change));
         }
-    }
-
-    /// Tells watchers that a schedule was deleted.
-    pub(crate) fn tell_of_deleted(&mut self, id: ScheduleId) {
-        let schedule = &self.state.slots[&id].schedule;
-        let labels = schedule.definition.labels.clone();
-        let deleted = DeletedSchedule { key: schedule.key.clone(), uid: schedule.uid.clone(), labels };
-        self.changes.deleted.push(deleted);
     }
 }

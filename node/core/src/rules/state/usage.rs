@@ -9,7 +9,7 @@
 use arcstr::ArcStr;
 
 use crate::data::feature::Feature;
-use crate::data::ids::{BackfillId, DrawnId, ObjectId, RunId, ScheduleId};
+use crate::data::ids::{BackfillId, ObjectId, ScheduleId};
 use crate::data::object::ObjectKind;
 use crate::data::run::{Reason, Run, RunState};
 use crate::data::schedule::Schedule;
@@ -122,11 +122,6 @@ impl Usage {
     }
 }
 
-/// The account of a request id, if it has one: its name stands before a slash.
-pub(super) fn account_of(id: &DrawnId) -> Option<&str> {
-    Some(id.as_text()?.split_once('/')?.0)
-}
-
 impl State {
     /// Puts a schedule into the counts, or takes it out (USAGE-1).
     pub(crate) fn weigh(&mut self, sign: Sign, id: ScheduleId) {
@@ -168,24 +163,6 @@ impl State {
         let is_scarce =
             self.has(Feature::HeldRowsLimit) && self.usage.held.get(&schedule.key.namespace) > HELD_ROWS_MAX;
         if is_scarce { APART_SCARCE } else { APART_MAX }
-    }
-
-    /// Changes the texts of a row (USAGE-1).
-    pub(crate) fn annotate(&mut self, id: RunId, change: impl FnOnce(&mut Run)) {
-        let run = self.runs.get_mut(&id).expect("callers name rows that exist");
-        self.usage.row(Sign::Minus, run, &self.slots);
-        change(run);
-        self.usage.row(Sign::Plus, run, &self.slots);
-    }
-
-    /// Reports whether a request id has its answer already.
-    pub fn has_answered(&self, id: &DrawnId) -> bool {
-        self.answers.get(id).is_some()
-    }
-
-    /// Number of answers that are kept for the account of a request id.
-    pub fn answers_beside(&self, id: &DrawnId) -> u64 {
-        account_of(id).map_or(0, |account| self.answers_by_account.get(account))
     }
 
     /// The pools that the editors of a namespace may use.

@@ -7,17 +7,11 @@
 //!
 //! A trigger of a former definition may need executors that are gone. Rows of the timing do not wait for it.
 
-use std::collections::BTreeSet;
-
 use crate::data::command::Effect;
-use crate::data::definition::{Definition, WindowPolicy};
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Reason, Run, RunEvent, RunState, Series};
-use crate::data::schedule::Schedule;
-use crate::data::stored::BlockId;
-use crate::data::tables::{Alone, Ready, RunSet, Slot};
-use crate::rules::state::Sign;
+use crate::data::tables::{Alone, Ready, RunIdSet, RunSet, Slot};
 use crate::rules::{State, Step};
 
 /// The decision about the runs of a schedule.
@@ -32,55 +26,6 @@ struct Turn {
 }
 
 impl Step<'_> {
-    /// Draws the consequences of a change of a schedule or its runs: other runs may begin, a fixed delay may
-    /// count, and a schedule that is over may delete itself.
-    pub(crate) fn reconcile(&mut self, schedule: ScheduleId) {
-        self.reconcile_after(schedule, self.now);
-    }
-
-    /// Draws the consequences of an attempt that ended at `ended_at`. A fixed delay counts from then on.
-    pub(crate) fn reconcile_after(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
-        let slot = &self.state.slots[&schedule];
-        let declared = &slot.schedule;
-        if self.state.is_plain(declared) {
-            if slot.is_active() {
-                self.enqueue_ready(schedule);
-            } else if declared.next_fire_at.is_none() {
-                self.after_last_run(schedule, ended_at);
-            }
-            return;
-        }
-        if declared.definition.chain.is_some() || !declared.rare().judgements.is_empty() {
-            self.judge_anew(schedule);
-        }
-        self.reconcile_judged(schedule, ended_at);
-    }
-
-    /// Reconciles a schedule whose guard has decided. A step for a further feature needs its line in [`State::is_plain`].
-    pub(crate) fn reconcile_judged(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
-        if self.state.open_repair(schedule).is_some() {
-            self.advance_repair(schedule);
-        }
-        self.redefine_waiting(schedule);
-        self.enqueue_ready(schedule);
-        let declared = &self.state.slots[&schedule].schedule;
-        let may_widen = declared.definition.policies.window == WindowPolicy::SinceSuccess
-            || !declared.rare().retired.is_empty();
-        if may_widen && self.state.has(Feature::Coverage) {
-            self.widen_ready(schedule);
-        }
-        let slot = &self.state.slots[&schedule];
-        let rare = slot.schedule.rare();
-        let is_idle = !slot.is_active() || self.state.counts_delay(schedule, &slot.schedule.definition);
-        let is_over = slot.schedule.next_fire_at.is_none() && rare.deleted_at.is_none() && is_idle;
-        if !rare.retired.is_empty() {
-            self.state.forget_former_definitions(schedule);
-        }
-        if is_over {
-            self.after_last_run(schedule, ended_at);
-        }
-    }
-
     /// Decides which runs of a schedule may begin now, and has the leader offer each of them once.
     pub(crate) fn offer_ready(&mut self, schedule: ScheduleId) {
         let slot = &self.state.slots[&schedule];
@@ -160,16 +105,6 @@ fn held_back(slot: &Slot, free: usize) -> Option<Reason> {
 }
 
 impl State {
-    /// Reports whether a schedule uses no feature that has a step of its own in [`Step::reconcile_judged`].
-    fn is_plain(&self, schedule: &Schedule) -> bool {
-        let definition = &schedule.definition;
-        !schedule.has_rare()
-            && definition.chain.is_none()
-            && definition.timing.fixed_delay.is_none()
-            && definition.policies.window != WindowPolicy::SinceSuccess
-            && self.open_repair(schedule.id).is_none()
-    }
-
     fn turn_of(&self, slot: &Slot) -> Turn {
         let lanes = slot.lanes();
         let released = if slot.schedule.definition.chain.is_some() && self.has(Feature::Chores) {
@@ -310,30 +245,8 @@ impl State {
         (ready, held)
     }
 
-    /// Reports whether the fixed delay of a definition may count. It does not wait for runs beside the
-    /// timing.
-    pub(crate) fn counts_delay(&self, schedule: ScheduleId, definition: &Definition) -> bool {
-        let slot = &self.slots[&schedule];
-        let of_timing = |id: &RunId| self.runs[id].series() == Series::Timing;
-        self.has(Feature::IndependentTriggers)
-            && definition.timing.fixed_delay.is_some()
-            && !slot.lanes().active().any(|id| of_timing(&id))
-    }
-
-    /// Forgets the older definitions that no open or waiting run was made from.
-    pub(crate) fn forget_former_definitions(&mut self, schedule: ScheduleId) {
-        let slot = &self.slots[&schedule];
-        if slot.schedule.rare().retired.is_empty() {
-            return;
-        }
-        let wanted: BTreeSet<_> = slot.lanes().active().map(|id| self.runs[&id].generation).collect();
-        self.weigh(Sign::Minus, schedule);
-        let slot = self.slot_mut(schedule);
-        let former = slot.schedule.rare().retired.len();
-        slot.schedule.change_rare(|rare| rare.retired.retain(|generation, _| wanted.contains(generation)));
-        if slot.schedule.rare().retired.len() != former {
-            self.touch(BlockId::of_schedule(schedule));
-        }
-        self.weigh(Sign::Plus, schedule);
+    /// Runs that may begin now, in order of creation.
+    pub fn ready(&self) -> &RunIdSet {
+        &self.ready
     }
 }

@@ -1,0 +1,163 @@
+//! Debts go downstream: a period that was skipped for an excuse upstream is owed once that excuse is gone.
+
+use std::cell::OnceCell;
+use std::iter::empty;
+
+use crate::data::chain::{Link, Ruling, When};
+use crate::data::chores::Duty;
+use crate::data::coverage::{Kind, Periods, Stretch, Window};
+use crate::data::feature::Feature;
+use crate::data::ids::ScheduleId;
+use crate::data::repair::joined;
+use crate::data::schedule::Schedule;
+use crate::rules::chains::chores::READS_PER_ROW;
+use crate::rules::chains::guard::input_of;
+use crate::rules::{State, Step};
+
+/// Number of upstream coverages that one chore reads for excuses. Further periods become debts, and the guard skips their runs.
+const EXCUSES_READ_MAX: usize = 1024;
+
+impl Step<'_> {
+    /// Turns periods that were skipped because of a schedule into debts, when that schedule serves their time after all.
+    /// It is called before the window is booked.
+    pub(crate) fn owe_skipped(&mut self, id: ScheduleId, served: Window) {
+        let schedule = &self.state.slots[&id].schedule;
+        let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
+        let mut made_up: Vec<_> = stored.map(|stretch| stretch.window().within(served)).collect();
+        if schedule.item().is_some() && self.state.has(Feature::DebtsGoDownstream) {
+            // `close` is skipped on 31 May, when all items are paused. An item of 15 June may still backfill May.
+            made_up.push(Window::new(served.start, schedule.created_at).within(served));
+        } else if schedule.coverage().is_none() {
+            return;
+        }
+        made_up.retain(|window| !window.is_empty());
+        let id = self.state.declared(id);
+        if !self.state.has(Feature::Chores) {
+            return self.owe_at_once(id, &made_up);
+        }
+        if self.state.is_named(id) {
+            made_up.into_iter().for_each(|window| self.cause(id, Duty::Served(window)));
+        }
+    }
+
+    /// Makes debts of the periods that a schedule has skipped because another one was excused for these windows.
+    pub(crate) fn owe(&mut self, id: ScheduleId, made_up: &[Window]) {
+        let schedule = &self.state.slots[&id].schedule;
+        let periods = match schedule.coverage() {
+            // A run may hold a skipped period now, and end without serving it.
+            Some(stored) if self.state.has(Feature::DebtsGoDownstream) => {
+                Periods::of(schedule, (stored, schedule.handed_until), empty(), empty())
+            }
+            Some(_) | None => self.state.periods_alone(id),
+        };
+        let touched = made_up.iter().flat_map(|window| {
+            let end = periods.period_at(window.end).map_or(window.end, |(period, _)| period.end);
+            periods.ending_in(Window::new(window.start, end))
+        });
+        let skipped = touched.filter(|span| span.kind == Kind::Upstream);
+        let mut reads = 0;
+        let skipped = self.state.without_other_excuses(id, &periods, skipped, &mut reads);
+        self.spend(reads / READS_PER_ROW);
+        if !skipped.is_empty() {
+            self.rebook(id, &skipped, |_| Some(Kind::Missed));
+            self.owe_downstream(id, &skipped);
+        }
+    }
+
+    /// Passes on that excused time of a schedule has become owed.
+    ///
+    /// `extract` is paused at 02:00, so `load` and then `publish` are skipped. A resume at 08:00 makes up for the pause.
+    /// From then on both owe 02:00, and a repair of `publish` waits for `load`.
+    pub(crate) fn owe_downstream(&mut self, id: ScheduleId, owed: &[Window]) {
+        if owed.is_empty() || !self.state.has(Feature::DebtsGoDownstream) {
+            return;
+        }
+        let id = self.state.declared(id);
+        if self.state.is_named(id) {
+            owed.iter().for_each(|window| self.cause(id, Duty::Served(*window)));
+            self.cause(id, Duty::Wake);
+        }
+    }
+}
+
+impl State {
+    /// The time among some skipped periods of a schedule that no link excuses any more.
+    ///
+    /// `close` runs after `post` and `rates`. At 18:00 `post` fails and `rates` is paused, so `close` is skipped. The
+    /// repair of `post` leaves it excused, because `rates` still is.
+    fn without_other_excuses(
+        &self,
+        id: ScheduleId,
+        periods: &Periods,
+        skipped: impl Iterator<Item = Stretch>,
+        reads: &mut usize,
+    ) -> Vec<Window> {
+        let schedule = &self.slots[&id].schedule;
+        let has_same_periods =
+            schedule.definition.links().len() == 1 && schedule.definition.leader().is_some();
+        if has_same_periods || !self.has(Feature::DebtsGoDownstream) {
+            return skipped.map(|span| span.window()).collect();
+        }
+        let mut owed = Vec::new();
+        for span in skipped {
+            for period in span.periods() {
+                if *reads >= EXCUSES_READ_MAX {
+                    owed.push(Window::new(period.start, span.end));
+                    break;
+                }
+                if !self
+                    .named_by(schedule)
+                    .any(|(upstream, when)| self.excuses(upstream, when, period, reads))
+                {
+                    owed.push(period);
+                }
+            }
+        }
+        // One run for 18:00 and 19:00 was skipped because the daily work of 18:00 was excused. Both hours are owed again.
+        let end = owed.last().map_or(Window::ALL.end, |last| last.end);
+        let later =
+            periods.spans(Window::new(end, Window::ALL.end)).take_while(|span| span.kind == Kind::Upstream);
+        for period in later.flat_map(Stretch::periods) {
+            if *reads >= EXCUSES_READ_MAX
+                || self.named_by(schedule).any(|(upstream, when)| self.excuses(upstream, when, period, reads))
+            {
+                break;
+            }
+            if self.named_by(schedule).all(|(upstream, _)| {
+                self.newest_instant(upstream, period.end, &OnceCell::new()) > period.start
+            }) {
+                break;
+            }
+            owed.push(period);
+        }
+        joined(owed)
+    }
+
+    /// Reports whether a link skips a period because all upstream work for it is excused.
+    fn excuses(&self, upstream: &Schedule, when: When, period: Window, reads: &mut usize) -> bool {
+        *reads += 1 + self.item_count_of(upstream) + self.removed_items_of(&upstream.key).count();
+        let newest = self.newest_instant(upstream, period.end, &OnceCell::new());
+        let is_excused =
+            |it: &Schedule| when.rule(&self.periods_alone(it.id), period, newest, false) == Ruling::Excused;
+        let mut items = self
+            .items_for(upstream, input_of(period, newest))
+            .filter(|item| item.created_at < newest)
+            .peekable();
+        if self.is_released_by_former_items(upstream, Window::new(period.start, newest)) {
+            return false;
+        }
+        if items.peek().is_some() {
+            return items.all(is_excused);
+        }
+        let has_lost_its_items = upstream.is_group() && newest > upstream.created_at.max(period.start);
+        has_lost_its_items || is_excused(upstream)
+    }
+
+    /// The dependents of a schedule that do not wait for its failure.
+    pub(crate) fn needing_work_of(&self, id: ScheduleId) -> impl Iterator<Item = &Schedule> {
+        let needs_it = move |link: &Link| {
+            link.when != When::Failed && self.slots[&id].schedule.is_called(&link.schedule)
+        };
+        self.dependents(id).filter(move |dependent| dependent.definition.links().iter().any(needs_it))
+    }
+}

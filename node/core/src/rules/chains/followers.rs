@@ -1,0 +1,57 @@
+//! The rows of followers: schedules that take their instants from a leader.
+//!
+//! - Upholds AFTER-3.
+
+use crate::data::chores::{Chore, Duty};
+use crate::data::command::{Fire, FireTally};
+use crate::data::coverage::Window;
+use crate::data::feature::Feature;
+use crate::data::ids::ScheduleId;
+use crate::data::tables::Slot;
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Makes the row of a follower for a row of its leader (AFTER-3). Returns false if it takes no such row.
+    pub(crate) fn fire_follower(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
+        let keeps_time = self.state.has(Feature::ExcusesByPeople);
+        let is_backfilled = self.state.open_backfill(id).is_some();
+        let Some(Slot { schedule, .. }) = self.state.slots.get_mut(&id) else { return false };
+        if window.end <= schedule.watermark || schedule.is_exhausted() || schedule.is_deleted() {
+            return false;
+        }
+        if schedule.is_retired() {
+            return false;
+        }
+        // The first window is that of the leader, too.
+        if schedule.handed_until == schedule.created_at && schedule.coverage().is_none() && !is_backfilled {
+            // A schedule from 09:00 has had no instant when it is put behind an hourly one at 11:30. It still covers 09:00 to 11:00.
+            schedule.handed_until =
+                if keeps_time { window.start.min(schedule.created_at) } else { window.start };
+        }
+        let fire = Fire::new(id, schedule.generation, None);
+        self.fire_one(window.end, fire, tally);
+        true
+    }
+
+    /// Passes an instant on to the followers of a schedule (AFTER-3). They get their rows now if the batch has room, so
+    /// that this command can fire the next instant, too.
+    pub(crate) fn fire_followers(&mut self, head: ScheduleId, window: Window, tally: &mut FireTally) {
+        if !self.state.has(Feature::Chores) {
+            return self.fire_followers_at_once(head, window, tally);
+        }
+        if self.state.followers(head).next().is_some() {
+            self.enqueue(Chore { schedule: head, duty: Duty::Fire { head, window } });
+            let namespace = self.state.slots[&head].schedule.key.namespace.clone();
+            if self.tended.contains(&namespace) {
+                self.work_off(&namespace, tally);
+            }
+        }
+    }
+}
+
+impl State {
+    /// The schedules that get an instant from a follower, the first one last.
+    pub(crate) fn fired_after(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
+        self.followers(id).chain(self.items_under(&self.slots[&id].schedule).rev().map(|item| item.id))
+    }
+}

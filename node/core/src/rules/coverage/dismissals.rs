@@ -1,0 +1,65 @@
+//! Time that is given up: a person dismisses it, or its details are lost and it is blurred.
+
+use crate::data::command::{Outcome, Rejection};
+use crate::data::coverage::{Kind, Window};
+use crate::data::feature::Feature;
+use crate::data::ids::{ScheduleId, ScheduleKey};
+use crate::data::run::Run;
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Ends the debts and stale marks whose nominal times lie in a window, by the word of a person.
+    pub(crate) fn dismiss_debt(&mut self, key: &ScheduleKey, within: Window) -> Result<Outcome, Rejection> {
+        let id = self.state.find(key)?;
+        let debts: Vec<_> =
+            self.state.periods_alone(id).ending_in(within).filter(|span| span.kind.is_debt()).collect();
+        let windows: Vec<_> = debts.iter().map(|debt| debt.window()).collect();
+        self.rebook(id, &windows, Kind::dismissed);
+        // A failed trigger has no period. The dismissal answers it, too.
+        let counters = &self.state.slots[&id].schedule.counters;
+        let last = counters.last_failure.get().and_then(|(run, _)| self.state.run(run));
+        let has_failed =
+            counters.consecutive_failures > 0 && last.is_some_and(|run| within.has(run.nominal_at));
+        if has_failed {
+            self.schedule_mut(id).counters.consecutive_failures = 0;
+        }
+        let stale = self.dismiss_stale(id, within);
+        if !debts.is_empty() || stale > 0 {
+            self.schedule_mut(id);
+        }
+        self.reconcile(id);
+        let count = stale + debts.iter().map(|debt| u64::from(debt.count)).sum::<u64>();
+        Ok(Outcome::Dismissed { schedule: Box::new(self.state.slots[&id].schedule.clone()), count })
+    }
+
+    /// Blurs the time of a deleted schedule for the new one of its name, so that no backfill does it again.
+    ///
+    /// Blurred time releases downstream runs, so for an item it ends with the last time that is not excused. `lyon` is
+    /// paused all Monday, and is removed and added again at 12:00. The closing of Monday still has no input.
+    pub(crate) fn blur_predecessor(&mut self, id: ScheduleId) {
+        let schedule = &self.state.slots[&id].schedule;
+        let Some(former) = self.state.deleted_named(&schedule.key).next() else { return };
+        let periods = self.state.periods_alone(former.id);
+        let Some(first) = periods.spans(Window::ALL).find(|span| span.kind != Kind::Before) else { return };
+        let mut end = periods.handed_until().min(schedule.handed_until);
+        if schedule.item().is_some() && self.state.has(Feature::KeptItems) {
+            let unexcused = periods.spans(Window::ALL).filter(|span| !span.kind.is_excused());
+            let Some(last) = unexcused.map(|span| span.end).max() else { return };
+            end = end.min(last);
+        }
+        self.book(id, Window::new(first.start, end), Kind::Blurred);
+    }
+}
+
+impl State {
+    /// Blurs the unserved time of an UNKNOWN run whose row is dropped.
+    pub(crate) fn blur_unknown(&mut self, run: &Run) {
+        let is_deleted = self.slots[&run.schedule].schedule.is_deleted();
+        let blurred = if is_deleted { Kind::Blurred } else { Kind::BlurredOwing };
+        let ended_at = run.state.ended_at().unwrap_or(run.created_at);
+        self.change_coverage(run.schedule, |coverage| {
+            coverage.stale_attempts.remove(&run.id);
+            coverage.rebook(run.window(), ended_at, |kind| (kind != Kind::Dismissed).then_some(blurred));
+        });
+    }
+}

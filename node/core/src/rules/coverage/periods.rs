@@ -1,0 +1,94 @@
+//! The time of a schedule by state, as rules and questions read it.
+
+use crate::data::coverage::{Coverage, Kind, Periods};
+use crate::data::feature::Feature;
+use crate::data::ids::ScheduleId;
+use crate::data::run::{Ending, Run};
+use crate::data::schedule::Schedule;
+use crate::rules::State;
+
+/// Number of rows among which to look for the run that served a period. More than a schedule keeps by default.
+const LOOKED_AT_MAX: usize = 2048;
+
+impl State {
+    /// The time of a schedule, by state. Below feature level 7 it is computed from the rows.
+    ///
+    /// It reads downstream schedules to learn which debts press. [`State::periods_alone`] is cheaper for other questions.
+    ///
+    /// # Panics
+    /// If the schedule does not exist.
+    pub fn periods(&self, id: ScheduleId) -> Periods {
+        let mut periods = self.periods_alone(id);
+        if self.has(Feature::AwaitedDebts) && periods.has_calm_debt() {
+            periods.set_awaited(self.awaited_time(&self.slots[&id].schedule));
+        }
+        periods
+    }
+
+    /// The time of a schedule, with debts that press by its own rules alone. It reads no downstream schedule.
+    pub fn periods_alone(&self, id: ScheduleId) -> Periods {
+        self.periods_beside(&self.slots[&id].schedule, self.unknown_runs(id))
+    }
+
+    /// The time of a schedule, as if only some of its UNKNOWN runs were unsettled.
+    pub(crate) fn periods_beside<'a>(
+        &'a self,
+        schedule: &Schedule,
+        unknown: impl Iterator<Item = &'a Run>,
+    ) -> Periods {
+        let id = schedule.id;
+        let (first, handed_until) = if self.has(Feature::Coverage) {
+            (Coverage::default(), schedule.handed_until)
+        } else {
+            self.first_coverage(schedule)
+        };
+        let coverage = (schedule.coverage().unwrap_or(&first), handed_until);
+        Periods::of(schedule, coverage, self.active_runs(id), unknown)
+    }
+
+    /// The run that succeeded for the instant of a run, if the ledger has it. It may be that run itself.
+    pub fn served_by(&self, run: &Run) -> Option<&Run> {
+        self.runs_for(run).find(|other| other.state.ending() == Some(Ending::Succeeded))
+    }
+
+    /// The run that is not over and holds some of the window of a run. It may be that run itself.
+    pub fn held_by(&self, run: &Run) -> Option<&Run> {
+        self.active_runs(run.schedule).find(|other| match run.window().is_empty() {
+            true => other.nominal_at == run.nominal_at && other.window().is_empty(),
+            false => !other.window().within(run.window()).is_empty(),
+        })
+    }
+
+    /// The state of the window of a run, as a repeat finds it: work that is left goes first. A trigger has no window,
+    /// and gets a state only from its own row and its repeats.
+    pub fn state_of_window(&self, run: &Run) -> Option<Kind> {
+        if run.window().is_empty() {
+            let unknown =
+                || self.runs_for(run).any(|other| other.state.is_unknown()).then_some(Kind::Unknown);
+            let served = || self.served_by(run).map(|_| Kind::Served);
+            return self.held_by(run).map(|_| Kind::Open).or_else(served).or_else(unknown);
+        }
+        let rank = |kind: &Kind| match kind {
+            Kind::Failed | Kind::Missed => 5,
+            Kind::Paused
+            | Kind::Frozen
+            | Kind::Cancelled
+            | Kind::Dismissed
+            | Kind::Upstream
+            | Kind::Before => 4,
+            Kind::Open => 3,
+            Kind::Unknown => 2,
+            Kind::Blurred | Kind::BlurredOwing => 1,
+            Kind::Served => 0,
+        };
+        self.periods_alone(run.schedule).spans(run.window()).map(|span| span.kind).max_by_key(rank)
+    }
+
+    /// The rows whose windows have the instant of a run. For a trigger: its own row and its repeats.
+    fn runs_for(&self, run: &Run) -> impl Iterator<Item = &Run> + use<'_> {
+        let (at, is_trigger) = (run.nominal_at, run.window().is_empty());
+        let rows = self.rows_from(run.schedule, at).take(LOOKED_AT_MAX);
+        rows.take_while(move |other| !is_trigger || other.nominal_at == at)
+            .filter(move |other| if is_trigger { other.window().is_empty() } else { other.window().has(at) })
+    }
+}

@@ -1,0 +1,123 @@
+//! The stored coverage of schedules: its one way to change, its limits and its indexes.
+
+use crate::data::coverage::{Coverage, Kind, STRETCHES_MAX, Window};
+use crate::data::feature::Feature;
+use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::data::run::Run;
+use crate::data::stored::BlockId;
+use crate::rules::{State, Step};
+
+const STRETCHES_SCARCE: usize = 16;
+
+/// Number of stretches in all accounts, from which on an account that changes keeps [`STRETCHES_SCARCE`]: 40 MB.
+/// That holds only in namespaces that have more than an equal share of them.
+const STRETCHES_IN_ALL_MAX: usize = 1_000_000;
+
+impl Step<'_> {
+    /// Books a window outside the end of a run.
+    pub(crate) fn book(&mut self, schedule: ScheduleId, window: Window, kind: Kind) {
+        let (created_at, now) = (self.state.slots[&schedule].schedule.created_at, self.now);
+        self.state.change_coverage(schedule, |coverage| coverage.book(created_at, window, kind, now));
+    }
+
+    /// Gives some stored periods of a schedule another kind.
+    pub(crate) fn rebook(
+        &mut self,
+        schedule: ScheduleId,
+        windows: &[Window],
+        to: impl Fn(Kind) -> Option<Kind>,
+    ) {
+        let now = self.now;
+        if self.state.slots[&schedule].schedule.coverage().is_some() {
+            self.state.change_coverage(schedule, |coverage| {
+                windows.iter().for_each(|window| coverage.rebook(*window, now, &to));
+            });
+        }
+    }
+}
+
+impl State {
+    /// Hands out the time up to an instant, and gives the start of that window.
+    pub(crate) fn hand_out(&mut self, id: ScheduleId, until: UnixMillis) -> UnixMillis {
+        self.touch(BlockId::of_schedule(id));
+        let schedule = &mut self.slot_mut(id).schedule;
+        let start = schedule.handed_until.min(until);
+        schedule.handed_until = schedule.handed_until.max(until);
+        start
+    }
+
+    /// The start of the part of its window that a run answers for if it does not succeed.
+    pub(crate) fn own_start(&self, run: &Run) -> UnixMillis {
+        let coverage = self.slots[&run.schedule].schedule.coverage();
+        coverage.and_then(|coverage| coverage.own_starts.get(&run.id).copied()).unwrap_or(run.window_start_at)
+    }
+
+    /// Changes the account of a schedule, and keeps it within its limit (COVER-4).
+    pub(crate) fn change_coverage(&mut self, id: ScheduleId, change: impl FnOnce(&mut Coverage)) {
+        let max = self.stretches_max(&self.slots[&id].schedule.key.namespace, STRETCHES_IN_ALL_MAX);
+        self.touch(BlockId::of_schedule(id));
+        let mut former = 0;
+        self.slot_mut(id).schedule.change_coverage(|coverage| {
+            former = coverage.stretches.len();
+            change(coverage);
+            coverage.fold(max);
+            coverage.fold_stale();
+        });
+        self.stretch_count -= former;
+        self.stretches_by_namespace.take_away(&self.slots[&id].schedule.key.namespace, former as u64);
+        self.watch_coverage(id);
+    }
+
+    /// Number of stretches that an account of a namespace may keep.
+    fn stretches_max(&self, namespace: &str, in_all_max: usize) -> usize {
+        let counts = &self.stretches_by_namespace;
+        let is_above_share = || counts.get(namespace) * counts.iter().len() as u64 > in_all_max as u64;
+        if self.stretch_count > in_all_max && is_above_share() { STRETCHES_SCARCE } else { STRETCHES_MAX }
+    }
+
+    /// Schedules that may have debts, in order of creation. No other schedule has any.
+    pub fn unwell(&self) -> impl Iterator<Item = ScheduleId> + '_ {
+        let without_account = (!self.has(Feature::Coverage)).then(|| self.slots.iter()).into_iter().flatten();
+        let troubled = without_account.filter(|(_, slot)| slot.schedule.counters.has_trouble());
+        troubled.map(|(id, _)| id).chain(self.owing.iter().copied())
+    }
+
+    /// Reports whether the stored account of a schedule has a debt. A run may hold that time.
+    pub fn has_debts(&self, id: ScheduleId) -> bool {
+        self.owing.contains(&id)
+    }
+
+    /// Counts the stretches of an account, and notes whether it has a debt.
+    pub(crate) fn watch_coverage(&mut self, id: ScheduleId) {
+        let schedule = &self.slots[&id].schedule;
+        let coverage = schedule.coverage();
+        let stretches = coverage.map_or(0, |coverage| coverage.stretches.len());
+        self.stretch_count += stretches;
+        self.stretches_by_namespace.add(&schedule.key.namespace, stretches as u64);
+        if coverage.is_some_and(Coverage::has_debt) {
+            self.owing.insert(id);
+        } else {
+            self.owing.remove(&id);
+        }
+        if schedule.stale_windows().is_empty() || schedule.is_deleted() {
+            self.with_stale_runs.remove(&id);
+        } else {
+            self.with_stale_runs.insert(id);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stretches_of_one_namespace_fold_no_account_of_another() {
+        let mut state = State { stretch_count: 1001, ..State::default() };
+        state.stretches_by_namespace.add("busy", 960);
+        state.stretches_by_namespace.add("calm", 41);
+        let kept = |in_all_max| ["busy", "calm"].map(|namespace| state.stretches_max(namespace, in_all_max));
+        assert_eq!(kept(1000), [STRETCHES_SCARCE, STRETCHES_MAX]);
+        assert_eq!(kept(1001), [STRETCHES_MAX; 2]);
+    }
+}

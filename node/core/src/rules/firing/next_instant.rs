@@ -1,0 +1,215 @@
+//! The next instant of a schedule, and the edits that move it.
+//!
+//! A command that moves or ends instants is rejected as `NotCaughtUp` while an instant up to now has no row. The API
+//! lets the ticker go first and tries again. So no edit loses an instant (LEDGER-2).
+//!
+//! The next instant is *outdated* if a calendar has changed since it was computed. The leader then computes it again.
+
+use crate::data::command::{Outcome, Rejection, Retime, Retimed, ScheduleChange};
+use crate::data::coverage::Window;
+use crate::data::definition::{CompletionAction, Definition};
+use crate::data::feature::Feature;
+use crate::data::ids::{ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::schedule::Schedule;
+use crate::data::stored::BlockId;
+use crate::data::tables::DueIndex;
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Refuses a next instant that a schedule cannot move to now. Gives the instant if it has passed.
+    pub(crate) fn may_retime(
+        &self,
+        id: ScheduleId,
+        next: Option<UnixMillis>,
+    ) -> Result<Option<UnixMillis>, Rejection> {
+        self.caught_up(id)?;
+        let passed = self.passed(&self.state.slots[&id].schedule.key, next)?;
+        self.state.after_watermark(id, next.filter(|_| passed.is_none()))?;
+        Ok(passed)
+    }
+
+    /// Moves the next instant. The instants up to now are done with.
+    pub(crate) fn retime(&mut self, id: ScheduleId, next: Option<UnixMillis>) {
+        self.move_next(id, next);
+        if let Some(retired_at) = self.state.slots[&id].schedule.retired_at() {
+            // OWNER-3. A schedule for the 1st is retired on 20 June, and returns as one for the 15th: 15 June is not due.
+            // An item that has missed no instant of its group takes the new timing as the other items do.
+            let group = &self.state.slots[&self.state.declared(id)].schedule;
+            let after =
+                if group.is_retired() || group.handed_until > retired_at { retired_at } else { self.now };
+            let schedule = &mut self.state.slot_mut(id).schedule;
+            schedule.watermark = schedule.watermark.max(after);
+            return;
+        }
+        let has_account = self.state.has(Feature::Coverage);
+        let schedule = &mut self.state.slot_mut(id).schedule;
+        schedule.watermark = schedule.watermark.max(self.now);
+        if !has_account {
+            schedule.handed_until = schedule.watermark;
+        }
+    }
+
+    /// Moves the next instant. The caller reconciles the schedule, because runs may begin once it is not behind
+    /// any more.
+    pub(crate) fn move_next(&mut self, id: ScheduleId, next: Option<UnixMillis>) {
+        self.state.touch(BlockId::of_schedule(id));
+        self.tell_of(id, ScheduleChange::Changed);
+        let schedule = &mut self.state.slot_mut(id).schedule;
+        let next = if schedule.is_retired() { None } else { next };
+        schedule.catching_up &= next.is_some_and(|next| next <= self.now);
+        if let Some(former) = std::mem::replace(&mut schedule.next_fire_at, next) {
+            self.state.due.remove(former, id);
+        }
+        if let Some(next) = next {
+            self.state.due.insert(next, id);
+        }
+    }
+
+    /// Goes on after the last run of a timing that names no next instant. A fixed delay begins to count; a
+    /// schedule that is over may delete itself, once nothing else of it runs.
+    pub(crate) fn after_last_run(&mut self, id: ScheduleId, ended_at: UnixMillis) {
+        if self.state.outdated.contains(&id) {
+            // The calendars changed: there may be a next instant.
+            return;
+        }
+        let schedule = &self.state.slots[&id].schedule;
+        if schedule.is_retired() {
+            return;
+        }
+        let timing = &schedule.definition.timing;
+        if let Some(delay) = timing.fixed_delay
+            && !schedule.is_exhausted()
+        {
+            let next = ended_at.max(schedule.watermark).plus(delay);
+            if timing.end_at.is_none_or(|end| next < end) {
+                self.state.touch(BlockId::of_schedule(id));
+                self.tell_of(id, ScheduleChange::Changed);
+                self.state.slot_mut(id).schedule.next_fire_at = Some(next);
+                self.state.due.insert(next, id);
+                return;
+            }
+        }
+        let deletes_itself = schedule.definition.completion == CompletionAction::Delete;
+        // An open backfill may be between two of its rows.
+        let is_idle = !self.state.slots[&id].is_active() && self.state.open_backfill(id).is_none();
+        let is_in_chain = || self.state.goes_on(schedule) || self.state.dependents(id).next().is_some();
+        if deletes_itself && is_idle && !is_in_chain() && self.state.is_done(id) {
+            self.mark_deleted(id);
+            self.leaving.push(id);
+        }
+    }
+
+    /// LEDGER-2: a change that moves or ends instants waits until all instants before it have their rows.
+    /// They are unknown while the calendars of the schedule are newer than its next instant.
+    pub(crate) fn caught_up(&self, id: ScheduleId) -> Result<(), Rejection> {
+        let schedule = &self.state.slots[&id].schedule;
+        if self.state.next_instant(schedule).is_some_and(|next| next <= self.now)
+            || self.state.outdated.contains(&id)
+        {
+            return Err(Rejection::NotCaughtUp { key: schedule.key.clone() });
+        }
+        Ok(())
+    }
+
+    /// The next instant if it has passed, as that of a one-off which was asked for late. It is refused if a schedule of
+    /// this name has had it, and below feature level 7.
+    pub(crate) fn passed(
+        &self,
+        key: &ScheduleKey,
+        next: Option<UnixMillis>,
+    ) -> Result<Option<UnixMillis>, Rejection> {
+        let Some(at) = next.filter(|next| *next <= self.now) else { return Ok(None) };
+        if !self.state.has(Feature::PastInstants) || !Window::ALL.has(at) {
+            return Err(Rejection::Malformed { why: "next instant is not after now" });
+        }
+        self.state.has_not_fired(key, at).map(|()| Some(at))
+    }
+
+    /// Moves the next instants of schedules whose calendars changed.
+    pub(crate) fn retime_outdated(&mut self, retimed: Vec<Retimed>) -> Outcome {
+        let mut moved = 0;
+        for retimed in retimed {
+            let id = retimed.schedule;
+            let Some(slot) = self.state.slots.get(&id) else { continue };
+            let schedule = &slot.schedule;
+            let fits = schedule.generation == retimed.generation
+                && !schedule.is_deleted()
+                && self.state.outdated.contains(&id)
+                && self.state.calendars_revision(id) == retimed.calendars
+                && retimed.next_fire_at.is_none_or(|next| next > schedule.watermark);
+            if !fits {
+                continue;
+            }
+            // A schedule that has begun as many runs as it may stays over.
+            let next = retimed.next_fire_at.filter(|_| !schedule.is_exhausted());
+            moved += u32::from(schedule.next_fire_at != next);
+            self.move_next(id, next);
+            let schedule = &mut self.state.slot_mut(id).schedule;
+            schedule.timed_with = retimed.calendars;
+            if schedule.rare().occurrences != retimed.occurrences {
+                schedule.change_rare(|rare| rare.occurrences = retimed.occurrences);
+            }
+            self.state.outdated.remove(&id);
+            // A schedule that deletes itself may have waited for this.
+            self.reconcile(id);
+        }
+        Outcome::Retimed(moved)
+    }
+}
+
+impl State {
+    /// RUN-1: refuses an instant that has its row. That happens when a fire is committed between the reading
+    /// and the writing of an edit, or when the clock of this leader is behind that of the former one.
+    fn after_watermark(&self, id: ScheduleId, next: Option<UnixMillis>) -> Result<(), Rejection> {
+        let schedule = &self.slots[&id].schedule;
+        if next.is_some_and(|next| next <= schedule.watermark) {
+            return Err(Rejection::NotCaughtUp { key: schedule.key.clone() });
+        }
+        Ok(())
+    }
+
+    /// Reports whether the timing of a new definition names no instant for now: all of its runs have begun,
+    /// or its fixed delay counts from the end of a run that is open or waits.
+    pub(crate) fn waits_for_its_end(&self, id: ScheduleId, definition: &Definition) -> bool {
+        let slot = &self.slots[&id];
+        let begun = slot.schedule.counters.begun;
+        let exhausted = definition.max_runs.is_some_and(|max| begun >= max);
+        let counting = definition.timing.fixed_delay.is_some()
+            && slot.lanes().delays_timing()
+            && !self.counts_delay(id, definition);
+        exhausted || counting
+    }
+
+    /// Makes room for an instant that has passed, so that it gets a row. As the first one it gets a window, too: time
+    /// that was handed out is never taken back.
+    pub(crate) fn go_back_before(&mut self, id: ScheduleId, at: UnixMillis) {
+        let slot = self.slot_mut(id);
+        slot.schedule.watermark = UnixMillis(at.0 - 1);
+        if slot.schedule.counters.ended() == 0 && !slot.is_active() {
+            slot.schedule.handed_until = slot.schedule.handed_until.min(slot.schedule.watermark);
+        }
+    }
+
+    /// Schedules whose calendars changed since their next instant was computed.
+    pub fn outdated(&self) -> impl Iterator<Item = ScheduleId> + '_ {
+        self.outdated.iter().copied()
+    }
+
+    /// Reports whether a schedule is one of [`State::outdated`].
+    pub fn is_outdated(&self, id: ScheduleId) -> bool {
+        self.outdated.contains(&id)
+    }
+
+    /// Schedules by instant.
+    pub fn due(&self) -> &DueIndex {
+        &self.due
+    }
+}
+
+/// The move of the next instant that a schedule takes from an edit (OWNER-3).
+pub(crate) fn retime_of(schedule: &Schedule, retime: Retime) -> Retime {
+    match retime {
+        Retime::From(_) if schedule.is_retired() => Retime::From(None),
+        Retime::From(_) | Retime::Keep => retime,
+    }
+}

@@ -1,0 +1,182 @@
+//! Deletion: by a person, or by a schedule that is over.
+
+use std::time::Duration;
+
+use crate::data::answer::Subject;
+use crate::data::command::{DeletedSchedule, Outcome, Rejection};
+use crate::data::coverage::{Coverage, Kind, Window};
+use crate::data::definition::Owes;
+use crate::data::feature::Feature;
+use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::run::{Ending, Reason, Run, RunEvent, RunState, Series};
+use crate::data::stored::BlockId;
+use crate::rules::state::Sign;
+use crate::rules::{State, Step};
+
+/// Lateness of a row from which on a deletion does not expect it soon. A change of the leader takes less.
+const FAR_BEHIND: Duration = Duration::from_secs(5);
+
+impl Step<'_> {
+    pub(crate) fn delete_schedule(
+        &mut self,
+        key: ScheduleKey,
+        expected: Option<Revision>,
+        dismiss: bool,
+    ) -> Result<Outcome, Rejection> {
+        let id = self.state.find_at(&key, expected)?;
+        self.may_end_timing(id)?;
+        self.state.is_not_named(id, &[])?;
+        self.state.may_delete(id, dismiss)?;
+        self.end_timing(id);
+        Ok(self.mark_deleted(id))
+    }
+
+    /// Refuses to delete a schedule whose instants still lack their rows.
+    pub(crate) fn may_end_timing(&self, id: ScheduleId) -> Result<(), Rejection> {
+        if self.is_behind_in_pause(id) { Ok(()) } else { self.caught_up(id) }
+    }
+
+    /// Ends the timing of a schedule that is being deleted. The watermark passes no instant without a row (LEDGER-1).
+    pub(crate) fn end_timing(&mut self, id: ScheduleId) {
+        if self.is_behind_in_pause(id) { self.move_next(id, None) } else { self.retime(id, None) }
+    }
+
+    /// Reports whether items or a follower are far behind, but only with instants that their pause would skip.
+    ///
+    /// They can ask for more rows a second than a cluster makes, and then never catch up. A deletion is the way out.
+    fn is_behind_in_pause(&self, id: ScheduleId) -> bool {
+        let schedule = &self.state.slots[&id].schedule;
+        let fans_out = schedule.definition.each.is_some() || schedule.definition.leader().is_some();
+        let (Some(pause), Some(next)) = (&schedule.pause, self.state.next_instant(schedule)) else {
+            return false;
+        };
+        self.state.has(Feature::DeletionWhileBehind)
+            && fans_out
+            && pause.covers(next)
+            && pause.holds(self.now)
+            && self.now.since(next) >= FAR_BEHIND
+    }
+
+    /// Deletes a schedule. Runs that wait become CANCELLED, and runs that are running end as they end.
+    pub(crate) fn mark_deleted(&mut self, id: ScheduleId) -> Outcome {
+        let now = self.now;
+        self.unwatch_links(id);
+        let slot = self.state.slot_mut(id);
+        slot.schedule.change_rare(|rare| rare.deleted_at = Some(now));
+        let key = slot.schedule.key.clone();
+        let until = slot.schedule.pause.as_ref().and_then(|pause| pause.until);
+        let active: Vec<_> = slot.lanes().active().collect();
+        let ready = slot.take_ready();
+        if let Some(until) = until {
+            self.state.pause_ends.remove(&(until, id));
+        }
+        self.state.names.remove(&key);
+        self.state.index_items(Sign::Minus, id);
+        self.state.index_ownership(Sign::Minus, id);
+        self.state.unwatch_calendars(id);
+        self.cancel_backfills(id);
+        for id in ready {
+            self.state.ready.remove(&id);
+        }
+        let mut cancelled = 0;
+        for run in active {
+            if matches!(self.state.runs[&run].state, RunState::Due { .. }) {
+                self.end_waiting(run, &RunEvent::Cancel(Reason::ScheduleDeleted));
+                cancelled += 1;
+            }
+        }
+        self.state.forget_former_definitions(id);
+        self.keep_judgements(id, Vec::new());
+        self.rebook(id, &[Window::ALL], Kind::dismissed);
+        let schedule = Box::new(self.schedule_mut(id).clone());
+        self.state.deleted.insert((key, id));
+        self.tell_of_deleted(id);
+        Outcome::Deleted { schedule, cancelled }
+    }
+}
+
+impl State {
+    /// Refuses to delete a schedule that owes each period, unless its debts are dismissed with it.
+    pub fn may_delete(&self, id: ScheduleId, dismiss: bool) -> Result<(), Rejection> {
+        self.may_delete_items(&self.slots[&id].schedule, dismiss)?;
+        self.may_delete_alone(id, dismiss)
+    }
+
+    pub(crate) fn may_delete_alone(&self, id: ScheduleId, dismiss: bool) -> Result<(), Rejection> {
+        let schedule = &self.slots[&id].schedule;
+        let asks = schedule.definition.liveness.owes == Owes::Each && !dismiss;
+        match asks.then(|| self.periods_alone(id).debts().all).flatten() {
+            Some(owed) => Err(Rejection::Owing { key: schedule.key.clone(), count: owed.count }),
+            None => Ok(()),
+        }
+    }
+
+    /// Reports whether a schedule that deletes itself may go. It stays while it needs a person.
+    pub(crate) fn is_done(&self, id: ScheduleId) -> bool {
+        let schedule = &self.slots[&id].schedule;
+        if self.has(Feature::Coverage) && self.unknown_runs(id).next().is_some() {
+            return false;
+        }
+        if schedule.coverage().is_none() {
+            return self.has_had_its_run(id);
+        }
+        let periods = self.periods(id);
+        let last = periods.state_at(schedule.handed_until);
+        let is_given_up =
+            matches!(last, Some(Kind::Dismissed | Kind::Blurred)) && schedule.counters.ended() > 0;
+        periods.debts().pressing.is_none()
+            && (schedule.stale_windows().is_empty() || schedule.definition.liveness.owes == Owes::Latest)
+            && (self.has_had_its_run(id) || (is_given_up && schedule.pause.is_none()))
+    }
+
+    /// Reports whether a schedule that deletes itself has had its run. It stays if its only run was skipped or came
+    /// too late, as that can still be triggered, and while it is paused, as a resume may make up for skipped
+    /// instants.
+    fn has_had_its_run(&self, id: ScheduleId) -> bool {
+        let schedule = &self.slots[&id].schedule;
+        let counters = &schedule.counters;
+        if !self.has(Feature::SelfDeletionAfterRun) {
+            return counters.ended() > 0;
+        }
+        let has_begun = counters.succeeded > 0 || counters.unsuccessful > 0;
+        let is_cancelled = |run: &Run| matches!(run.state.ending(), Some(Ending::Cancelled(_)));
+        let last = || self.rows_before(id, (UnixMillis(i64::MAX), Series::LAST)).next();
+        schedule.pause.is_none() && (has_begun || last().is_some_and(is_cancelled))
+    }
+
+    /// Forgets a deleted schedule that no row and no answer names any more.
+    pub(crate) fn forget_deleted(&mut self, id: ScheduleId) {
+        let Some(slot) = self.slots.get(&id) else { return };
+        if slot.rows > 0 || !slot.schedule.is_deleted() || self.is_answer(Subject::Schedule(id)) {
+            return;
+        }
+        self.deleted.remove(&(slot.schedule.key.clone(), id));
+        self.forget_backfills(id);
+        if self.slots[&id].schedule.coverage().is_some() {
+            self.change_coverage(id, |coverage| *coverage = Coverage::default());
+        }
+        for end in self.slots[&id].schedule.late_ends() {
+            self.late_ends.remove(&(end.revision, id, end.run));
+        }
+        self.weigh(Sign::Minus, id);
+        self.slots.remove(&id);
+        self.touch(BlockId::of_schedule(id));
+    }
+}
+
+impl<'a> Step<'a> {
+    /// Forgets the schedules that deleted themselves.
+    pub(crate) fn forget_leaving(&mut self) {
+        for id in std::mem::take(&mut self.leaving) {
+            self.state.forget_deleted(id);
+        }
+    }
+
+    /// Tells watchers that a schedule was deleted.
+    fn tell_of_deleted(&mut self, id: ScheduleId) {
+        let schedule = &self.state.slots[&id].schedule;
+        let labels = schedule.definition.labels.clone();
+        let deleted = DeletedSchedule { key: schedule.key.clone(), uid: schedule.uid.clone(), labels };
+        self.changes.deleted.push(deleted);
+    }
+}
