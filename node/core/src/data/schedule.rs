@@ -200,6 +200,13 @@ impl Schedule {
         });
     }
 
+    /// Hands out the time up to an instant, and gives the start of that window.
+    pub(crate) fn hand_out(&mut self, until: UnixMillis) -> UnixMillis {
+        let start = self.handed_until.min(until);
+        self.handed_until = self.handed_until.max(until);
+        start
+    }
+
     /// Reports whether it is deleted, and kept only for the rows and answers that name it.
     pub fn is_deleted(&self) -> bool {
         self.rare().deleted_at.is_some()

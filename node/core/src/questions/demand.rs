@@ -57,11 +57,11 @@ impl State {
             (Action::PutObject { declared, .. }, _) => {
                 let former = self.object(&declared.name()).map_or(0, |object| object.kind.weight_bytes());
                 let bytes = ObjectKind::from(declared.clone()).weight_bytes().saturating_sub(former);
-                (bytes, self.calendar_users.get(key).map_or(0, BTreeSet::len))
+                (bytes, self.user_count_of_calendar(key))
             }
             (Action::UpdateSchedule { definition, .. }, Some(former)) => {
                 let links = if self.is_named(former.id) && relinks(&former.definition, definition) {
-                    self.dependents.len()
+                    self.link_count()
                 } else {
                     0
                 };

@@ -264,9 +264,8 @@ impl<'a> Choice<'a> {
                 next.extend(state.dependent_ids(id).map(|downstream| (downstream, true)));
             }
             // A repair waits for the runs that take a failure back.
-            if !state.repairs.is_empty() {
-                let handlers = state.failure_links.range((id, ScheduleId(0))..=(id, ScheduleId(u64::MAX)));
-                next.extend(handlers.map(|(_, handler)| (*handler, false)));
+            if state.has_open_repairs() {
+                next.extend(state.failure_handler_ids(id).map(|handler| (handler, false)));
             }
             next.extend(state.named_by(schedule).map(|(upstream, _)| (upstream.id, false)));
         }
@@ -283,7 +282,7 @@ impl<'a> Choice<'a> {
         let slot = &state.slots[&id];
         self.runs.extend(slot.lanes().active().chain(state.unknown_run_ids(id)));
         for at in self.named.get(&id).into_iter().flatten() {
-            self.runs.extend(state.by_identity.range(id, (*at, Series::Timing)..=(*at, Series::LAST)));
+            self.runs.extend(state.row_index().range(id, (*at, Series::Timing)..=(*at, Series::LAST)));
         }
         self.objects.extend(state.backfills_of(id).map(|backfill| ObjectId(backfill.id.0)));
         if let Some(timing) = state.open_backfill(id).and_then(|open| state.backfill(open)?.timing.as_ref()) {
@@ -306,7 +305,7 @@ impl<'a> Choice<'a> {
     }
 
     fn add_object(&mut self, name: &ObjectName) {
-        self.objects.extend(self.state.object_ids.get(name));
+        self.objects.extend(self.state.object(name).map(|object| object.id));
     }
 
     /// Adds the ended rows that rules may read.
@@ -324,18 +323,18 @@ impl<'a> Choice<'a> {
             let last = [schedule.counters.last_success, schedule.counters.last_failure];
             let last = last.into_iter().filter_map(|last| Some(last.get()?.0));
             self.add_rows(last.filter(|run| state.runs.contains_key(run)))?;
-            self.add_rows(state.by_identity.range(id, ..).rev().take(1))?;
+            self.add_rows(state.row_index().range(id, ..).rev().take(1))?;
             if !state.has(Feature::Coverage) {
                 // The coverage is computed from the rows.
-                self.add_rows(state.by_identity.range(id, ..))?;
+                self.add_rows(state.row_index().range(id, ..))?;
             } else if self.is_chained(schedule) {
-                let before = state.by_identity.entries(id, ..(chains_from, Series::Timing));
+                let before = state.row_index().entries(id, ..(chains_from, Series::Timing));
                 let from = before.rev().find(|((_, series), _)| *series == Series::Timing);
                 let from = from.map_or((UnixMillis(i64::MIN), Series::Timing), |(identity, _)| identity);
-                self.add_rows(state.by_identity.range(id, from..))?;
+                self.add_rows(state.row_index().range(id, from..))?;
             } else {
                 let rows =
-                    state.by_identity.entries(id, (self.oldest_moment(schedule, now), Series::Timing)..);
+                    state.row_index().entries(id, (self.oldest_moment(schedule, now), Series::Timing)..);
                 let by_hand =
                     rows.filter(|((_, series), _)| matches!(series, Series::Manual | Series::Repeat(_)));
                 self.add_rows(by_hand.map(|(_, run)| run))?;
@@ -425,7 +424,7 @@ impl<'a> Choice<'a> {
             }
         }
         records.extend(self.objects.iter().map(|id| Record::Object(Box::new(state.objects[id].clone()))));
-        let changes = state.noted.all();
+        let changes = state.noted().all();
         records.extend(self.changes.iter().map(|at| Record::Change(*at, Box::new(changes[at].clone()))));
         records
     }

@@ -42,7 +42,7 @@ impl State {
             let policies = &slot.schedule.definition_of(run.generation).policies;
             let (due, running, watched) = match &run.state {
                 RunState::Due { .. } => (true, false, true),
-                RunState::Running(lease) => (false, true, self.leases.contains(id, lease, policies)),
+                RunState::Running(lease) => (false, true, self.leases().contains(id, lease, policies)),
                 RunState::Ended { .. } => (false, false, true),
             };
             leases += usize::from(running);
@@ -60,21 +60,22 @@ impl State {
             if !watched {
                 say("RUN-4", format!("run {id} is {} but the leases say otherwise", run.state.name()));
             }
-            if self.cancelling.contains(&id) != (running && run.rare.cancel.is_some()) {
+            if self.cancelling().contains(&id) != (running && run.rare.cancel.is_some()) {
                 say("RUN-4", format!("run {id} is {} and its cancellation is lost", run.state.name()));
             }
-            let is_listed = [self.unknown.contains(&id), self.unknown_of.contains(&(run.schedule, id))];
+            let is_listed =
+                [self.unknown().contains(&id), self.unknown_run_ids(run.schedule).any(|it| it == id)];
             if is_listed != [run.state.is_unknown(); 2] {
                 say("RUN-4", format!("run {id} is {} but the verdicts say otherwise", run.state.name()));
             }
-            if self.ready.contains(&id) != slot.lanes().ready.contains(&id)
+            if self.ready().contains(&id) != slot.lanes().ready.contains(&id)
                 || (slot.lanes().ready.contains(&id) && !due)
             {
                 say("DUE-1", format!("run {id} is {} but is offered wrongly", run.state.name()));
             }
         }
-        if leases != self.leases.len() {
-            say("RUN-4", format!("{leases} runs are RUNNING and {} leases are watched", self.leases.len()));
+        if leases != self.leases().len() {
+            say("RUN-4", format!("{leases} runs are RUNNING and {} leases are watched", self.leases().len()));
         }
         if !self.knows_running_handlers() {
             say("UNDO-1", "the running handlers of failures are not those of the index".to_owned());
@@ -89,8 +90,8 @@ impl State {
     fn check_schedule(&self, id: ScheduleId, slot: &Slot, say: &mut impl FnMut(&'static str, String)) {
         let schedule = &slot.schedule;
         let deleted = schedule.is_deleted();
-        if deleted != self.deleted.contains(&(schedule.key.clone(), id))
-            || deleted == (self.names.get(&schedule.key) == Some(id))
+        if deleted != self.deleted_named(&schedule.key).any(|it| it.id == id)
+            || deleted == (self.names().get(&schedule.key) == Some(id))
         {
             say("API-1", format!("schedule {id} cannot be found by its name"));
         }
@@ -109,14 +110,14 @@ impl State {
         self.check_items(schedule, say);
         self.check_coverage(id, slot, say);
         let until = schedule.pause.as_ref().and_then(|pause| pause.until).filter(|_| !deleted);
-        if self.pause_ends.iter().find(|(_, of)| *of == id).map(|(at, _)| *at) != until {
+        if self.pause_ends().find(|(_, of)| *of == id).map(|(at, _)| at) != until {
             say("LEDGER-2", format!("the pause of schedule {id} would not end at {until:?}"));
         }
         if let Some(next) = schedule.next_fire_at {
             if next <= schedule.watermark {
                 say("LEDGER-1", format!("schedule {id} would fire {next:?} behind its watermark"));
             }
-            if !self.due.until(next).any(|(at, due)| at == next && due == id) {
+            if !self.due().until(next).any(|(at, due)| at == next && due == id) {
                 say("LEDGER-1", format!("schedule {id} is missing from the due index at {next:?}"));
             }
         }
@@ -130,7 +131,8 @@ impl State {
         if lanes.ready.iter().any(|run| !is_released(*run)) {
             say("AFTER-1", format!("schedule {id} offers a run that waits for another schedule"));
         }
-        let named = self.named_by(schedule).filter(|(other, _)| self.dependents.contains(&(other.id, id)));
+        let named =
+            self.named_by(schedule).filter(|(other, _)| self.dependent_ids(other.id).any(|it| it == id));
         if !deleted && schedule.item().is_none() && named.count() != schedule.definition.links().len() {
             say("AFTER-4", format!("schedule {id} names a schedule that does not know of it"));
         }
@@ -167,38 +169,39 @@ impl State {
         let counted = |counts: &Counts, expected: &BTreeMap<&str, u64>| {
             counts.iter().eq(expected.iter().map(|(name, count)| (*name, *count)))
         };
-        if !counted(&self.running_by_pool, &pools) || !counted(&self.running_by_namespace, &namespaces) {
+        let (by_pool, by_namespace) = self.running_counts();
+        if !counted(by_pool, &pools) || !counted(by_namespace, &namespaces) {
             say("RUN-2", "what runs in pools and namespaces is not what is counted".to_owned());
         }
         let mut rows = BTreeMap::<&str, u64>::new();
         for (_, slot) in self.slots.iter().filter(|(_, slot)| slot.rows > 0) {
             *rows.entry(&slot.schedule.key.namespace).or_default() += u64::from(slot.rows);
         }
-        if !counted(&self.rows_by_namespace, &rows) || self.usage != self.count_usage() {
+        if !counted(self.rows_by_namespace(), &rows) || self.usage != self.count_usage() {
             say("USAGE-1", "the namespaces do not store what is counted".to_owned());
         }
         let mut answered = BTreeMap::<Subject, u32>::new();
-        for (_, answer) in self.answers.iter() {
+        for (_, answer) in self.answer_table().iter() {
             *answered.entry(answer.subject).or_default() += 1;
         }
         let about_schedules = self.slots.iter().map(|(id, slot)| (Subject::Schedule(id), slot.answers));
-        let about_others = self.answered.iter().map(|(subject, count)| (*subject, *count));
+        let about_others = self.answer_counts().iter().map(|(subject, count)| (*subject, *count));
         let counted: BTreeMap<_, _> =
             about_schedules.filter(|(_, count)| *count > 0).chain(about_others).collect();
         if counted != answered {
             say("API-2", "answers are not counted with what they are about".to_owned());
         }
-        if !self.answers.are_indexed() {
+        if !self.answer_table().are_indexed() {
             say("ANSWERS-1", "an answer cannot be found by its request id".to_owned());
         }
         for (id, slot) in self.slots.iter() {
             let is_outdated =
                 !slot.schedule.is_deleted() && self.calendars_revision(id) != slot.schedule.timed_with;
-            if is_outdated != self.outdated.contains(&id) {
+            if is_outdated != self.is_outdated(id) {
                 say("LEDGER-2", format!("schedule {id} is not known to wait for its calendars"));
             }
         }
-        for (schedule, id) in &self.backfills {
+        for (schedule, id) in &self.backfill_ids().collect::<Vec<_>>() {
             let backfill = self.backfill(*id).expect("every backfill is an object");
             let wants = backfill.state == BackfillState::Running && !self.has_open_row(*schedule, *id);
             let is_stuck = if backfill.repair.is_some() {
@@ -209,7 +212,7 @@ impl State {
                 (wants && !may_wait)
                     || backfill.state.has_ended() == (self.open_repair(*schedule) == Some(*id))
             } else {
-                wants != self.advancing.contains(id)
+                wants != self.advancing().any(|it| it.id == *id)
             };
             if is_stuck {
                 say("DUE-1", format!("backfill {id} is {:?} and does not go on", backfill.state));
@@ -223,16 +226,16 @@ impl State {
         if coverage.is_some_and(|coverage| !coverage.is_valid() || coverage.stretches.len() > STRETCHES_MAX) {
             say("COVER-4", format!("the account of schedule {id} is {coverage:?}"));
         }
-        if coverage.is_some_and(|coverage| coverage.has_debt()) != self.owing.contains(&id) {
+        if coverage.is_some_and(|coverage| coverage.has_debt()) != self.has_debts(id) {
             say("COVER-3", format!("the debts of schedule {id} are not known"));
         }
         let has_stale_runs = !slot.schedule.stale_windows().is_empty() && !slot.schedule.is_deleted();
-        if has_stale_runs != self.with_stale_runs.contains(&id) {
+        if has_stale_runs != self.stale_schedules().any(|stale| stale == id) {
             say("STALE-1", format!("the stale runs of schedule {id} are not known"));
         }
         let mut marked = coverage.iter().flat_map(|coverage| coverage.stale_attempts.keys());
         let is_active = |run: RunId| slot.lanes().active().any(|active| active == run);
-        if let Some(run) = marked.find(|run| !is_active(**run) && !self.unknown.contains(run)) {
+        if let Some(run) = marked.find(|run| !is_active(**run) && !self.unknown().contains(run)) {
             say("COVER-4", format!("schedule {id} marks an attempt of run {run}, which is over"));
         }
         let awaiting = coverage.iter().flat_map(|coverage| coverage.awaited.keys().map(|(run, _)| run));

@@ -41,7 +41,7 @@ impl Step<'_> {
                 BeginResult::Refused
             };
         }
-        if !self.state.ready.contains(&begin.run) || run.attempt.next() != begin.attempt {
+        if !self.state.ready().contains(&begin.run) || run.attempt.next() != begin.attempt {
             // The request alone settles nothing: it may be a late copy of one whose answer started the code.
             let is_lost = self.state.has(Feature::AttemptDetails)
                 && run.state.is_unknown()
@@ -76,8 +76,8 @@ impl Step<'_> {
         let token = self.state.next_token();
         let (executor, executor_name) = (executor.clone(), executor_name.clone());
         let lease = Lease { executor, executor_name, token, begun_at: now, late };
-        if let Some(at) = start_deadline {
-            self.state.deadlines.remove(&(at, begin.run));
+        if start_deadline.is_some() {
+            self.state.unwatch_deadline(begin.run);
         }
         self.state.leave_lane(begin.run);
         self.state.watch_lease(begin.run, &lease, schedule, generation);

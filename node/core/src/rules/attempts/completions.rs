@@ -133,7 +133,8 @@ impl Step<'_> {
         let newer = slot.lanes().waiting.range(id.next()..).next().copied();
         match slot.schedule.definition.policies.overlap {
             OverlapPolicy::BufferAll { .. } => {}
-            OverlapPolicy::Allow { .. } if newer.is_some_and(|newer| self.state.ready.contains(&newer)) => {}
+            OverlapPolicy::Allow { .. } if newer.is_some_and(|newer| self.state.ready().contains(&newer)) => {
+            }
             OverlapPolicy::HoldOne
             | OverlapPolicy::Skip
             | OverlapPolicy::CancelRunning

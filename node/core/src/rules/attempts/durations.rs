@@ -52,7 +52,7 @@ impl State {
         let is_named = |schedule: &Schedule| self.dependents(schedule.id).next().is_some();
         let group = || schedule.item().and_then(|_| self.schedule_named(&schedule.key.declared()));
         schedule.definition.liveness.done_within.is_some()
-            || !self.dependents.is_empty() && (is_named(schedule) || group().is_some_and(is_named))
+            || self.link_count() > 0 && (is_named(schedule) || group().is_some_and(is_named))
     }
 
     /// The durations that the ledger has, oldest first. So a limit that is set later needs no five new runs.

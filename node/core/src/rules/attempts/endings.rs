@@ -275,6 +275,17 @@ impl State {
         let failures = self.rows(schedule).filter_map(|run| Some((self.failure_time(run)?, run.id)));
         failures.max().map(|(at, id)| (id, at)).into()
     }
+
+    /// Starts the count of failures in a row again, because a person has answered them. The caller marks the block.
+    pub(crate) fn clear_failures(&mut self, id: ScheduleId) {
+        self.slot_mut(id).schedule.counters.consecutive_failures = 0;
+    }
+
+    /// Counts a row that was made as SKIPPED. The caller marks the block.
+    pub(crate) fn count_skipped(&mut self, id: ScheduleId) {
+        let counters = &mut self.slot_mut(id).schedule.counters;
+        counters.not_started = counters.not_started.saturating_add(1);
+    }
 }
 
 /// The end of a run that did not succeed.

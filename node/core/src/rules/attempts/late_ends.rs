@@ -45,7 +45,7 @@ impl State {
     /// The late ends that were reported after a log index, in order of the log.
     pub fn late_ends_after(&self, revision: Revision) -> impl Iterator<Item = (&Schedule, &LateEnd)> {
         let from = (revision.next(), ScheduleId(0), RunId(0));
-        self.late_ends.range(from..).filter_map(|(_, id, run)| {
+        self.attempts.late_ends.range(from..).filter_map(|(_, id, run)| {
             let schedule = self.schedule(*id)?;
             Some((schedule, schedule.late_end_of(*run)?))
         })
@@ -67,7 +67,7 @@ impl State {
     }
 
     fn keep_late_end(&mut self, id: ScheduleId, end: LateEnd) {
-        let max = if self.late_ends.len() < IN_ALL_MAX { KEPT_MAX } else { KEPT_SCARCE };
+        let max = if self.attempts.late_ends.len() < IN_ALL_MAX { KEPT_MAX } else { KEPT_SCARCE };
         let mut dropped = None;
         self.slot_mut(id).schedule.change_rare(|rare| {
             let all = Arc::make_mut(rare.late_ends.get_or_insert_default());
@@ -78,8 +78,20 @@ impl State {
             all.count += 1;
         });
         if let Some(dropped) = dropped {
-            self.late_ends.remove(&(dropped.revision, id, dropped.run));
+            self.attempts.late_ends.remove(&(dropped.revision, id, dropped.run));
         }
-        self.late_ends.insert((end.revision, id, end.run));
+        self.attempts.late_ends.insert((end.revision, id, end.run));
+    }
+
+    pub(crate) fn watch_late_ends(&mut self, schedule: &Schedule) {
+        self.attempts
+            .late_ends
+            .extend(schedule.late_ends().iter().map(|end| (end.revision, schedule.id, end.run)));
+    }
+
+    pub(crate) fn unwatch_late_ends(&mut self, id: ScheduleId) {
+        for end in self.slots[&id].schedule.late_ends() {
+            self.attempts.late_ends.remove(&(end.revision, id, end.run));
+        }
     }
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use crate::data::command::{LeaseLoss, Outcome};
 use crate::data::definition::UnknownOutcomePolicy;
-use crate::data::ids::{Generation, RunId, ScheduleId};
+use crate::data::ids::{Generation, RunId, ScheduleId, ScheduleKey};
 use crate::data::run::{Lease, Run, RunEvent, RunState};
 use crate::data::schedule::Schedule;
-use crate::data::tables::LeaseIndex;
+use crate::data::tables::{Counts, LeaseIndex};
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
@@ -58,7 +58,7 @@ impl Step<'_> {
         schedule: ScheduleId,
         generation: Generation,
     ) {
-        self.state.cancelling.remove(&id);
+        self.state.attempts.cancelling.remove(&id);
         self.note_full(schedule, generation);
         self.state.unwatch_lease(id, lease, schedule, generation);
         self.wake_repairs_above(schedule, Some(id));
@@ -75,7 +75,7 @@ pub(super) fn held_lease(state: &RunState) -> Option<Lease> {
 
 impl State {
     /// Counts a run that holds a lease in its pool and its namespace, and watches the lease.
-    pub(crate) fn watch_lease(
+    pub(super) fn watch_lease(
         &mut self,
         id: RunId,
         lease: &Lease,
@@ -84,11 +84,11 @@ impl State {
     ) {
         let schedule = &self.slots[&schedule].schedule;
         let definition = schedule.definition_of(generation);
-        self.leases.insert(id, lease, &definition.policies);
-        self.running_by_pool.add(&definition.pool, 1);
-        self.running_by_namespace.add(&schedule.key.namespace, 1);
+        self.attempts.leases.insert(id, lease, &definition.policies);
+        self.attempts.running_by_pool.add(&definition.pool, 1);
+        self.attempts.running_by_namespace.add(&schedule.key.namespace, 1);
         if definition.each.is_some() {
-            self.running_by_group.add(&schedule.key.declared().to_string(), 1);
+            self.attempts.running_by_group.add(&schedule.key.declared().to_string(), 1);
         }
         if schedule.definition.chain.is_some() {
             self.index_undoing(Sign::Plus, schedule.id, id);
@@ -99,11 +99,11 @@ impl State {
     fn unwatch_lease(&mut self, id: RunId, lease: &Lease, schedule: ScheduleId, generation: Generation) {
         let schedule = &self.slots[&schedule].schedule;
         let definition = schedule.definition_of(generation);
-        self.leases.remove(id, lease, &definition.policies);
-        self.running_by_pool.take_away(&definition.pool, 1);
-        self.running_by_namespace.take_away(&schedule.key.namespace, 1);
+        self.attempts.leases.remove(id, lease, &definition.policies);
+        self.attempts.running_by_pool.take_away(&definition.pool, 1);
+        self.attempts.running_by_namespace.take_away(&schedule.key.namespace, 1);
         if definition.each.is_some() {
-            self.running_by_group.take_away(&schedule.key.declared().to_string(), 1);
+            self.attempts.running_by_group.take_away(&schedule.key.declared().to_string(), 1);
         }
         if schedule.definition.chain.is_some() {
             self.index_undoing(Sign::Minus, schedule.id, id);
@@ -112,28 +112,52 @@ impl State {
 
     /// Leases by executor and by end.
     pub fn leases(&self) -> &LeaseIndex {
-        &self.leases
+        &self.attempts.leases
     }
 
     /// Running runs whose cancellation was asked for. Their executors are told until the runs end.
     pub fn cancelling(&self) -> &BTreeSet<RunId> {
-        &self.cancelling
+        &self.attempts.cancelling
     }
 
     /// Number of runs that hold a slot of a pool.
     pub fn running_in_pool(&self, pool: &str) -> u32 {
-        u32::try_from(self.running_by_pool.get(pool)).unwrap_or(u32::MAX)
+        u32::try_from(self.attempts.running_by_pool.get(pool)).unwrap_or(u32::MAX)
     }
 
     /// Number of running runs of a namespace.
     pub fn running_in_namespace(&self, namespace: &str) -> u32 {
-        u32::try_from(self.running_by_namespace.get(namespace)).unwrap_or(u32::MAX)
+        u32::try_from(self.attempts.running_by_namespace.get(namespace)).unwrap_or(u32::MAX)
     }
 
     /// Number of further runs that the group of an item may begin. `None` if it has no limit (EACH-3).
     #[inline]
     pub fn room_in_group(&self, item: &Schedule) -> Option<u64> {
         let max = u64::from(item.items_running_max()?);
-        Some(max.saturating_sub(self.running_by_group.get(&item.key.declared().to_string())))
+        Some(max.saturating_sub(self.attempts.running_by_group.get(&item.key.declared().to_string())))
+    }
+
+    /// Watches the lease of a stored row, if it is running.
+    pub(crate) fn restore_lease(&mut self, run: &Run) {
+        if let RunState::Running(lease) = &run.state {
+            self.watch_lease(run.id, lease, run.schedule, run.generation);
+            if run.rare.cancel.is_some() {
+                self.attempts.cancelling.insert(run.id);
+            }
+        }
+    }
+
+    /// Counts the running items of a schedule under its new name.
+    pub(crate) fn move_running_count(&mut self, old: &ScheduleKey, new: &ScheduleKey) {
+        let running = self.attempts.running_by_group.get(&old.to_string());
+        if running > 0 {
+            self.attempts.running_by_group.take_away(&old.to_string(), running);
+            self.attempts.running_by_group.add(&new.to_string(), running);
+        }
+    }
+
+    /// Number of running runs by pool, and by namespace.
+    pub(crate) fn running_counts(&self) -> (&Counts, &Counts) {
+        (&self.attempts.running_by_pool, &self.attempts.running_by_namespace)
     }
 }

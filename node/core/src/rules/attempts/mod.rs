@@ -1,4 +1,6 @@
-//! Attempts.
+//! Attempts: they begin, end or are lost, and people cancel or settle them.
+//!
+//! This folder owns [`Attempts`], and in each schedule the counts of endings, the durations and the late ends.
 
 mod begins;
 mod completions;
@@ -9,4 +11,22 @@ mod leases;
 mod unfinished;
 mod verdicts;
 
+use std::collections::BTreeSet;
+
+use crate::data::ids::{Revision, RunId, ScheduleId};
+use crate::data::tables::{Counts, LeaseIndex};
+
 pub(crate) use endings::{add, ended_by, failed_at};
+
+/// The attempts under way, and the ends that were late.
+#[derive(Clone, Default)]
+pub(crate) struct Attempts {
+    leases: LeaseIndex,
+    /// Running runs whose cancellation was asked for.
+    cancelling: BTreeSet<RunId>,
+    running_by_group: Counts,
+    running_by_pool: Counts,
+    running_by_namespace: Counts,
+    /// The late ends that schedules keep, in order of the log.
+    late_ends: BTreeSet<(Revision, ScheduleId, RunId)>,
+}

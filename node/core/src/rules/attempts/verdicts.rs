@@ -34,7 +34,7 @@ impl Step<'_> {
                 self.state.annotate(id, |run| {
                     run.rare.change(|rare| _ = rare.cancel.get_or_insert_with(|| Box::new(cancellation)))
                 });
-                self.state.cancelling.insert(id);
+                self.state.attempts.cancelling.insert(id);
                 self.touch_run(id);
                 self.effects.push(Effect::Cancel(id));
             }

@@ -62,7 +62,7 @@ impl State {
         if !self.is_named(named) {
             return BTreeSet::new();
         }
-        let Needs { mut awaited, owed_instants } = match &self.needs {
+        let Needs { mut awaited, owed_instants } = match &self.chains.needs {
             Some(cache) => cache.get_or_read(named, || self.needs_after(named)),
             None => self.needs_after(named),
         };
@@ -78,7 +78,7 @@ impl State {
     fn needs_after(&self, named: ScheduleId) -> Needs {
         let mut awaited = BTreeSet::new();
         // A backfill waits for each period, whatever the schedules owe.
-        let asked = if self.backfills.is_empty() { 0 } else { BACKFILLS_ASKED_MAX };
+        let asked = if self.backfill_ids().next().is_none() { 0 } else { BACKFILLS_ASKED_MAX };
         let downstream = self.links_to(named).take(asked).filter(|(_, when)| *when == When::Succeeded);
         for schedule in downstream.flat_map(|(it, _)| self.with_items(it)).take(asked) {
             let Some(backfill) = self.open_backfill(schedule.id).and_then(|id| self.backfill(id)) else {
@@ -92,7 +92,7 @@ impl State {
             awaited.insert(Window::new(start, just_before(backfill.until_at)));
         }
         let mut owed_instants = BTreeSet::new();
-        for dependent in linked_to(&self.strict_links, named).map(|id| &self.slots[&id].schedule) {
+        for dependent in linked_to(&self.chains.strict_links, named).map(|id| &self.slots[&id].schedule) {
             if self.goes_on(dependent) {
                 awaited.insert(Window::new(dependent.handed_until, Window::ALL.end));
             }
@@ -114,6 +114,15 @@ impl State {
             }
         }
         Needs { awaited, owed_instants }
+    }
+
+    /// Lets readers cache their answers, until the next command.
+    pub(crate) fn open_needs_cache(&mut self) {
+        self.chains.needs = Some(NeedsCache::default());
+    }
+
+    pub(crate) fn close_needs_cache(&mut self) {
+        self.chains.needs = None;
     }
 }
 

@@ -77,7 +77,7 @@ impl Step<'_> {
             notes.extend(first.map(|(other, _)| ((id, other.id), nominal_at)));
         }
         if !notes.is_empty() {
-            self.state.change_coverage(schedule, |coverage| coverage.awaited.extend(notes));
+            self.state.await_instants(schedule, notes);
         }
     }
 
@@ -178,7 +178,7 @@ impl Step<'_> {
             let awaited = state.named_by(schedule).filter_map(|(other, _)| runs.get(&other.id));
             let notes = awaited.map(|it| ((run, state.runs[it].schedule), state.runs[it].nominal_at));
             let notes: Vec<_> = notes.collect();
-            self.state.change_coverage(*id, |coverage| coverage.awaited.extend(notes));
+            self.state.await_instants(*id, notes);
             self.state.watch_deadline(run);
             self.reconcile_extra(run);
         }

@@ -38,7 +38,7 @@ impl Step<'_> {
 
     /// Judges the runs that wait for what this command has changed, as far as its batch goes (AFTER-2).
     pub(crate) fn follow_chains(&mut self, tally: &mut FireTally) {
-        if self.state.dependents.is_empty() && self.caused.is_empty() && self.tended.is_empty() {
+        if self.state.chains.dependents.is_empty() && self.caused.is_empty() && self.tended.is_empty() {
             return;
         }
         if !self.state.has(Feature::Chores) {

@@ -78,7 +78,7 @@ impl State {
         let lineage = self.lineage(schedule);
         let head = self.in_lineage(schedule, lineage.head);
         let counts = head.definition.timing.fixed_delay.is_some() && self.slots[&head.id].is_active();
-        let has_more = head.next_fire_at.is_some() || counts || self.outdated.contains(&head.id);
+        let has_more = head.next_fire_at.is_some() || counts || self.is_outdated(head.id);
         (has_more && !lineage.is_exhausted) || self.lacked_instant(schedule, lineage).is_some()
     }
 
@@ -94,20 +94,20 @@ impl State {
     }
 
     /// Brings the index up to date for a schedule and its followers. Returns true if that of a follower has changed.
-    pub(crate) fn pass_lineage_on(&mut self, id: ScheduleId) -> bool {
+    pub(super) fn pass_lineage_on(&mut self, id: ScheduleId) -> bool {
         let schedule = &self.slots[&id].schedule;
-        if self.dependents.is_empty() || schedule.item().is_some() {
+        if self.chains.dependents.is_empty() || schedule.item().is_some() {
             return false;
         }
         let own = self.lineage(schedule);
         if own.head != id {
-            self.lineages.insert(id, own);
+            self.chains.lineages.insert(id, own);
         }
         let mut next: Vec<_> = self.followers(id).map(|follower| (follower, own)).collect();
         let mut has_changed = false;
         while let Some((id, of_leader)) = next.pop() {
             let lineage = Lineage::own(&self.slots[&id].schedule).after(of_leader);
-            if self.lineages.insert(id, lineage) != Some(lineage) {
+            if self.chains.lineages.insert(id, lineage) != Some(lineage) {
                 has_changed = true;
                 next.extend(self.followers(id).map(|follower| (follower, lineage)));
             }
@@ -119,16 +119,15 @@ impl State {
     pub(crate) fn has_right_lineage(&self, schedule: &Schedule) -> bool {
         let lineage = self.lineage(schedule);
         let is_indexed = lineage.head != schedule.id && schedule.item().is_none();
-        self.lineages.get(&schedule.id) == is_indexed.then_some(&lineage)
+        self.chains.lineages.get(&schedule.id) == is_indexed.then_some(&lineage)
     }
 
     /// The schedule may be one that is only validated, so its own entry is not read.
     fn lineage(&self, schedule: &Schedule) -> Lineage {
         let own = Lineage::own(schedule);
         match schedule.definition.leader().and_then(|name| self.beside(&schedule.key, name)) {
-            Some(leader) if !schedule.is_deleted() => {
-                own.after(self.lineages.get(&leader.id).copied().unwrap_or_else(|| Lineage::own(leader)))
-            }
+            Some(leader) if !schedule.is_deleted() => own
+                .after(self.chains.lineages.get(&leader.id).copied().unwrap_or_else(|| Lineage::own(leader))),
             Some(_) | None => own,
         }
     }

@@ -20,12 +20,12 @@ impl Step<'_> {
     pub(crate) fn unwatch_links(&mut self, id: ScheduleId) {
         self.state.index_handler(Sign::Minus, id);
         self.wake_repairs_above(id, None);
-        self.state.lineages.remove(&id);
+        self.state.chains.lineages.remove(&id);
         let named = self.state.named_by(&self.state.slots[&id].schedule);
         for other in named.map(|(other, _)| other.id).collect::<Vec<_>>() {
-            self.state.dependents.remove(&(other, id));
-            self.state.failure_links.remove(&(other, id));
-            self.state.strict_links.remove(&(other, id));
+            self.state.chains.dependents.remove(&(other, id));
+            self.state.chains.failure_links.remove(&(other, id));
+            self.state.chains.strict_links.remove(&(other, id));
             self.cause(other, Duty::JUDGE);
         }
     }
@@ -46,12 +46,12 @@ impl State {
         let schedule = &self.slots[&id].schedule;
         let named: Vec<_> = self.named_by(schedule).map(|(other, when)| (other.id, when)).collect();
         for (other, when) in named {
-            self.dependents.insert((other, id));
+            self.chains.dependents.insert((other, id));
             if when == When::Failed {
-                self.failure_links.insert((other, id));
+                self.chains.failure_links.insert((other, id));
             }
             if needs_each_period(schedule, when) {
-                self.strict_links.insert((other, id));
+                self.chains.strict_links.insert((other, id));
             }
         }
     }
@@ -138,7 +138,7 @@ impl State {
 
     /// Reports whether a downstream schedule waits for each period of a schedule or item.
     pub fn has_strict_dependents(&self, id: ScheduleId) -> bool {
-        linked_to(&self.strict_links, self.declared(id)).next().is_some()
+        linked_to(&self.chains.strict_links, self.declared(id)).next().is_some()
     }
 
     /// The schedules that a schedule names, in its order.
@@ -163,7 +163,7 @@ impl State {
     }
 
     pub(crate) fn dependent_ids(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
-        linked_to(&self.dependents, id)
+        linked_to(&self.chains.dependents, id)
     }
 
     /// The schedules without a timing of their own that run after a schedule, directly or not, in order of creation.
@@ -187,6 +187,30 @@ impl State {
             }
         }
         found
+    }
+
+    /// Builds the indexes of links and lineages, once all schedules are read.
+    pub(crate) fn restore_links(&mut self) {
+        let chained = self.slots.iter().filter(|(_, slot)| slot.schedule.definition.chain.is_some());
+        for id in chained.map(|(id, _)| id).collect::<Vec<_>>() {
+            self.watch_links(id);
+        }
+        let named: BTreeSet<_> = self.chains.dependents.iter().map(|(named, _)| *named).collect();
+        for id in named {
+            if self.slots[&id].schedule.definition.leader().is_none() {
+                self.pass_lineage_on(id);
+            }
+        }
+    }
+
+    /// Number of links between all schedules.
+    pub(crate) fn link_count(&self) -> usize {
+        self.chains.dependents.len()
+    }
+
+    /// The schedules that run after a failure of this one.
+    pub(crate) fn failure_handler_ids(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
+        linked_to(&self.chains.failure_links, id)
     }
 }
 

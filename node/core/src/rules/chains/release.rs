@@ -135,9 +135,7 @@ impl Step<'_> {
                 let named = self.state.named_by(&self.state.slots[&id].schedule);
                 kept.extend(named.filter(|(_, when)| *when == When::Failed).map(|(other, _)| other.id));
             }
-            self.state.change_coverage(id, |it| {
-                it.awaited.retain(|(of, other), _| *of != run || kept.contains(other))
-            });
+            self.state.await_only(run, &kept);
         }
     }
 
@@ -217,7 +215,7 @@ impl Step<'_> {
         }
         self.spend(reads / READS_PER_ROW);
         if !notes.is_empty() {
-            self.state.change_coverage(id, |coverage| coverage.awaited.extend(notes));
+            self.state.await_instants(id, notes);
         }
     }
 

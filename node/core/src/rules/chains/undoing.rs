@@ -13,7 +13,6 @@ use crate::data::coverage::Window;
 use crate::data::ids::{RunId, ScheduleId};
 use crate::data::run::Run;
 use crate::data::schedule::Schedule;
-use crate::rules::chains::links::linked_to;
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
@@ -35,7 +34,7 @@ impl Step<'_> {
     /// If a hundred schedules handle the same failure of a group, only the last one to end wakes its items.
     pub(crate) fn wake_repairs_above(&mut self, handler: ScheduleId, ended: Option<RunId>) {
         let state = &*self.state;
-        if state.repairs.is_empty() {
+        if !state.has_open_repairs() {
             return;
         }
         let window = ended.map(|run| state.runs[&run].window());
@@ -73,8 +72,8 @@ impl State {
     pub(crate) fn index_undoing(&mut self, sign: Sign, handler: ScheduleId, run: RunId) {
         for entry in self.handled_by(handler).map(|upstream| (upstream.id, run)).collect::<Vec<_>>() {
             match sign {
-                Sign::Plus => self.undoing_runs.insert(entry),
-                Sign::Minus => self.undoing_runs.remove(&entry),
+                Sign::Plus => self.chains.undoing_runs.insert(entry),
+                Sign::Minus => self.chains.undoing_runs.remove(&entry),
             };
         }
     }
@@ -82,15 +81,15 @@ impl State {
     /// Checks UNDO-1.
     pub(crate) fn knows_running_handlers(&self) -> bool {
         let mut expected = BTreeSet::new();
-        for (named, handler) in &self.failure_links {
+        for (named, handler) in &self.chains.failure_links {
             let open = self.with_items(&self.slots[handler].schedule).flat_map(|it| self.open_runs(it.id));
             expected.extend(open.filter(|run| self.is_running(run.id)).map(|run| (*named, run.id)));
         }
-        expected == self.undoing_runs
+        expected == self.chains.undoing_runs
     }
 
     fn running_handlers(&self, named: ScheduleId) -> impl Iterator<Item = &Run> {
-        let entries = self.undoing_runs.range((named, RunId(0))..=(named, RunId(u64::MAX)));
+        let entries = self.chains.undoing_runs.range((named, RunId(0))..=(named, RunId(u64::MAX)));
         entries.filter_map(|(_, run)| self.run(*run))
     }
 
@@ -103,6 +102,6 @@ impl State {
     }
 
     fn failure_handlers(&self, named: ScheduleId) -> impl Iterator<Item = &Schedule> {
-        linked_to(&self.failure_links, named).flat_map(|id| self.with_items(&self.slots[&id].schedule))
+        self.failure_handler_ids(named).flat_map(|id| self.with_items(&self.slots[&id].schedule))
     }
 }

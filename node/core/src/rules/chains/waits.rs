@@ -23,7 +23,7 @@ impl State {
         let is_paused = other.pause.as_ref().is_some_and(|pause| !pause.is_automatic());
         match wait.obstacle {
             Obstacle::NoRow | Obstacle::Backfill | Obstacle::Unknown => true,
-            Obstacle::Open(run) => !is_paused || self.is_running(run) || self.ready.contains(&run),
+            Obstacle::Open(run) => !is_paused || self.is_running(run) || self.ready().contains(&run),
             Obstacle::Debt { presses, .. } => {
                 let liveness = &other.definition.liveness;
                 presses && !liveness.disabled && (!is_paused || liveness.owes == Owes::Each)

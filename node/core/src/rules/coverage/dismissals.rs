@@ -21,7 +21,8 @@ impl Step<'_> {
         let has_failed =
             counters.consecutive_failures > 0 && last.is_some_and(|run| within.has(run.nominal_at));
         if has_failed {
-            self.schedule_mut(id).counters.consecutive_failures = 0;
+            self.schedule_mut(id);
+            self.state.clear_failures(id);
         }
         let stale = self.dismiss_stale(id, within);
         if !debts.is_empty() || stale > 0 {

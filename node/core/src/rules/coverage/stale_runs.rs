@@ -26,7 +26,7 @@ const READ_MAX: usize = 2048;
 impl Step<'_> {
     /// Has the downstream runs marked that a success has overtaken. It is called before the window is booked.
     pub(super) fn overtake_downstream(&mut self, id: RunId) {
-        if self.state.dependents.is_empty() || !self.state.has(Feature::StaleRuns) {
+        if self.state.link_count() == 0 || !self.state.has(Feature::StaleRuns) {
             return;
         }
         let run = &self.state.runs[&id];
@@ -97,7 +97,7 @@ impl Step<'_> {
 impl State {
     /// Schedules that have stale windows, in order of creation.
     pub fn stale_schedules(&self) -> impl Iterator<Item = ScheduleId> + '_ {
-        self.with_stale_runs.iter().copied()
+        self.coverage.with_stale_runs.iter().copied()
     }
 
     /// The stale windows of a schedule that no rerun holds, oldest first.
@@ -233,6 +233,13 @@ impl State {
             }
         }
         newest
+    }
+
+    /// Marks the served time of some windows as stale.
+    pub(crate) fn mark_windows_stale(&mut self, id: ScheduleId, windows: impl IntoIterator<Item = Window>) {
+        self.change_coverage(id, |coverage| {
+            windows.into_iter().for_each(|window| coverage.mark_stale(window))
+        });
     }
 }
 

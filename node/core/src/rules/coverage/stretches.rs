@@ -2,7 +2,7 @@
 
 use crate::data::coverage::{Coverage, Kind, STRETCHES_MAX, Window};
 use crate::data::feature::Feature;
-use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::Run;
 use crate::data::stored::BlockId;
 use crate::rules::{State, Step};
@@ -40,10 +40,7 @@ impl State {
     /// Hands out the time up to an instant, and gives the start of that window.
     pub(crate) fn hand_out(&mut self, id: ScheduleId, until: UnixMillis) -> UnixMillis {
         self.touch(BlockId::of_schedule(id));
-        let schedule = &mut self.slot_mut(id).schedule;
-        let start = schedule.handed_until.min(until);
-        schedule.handed_until = schedule.handed_until.max(until);
-        start
+        self.slot_mut(id).schedule.hand_out(until)
     }
 
     /// The start of the part of its window that a run answers for if it does not succeed.
@@ -53,7 +50,7 @@ impl State {
     }
 
     /// Changes the account of a schedule, and keeps it within its limit (COVER-4).
-    pub(crate) fn change_coverage(&mut self, id: ScheduleId, change: impl FnOnce(&mut Coverage)) {
+    pub(super) fn change_coverage(&mut self, id: ScheduleId, change: impl FnOnce(&mut Coverage)) {
         let max = self.stretches_max(&self.slots[&id].schedule.key.namespace, STRETCHES_IN_ALL_MAX);
         self.touch(BlockId::of_schedule(id));
         let mut former = 0;
@@ -63,28 +60,34 @@ impl State {
             coverage.fold(max);
             coverage.fold_stale();
         });
-        self.stretch_count -= former;
-        self.stretches_by_namespace.take_away(&self.slots[&id].schedule.key.namespace, former as u64);
+        self.coverage.stretch_count -= former;
+        self.coverage
+            .stretches_by_namespace
+            .take_away(&self.slots[&id].schedule.key.namespace, former as u64);
         self.watch_coverage(id);
     }
 
     /// Number of stretches that an account of a namespace may keep.
     fn stretches_max(&self, namespace: &str, in_all_max: usize) -> usize {
-        let counts = &self.stretches_by_namespace;
+        let counts = &self.coverage.stretches_by_namespace;
         let is_above_share = || counts.get(namespace) * counts.iter().len() as u64 > in_all_max as u64;
-        if self.stretch_count > in_all_max && is_above_share() { STRETCHES_SCARCE } else { STRETCHES_MAX }
+        if self.coverage.stretch_count > in_all_max && is_above_share() {
+            STRETCHES_SCARCE
+        } else {
+            STRETCHES_MAX
+        }
     }
 
     /// Schedules that may have debts, in order of creation. No other schedule has any.
     pub fn unwell(&self) -> impl Iterator<Item = ScheduleId> + '_ {
         let without_account = (!self.has(Feature::Coverage)).then(|| self.slots.iter()).into_iter().flatten();
         let troubled = without_account.filter(|(_, slot)| slot.schedule.counters.has_trouble());
-        troubled.map(|(id, _)| id).chain(self.owing.iter().copied())
+        troubled.map(|(id, _)| id).chain(self.coverage.owing.iter().copied())
     }
 
     /// Reports whether the stored account of a schedule has a debt. A run may hold that time.
     pub fn has_debts(&self, id: ScheduleId) -> bool {
-        self.owing.contains(&id)
+        self.coverage.owing.contains(&id)
     }
 
     /// Counts the stretches of an account, and notes whether it has a debt.
@@ -92,17 +95,54 @@ impl State {
         let schedule = &self.slots[&id].schedule;
         let coverage = schedule.coverage();
         let stretches = coverage.map_or(0, |coverage| coverage.stretches.len());
-        self.stretch_count += stretches;
-        self.stretches_by_namespace.add(&schedule.key.namespace, stretches as u64);
+        self.coverage.stretch_count += stretches;
+        self.coverage.stretches_by_namespace.add(&schedule.key.namespace, stretches as u64);
         if coverage.is_some_and(Coverage::has_debt) {
-            self.owing.insert(id);
+            self.coverage.owing.insert(id);
         } else {
-            self.owing.remove(&id);
+            self.coverage.owing.remove(&id);
         }
         if schedule.stale_windows().is_empty() || schedule.is_deleted() {
-            self.with_stale_runs.remove(&id);
+            self.coverage.with_stale_runs.remove(&id);
         } else {
-            self.with_stale_runs.insert(id);
+            self.coverage.with_stale_runs.insert(id);
+        }
+    }
+
+    /// Replaces the coverage of a schedule.
+    pub(crate) fn set_coverage(&mut self, id: ScheduleId, new: Coverage) {
+        self.change_coverage(id, |coverage| *coverage = new);
+    }
+
+    /// Notes that newer work has come after all debts of a schedule.
+    pub(crate) fn supersede_debts(&mut self, id: ScheduleId) {
+        self.change_coverage(id, |coverage| coverage.supersede(Window::ALL.end));
+    }
+
+    /// Notes the upstream instants that runs of a schedule wait for.
+    pub(crate) fn await_instants(
+        &mut self,
+        id: ScheduleId,
+        instants: Vec<((RunId, ScheduleId), UnixMillis)>,
+    ) {
+        self.change_coverage(id, |coverage| coverage.awaited.extend(instants));
+    }
+
+    /// Forgets the upstream instants that a run waits for, except those of some schedules.
+    pub(crate) fn await_only(&mut self, run: RunId, kept: &[ScheduleId]) {
+        self.change_coverage(self.runs[&run].schedule, |coverage| {
+            coverage.awaited.retain(|(of, other), _| *of != run || kept.contains(other));
+        });
+    }
+
+    /// Keeps a run from answering for the time over which the row that merges into it has widened (WINDOW-2).
+    pub(crate) fn pass_own_start_on(&mut self, older: RunId, newer: RunId) {
+        let older = &self.runs[&older];
+        let own_start = self.own_start(older);
+        if own_start != older.window_start_at {
+            self.change_coverage(older.schedule, |coverage| {
+                _ = coverage.own_starts.entry(newer).or_insert(own_start)
+            });
         }
     }
 }
@@ -113,9 +153,10 @@ mod tests {
 
     #[test]
     fn the_stretches_of_one_namespace_fold_no_account_of_another() {
-        let mut state = State { stretch_count: 1001, ..State::default() };
-        state.stretches_by_namespace.add("busy", 960);
-        state.stretches_by_namespace.add("calm", 41);
+        let mut state = State::default();
+        state.coverage.stretch_count = 1001;
+        state.coverage.stretches_by_namespace.add("busy", 960);
+        state.coverage.stretches_by_namespace.add("calm", 41);
         let kept = |in_all_max| ["busy", "calm"].map(|namespace| state.stretches_max(namespace, in_all_max));
         assert_eq!(kept(1000), [STRETCHES_SCARCE, STRETCHES_MAX]);
         assert_eq!(kept(1001), [STRETCHES_MAX; 2]);

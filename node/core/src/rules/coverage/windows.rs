@@ -27,7 +27,7 @@ impl Step<'_> {
         for id in undecided {
             let run = &self.state.runs[&id];
             // A trigger may have taken in a row that was ready beside it.
-            if !self.state.covers_since_success(run) || !self.state.ready.contains(&id) {
+            if !self.state.covers_since_success(run) || !self.state.ready().contains(&id) {
                 continue;
             }
             self.hand_out_triggered(schedule);
@@ -44,7 +44,7 @@ impl Step<'_> {
     /// Decides the window of a row of a chain that was offered before an older row, which must not merge into it (WINDOW-3).
     pub(crate) fn keep_offered_window(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
-        if self.state.ready.contains(&id) && !self.state.has_decided_window(run) {
+        if self.state.ready().contains(&id) && !self.state.has_decided_window(run) {
             let (schedule, start) = (run.schedule, run.window_start_at);
             self.state.change_coverage(schedule, |coverage| _ = coverage.own_starts.insert(id, start));
         }

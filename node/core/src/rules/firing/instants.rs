@@ -31,7 +31,7 @@ impl Step<'_> {
             for fire in group.fires {
                 if group.nominal_at <= self.now && self.state.takes(group.nominal_at, &fire) {
                     let window = self.fire_one(group.nominal_at, fire, &mut tally);
-                    if !self.state.dependents.is_empty() {
+                    if self.state.link_count() > 0 {
                         self.fire_followers(fire.schedule, window, &mut tally);
                     }
                 } else {
@@ -45,14 +45,13 @@ impl Step<'_> {
     /// Makes the row of an instant. Gives its window.
     pub(crate) fn fire_one(&mut self, nominal_at: UnixMillis, fire: Fire, tally: &mut FireTally) -> Window {
         self.hand_out_triggered(fire.schedule);
-        let follows_gap =
-            !self.state.owned.is_empty() && self.state.may_follow_retirement(fire.schedule, nominal_at);
+        let follows_gap = self.state.may_follow_retirement(fire.schedule, nominal_at);
         let window = Window::new(self.move_on(nominal_at, &fire), nominal_at);
-        if !self.state.groups.is_empty() && self.leaves_to_items(fire.schedule, nominal_at) {
+        if self.state.has_groups() && self.leaves_to_items(fire.schedule, nominal_at) {
             self.reconcile(fire.schedule);
             return window;
         }
-        if !self.state.groups.is_empty() && self.state.slots[&fire.schedule].schedule.is_removed() {
+        if self.state.has_groups() && self.state.slots[&fire.schedule].schedule.is_removed() {
             self.fire_removed(fire.schedule, window);
             tally.created += 1;
             return window;
@@ -73,13 +72,9 @@ impl Step<'_> {
         tally.late += u32::from(late);
         if let Some(reason) = skipped {
             tally.skipped += 1;
-            let is_counted = self.state.has(Feature::RunCounts);
-            let schedule = &mut self.state.slot_mut(fire.schedule).schedule;
-            schedule.counters.not_started = schedule.counters.not_started.saturating_add(1);
-            if let (Reason::Paused, Some(pause)) = (reason, &mut schedule.pause)
-                && is_counted
-            {
-                pause.skipped += 1;
+            self.state.count_skipped(fire.schedule);
+            if reason == Reason::Paused && self.state.has(Feature::RunCounts) {
+                self.state.count_in_pause(fire.schedule, nominal_at);
             }
             self.book_ending(id);
             if reason == Reason::Restored && self.state.has(Feature::RestoreOrigin) {
@@ -102,9 +97,9 @@ impl Step<'_> {
 
     /// Moves the watermark to an instant. Gives the start of its window.
     fn move_on(&mut self, nominal_at: UnixMillis, fire: &Fire) -> UnixMillis {
-        self.state.due.remove(nominal_at, fire.schedule);
+        self.state.firing.due.remove(nominal_at, fire.schedule);
         if let Some(next) = fire.next_fire_at {
-            self.state.due.insert(next, fire.schedule);
+            self.state.firing.due.insert(next, fire.schedule);
         }
         self.state.touch(BlockId::of_schedule(fire.schedule));
         let schedule = &mut self.state.slot_mut(fire.schedule).schedule;
@@ -113,15 +108,14 @@ impl Step<'_> {
         schedule.catching_up = fire.next_fire_at.is_some_and(|next| next <= self.now);
         schedule.watermark = nominal_at;
         // A trigger may have taken the time beyond an instant that got its row late.
-        let start = schedule.handed_until.min(nominal_at);
-        schedule.handed_until = schedule.handed_until.max(nominal_at);
+        let start = schedule.hand_out(nominal_at);
         // After an edit, a timing that does not move passes over the occurrences that have had their rows, too.
         let timing = &schedule.definition.timing;
         let has_occurrences = !schedule.rare().occurrences.is_empty();
         let has_rules = || timing.fixed_delay.is_none() && schedule.definition.leader().is_none();
         if timing.moves || (has_occurrences && has_rules()) {
             schedule.timed_with = Schedule::UNTIMED;
-            self.state.outdated.insert(fire.schedule);
+            self.state.firing.outdated.insert(fire.schedule);
         } else if has_occurrences {
             schedule.change_rare(|rare| rare.occurrences = Vec::new());
         }
@@ -221,7 +215,7 @@ impl State {
         self.slots.get(&fire.schedule).is_some_and(|slot| {
             slot.schedule.next_fire_at == Some(nominal_at)
                 && slot.schedule.generation == fire.generation
-                && !self.outdated.contains(&fire.schedule)
+                && !self.firing.outdated.contains(&fire.schedule)
                 && !self.is_firing(fire.schedule)
                 && fire.next_fire_at.is_none_or(|next| next > nominal_at)
         })

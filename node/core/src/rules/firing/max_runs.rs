@@ -24,7 +24,7 @@ impl Step<'_> {
         let rest: Vec<_> = slot.lanes().waiting.iter().chain(&slot.lanes().backlog).copied().collect();
         if let Some(next) = slot.schedule.next_fire_at.take() {
             slot.schedule.catching_up = false;
-            self.state.due.remove(next, schedule);
+            self.state.firing.due.remove(next, schedule);
             self.tell_of(schedule, ScheduleChange::Changed);
         }
         self.renew_lineage(schedule);
@@ -46,7 +46,7 @@ impl Step<'_> {
             && schedule.definition.leader().is_none()
         {
             schedule.timed_with = Schedule::UNTIMED;
-            self.state.outdated.insert(id);
+            self.state.firing.outdated.insert(id);
         }
         self.renew_lineage(id);
     }

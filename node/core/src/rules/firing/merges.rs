@@ -101,13 +101,9 @@ impl Step<'_> {
     pub(crate) fn merge(&mut self, older: RunId, newer: RunId) {
         let former = &self.state.runs[&older];
         let (window_start_at, count) = (former.window_start_at, former.merged_count.saturating_add(1));
-        let (schedule, own_start) = (former.schedule, self.state.own_start(former));
+
         let has_no_window = former.window().is_empty() && self.state.has(Feature::Coverage);
-        if own_start != window_start_at {
-            self.state.change_coverage(schedule, |coverage| {
-                _ = coverage.own_starts.entry(newer).or_insert(own_start)
-            });
-        }
+        self.state.pass_own_start_on(older, newer);
         let run = self.state.runs.get_mut(&newer).expect("callers merge rows that exist");
         if !has_no_window {
             run.window_start_at = window_start_at;

@@ -1,4 +1,7 @@
-//! Firing.
+//! Firing: instants come and get their rows, which are skipped, wait or merge.
+//!
+//! This folder owns [`Firing`], and in each schedule `next_fire_at`, `watermark`, `catching_up`, `timed_with` and the count of
+//! begun runs.
 
 mod instants;
 mod max_runs;
@@ -8,8 +11,21 @@ mod triggers;
 mod waiting;
 mod zones;
 
+use std::collections::BTreeSet;
+
+use crate::data::ids::ScheduleId;
+use crate::data::tables::DueIndex;
+
 pub(crate) use next_instant::retime_of;
 pub(crate) use waiting::APART_MAX;
 
 pub use merges::{Merges, Standing, first_instant, wanted_at};
 pub use triggers::MANUAL_WAITING_MAX;
+
+/// Schedules by their next instants.
+#[derive(Clone, Default)]
+pub(crate) struct Firing {
+    due: DueIndex,
+    /// Schedules whose calendars changed since their next instant was computed.
+    outdated: BTreeSet<ScheduleId>,
+}

@@ -9,7 +9,7 @@ use crate::data::command::{Outcome, Rejection, Retime, Retimed, ScheduleChange};
 use crate::data::coverage::Window;
 use crate::data::definition::{CompletionAction, Definition};
 use crate::data::feature::Feature;
-use crate::data::ids::{ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::schedule::Schedule;
 use crate::data::stored::BlockId;
 use crate::data::tables::DueIndex;
@@ -58,17 +58,17 @@ impl Step<'_> {
         let next = if schedule.is_retired() { None } else { next };
         schedule.catching_up &= next.is_some_and(|next| next <= self.now);
         if let Some(former) = std::mem::replace(&mut schedule.next_fire_at, next) {
-            self.state.due.remove(former, id);
+            self.state.firing.due.remove(former, id);
         }
         if let Some(next) = next {
-            self.state.due.insert(next, id);
+            self.state.firing.due.insert(next, id);
         }
     }
 
     /// Goes on after the last run of a timing that names no next instant. A fixed delay begins to count; a
     /// schedule that is over may delete itself, once nothing else of it runs.
     pub(crate) fn after_last_run(&mut self, id: ScheduleId, ended_at: UnixMillis) {
-        if self.state.outdated.contains(&id) {
+        if self.state.firing.outdated.contains(&id) {
             // The calendars changed: there may be a next instant.
             return;
         }
@@ -85,7 +85,7 @@ impl Step<'_> {
                 self.state.touch(BlockId::of_schedule(id));
                 self.tell_of(id, ScheduleChange::Changed);
                 self.state.slot_mut(id).schedule.next_fire_at = Some(next);
-                self.state.due.insert(next, id);
+                self.state.firing.due.insert(next, id);
                 return;
             }
         }
@@ -104,7 +104,7 @@ impl Step<'_> {
     pub(crate) fn caught_up(&self, id: ScheduleId) -> Result<(), Rejection> {
         let schedule = &self.state.slots[&id].schedule;
         if self.state.next_instant(schedule).is_some_and(|next| next <= self.now)
-            || self.state.outdated.contains(&id)
+            || self.state.firing.outdated.contains(&id)
         {
             return Err(Rejection::NotCaughtUp { key: schedule.key.clone() });
         }
@@ -134,7 +134,7 @@ impl Step<'_> {
             let schedule = &slot.schedule;
             let fits = schedule.generation == retimed.generation
                 && !schedule.is_deleted()
-                && self.state.outdated.contains(&id)
+                && self.state.firing.outdated.contains(&id)
                 && self.state.calendars_revision(id) == retimed.calendars
                 && retimed.next_fire_at.is_none_or(|next| next > schedule.watermark);
             if !fits {
@@ -149,11 +149,17 @@ impl Step<'_> {
             if schedule.rare().occurrences != retimed.occurrences {
                 schedule.change_rare(|rare| rare.occurrences = retimed.occurrences);
             }
-            self.state.outdated.remove(&id);
+            self.state.firing.outdated.remove(&id);
             // A schedule that deletes itself may have waited for this.
             self.reconcile(id);
         }
         Outcome::Retimed(moved)
+    }
+
+    /// Moves the watermark over instants that get no rows, because the schedule was retired then.
+    pub(crate) fn pass_over(&mut self, id: ScheduleId, until: UnixMillis) {
+        let schedule = self.schedule_mut(id);
+        schedule.watermark = schedule.watermark.max(until);
     }
 }
 
@@ -192,17 +198,37 @@ impl State {
 
     /// Schedules whose calendars changed since their next instant was computed.
     pub fn outdated(&self) -> impl Iterator<Item = ScheduleId> + '_ {
-        self.outdated.iter().copied()
+        self.firing.outdated.iter().copied()
     }
 
     /// Reports whether a schedule is one of [`State::outdated`].
     pub fn is_outdated(&self, id: ScheduleId) -> bool {
-        self.outdated.contains(&id)
+        self.firing.outdated.contains(&id)
     }
 
     /// Schedules by instant.
     pub fn due(&self) -> &DueIndex {
-        &self.due
+        &self.firing.due
+    }
+
+    /// Puts a schedule that is new to the state into the index of next instants.
+    pub(crate) fn watch_next_instant(&mut self, schedule: &Schedule) {
+        if let Some(next) = schedule.next_fire_at {
+            self.firing.due.insert(next, schedule.id);
+        }
+    }
+
+    pub(crate) fn set_outdated(&mut self, id: ScheduleId, is_outdated: bool) {
+        if is_outdated {
+            self.firing.outdated.insert(id);
+        } else {
+            self.firing.outdated.remove(&id);
+        }
+    }
+
+    /// Notes the revision of the calendars that the next instant of a schedule was computed with.
+    pub(crate) fn set_timed_with(&mut self, id: ScheduleId, calendars: Revision) {
+        self.slot_mut(id).schedule.timed_with = calendars;
     }
 }
 

@@ -7,7 +7,6 @@ use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Cancellation, Reason, RunEvent, Series, Trigger, Verdict};
 use crate::data::schedule::BELFRY;
 use crate::data::tables::Slot;
-use crate::rules::turns::start_deadline_of;
 use crate::rules::{State, Step};
 
 /// Number of rows that may wait beyond the limit of their policy, because skipped instants lie between them.
@@ -36,14 +35,13 @@ impl Step<'_> {
             return;
         }
         let newest = slot.lanes().waiting.last().copied();
-        let start_deadline = start_deadline_of(run, slot.schedule.definition_of(run.generation));
+        let has_deadline = policies.start_deadline.is_some();
         let older = match policies.overlap {
             OverlapPolicy::HoldOne | OverlapPolicy::Skip | OverlapPolicy::CancelRunning => newest,
             OverlapPolicy::BufferAll { .. } => newest.filter(|_| self.state.coalesces(slot, late)),
             // Rows that are ready have places of their own. Behind them, one row waits.
-            OverlapPolicy::Allow { .. } => {
-                newest.filter(|newest| self.state.coalesces(slot, late) || !self.state.ready.contains(newest))
-            }
+            OverlapPolicy::Allow { .. } => newest
+                .filter(|newest| self.state.coalesces(slot, late) || !self.state.ready().contains(newest)),
         };
         // The guard decides which rows of a chain merge.
         let older = older.filter(|_| slot.schedule.definition.chain.is_none());
@@ -51,8 +49,8 @@ impl Step<'_> {
             self.cancel_open(schedule);
         }
         self.state.enter_lane(id);
-        if let Some(at) = start_deadline {
-            self.state.deadlines.insert((at, id));
+        if has_deadline {
+            self.state.watch_deadline(id);
         }
         let Some(older) = older else { return };
         if self.state.adjoins(older, id) {

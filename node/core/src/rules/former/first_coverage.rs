@@ -31,7 +31,7 @@ impl State {
                 let schedule = &mut self.slot_mut(id).schedule;
                 schedule.handed_until = handed_until;
                 schedule.change_rare(|rare| (rare.pruned_until, rare.covered_until) = (None, None));
-                self.change_coverage(id, |coverage| *coverage = first);
+                self.set_coverage(id, first);
             }
         }
     }
@@ -41,7 +41,7 @@ impl State {
         let waiting = self.active_runs(id).filter(|run| run.attempt.0 == 0);
         let starts: Vec<_> = waiting
             .map(|run| {
-                match (self.ready.contains(&run.id) && !run.is_remedy(), self.window_start_by_rows(run)) {
+                match (self.ready().contains(&run.id) && !run.is_remedy(), self.window_start_by_rows(run)) {
                     (true, offered) => (run.id, offered),
                     (false, offered) => (run.id, offered.max(run.window_start_at)),
                 }
@@ -131,7 +131,7 @@ impl State {
                 start = stretch.start;
             }
             let was_offered =
-                self.covers_since_success(run) && (run.attempt.0 > 0 || self.ready.contains(&run.id));
+                self.covers_since_success(run) && (run.attempt.0 > 0 || self.ready().contains(&run.id));
             if was_offered || (start > run.window_start_at.max(created_at) && !self.covers_since_success(run))
             {
                 coverage.own_starts.insert(run.id, start.max(run.window_start_at));

@@ -114,7 +114,7 @@ impl State {
     fn is_missing(&self, schedule: ScheduleId, at: UnixMillis, merges: &mut Merges) -> bool {
         let beside = (at, Series::Backfill(BackfillId(0)))..=(at, Series::LAST);
         let stands = |id: RunId| self.runs[&id].is_for_instant() && !was_abandoned(&self.runs[&id].state);
-        if self.by_identity.range(schedule, beside).any(stands) {
+        if self.row_index().range(schedule, beside).any(stands) {
             return false;
         }
         let Some(run) = self.run_at(schedule, at, Series::Timing) else {

@@ -9,7 +9,6 @@ use arcstr::ArcStr;
 use ulid::Ulid;
 
 use crate::data::command::{Action, Outcome, Rejection, ResumeMissed, Retime};
-use crate::data::coverage::Window;
 use crate::data::definition::Definition;
 use crate::data::each::{ITEMS_MAX, RosterChange};
 use crate::data::feature::Feature;
@@ -62,7 +61,7 @@ impl Step<'_> {
             }
             _other => false,
         };
-        if !has_items && self.state.groups.is_empty() {
+        if !has_items && self.state.items.groups.is_empty() {
             return self.act_alone(action);
         }
         if !self.state.has(Feature::Items) {
@@ -288,7 +287,8 @@ impl Step<'_> {
 
     /// Lets executors join and leave a roster. The leader tries again if the group or an item is behind.
     pub(crate) fn change_roster(&mut self, change: RosterChange) -> Outcome {
-        let group = self.state.schedule(change.group).filter(|_| self.state.groups.contains(&change.group));
+        let group =
+            self.state.schedule(change.group).filter(|_| self.state.items.groups.contains(&change.group));
         let is_current = |group: &&Schedule| {
             group.definition.has_roster()
                 && group.revision == change.revision
@@ -300,7 +300,7 @@ impl Step<'_> {
         };
         let mut removed = Vec::new();
         for (name, reason) in change.left {
-            if let Some(id) = self.state.names.get(&key.with_item(&name))
+            if let Some(id) = self.state.names().get(&key.with_item(&name))
                 && self.caught_up(id).is_ok()
                 && !self.state.slots[&id].schedule.is_removed()
             {
@@ -342,11 +342,9 @@ impl Step<'_> {
         }
         if schedule.coverage().is_some() {
             // The instants without any item are not the latest ones any more.
-            self.state.change_coverage(id, |coverage| coverage.supersede(Window::ALL.end));
+            self.state.supersede_debts(id);
         }
-        if let Some(pause) = &mut self.state.slot_mut(id).schedule.pause {
-            pause.skipped += u64::from(pause.covers(nominal_at));
-        }
+        self.state.count_in_pause(id, nominal_at);
         self.wake_dependents(id);
         true
     }
@@ -471,10 +469,10 @@ impl State {
     pub(crate) fn index_items(&mut self, sign: Sign, id: ScheduleId) {
         let schedule = &self.slots[&id].schedule;
         match (sign, schedule.is_group()) {
-            (Sign::Plus, true) => _ = self.groups.insert(id),
-            (Sign::Minus, true) => _ = self.groups.remove(&id),
+            (Sign::Plus, true) => _ = self.items.groups.insert(id),
+            (Sign::Minus, true) => _ = self.items.groups.remove(&id),
             (_, false) if schedule.item().is_none() => {}
-            (_, false) => sign.count(&mut self.items_by_namespace, &schedule.key.namespace, 1),
+            (_, false) => sign.count(&mut self.items.items_by_namespace, &schedule.key.namespace, 1),
         }
     }
 
@@ -482,7 +480,7 @@ impl State {
 
     /// The schedules with items.
     pub fn groups(&self) -> impl Iterator<Item = &Schedule> {
-        self.groups.iter().filter_map(|id| self.schedule(*id))
+        self.items.groups.iter().filter_map(|id| self.schedule(*id))
     }
 
     /// The items of the schedule of a name, in order of name.
@@ -490,7 +488,7 @@ impl State {
         &'a self,
         group: &ScheduleKey,
     ) -> impl DoubleEndedIterator<Item = &'a Schedule> + use<'a> {
-        self.names.items(self.renamed(group).as_ref().unwrap_or(group)).filter_map(|id| self.schedule(id))
+        self.names().items(self.renamed(group).as_ref().unwrap_or(group)).filter_map(|id| self.schedule(id))
     }
 
     /// The items of a schedule. It costs nothing for a schedule without any.
@@ -505,7 +503,7 @@ impl State {
     /// Number of the items of a schedule.
     pub(crate) fn item_count_of(&self, schedule: &Schedule) -> usize {
         match &schedule.definition.each {
-            Some(each) if each.is_roster => self.names.items(&schedule.key).count(),
+            Some(each) if each.is_roster => self.names().items(&schedule.key).count(),
             Some(each) => each.items.len(),
             None => 0,
         }
@@ -519,12 +517,12 @@ impl State {
     /// The schedule that chains know in the place of this one: the group of an item, or else the schedule itself.
     pub fn declared(&self, id: ScheduleId) -> ScheduleId {
         let item = self.schedule(id).filter(|schedule| schedule.item().is_some());
-        item.and_then(|item| self.names.get(&item.key.declared())).unwrap_or(id)
+        item.and_then(|item| self.names().get(&item.key.declared())).unwrap_or(id)
     }
 
     /// Number of items in a namespace, or in all of them.
     pub fn item_count(&self, namespace: Option<&str>) -> u64 {
-        let counts = &self.items_by_namespace;
+        let counts = &self.items.items_by_namespace;
         namespace
             .map_or_else(|| counts.iter().map(|(_, count)| count).sum(), |namespace| counts.get(namespace))
     }
@@ -532,7 +530,7 @@ impl State {
     /// Checks EACH-1 and EACH-2 for one schedule.
     pub(crate) fn check_items(&self, schedule: &Schedule, say: &mut impl FnMut(&'static str, String)) {
         let (id, exists) = (schedule.id, !schedule.is_deleted());
-        if (exists && schedule.is_group()) != self.groups.contains(&id)
+        if (exists && schedule.is_group()) != self.items.groups.contains(&id)
             || (schedule.is_group() && self.slots[&id].is_active())
         {
             say("EACH-2", format!("group {id} is not known as one, or has a run"));
@@ -552,5 +550,10 @@ impl State {
                 say("EACH-1", format!("group {} has other items than it lists", schedule.key));
             }
         }
+    }
+
+    /// Reports whether any schedule has items.
+    pub(crate) fn has_groups(&self) -> bool {
+        !self.items.groups.is_empty()
     }
 }

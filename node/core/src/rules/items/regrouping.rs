@@ -47,8 +47,8 @@ impl Step<'_> {
         let inherited = group.coverage().cloned().unwrap_or_default();
         for name in &each.items {
             self.add_item(id, name);
-            let Some(item) = self.state.names.get(&group.key.with_item(name)) else { continue };
-            self.state.change_coverage(item, |coverage| coverage.clone_from(&inherited));
+            let Some(item) = self.state.names().get(&group.key.with_item(name)) else { continue };
+            self.state.set_coverage(item, inherited.clone());
             let item = &mut self.state.slot_mut(item).schedule;
             item.created_at = group.created_at;
             item.watermark = group.watermark;
@@ -57,8 +57,9 @@ impl Step<'_> {
                 item.pause.clone_from(&group.pause);
             }
         }
-        self.state.change_coverage(id, |coverage| *coverage = Coverage::default());
-        self.schedule_mut(id).counters.consecutive_failures = 0;
+        self.state.set_coverage(id, Coverage::default());
+        self.schedule_mut(id);
+        self.state.clear_failures(id);
     }
 
     /// Deletes the items of a group, which takes over their coverage.
@@ -79,7 +80,8 @@ impl Step<'_> {
             let mixed: Vec<Window> = counts.into_keys().map(|(window, _)| window).collect();
             let end = covered_until(first, &self.state.slots[&id].schedule);
             self.state.hand_out(id, end);
-            self.state.change_coverage(id, |coverage| coverage.stretches = common);
+            let own = self.state.slots[&id].schedule.coverage().cloned().unwrap_or_default();
+            self.state.set_coverage(id, Coverage { stretches: common, ..own });
             joined(mixed).into_iter().for_each(|window| self.book(id, window, Kind::Blurred));
         }
         for item in self.state.items_of(&key).map(|item| item.id).collect::<Vec<_>>() {

@@ -1,7 +1,6 @@
 //! Records that retention lets go of.
 
 use crate::data::answer::Subject;
-use crate::data::change::Change;
 use crate::data::command::{Outcome, Prune};
 use crate::data::feature::Feature;
 use crate::data::ids::RunId;
@@ -19,8 +18,8 @@ impl Step<'_> {
             let is_of_removed = |run: &Run| {
                 self.state.has(Feature::KeptItems) && self.state.slots[&run.schedule].schedule.is_deleted()
             };
-            if !self.state.dependents.is_empty()
-                && (self.state.unknown.contains(id) || self.state.run(*id).is_some_and(is_of_removed))
+            if self.state.link_count() > 0
+                && (self.state.ledger.unknown.contains(id) || self.state.run(*id).is_some_and(is_of_removed))
             {
                 self.wake_dependents(self.state.runs[id].schedule);
             }
@@ -47,14 +46,11 @@ impl State {
             pruned += u32::from(self.drop_answer(sequence));
         }
         let mut changes: Vec<_> =
-            self.noted.all().range(..prune.changes_before).map(|(sequence, _)| sequence).collect();
+            self.noted().all().range(..prune.changes_before).map(|(sequence, _)| sequence).collect();
         if self.has(Feature::AuditBudgets) {
             changes.extend(prune.changes);
             for sequence in prune.formers {
-                if let Some(change) = self.take_change(sequence) {
-                    pruned += u32::from(change.former.is_some());
-                    self.noted.insert(sequence, Change { former: None, ..change });
-                }
+                pruned += u32::from(self.drop_former_definition(sequence));
             }
         }
         for sequence in changes {
@@ -73,17 +69,17 @@ impl State {
         }
         self.drop_report(id);
         let run = self.runs.remove(&id).expect("it was just found");
-        self.census.take_away(&run.state);
+        self.ledger.census.take_away(&run.state);
         self.usage.row(Sign::Minus, &run, &self.slots);
-        self.unknown.remove(&id);
-        if run.state.is_unknown() && self.unknown_of.remove(&(run.schedule, id)) && has_account {
+        self.ledger.unknown.remove(&id);
+        if run.state.is_unknown() && self.ledger.unknown_of.remove(&(run.schedule, id)) && has_account {
             self.blur_unknown(&run);
         }
         self.touch(BlockId::of_run(id));
-        if self.by_identity.get(run.schedule, identity_of(&run)) == Some(id) {
-            self.by_identity.remove(run.schedule, identity_of(&run));
+        if self.ledger.by_identity.get(run.schedule, identity_of(&run)) == Some(id) {
+            self.ledger.by_identity.remove(run.schedule, identity_of(&run));
         }
-        self.rows_by_namespace.take_away(&self.slots[&run.schedule].schedule.key.namespace, 1);
+        self.ledger.rows_by_namespace.take_away(&self.slots[&run.schedule].schedule.key.namespace, 1);
         self.slot_mut(run.schedule).rows -= 1;
         if !has_account {
             self.note_pruned(&run);

@@ -8,7 +8,7 @@ use std::ops::Range;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Census, IllegalTransition, Run, RunEvent, RunState, Series, StateSet};
 use crate::data::stored::BlockId;
-use crate::data::tables::{ALL_RUNS, Counts, RunIdSet, identity_of};
+use crate::data::tables::{ALL_RUNS, Counts, RowIndex, RunIdSet, identity_of};
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
@@ -37,14 +37,14 @@ impl<'a> Step<'a> {
     ) -> Result<&mut Run, IllegalTransition> {
         let run = self.state.runs.get_mut(&id).expect("callers move rows that exist");
         let state = run.state.after(event, at)?;
-        self.state.census.take_away(&run.state);
-        self.state.census.add(&state);
+        self.state.ledger.census.take_away(&run.state);
+        self.state.ledger.census.add(&state);
         if state.is_unknown() {
-            self.state.unknown.insert(id);
-            self.state.unknown_of.insert((run.schedule, id));
+            self.state.ledger.unknown.insert(id);
+            self.state.ledger.unknown_of.insert((run.schedule, id));
         } else if run.state.is_unknown() {
-            self.state.unknown.remove(&id);
-            self.state.unknown_of.remove(&(run.schedule, id));
+            self.state.ledger.unknown.remove(&id);
+            self.state.ledger.unknown_of.remove(&(run.schedule, id));
         }
         self.state.usage.row(Sign::Minus, run, &self.state.slots);
         if state.ended_at().is_some() {
@@ -67,16 +67,16 @@ impl<'a> Step<'a> {
 impl State {
     /// Adds a row that has no place in a lane yet.
     pub(crate) fn insert_run(&mut self, run: Run) {
-        let is_new = self.by_identity.insert(run.schedule, identity_of(&run), run.id);
+        let is_new = self.ledger.by_identity.insert(run.schedule, identity_of(&run), run.id);
         assert!(is_new, "RUN-1: schedule {} has two rows at {:?}", run.schedule, run.nominal_at);
         let slot = self.slots.get_mut(&run.schedule).expect("every row has its schedule");
         slot.rows += 1;
-        self.rows_by_namespace.add(&slot.schedule.key.namespace, 1);
+        self.ledger.rows_by_namespace.add(&slot.schedule.key.namespace, 1);
         self.usage.row(Sign::Plus, &run, &self.slots);
-        self.census.add(&run.state);
+        self.ledger.census.add(&run.state);
         if run.state.is_unknown() {
-            self.unknown.insert(run.id);
-            self.unknown_of.insert((run.schedule, run.id));
+            self.ledger.unknown.insert(run.id);
+            self.ledger.unknown_of.insert((run.schedule, run.id));
         }
         self.runs.insert(run.id, run);
     }
@@ -102,7 +102,7 @@ impl State {
 
     /// The row of an instant of a schedule.
     pub fn run_at(&self, schedule: ScheduleId, nominal_at: UnixMillis, series: Series) -> Option<&Run> {
-        self.by_identity.get(schedule, (nominal_at, series)).and_then(|id| self.runs.get(&id))
+        self.ledger.by_identity.get(schedule, (nominal_at, series)).and_then(|id| self.runs.get(&id))
     }
 
     /// Repeats of the runs of an instant, oldest first.
@@ -112,7 +112,7 @@ impl State {
         nominal_at: UnixMillis,
     ) -> impl DoubleEndedIterator<Item = &Run> {
         let repeats = (nominal_at, Series::Repeat(RunId(0)))..=(nominal_at, Series::LAST);
-        self.by_identity.range(schedule, repeats).filter_map(|id| self.runs.get(&id))
+        self.ledger.by_identity.range(schedule, repeats).filter_map(|id| self.runs.get(&id))
     }
 
     /// Rows of a schedule before (instant, series), newest instant first.
@@ -121,13 +121,13 @@ impl State {
         schedule: ScheduleId,
         before: (UnixMillis, Series),
     ) -> impl Iterator<Item = &Run> {
-        self.by_identity.range(schedule, ..before).rev().filter_map(|id| self.runs.get(&id))
+        self.ledger.by_identity.range(schedule, ..before).rev().filter_map(|id| self.runs.get(&id))
     }
 
     /// The names of the states of a schedule's rows, newest instant first. It costs little, because packed
     /// rows stay packed.
     pub fn states_back(&self, schedule: ScheduleId) -> impl Iterator<Item = &'static str> {
-        self.by_identity.range(schedule, ..).rev().filter_map(|id| self.runs.state_name(&id))
+        self.ledger.by_identity.range(schedule, ..).rev().filter_map(|id| self.runs.state_name(&id))
     }
 
     /// The handles of a schedule's rows in a range of instants, with the names of their states. Packed rows stay packed.
@@ -136,8 +136,10 @@ impl State {
         schedule: ScheduleId,
         range: Range<UnixMillis>,
     ) -> impl Iterator<Item = (RunId, &'static str)> {
-        let ids =
-            self.by_identity.range(schedule, (range.start, Series::Timing)..(range.end, Series::Timing));
+        let ids = self
+            .ledger
+            .by_identity
+            .range(schedule, (range.start, Series::Timing)..(range.end, Series::Timing));
         ids.filter_map(|id| Some((id, self.runs.state_name(&id)?)))
     }
 
@@ -148,7 +150,7 @@ impl State {
 
     /// Rows of a schedule from an instant on, oldest instant first.
     pub fn rows_from(&self, schedule: ScheduleId, from: UnixMillis) -> impl Iterator<Item = &Run> {
-        self.by_identity.range(schedule, (from, Series::Timing)..).filter_map(|id| self.runs.get(&id))
+        self.ledger.by_identity.range(schedule, (from, Series::Timing)..).filter_map(|id| self.runs.get(&id))
     }
 
     /// The run of a handle.
@@ -188,12 +190,12 @@ impl State {
 
     /// Number of rows of each namespace.
     pub(crate) fn rows_by_namespace(&self) -> &Counts {
-        &self.rows_by_namespace
+        &self.ledger.rows_by_namespace
     }
 
     /// Number of rows by the name of their state.
     pub fn census(&self) -> &Census {
-        &self.census
+        &self.ledger.census
     }
 
     /// Packs some of the rows that are over, from a handle on. Gives the handle to go on from, or `None` at
@@ -210,7 +212,7 @@ impl State {
 
     /// Runs that are UNKNOWN until a person sets their result, or their executor reports it.
     pub fn unknown(&self) -> &RunIdSet {
-        &self.unknown
+        &self.ledger.unknown
     }
 
     /// Unsettled UNKNOWN runs of a schedule, in order of creation.
@@ -220,14 +222,20 @@ impl State {
 
     /// The handles of [`State::unknown_runs`]. Packed rows stay packed.
     pub fn unknown_run_ids(&self, id: ScheduleId) -> impl DoubleEndedIterator<Item = RunId> {
-        self.unknown_of.range((id, RunId(0))..=(id, RunId(u64::MAX))).map(|(_, run)| *run)
+        self.ledger.unknown_of.range((id, RunId(0))..=(id, RunId(u64::MAX))).map(|(_, run)| *run)
     }
 
     /// Reports whether a row must stay for a verdict: it is one of the newest UNKNOWN ones of a schedule that exists.
     pub fn awaits_verdict(&self, run: &Run) -> bool {
-        let newer = || self.unknown_of.range((run.schedule, run.id.next())..=(run.schedule, RunId(u64::MAX)));
+        let newer =
+            || self.ledger.unknown_of.range((run.schedule, run.id.next())..=(run.schedule, RunId(u64::MAX)));
         run.state.is_unknown()
             && !self.slots[&run.schedule].schedule.is_deleted()
             && newer().nth(UNKNOWN_KEPT_MAX - 1).is_none()
+    }
+
+    /// The rows of all schedules, by instant and series.
+    pub(crate) fn row_index(&self) -> &RowIndex {
+        &self.ledger.by_identity
     }
 }

@@ -56,7 +56,7 @@ impl State {
 
     /// The token that a caller shows, by its hash.
     pub fn token(&self, hash: &TokenHash) -> Option<&Token> {
-        match &self.objects.get(self.tokens.get(hash)?)?.kind {
+        match &self.objects.get(self.catalog.tokens.get(hash)?)?.kind {
             ObjectKind::Token(token) => Some(token),
             _other => None,
         }
@@ -67,11 +67,11 @@ impl State {
         let account = ArcStr::from(account);
         let from = ObjectName::Token(account.clone(), TokenHash::default());
         let to = ObjectName::Token(account, [u8::MAX; 32]);
-        self.object_ids.range(from..=to).filter_map(|(_, id)| self.objects.get(id))
+        self.catalog.object_ids.range(from..=to).filter_map(|(_, id)| self.objects.get(id))
     }
 
     /// The tokens of all accounts.
     pub fn tokens(&self) -> impl Iterator<Item = &Token> {
-        self.tokens.keys().filter_map(|hash| self.token(hash)).filter(|token| token.session.is_none())
+        self.catalog.tokens.keys().filter_map(|hash| self.token(hash)).filter(|token| token.session.is_none())
     }
 }

@@ -1,5 +1,6 @@
 //! Calendars, and the schedules that use them.
 
+use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
 
 use crate::data::command::Rejection;
@@ -18,7 +19,7 @@ impl State {
         for calendar in &definition.timing.calendars {
             let key = ScheduleKey::new(schedule.namespace.clone(), calendar.as_str());
             let name = ObjectName::Calendar(key);
-            if !self.object_ids.contains_key(&name) {
+            if !self.catalog.object_ids.contains_key(&name) {
                 return Err(Rejection::ObjectNotFound { name });
             }
         }
@@ -27,17 +28,17 @@ impl State {
 
     /// The schedules and items whose own timing uses a calendar.
     pub fn users_of_calendar(&self, key: &ScheduleKey) -> impl Iterator<Item = ScheduleId> {
-        self.calendar_users.get(key).into_iter().flatten().copied()
+        self.catalog.calendar_users.get(key).into_iter().flatten().copied()
     }
 
     /// Reports whether any schedule uses a calendar.
     pub fn uses_calendars(&self) -> bool {
-        !self.calendar_users.is_empty()
+        !self.catalog.calendar_users.is_empty()
     }
 
     /// The calendars that schedules use.
     pub fn calendars_in_use(&self) -> impl Iterator<Item = &Calendar> {
-        self.calendar_users.keys().filter_map(|key| Some(self.calendar(key)?.0))
+        self.catalog.calendar_users.keys().filter_map(|key| Some(self.calendar(key)?.0))
     }
 
     /// A calendar, with the instant of its last change.
@@ -54,27 +55,23 @@ impl State {
     pub(crate) fn watch_calendars(&mut self, id: ScheduleId) {
         let schedule = &self.slots[&id].schedule;
         for key in calendar_keys(&schedule.key, &schedule.definition) {
-            self.calendar_users.entry(key).or_default().insert(id);
+            self.catalog.calendar_users.entry(key).or_default().insert(id);
         }
-        if self.calendars_revision(id) == self.slots[&id].schedule.timed_with {
-            self.outdated.remove(&id);
-        } else {
-            self.outdated.insert(id);
-        }
+        self.set_outdated(id, self.calendars_revision(id) != self.slots[&id].schedule.timed_with);
     }
 
     /// Takes back [`State::watch_calendars`].
     pub(crate) fn unwatch_calendars(&mut self, id: ScheduleId) {
         let schedule = &self.slots[&id].schedule;
         for key in calendar_keys(&schedule.key, &schedule.definition) {
-            if let Entry::Occupied(mut users) = self.calendar_users.entry(key) {
+            if let Entry::Occupied(mut users) = self.catalog.calendar_users.entry(key) {
                 users.get_mut().remove(&id);
                 if users.get().is_empty() {
                     users.remove();
                 }
             }
         }
-        self.outdated.remove(&id);
+        self.set_outdated(id, false);
     }
 
     /// The newest revision of the calendars that a schedule uses; 0 if it uses none.
@@ -83,6 +80,10 @@ impl State {
         let keys = calendar_keys(&schedule.key, &schedule.definition);
         let objects = keys.filter_map(|key| self.object(&ObjectName::Calendar(key)));
         objects.map(|object| object.revision).max().unwrap_or_default()
+    }
+
+    pub(crate) fn user_count_of_calendar(&self, key: &ScheduleKey) -> usize {
+        self.catalog.calendar_users.get(key).map_or(0, BTreeSet::len)
     }
 }
 

@@ -4,7 +4,7 @@ use crate::data::command::{Effect, Outcome, Rejection};
 use crate::data::feature::Feature;
 use crate::data::ids::Revision;
 use crate::data::object::{Closed, Declared, Object, ObjectKind, ObjectName};
-use crate::data::stored::BlockId;
+use crate::data::stored::{BlockId, RestoreError};
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
@@ -16,7 +16,7 @@ impl Step<'_> {
         expected: Option<Revision>,
     ) -> Result<Outcome, Rejection> {
         let name = declared.name();
-        let current = self.state.object_ids.get(&name).copied();
+        let current = self.state.catalog.object_ids.get(&name).copied();
         let found = current.and_then(|id| self.state.objects.get(&id));
         let (declared, expected) = match declared {
             Declared::Channel(given) => (
@@ -43,7 +43,7 @@ impl Step<'_> {
         }
         if let ObjectName::Calendar(key) = &name {
             // Instants that have come follow the calendar as it was: they need their rows first.
-            let users = self.state.calendar_users.get(key).into_iter().flatten();
+            let users = self.state.catalog.calendar_users.get(key).into_iter().flatten();
             for user in users {
                 self.caught_up(*user)?;
             }
@@ -60,7 +60,7 @@ impl Step<'_> {
         self.state.touch(BlockId::of_object(id));
         self.effects.extend(Effect::limit(&name));
         if let ObjectKind::Token(token) = &object.kind {
-            self.state.tokens.insert(token.hash, id);
+            self.state.catalog.tokens.insert(token.hash, id);
         }
         if let Some(former) = self.state.objects.insert(id, object.clone()) {
             self.state.usage.object(Sign::Minus, &former.kind, &self.state.slots);
@@ -72,10 +72,10 @@ impl Step<'_> {
         }
         self.state.usage.object(Sign::Plus, &object.kind, &self.state.slots);
         if let ObjectName::Calendar(key) = &name {
-            let users = self.state.calendar_users.get(key).into_iter().flatten();
-            self.state.outdated.extend(users);
+            let users: Vec<_> = self.state.users_of_calendar(key).collect();
+            users.into_iter().for_each(|user| self.state.set_outdated(user, true));
         }
-        self.state.object_ids.insert(name, id);
+        self.state.catalog.object_ids.insert(name, id);
         if matches!(object.kind, ObjectKind::Token(_)) {
             self.drop_ended_sessions();
         }
@@ -104,15 +104,29 @@ impl Step<'_> {
     }
 
     pub(crate) fn remove_object(&mut self, name: &ObjectName) {
-        let Some(id) = self.state.object_ids.remove(name) else { return };
+        let Some(id) = self.state.catalog.object_ids.remove(name) else { return };
         if let Some(former) = self.state.objects.remove(&id) {
             self.state.usage.object(Sign::Minus, &former.kind, &self.state.slots);
         }
         if let ObjectName::Token(_, hash) = name {
-            self.state.tokens.remove(hash);
+            self.state.catalog.tokens.remove(hash);
         }
         self.effects.extend(Effect::limit(name));
         self.state.touch(BlockId::of_object(id));
+    }
+
+    /// Stores an object of a kind that this folder has no rules for.
+    pub(crate) fn store_object(&mut self, name: ObjectName, kind: ObjectKind) -> Object {
+        let id =
+            self.state.catalog.object_ids.get(&name).copied().unwrap_or_else(|| self.state.next_object_id());
+        let object = Object { id, revision: self.revision(), updated_at: self.now, closed: None, kind };
+        self.state.touch(BlockId::of_object(id));
+        self.state.catalog.object_ids.insert(name, id);
+        self.state.usage.object(Sign::Plus, &object.kind, &self.state.slots);
+        if let Some(former) = self.state.objects.insert(id, object.clone()) {
+            self.state.usage.object(Sign::Minus, &former.kind, &self.state.slots);
+        }
+        object
     }
 }
 
@@ -122,7 +136,7 @@ impl State {
         let found = self.object(name).ok_or_else(|| Rejection::ObjectNotFound { name: name.clone() })?;
         check_revision(name, Some(found), expected)?;
         if let ObjectName::Calendar(key) = name
-            && let Some(user) = self.calendar_users.get(key).and_then(|users| users.first())
+            && let Some(user) = self.catalog.calendar_users.get(key).and_then(|users| users.first())
         {
             let by = self.slots[user].schedule.key.clone();
             return Err(Rejection::ObjectInUse { name: name.clone(), by });
@@ -134,12 +148,29 @@ impl State {
 
     /// The object of a name.
     pub fn object(&self, name: &ObjectName) -> Option<&Object> {
-        self.object_ids.get(name).and_then(|id| self.objects.get(id))
+        self.catalog.object_ids.get(name).and_then(|id| self.objects.get(id))
     }
 
     /// Objects in order of name, from `from` on.
     pub fn objects_from<'a>(&'a self, from: &ObjectName) -> impl Iterator<Item = &'a Object> + use<'a> {
-        self.object_ids.range(from.clone()..).filter_map(|(_, id)| self.objects.get(id))
+        self.catalog.object_ids.range(from.clone()..).filter_map(|(_, id)| self.objects.get(id))
+    }
+
+    pub(crate) fn restore_object(&mut self, object: Object) -> Result<(), RestoreError> {
+        let id = object.id;
+        let twice = RestoreError::Twice { what: "object", id: id.0 };
+        if let ObjectKind::Backfill(backfill) = &object.kind {
+            self.restore_backfill(backfill);
+        }
+        if let ObjectKind::Token(token) = &object.kind {
+            self.catalog.tokens.insert(token.hash, id);
+        }
+        if let Some(name) = object.kind.name()
+            && self.catalog.object_ids.insert(name, id).is_some()
+        {
+            return Err(twice);
+        }
+        if self.objects.insert(id, object).is_some() { Err(twice) } else { Ok(()) }
     }
 }
 

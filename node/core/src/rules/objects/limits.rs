@@ -11,7 +11,7 @@ impl Step<'_> {
     /// Notes that a pool or a namespace was full until now. Called when a run ends, while that run still
     /// counts.
     pub(crate) fn note_full(&mut self, schedule: ScheduleId, generation: Generation) {
-        if self.state.object_ids.is_empty() || !self.state.has(Feature::WaitReasons) {
+        if self.state.catalog.object_ids.is_empty() || !self.state.has(Feature::WaitReasons) {
             return;
         }
         let schedule = &self.state.slots[&schedule].schedule;
@@ -22,7 +22,7 @@ impl Step<'_> {
             // The end of a pause is noted when the pause ends.
             Some(_) | None => return,
         };
-        let id = self.state.object_ids[&name];
+        let id = self.state.catalog.object_ids[&name];
         self.state.touch(BlockId::of_object(id));
         let object = self.state.objects.get_mut(&id).expect("every name has its object");
         object.closed = Some(Closed { reason, until: self.now });
@@ -39,7 +39,8 @@ impl State {
     /// The reason why pool and namespace take no more runs, if they do not.
     fn no_room(&self, namespace: &str, pool: &str) -> Option<Reason> {
         let closed = |id: Option<&ObjectId>| self.closed_by(&self.objects.get(id?)?.kind);
-        closed(self.object_ids.pool(pool)).or_else(|| closed(self.object_ids.namespace(namespace)))
+        closed(self.catalog.object_ids.pool(pool))
+            .or_else(|| closed(self.catalog.object_ids.namespace(namespace)))
     }
 
     /// The reason why an object that is declared like this takes no more runs, if it does not.
@@ -66,7 +67,7 @@ impl State {
         let schedule = &self.slots[&run.schedule].schedule;
         // An item of a rolling group waits for the runs before it.
         let usual = if schedule.items_running_max().is_some() { Reason::Overlap } else { Reason::NoExecutor };
-        if self.object_ids.is_empty() {
+        if self.catalog.object_ids.is_empty() {
             return usual;
         }
         let (namespace, pool) = (&schedule.key.namespace, &schedule.definition_of(run.generation).pool);
@@ -75,8 +76,8 @@ impl State {
             closed.filter(|closed| closed.until > run.expected_at()).map(|closed| closed.reason)
         };
         self.no_room(namespace, pool)
-            .or_else(|| was_closed(self.object_ids.pool(pool)))
-            .or_else(|| was_closed(self.object_ids.namespace(namespace)))
+            .or_else(|| was_closed(self.catalog.object_ids.pool(pool)))
+            .or_else(|| was_closed(self.catalog.object_ids.namespace(namespace)))
             .or_else(|| self.waited_in_freeze(run).then_some(Reason::Blackout))
             .unwrap_or(usual)
     }
@@ -95,7 +96,7 @@ impl State {
 
     /// A pool, if a user declared it.
     pub fn pool(&self, name: &str) -> Option<&Pool> {
-        match self.objects.get(self.object_ids.pool(name)?) {
+        match self.objects.get(self.catalog.object_ids.pool(name)?) {
             Some(Object { kind: ObjectKind::Pool(pool), .. }) => Some(pool),
             Some(_) | None => None,
         }
@@ -103,7 +104,7 @@ impl State {
 
     /// A namespace, if a user declared it.
     pub fn namespace(&self, name: &str) -> Option<&Namespace> {
-        match self.objects.get(self.object_ids.namespace(name)?) {
+        match self.objects.get(self.catalog.object_ids.namespace(name)?) {
             Some(Object { kind: ObjectKind::Namespace(namespace), .. }) => Some(namespace),
             Some(_) | None => None,
         }

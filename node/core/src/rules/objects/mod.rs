@@ -1,4 +1,6 @@
-//! Objects.
+//! Objects: calendars, pools, namespaces, accounts, sessions and channels.
+//!
+//! This folder owns [`Catalog`], and the objects that have names.
 
 mod accounts;
 mod calendars;
@@ -6,3 +8,19 @@ mod channels;
 mod edits;
 mod limits;
 mod sessions;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::data::account::TokenHash;
+use crate::data::ids::{ObjectId, ScheduleId, ScheduleKey};
+use crate::data::tables::ObjectNames;
+
+/// The objects that have names.
+#[derive(Clone, Default)]
+pub(crate) struct Catalog {
+    object_ids: ObjectNames,
+    /// Tokens by the hash that a caller shows.
+    tokens: BTreeMap<TokenHash, ObjectId>,
+    /// Schedules by the calendars that they use.
+    calendar_users: BTreeMap<ScheduleKey, BTreeSet<ScheduleId>>,
+}

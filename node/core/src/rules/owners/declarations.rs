@@ -14,7 +14,6 @@ use crate::data::owner::{Declare, Owner, Ownership, Put};
 use crate::data::params::have_defaults;
 use crate::data::run::{Run, RunState, Trigger};
 use crate::data::schedule::Schedule;
-use crate::data::stored::BlockId;
 use crate::rules::items::regroups;
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
@@ -83,14 +82,7 @@ impl Step<'_> {
         let kind =
             ObjectKind::Owner(Arc::new(declare.owner_after(self.state.owner(&declare.owner), revision)));
         let name = ObjectName::Owner(declare.owner.clone());
-        let id = self.state.object_ids.get(&name).copied().unwrap_or_else(|| self.state.next_object_id());
-        let object = Object { id, revision, updated_at: self.now, closed: None, kind };
-        self.state.touch(BlockId::of_object(id));
-        self.state.object_ids.insert(name, id);
-        self.state.usage.object(Sign::Plus, &object.kind, &self.state.slots);
-        if let Some(former) = self.state.objects.insert(id, object.clone()) {
-            self.state.usage.object(Sign::Minus, &former.kind, &self.state.slots);
-        }
+        let object = self.store_object(name, kind);
         Outcome::Object(Box::new(object))
     }
 
@@ -150,12 +142,12 @@ impl State {
         let names = ownership.former_names.iter().map(key);
         match sign {
             Sign::Plus => {
-                self.owned.insert((key(&ownership.owner), id));
-                self.former_names.extend(names.map(|name| (name, id)));
+                self.owners.owned.insert((key(&ownership.owner), id));
+                self.owners.former_names.extend(names.map(|name| (name, id)));
             }
             Sign::Minus => {
-                self.owned.remove(&(key(&ownership.owner), id));
-                names.for_each(|name| _ = self.former_names.remove(&name));
+                self.owners.owned.remove(&(key(&ownership.owner), id));
+                names.for_each(|name| _ = self.owners.former_names.remove(&name));
             }
         }
     }
@@ -181,13 +173,14 @@ impl State {
     /// The schedules of an owner in order of creation, with the retired ones and without items.
     pub fn owned_by<'a>(&'a self, owner: &ScheduleKey) -> impl Iterator<Item = &'a Schedule> + use<'a> {
         let all = (owner.clone(), ScheduleId(0))..=(owner.clone(), ScheduleId(u64::MAX));
-        self.owned.range(all).filter_map(|(_, id)| self.schedule(*id))
+        self.owners.owned.range(all).filter_map(|(_, id)| self.schedule(*id))
     }
 
     /// The ownership of a schedule. An item has that of its group, unless it is retired.
     pub fn ownership<'a>(&'a self, schedule: &'a Schedule) -> Option<&'a Ownership> {
         let own = schedule.rare().ownership.as_deref();
-        if own.is_some() || self.owned.is_empty() || schedule.item().is_none() || schedule.is_deleted() {
+        if own.is_some() || self.owners.owned.is_empty() || schedule.item().is_none() || schedule.is_deleted()
+        {
             return own;
         }
         self.schedule_named(&schedule.key.declared())?.rare().ownership.as_deref()

@@ -18,11 +18,7 @@ impl Step<'_> {
         // Guards find the work of deleted items by the name of their group.
         let items = self.state.items_of(&old).chain(self.state.removed_items_of(&old));
         let items: Vec<_> = items.filter_map(|it| Some((it.id, new.with_item(it.item()?)))).collect();
-        let running = self.state.running_by_group.get(&old.to_string());
-        if running > 0 {
-            self.state.running_by_group.take_away(&old.to_string(), running);
-            self.state.running_by_group.add(&new.to_string(), running);
-        }
+        self.state.move_running_count(&old, &new);
         self.move_to(id, new);
         for (item, key) in items {
             self.move_to(item, key);
@@ -40,10 +36,10 @@ impl Step<'_> {
 impl State {
     /// The present key for one that has a former name of a schedule.
     pub fn renamed(&self, key: &ScheduleKey) -> Option<ScheduleKey> {
-        if self.former_names.is_empty() {
+        if self.owners.former_names.is_empty() {
             return None;
         }
-        let present = &self.slots[self.former_names.get(&key.declared())?].schedule.key;
+        let present = &self.slots[self.owners.former_names.get(&key.declared())?].schedule.key;
         Some(key.item().map_or_else(|| present.clone(), |item| present.with_item(item)))
     }
 }

@@ -72,8 +72,7 @@ impl Step<'_> {
             if !is_group && !window.is_empty() {
                 self.book(id, window, Kind::BlurredOwing);
             }
-            let schedule = self.schedule_mut(id);
-            schedule.watermark = schedule.watermark.max(until);
+            self.pass_over(id, until);
         }
     }
 
@@ -88,8 +87,7 @@ impl Step<'_> {
         let is_level = item.watermark >= watermark && next_fire_at.is_none_or(|next| next > item.watermark);
         if item.definition.leader().is_some() {
             // The instants that its group has had will not come again, so no downstream run may wait for their rows.
-            let item = self.schedule_mut(id);
-            item.watermark = item.watermark.max(watermark);
+            self.pass_over(id, watermark);
         }
         self.set_ownership(id, None);
         if is_level {
@@ -104,7 +102,7 @@ impl Step<'_> {
         let definition = &self.state.slots[&id].schedule.definition;
         if definition.leader().is_none() && !self.state.waits_for_its_end(id, definition) {
             self.move_next(id, next);
-            self.state.slot_mut(id).schedule.timed_with = timed_with;
+            self.state.set_timed_with(id, timed_with);
             self.state.watch_calendars(id);
         }
         self.renew_lineage(id);
@@ -165,6 +163,9 @@ impl State {
     ///
     /// The return is not stored. It is an edit after the instant, or it has moved the watermark of a downstream item on.
     pub(crate) fn may_follow_retirement(&self, id: ScheduleId, nominal_at: UnixMillis) -> bool {
+        if self.owners.owned.is_empty() {
+            return false;
+        }
         let item = &self.slots[&id].schedule;
         let has_passed_instants = item.definition.leader().is_some() && item.watermark > item.handed_until;
         (item.updated_at >= nominal_at || has_passed_instants)

@@ -72,7 +72,7 @@ impl Step<'_> {
         let kind = ObjectKind::Backfill(Box::new(backfill));
         let object = Object { id, revision: self.revision(), updated_at: self.now, closed: None, kind };
         self.state.touch(BlockId::of_object(id));
-        self.state.backfills.insert((schedule, BackfillId(id.0)));
+        self.state.remedies.backfills.insert((schedule, BackfillId(id.0)));
         self.state.objects.insert(id, object);
         self.state.ask_for_more(BackfillId(id.0));
         self.state.weigh_backfill(Sign::Plus, BackfillId(id.0));
@@ -90,7 +90,7 @@ impl Step<'_> {
         instants: &[UnixMillis],
         last: LastInstants,
     ) -> Outcome {
-        if !self.state.advancing.contains(&id) {
+        if !self.state.remedies.advancing.contains(&id) {
             return Outcome::Advanced(0);
         }
         if !self.state.has(Feature::Coverage) {
@@ -140,7 +140,7 @@ impl Step<'_> {
         let backfill = self.backfill_mut(id);
         backfill.state = BackfillState::Completed { at };
         let schedule = backfill.schedule;
-        self.state.advancing.remove(&id);
+        self.state.remedies.advancing.remove(&id);
         // A schedule that deletes itself may have waited for this backfill.
         self.reconcile(schedule);
     }
@@ -162,7 +162,7 @@ impl Step<'_> {
         let rare = Rare { actor, ..Rare::default() }.into();
         self.add_row(Run { rare, window_start_at: window.start, ..due });
         self.state.enter_lane(run);
-        self.state.advancing.remove(&id);
+        self.state.remedies.advancing.remove(&id);
         schedule
     }
 
@@ -215,7 +215,7 @@ impl Step<'_> {
             let reason = "its schedule was deleted".into();
             let verdict = Verdict { actor: BELFRY.into(), reason, at: self.now };
             self.backfill_mut(id).state = BackfillState::Cancelled(verdict);
-            self.state.advancing.remove(&id);
+            self.state.remedies.advancing.remove(&id);
         }
     }
 
@@ -352,8 +352,8 @@ impl State {
     }
 
     fn forget_backfill(&mut self, schedule: ScheduleId, id: BackfillId) {
-        self.backfills.remove(&(schedule, id));
-        self.advancing.remove(&id);
+        self.remedies.backfills.remove(&(schedule, id));
+        self.remedies.advancing.remove(&id);
         self.weigh_backfill(Sign::Minus, id);
         self.objects.remove(&ObjectId(id.0));
         self.touch(BlockId::of_object(ObjectId(id.0)));
@@ -377,7 +377,7 @@ impl State {
     /// Backfills of a schedule, oldest first.
     pub fn backfills_of(&self, schedule: ScheduleId) -> impl Iterator<Item = &Backfill> {
         let (first, last) = ((schedule, BackfillId(0)), (schedule, BackfillId(u64::MAX)));
-        self.backfills.range(first..=last).filter_map(|(_, id)| self.backfill(*id))
+        self.remedies.backfills.range(first..=last).filter_map(|(_, id)| self.backfill(*id))
     }
 
     /// The backfill of a schedule that is not over, if there is one. A repair may be open beside it.
@@ -388,7 +388,7 @@ impl State {
 
     /// Backfills that want their next instant.
     pub fn advancing(&self) -> impl Iterator<Item = &Backfill> {
-        self.advancing.iter().filter_map(|id| self.backfill(*id))
+        self.remedies.advancing.iter().filter_map(|id| self.backfill(*id))
     }
 
     /// Notes whether a backfill wants its next instant: it does while it is running and none of its rows
@@ -399,14 +399,14 @@ impl State {
             // A repair needs no instants.
             let schedule = backfill.schedule;
             if !backfill.state.has_ended() {
-                self.repairs.insert(schedule, id);
+                self.remedies.repairs.insert(schedule, id);
             } else if self.open_repair(schedule) == Some(id) {
-                self.repairs.remove(&schedule);
+                self.remedies.repairs.remove(&schedule);
             }
         } else if backfill.state == BackfillState::Running && !self.has_open_row(backfill.schedule, id) {
-            self.advancing.insert(id);
+            self.remedies.advancing.insert(id);
         } else {
-            self.advancing.remove(&id);
+            self.remedies.advancing.remove(&id);
         }
     }
 
@@ -415,5 +415,14 @@ impl State {
         let lanes = self.slots[&schedule].lanes();
         let is_its = |run: &RunId| self.runs[run].trigger == Trigger::Backfill(id);
         lanes.backfill.iter().chain(&lanes.recovering).any(is_its)
+    }
+
+    /// All backfills and repairs, each with its schedule.
+    pub(crate) fn backfill_ids(&self) -> impl Iterator<Item = (ScheduleId, BackfillId)> {
+        self.remedies.backfills.iter().copied()
+    }
+
+    pub(crate) fn restore_backfill(&mut self, backfill: &Backfill) {
+        self.remedies.backfills.insert((backfill.schedule, backfill.id));
     }
 }

@@ -1,7 +1,23 @@
-//! Remedies.
+//! Remedies: repairs, repeats and backfills run work of the past.
+//!
+//! This folder owns [`Remedies`], and the objects of backfills and repairs.
 
 mod backfills;
 mod repairs;
 mod repeats;
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::data::ids::{BackfillId, ScheduleId};
+
 pub use repeats::Repeats;
+
+/// The backfills and repairs.
+#[derive(Clone, Default)]
+pub(crate) struct Remedies {
+    backfills: BTreeSet<(ScheduleId, BackfillId)>,
+    /// Backfills that want their next instant.
+    advancing: BTreeSet<BackfillId>,
+    /// The backfills that are repairs, and not over.
+    repairs: BTreeMap<ScheduleId, BackfillId>,
+}

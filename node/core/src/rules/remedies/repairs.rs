@@ -33,7 +33,7 @@ impl Step<'_> {
         let first = self.state.check_plan(namespace, &plan)?;
         for (run, resolution) in plan.request.verdicts {
             // Its executor may have reported meanwhile, and knows best.
-            if self.state.unknown.contains(&run) {
+            if self.state.unknown().contains(&run) {
                 self.resolve_run(run, resolution, asked.clone())?;
             }
         }
@@ -101,7 +101,8 @@ impl Step<'_> {
         let Some(pause) = &self.state.slots[&id].schedule.pause else { return };
         if pause.is_automatic() && self.state.unknown_run_ids(id).next().is_none() {
             self.set_pause(id, pause.without_automatic_holds());
-            self.schedule_mut(id).counters.consecutive_failures = 0;
+            self.schedule_mut(id);
+            self.state.clear_failures(id);
         }
     }
 
@@ -153,8 +154,7 @@ impl Step<'_> {
             }
         }
         found.retain(|window| planned.contains(window));
-        self.state
-            .change_coverage(id, |coverage| found.into_iter().for_each(|window| coverage.mark_stale(window)));
+        self.state.mark_windows_stale(id, found);
     }
 
     /// Adds a SUCCEEDED row without an attempt for each stretch and each failed trigger.
@@ -447,7 +447,7 @@ impl State {
         if self.is_stranded(run) && self.may_have_run(run) {
             return false;
         }
-        if self.is_running(run.id) || self.ready.contains(&run.id) {
+        if self.is_running(run.id) || self.ready().contains(&run.id) {
             return true;
         }
         self.slots[&run.schedule].schedule.pause.is_none() && self.waits_of(run).is_empty()
@@ -456,7 +456,7 @@ impl State {
     /// The repair of a schedule that is not over, if there is one.
     #[inline]
     pub fn open_repair(&self, schedule: ScheduleId) -> Option<BackfillId> {
-        self.repairs.get(&schedule).copied()
+        self.remedies.repairs.get(&schedule).copied()
     }
 
     /// The repair of a schedule, if a person has paused it. Another repair ends only the pause after a restore.
@@ -511,5 +511,9 @@ impl State {
     /// Reports whether a run is the row of a repair for some time. The repeat of a failed trigger is none.
     pub fn is_repair(&self, run: &Run) -> bool {
         matches!(run.trigger, Trigger::Backfill(id) if self.backfill(id).is_some_and(|it| it.repair.is_some()))
+    }
+
+    pub(crate) fn has_open_repairs(&self) -> bool {
+        !self.remedies.repairs.is_empty()
     }
 }

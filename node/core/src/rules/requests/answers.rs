@@ -1,12 +1,14 @@
 //! Requests that clients repeat, because an answer was lost (API-2).
 
+use std::collections::BTreeMap;
+
 use crate::data::answer::{Answer, Subject};
 use crate::data::change::Note;
 use crate::data::command::{Action, Outcome, Rejection, RequestKey};
 use crate::data::feature::Feature;
 use crate::data::ids::DrawnId;
 use crate::data::stored::{BlockId, RestoreError};
-use crate::data::tables::AnswerList;
+use crate::data::tables::{AnswerList, Answers};
 use crate::rules::requests::audit::words_of;
 use crate::rules::{State, Step};
 
@@ -20,7 +22,7 @@ impl Step<'_> {
         action: Action,
     ) -> Result<Outcome, Rejection> {
         if let Some(request) = &request
-            && let Some(answer) = self.state.answers.get(&request.id)
+            && let Some(answer) = self.state.requests.answers.get(&request.id)
         {
             if answer.fingerprint != request.fingerprint {
                 return Err(Rejection::RequestIdReused { id: request.id.clone() });
@@ -83,7 +85,7 @@ impl Step<'_> {
         let RequestKey { id, fingerprint } = request;
         let answer = Answer { id, fingerprint, answered_at: self.now, subject };
         self.state.count_answer(&answer);
-        self.state.answers.insert(sequence, answer);
+        self.state.requests.answers.insert(sequence, answer);
     }
 }
 
@@ -107,27 +109,27 @@ impl State {
 
     fn count_answer(&mut self, answer: &Answer) {
         if let Some(account) = account_of(&answer.id) {
-            self.answers_by_account.add(account, 1);
+            self.requests.answers_by_account.add(account, 1);
         }
         let subject = answer.subject;
         match subject {
             Subject::Schedule(id) => self.slot_mut(id).answers += 1,
-            Subject::Run(_) | Subject::Object(_) => *self.answered.entry(subject).or_default() += 1,
+            Subject::Run(_) | Subject::Object(_) => *self.requests.answered.entry(subject).or_default() += 1,
         }
     }
 
     fn uncount_answer(&mut self, answer: &Answer) {
         if let Some(account) = account_of(&answer.id) {
-            self.answers_by_account.take_away(account, 1);
+            self.requests.answers_by_account.take_away(account, 1);
         }
         let subject = answer.subject;
         match subject {
             Subject::Schedule(id) => self.slot_mut(id).answers -= 1,
             Subject::Run(_) | Subject::Object(_) => {
-                let left = self.answered.get_mut(&subject).expect("every answer is counted");
+                let left = self.requests.answered.get_mut(&subject).expect("every answer is counted");
                 *left -= 1;
                 if *left == 0 {
-                    self.answered.remove(&subject);
+                    self.requests.answered.remove(&subject);
                 }
             }
         }
@@ -135,29 +137,29 @@ impl State {
 
     /// Answers with their sequences, in the order they were given.
     pub fn answers(&self) -> impl Iterator<Item = (u64, &Answer)> {
-        self.answers.iter()
+        self.requests.answers.iter()
     }
 
     /// Reports whether a record answers a request that may still be repeated. Such a record stays (API-2).
     pub fn is_answer(&self, subject: Subject) -> bool {
         match subject {
             Subject::Schedule(id) => self.slots.get(&id).is_some_and(|slot| slot.answers > 0),
-            Subject::Run(_) | Subject::Object(_) => self.answered.contains_key(&subject),
+            Subject::Run(_) | Subject::Object(_) => self.requests.answered.contains_key(&subject),
         }
     }
 
     /// Reports whether a request id has its answer already.
     pub fn has_answered(&self, id: &DrawnId) -> bool {
-        self.answers.get(id).is_some()
+        self.requests.answers.get(id).is_some()
     }
 
     /// Number of answers that are kept for the account of a request id.
     pub fn answers_beside(&self, id: &DrawnId) -> u64 {
-        account_of(id).map_or(0, |account| self.answers_by_account.get(account))
+        account_of(id).map_or(0, |account| self.requests.answers_by_account.get(account))
     }
 
     pub(crate) fn drop_answer(&mut self, sequence: u64) -> bool {
-        let Some(answer) = self.answers.remove(sequence) else { return false };
+        let Some(answer) = self.requests.answers.remove(sequence) else { return false };
         self.touch(BlockId::of_answer(sequence));
         self.uncount_answer(&answer);
         if let Subject::Schedule(id) = answer.subject {
@@ -176,8 +178,17 @@ impl State {
             }
             self.count_answer(answer);
         }
-        self.answers = answers;
+        self.requests.answers = answers;
         Ok(())
+    }
+
+    pub(crate) fn answer_table(&self) -> &Answers {
+        &self.requests.answers
+    }
+
+    /// Number of answers about each run and object.
+    pub(crate) fn answer_counts(&self) -> &BTreeMap<Subject, u32> {
+        &self.requests.answered
     }
 }
 

@@ -8,7 +8,7 @@ use crate::data::feature::Feature;
 use crate::data::ids::ScheduleKey;
 use crate::data::object::{Object, ObjectKind};
 use crate::data::schedule::Schedule;
-use crate::data::stored::BlockId;
+use crate::data::stored::{BlockId, RestoreError};
 use crate::data::tables::Noted;
 use crate::rules::{State, Step};
 
@@ -67,7 +67,7 @@ impl Step<'_> {
         self.state.totals_mut().next_change += 1;
         self.state.touch(BlockId::of_change(sequence));
         self.noted = Some(Box::new(change.clone()));
-        self.state.noted.insert(sequence, change);
+        self.state.requests.noted.insert(sequence, change);
     }
 }
 
@@ -145,29 +145,44 @@ impl State {
 
     /// Changes of callers with their sequences, the newest first, from before a sequence on.
     pub fn changes_before(&self, sequence: u64) -> impl Iterator<Item = (u64, &Change)> {
-        self.noted.all().range(..sequence).rev()
+        self.requests.noted.all().range(..sequence).rev()
     }
 
     /// The changes that [dropped](crate::change::Note::dropped) settings, in order of their resource names from `first` on.
     pub fn dropping_changes(&self, first: ArcStr) -> impl Iterator<Item = &Change> {
-        self.noted.dropping(first)
+        self.requests.noted.dropping(first)
     }
 
     /// The changes of callers.
     pub(crate) fn noted(&self) -> &Noted {
-        &self.noted
+        &self.requests.noted
     }
 
     /// The size in memory of the changes that count against one limit. From feature level 7 on there are two such
     /// budgets (NOTED-1), and this is the fuller one.
     pub fn changes_bytes(&self) -> u64 {
-        let [one, other] = self.noted.budgets().map(|budget| budget.bytes);
+        let [one, other] = self.requests.noted.budgets().map(|budget| budget.bytes);
         if self.has(Feature::AuditBudgets) { one.max(other) } else { one + other }
     }
 
     pub(crate) fn take_change(&mut self, sequence: u64) -> Option<Change> {
-        let change = self.noted.remove(sequence)?;
+        let change = self.requests.noted.remove(sequence)?;
         self.touch(BlockId::of_change(sequence));
         Some(change)
+    }
+
+    /// Drops the definition that a change has replaced, and keeps the rest. Reports whether it had one.
+    pub(crate) fn drop_former_definition(&mut self, sequence: u64) -> bool {
+        let Some(change) = self.take_change(sequence) else { return false };
+        let had_one = change.former.is_some();
+        self.requests.noted.insert(sequence, Change { former: None, ..change });
+        had_one
+    }
+
+    pub(crate) fn restore_change(&mut self, sequence: u64, change: Change) -> Result<(), RestoreError> {
+        match self.requests.noted.insert(sequence, change) {
+            Some(_) => Err(RestoreError::Twice { what: "change", id: sequence }),
+            None => Ok(()),
+        }
     }
 }

@@ -66,18 +66,16 @@ impl Step<'_> {
         let key = slot.schedule.key.clone();
         let until = slot.schedule.pause.as_ref().and_then(|pause| pause.until);
         let active: Vec<_> = slot.lanes().active().collect();
-        let ready = slot.take_ready();
+
         if let Some(until) = until {
-            self.state.pause_ends.remove(&(until, id));
+            self.state.schedules.pause_ends.remove(&(until, id));
         }
-        self.state.names.remove(&key);
+        self.state.schedules.names.remove(&key);
         self.state.index_items(Sign::Minus, id);
         self.state.index_ownership(Sign::Minus, id);
         self.state.unwatch_calendars(id);
         self.cancel_backfills(id);
-        for id in ready {
-            self.state.ready.remove(&id);
-        }
+        self.state.withdraw_offers(id);
         let mut cancelled = 0;
         for run in active {
             if matches!(self.state.runs[&run].state, RunState::Due { .. }) {
@@ -89,7 +87,7 @@ impl Step<'_> {
         self.keep_judgements(id, Vec::new());
         self.rebook(id, &[Window::ALL], Kind::dismissed);
         let schedule = Box::new(self.schedule_mut(id).clone());
-        self.state.deleted.insert((key, id));
+        self.state.schedules.deleted.insert((key, id));
         self.tell_of_deleted(id);
         Outcome::Deleted { schedule, cancelled }
     }
@@ -150,14 +148,12 @@ impl State {
         if slot.rows > 0 || !slot.schedule.is_deleted() || self.is_answer(Subject::Schedule(id)) {
             return;
         }
-        self.deleted.remove(&(slot.schedule.key.clone(), id));
+        self.schedules.deleted.remove(&(slot.schedule.key.clone(), id));
         self.forget_backfills(id);
         if self.slots[&id].schedule.coverage().is_some() {
-            self.change_coverage(id, |coverage| *coverage = Coverage::default());
+            self.set_coverage(id, Coverage::default());
         }
-        for end in self.slots[&id].schedule.late_ends() {
-            self.late_ends.remove(&(end.revision, id, end.run));
-        }
+        self.unwatch_late_ends(id);
         self.weigh(Sign::Minus, id);
         self.slots.remove(&id);
         self.touch(BlockId::of_schedule(id));

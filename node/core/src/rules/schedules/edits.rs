@@ -31,7 +31,8 @@ impl Step<'_> {
         self.check_own_links(&key, &definition)?;
         let next_fire_at = next_fire_at.filter(|_| definition.leader().is_none());
         let passed = self.passed(&key, next_fire_at)?;
-        let (key, definition) = (self.state.names.sharing(key), self.state.definitions.share(definition));
+        let (key, definition) =
+            (self.state.schedules.names.sharing(key), self.state.schedules.definitions.share(definition));
         let id = ScheduleId(self.state.totals.next_schedule);
         self.state.totals_mut().next_schedule += 1;
         let mut schedule = Schedule::new(id, uid, key, definition, now);
@@ -40,12 +41,10 @@ impl Step<'_> {
         schedule.pause = pause.map(|pause| Box::new(Pause { paused_at: now, skipped: 0, ..pause }));
         schedule.timed_with = if schedule.definition.timing.moves { Schedule::UNTIMED } else { calendars };
         self.state.touch(BlockId::of_schedule(id));
-        self.state.names.insert(&schedule.key, id);
-        if let Some(next) = next_fire_at {
-            self.state.due.insert(next, id);
-        }
+        self.state.schedules.names.insert(&schedule.key, id);
+        self.state.watch_next_instant(&schedule);
         if let Some(until) = schedule.pause.as_ref().and_then(|pause| pause.until) {
-            self.state.pause_ends.insert((until, id));
+            self.state.schedules.pause_ends.insert((until, id));
         }
         self.state.slots.insert(id, Slot::new(schedule));
         self.state.weigh(Sign::Plus, id);
@@ -68,7 +67,7 @@ impl Step<'_> {
         let is_former = |definition: &Definition| definition.declaration.former.is_some();
         if is_former(&self.state.slots[&id].schedule.definition) && !is_former(&definition) {
             self.state.touch(BlockId::of_schedule(id));
-            let definition = self.state.definitions.share(definition);
+            let definition = self.state.schedules.definitions.share(definition);
             self.state.slot_mut(id).schedule.definition = definition;
         }
     }
@@ -117,7 +116,7 @@ impl Step<'_> {
             }
         }
         let in_use = self.state.slots[&id].is_active();
-        let definition = self.state.definitions.share(definition);
+        let definition = self.state.schedules.definitions.share(definition);
         self.state.weigh(Sign::Minus, id);
         let schedule = self.schedule_mut(id);
         if edit == Edit::ChangesRuns {
@@ -136,8 +135,8 @@ impl Step<'_> {
             schedule.change_rare(|rare| rare.covered_until = None);
         }
         if let Retime::From(_) = retime {
-            schedule.timed_with =
-                if schedule.definition.timing.moves { Schedule::UNTIMED } else { calendars };
+            let timed_with = if schedule.definition.timing.moves { Schedule::UNTIMED } else { calendars };
+            self.state.set_timed_with(id, timed_with);
         }
         self.state.weigh(Sign::Plus, id);
         self.state.watch_calendars(id);

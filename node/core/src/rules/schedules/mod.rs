@@ -1,8 +1,27 @@
-//! Schedules.
+//! Schedules: people create, edit, pause and delete them.
+//!
+//! This folder owns [`Schedules`], and in each schedule its name, definitions and pause. It gives a new schedule its first
+//! values.
 
 mod deletion;
 mod edits;
 mod names;
 mod pauses;
 
+use std::collections::BTreeSet;
+
+use crate::data::ids::{ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::tables::{Definitions, NameIndex};
+
 pub(crate) use names::NAMESAKES_MAX;
+
+/// The names, definitions and pauses of schedules.
+#[derive(Clone, Default)]
+pub(crate) struct Schedules {
+    definitions: Definitions,
+    names: NameIndex,
+    /// Schedules that are deleted and not yet forgotten, by their former names.
+    deleted: BTreeSet<(ScheduleKey, ScheduleId)>,
+    /// Pauses that end by themselves.
+    pause_ends: BTreeSet<(UnixMillis, ScheduleId)>,
+}

@@ -6,6 +6,7 @@ use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::run::{Reason, Run, Series};
 use crate::data::schedule::Schedule;
 use crate::data::stored::BlockId;
+use crate::data::tables::{NameIndex, NameList};
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
@@ -16,12 +17,12 @@ impl Step<'_> {
     pub(crate) fn move_to(&mut self, id: ScheduleId, key: ScheduleKey) {
         let old = self.state.slots[&id].schedule.key.clone();
         if self.state.slots[&id].schedule.is_deleted() {
-            self.state.deleted.remove(&(old, id));
-            self.state.deleted.insert((key.clone(), id));
+            self.state.schedules.deleted.remove(&(old, id));
+            self.state.schedules.deleted.insert((key.clone(), id));
             self.state.touch(BlockId::of_schedule(id));
         } else {
-            self.state.names.insert(&key, id);
-            self.state.names.remove(&old);
+            self.state.schedules.names.insert(&key, id);
+            self.state.schedules.names.remove(&old);
             self.schedule_mut(id);
         }
         self.state.weigh(Sign::Minus, id);
@@ -108,7 +109,7 @@ impl State {
 
     /// Schedules in order of name, from `from` on.
     pub fn schedules_from<'a>(&'a self, from: &ScheduleKey) -> impl Iterator<Item = &'a Schedule> + use<'a> {
-        self.names.from(from).filter_map(|id| self.schedule(id))
+        self.schedules.names.from(from).filter_map(|id| self.schedule(id))
     }
 
     /// All schedule handles from `from` on, deleted ones with rows included.
@@ -119,30 +120,30 @@ impl State {
     /// The handles of a namespace's schedules, deleted ones with rows included.
     pub fn schedule_ids_in<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = ScheduleId> + 'a {
         let first = ScheduleKey::new(namespace, "");
-        let named = self.names.from(&first).take(self.names.len_in(namespace));
-        let deleted = self.deleted.range((first, ScheduleId(0))..);
+        let named = self.schedules.names.from(&first).take(self.schedules.names.len_in(namespace));
+        let deleted = self.schedules.deleted.range((first, ScheduleId(0))..);
         named.chain(deleted.take_while(move |(key, _)| key.namespace == namespace).map(|(_, id)| *id))
     }
 
     /// Schedules of a name that were deleted but still have rows or answers: newest first.
     pub fn deleted_named(&self, key: &ScheduleKey) -> impl Iterator<Item = &Schedule> {
         let (first, last) = ((key.clone(), ScheduleId(0)), (key.clone(), ScheduleId(u64::MAX)));
-        self.deleted.range(first..=last).rev().filter_map(|(_, id)| self.schedule(*id))
+        self.schedules.deleted.range(first..=last).rev().filter_map(|(_, id)| self.schedule(*id))
     }
 
     /// Number of schedules that are not deleted.
     pub fn schedule_count(&self) -> usize {
-        self.names.len()
+        self.schedules.names.len()
     }
 
     /// The schedule or item of a present or former name.
     pub(crate) fn id_named(&self, key: &ScheduleKey) -> Option<ScheduleId> {
-        self.names.get(key).or_else(|| self.names.get(&self.renamed(key)?))
+        self.schedules.names.get(key).or_else(|| self.schedules.names.get(&self.renamed(key)?))
     }
 
     /// The schedule of a name in the namespace of a key.
     pub(crate) fn beside(&self, key: &ScheduleKey, name: &str) -> Option<&Schedule> {
-        match self.names.get_in(&key.namespace, name) {
+        match self.schedules.names.get_in(&key.namespace, name) {
             Some(id) => self.schedule(id),
             // It may be a former name. Only that search needs a key, which allocates.
             None => self.schedule_named(&ScheduleKey::new(key.namespace.clone(), name)),
@@ -151,13 +152,37 @@ impl State {
 
     /// Number of schedules of a namespace that are not deleted.
     pub fn schedules_in(&self, namespace: &str) -> u64 {
-        self.names.len_in(namespace) as u64
+        self.schedules.names.len_in(namespace) as u64
     }
 
     /// The removed items of a name that still have rows.
     pub fn removed_items_of<'a>(&'a self, group: &'a ScheduleKey) -> impl Iterator<Item = &'a Schedule> + 'a {
-        let deleted = self.deleted.range((group.with_item(""), ScheduleId(0))..);
+        let deleted = self.schedules.deleted.range((group.with_item(""), ScheduleId(0))..);
         deleted.take_while(|(key, _)| key.is_within(group)).filter_map(|(_, id)| self.schedule(*id))
+    }
+
+    /// Lets a stored schedule share its texts with others, and notes its name and the end of its pause.
+    pub(crate) fn restore_name_and_pause(&mut self, schedule: &mut Schedule, names: &mut NameList) {
+        let id = schedule.id;
+        schedule.key = names.sharing(schedule.key.clone());
+        schedule.map_definitions(|definition| self.schedules.definitions.share(definition.clone()));
+        if schedule.is_deleted() {
+            self.schedules.deleted.insert((schedule.key.clone(), id));
+            return;
+        }
+        if let Some(until) = schedule.pause.as_ref().and_then(|pause| pause.until) {
+            self.schedules.pause_ends.insert((until, id));
+        }
+        names.push(&schedule.key, id);
+    }
+
+    pub(crate) fn restore_names(&mut self, names: NameIndex) {
+        self.schedules.names = names;
+    }
+
+    /// The schedules that are not deleted, by their present names.
+    pub(crate) fn names(&self) -> &NameIndex {
+        &self.schedules.names
     }
 }
 

@@ -60,7 +60,7 @@ impl Step<'_> {
             if left.holds_at(self.now) != pause.holds_at(self.now) {
                 self.set_pause(id, Some(left.clone()));
                 if pause.is_automatic() && !left.is_automatic() {
-                    self.state.slot_mut(id).schedule.counters.consecutive_failures = 0;
+                    self.state.clear_failures(id);
                 }
                 self.schedule_mut(id);
             }
@@ -183,7 +183,7 @@ impl Step<'_> {
             let until = slot.schedule.pause.as_ref().and_then(|pause| pause.until);
             let over = until.is_some_and(|until| {
                 let has_rows = self.state.next_instant(&slot.schedule).is_none_or(|next| next >= until);
-                until <= self.now && has_rows && !self.state.outdated.contains(&id)
+                until <= self.now && has_rows && !self.state.is_outdated(id)
             });
             if over {
                 self.set_pause(id, None);
@@ -205,16 +205,16 @@ impl Step<'_> {
             && !self.state.keeps_failed_trigger(id)
         {
             // A person has looked at the failures before the pause: they count no more.
-            self.state.slot_mut(id).schedule.counters.consecutive_failures = 0;
+            self.state.clear_failures(id);
         }
         self.state.weigh(Sign::Minus, id);
         let former = std::mem::replace(&mut self.state.slot_mut(id).schedule.pause, pause.map(Box::new));
         self.state.weigh(Sign::Plus, id);
         if let Some(until) = former.and_then(|former| former.until) {
-            self.state.pause_ends.remove(&(until, id));
+            self.state.schedules.pause_ends.remove(&(until, id));
         }
         if let Some(until) = until {
-            self.state.pause_ends.insert((until, id));
+            self.state.schedules.pause_ends.insert((until, id));
         }
     }
 }
@@ -272,6 +272,13 @@ impl State {
 
     /// Pauses that end by themselves, earliest first.
     pub fn pause_ends(&self) -> impl Iterator<Item = (UnixMillis, ScheduleId)> + '_ {
-        self.pause_ends.iter().copied()
+        self.schedules.pause_ends.iter().copied()
+    }
+
+    /// Counts an instant as skipped by the pause of its schedule, if it lies inside. The caller marks the block.
+    pub(crate) fn count_in_pause(&mut self, id: ScheduleId, nominal_at: UnixMillis) {
+        if let Some(pause) = &mut self.slot_mut(id).schedule.pause {
+            pause.skipped += u64::from(pause.covers(nominal_at));
+        }
     }
 }

@@ -20,7 +20,10 @@ impl State {
 
     /// Number of records.
     pub fn record_count(&self) -> usize {
-        let others = self.reports.len() + self.answers.len() + self.objects.len() + self.noted.all().len();
+        let others = self.report_table().len()
+            + self.answer_table().len()
+            + self.objects.len()
+            + self.noted().all().len();
         1 + self.slots.len() + self.runs.len() + others
     }
 
@@ -29,10 +32,10 @@ impl State {
         let mut blocks = BTreeSet::from([BlockId::TOTALS]);
         blocks.extend(self.slots.keys().map(BlockId::of_schedule));
         blocks.extend(self.runs.keys().map(BlockId::of_run));
-        blocks.extend(self.reports.keys().map(|id| BlockId::of_report(*id)));
-        blocks.extend(self.answers.iter().map(|(sequence, _)| BlockId::of_answer(sequence)));
+        blocks.extend(self.report_table().keys().map(|id| BlockId::of_report(*id)));
+        blocks.extend(self.answer_table().iter().map(|(sequence, _)| BlockId::of_answer(sequence)));
         blocks.extend(self.objects.keys().map(|id| BlockId::of_object(*id)));
-        blocks.extend(self.noted.all().keys().map(BlockId::of_change));
+        blocks.extend(self.noted().all().keys().map(BlockId::of_change));
         blocks
     }
 
@@ -52,12 +55,12 @@ impl State {
                 self.runs.copies(runs).into_iter().map(|run| Record::Run(Box::new(run))).collect()
             }
             BlockKind::Reports => self
-                .reports
+                .report_table()
                 .range(runs)
                 .map(|(id, report)| Record::Report(*id, Box::new(report.clone())))
                 .collect(),
             BlockKind::Answers => self
-                .answers
+                .answer_table()
                 .range(ids)
                 .map(|(sequence, answer)| Record::Answer(sequence, answer.clone()))
                 .collect(),
@@ -67,7 +70,7 @@ impl State {
                 .map(|(_, object)| Record::Object(Box::new(object.clone())))
                 .collect(),
             BlockKind::Changes => self
-                .noted
+                .noted()
                 .all()
                 .range(ids)
                 .map(|(sequence, change)| Record::Change(sequence, Box::new(change.clone())))

@@ -1,14 +1,7 @@
 //! The replicated state. Commands change it, through [`State::apply`].
 //!
-//! ```text
-//!   Command ──► step.rs    one command under way: its clock, its place in the log, its effects and changes
-//!                 │
-//!               rules/     what each command does: schedules, instants, lanes, attempts, backfills, objects
-//!                 │
-//!               State      records, and the indexes that follow from them (indexes.rs)
-//!                │  │
-//!          tables/  stored/      its parts in memory; its records in blocks, for checkpoints and digests
-//! ```
+//! It has the records that several subjects work on, and one part for each subject. `step.rs` has a command under way,
+//! `blocks.rs` gives the records for checkpoints and digests, and `restore.rs` reads them again.
 //!
 //! - Upholds APPLY-1: indexes follow from records alone, never from the clock of a command. Otherwise a replica that
 //!   restarted would differ from one that did not. [`State::restore`] and the rules keep them with the same
@@ -21,26 +14,27 @@ mod stand_ins;
 mod step;
 mod usage;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use arcstr::ArcStr;
-
-use crate::data::account::TokenHash;
-use crate::data::answer::Subject;
 use crate::data::command::{Applied, Command, FireTally, Outcome};
 use crate::data::feature::Feature;
-use crate::data::ids::{
-    BackfillId, FencingToken, LogPosition, ObjectId, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis,
-};
+use crate::data::ids::{FencingToken, LogPosition, ObjectId, ScheduleId, UnixMillis};
 use crate::data::object::Object;
-use crate::data::run::{Census, Report};
 use crate::data::stored::{BlockId, DirtyBlocks, Totals};
-use crate::data::tables::{
-    Answers, Counts, Definitions, DueIndex, LeaseIndex, NameIndex, Noted, ObjectNames, Reports, RowIndex,
-    RunIdSet, Runs, Slot, Table,
-};
-use crate::rules::chains::{Lineage, NeedsCache};
+use crate::data::tables::{Runs, Slot, Table};
+use crate::rules::attempts::Attempts;
+use crate::rules::chains::Chains;
+use crate::rules::coverage::CoverageIndex;
+use crate::rules::firing::Firing;
+use crate::rules::items::Items;
+use crate::rules::ledger::Ledger;
+use crate::rules::objects::Catalog;
+use crate::rules::owners::Owners;
+use crate::rules::remedies::Remedies;
+use crate::rules::requests::Requests;
+use crate::rules::schedules::Schedules;
 use crate::rules::state::usage::Usage;
+use crate::rules::turns::Turns;
 
 pub(crate) use step::{Edit, Step};
 pub(crate) use usage::Sign;
@@ -53,89 +47,28 @@ pub const LATE_AFTER_MS: i64 = 1000;
 /// The replicated state of a cluster. The documentation of the module draws its parts.
 #[derive(Clone, Default)]
 pub struct State {
+    // The records that several subjects work on.
     pub(crate) totals: Totals,
     /// Schedules, each with the runs of it that are not over.
     pub(crate) slots: Table<ScheduleId, Slot>,
     pub(crate) runs: Runs,
-    pub(crate) reports: BTreeMap<RunId, Report>,
-    pub(crate) answers: Answers,
-    /// Changes of callers, by a sequence of their own.
-    pub(crate) noted: Noted,
     pub(crate) objects: BTreeMap<ObjectId, Object>,
-
-    // Everything from here on follows from the records above.
-    pub(crate) object_ids: ObjectNames,
-    /// Tokens by the hash that a caller shows.
-    pub(crate) tokens: BTreeMap<TokenHash, ObjectId>,
-    /// Schedules by the calendars that they use.
-    pub(crate) calendar_users: BTreeMap<ScheduleKey, BTreeSet<ScheduleId>>,
-    /// Schedules that others name in their chains, each with one of those.
-    pub(crate) dependents: BTreeSet<(ScheduleId, ScheduleId)>,
-    /// The pairs of `dependents` whose link waits for a failure.
-    pub(crate) failure_links: BTreeSet<(ScheduleId, ScheduleId)>,
-    /// Running runs, by the schedules whose failure they handle. Each item asks for those of its group.
-    pub(crate) undoing_runs: BTreeSet<(ScheduleId, RunId)>,
-    /// The pairs of `dependents` whose downstream schedule needs every upstream period.
-    pub(crate) strict_links: BTreeSet<(ScheduleId, ScheduleId)>,
-    /// Absent while a command is applied.
-    pub(crate) needs: Option<NeedsCache>,
-    /// The facts that each follower takes from its leaders.
-    pub(crate) lineages: BTreeMap<ScheduleId, Lineage>,
-    /// Schedules whose calendars changed since their next instant was computed.
-    pub(crate) outdated: BTreeSet<ScheduleId>,
-    pub(crate) backfills: BTreeSet<(ScheduleId, BackfillId)>,
-    /// Backfills that want their next instant.
-    pub(crate) advancing: BTreeSet<BackfillId>,
-    /// The backfills that are repairs, and not over.
-    pub(crate) repairs: BTreeMap<ScheduleId, BackfillId>,
-    /// Schedules with items that are not deleted.
-    pub(crate) groups: BTreeSet<ScheduleId>,
-    pub(crate) items_by_namespace: Counts,
-    pub(crate) running_by_group: Counts,
-    pub(crate) running_by_pool: Counts,
-    pub(crate) running_by_namespace: Counts,
-    pub(crate) definitions: Definitions,
-    pub(crate) names: NameIndex,
-    /// Schedules that are not deleted, by the names that they had before a rename.
-    pub(crate) former_names: BTreeMap<ScheduleKey, ScheduleId>,
-    /// Schedules that are not deleted, by owner.
-    pub(crate) owned: BTreeSet<(ScheduleKey, ScheduleId)>,
-    pub(crate) by_identity: RowIndex,
-    /// Schedules that are deleted and not yet forgotten, by their former names.
-    pub(crate) deleted: BTreeSet<(ScheduleKey, ScheduleId)>,
-    /// Number of answers about a run or an object, which keep its record (API-2). A slot counts those about
-    /// its schedule.
-    pub(crate) answered: BTreeMap<Subject, u32>,
-    pub(crate) due: DueIndex,
-    pub(crate) ready: RunIdSet,
-    pub(crate) leases: LeaseIndex,
-    /// Due runs by their start deadlines.
-    pub(crate) deadlines: BTreeSet<(UnixMillis, RunId)>,
-    /// Pauses that end by themselves.
-    pub(crate) pause_ends: BTreeSet<(UnixMillis, ScheduleId)>,
-    /// Running runs whose cancellation was asked for.
-    pub(crate) cancelling: BTreeSet<RunId>,
-    /// Runs that wait for the verdict of a person.
-    pub(crate) unknown: RunIdSet,
-    pub(crate) unknown_of: BTreeSet<(ScheduleId, RunId)>,
-    /// Schedules with a debt in their account.
-    pub(crate) owing: BTreeSet<ScheduleId>,
-    /// Schedules that exist and have stale windows.
-    pub(crate) with_stale_runs: BTreeSet<ScheduleId>,
-    /// The late ends that schedules keep, in order of the log.
-    pub(crate) late_ends: BTreeSet<(Revision, ScheduleId, RunId)>,
-    /// Number of stretches in all accounts.
-    pub(crate) stretch_count: usize,
-    pub(crate) stretches_by_namespace: Counts,
-    pub(crate) rows_by_namespace: Counts,
-    /// Number of answers by the account whose name stands before the request id.
-    pub(crate) answers_by_account: Counts,
     pub(crate) usage: Usage,
-    pub(crate) reports_weight_bytes: u64,
-    /// No entry is empty.
-    pub(crate) reports_by_namespace: BTreeMap<ArcStr, Reports>,
-    pub(crate) census: Census,
-    pub(crate) dirty: DirtyBlocks,
+    pub(super) dirty: DirtyBlocks,
+
+    // The parts of the subjects. Their fields are private to the folder of each.
+    pub(super) firing: Firing,
+    pub(super) turns: Turns,
+    pub(super) attempts: Attempts,
+    pub(super) coverage: CoverageIndex,
+    pub(super) chains: Chains,
+    pub(super) items: Items,
+    pub(super) remedies: Remedies,
+    pub(super) owners: Owners,
+    pub(super) schedules: Schedules,
+    pub(super) catalog: Catalog,
+    pub(super) requests: Requests,
+    pub(super) ledger: Ledger,
 }
 
 impl State {
@@ -159,7 +92,7 @@ impl State {
         if let Some(error) = step.left_out {
             outcome = Err(error);
         }
-        step.state.needs = Some(Default::default());
+        step.state.open_needs_cache();
         Applied { outcome, effects: step.effects, changes: step.changes, noted: step.noted }
     }
 

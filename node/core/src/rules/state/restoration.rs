@@ -130,7 +130,7 @@ impl Step<'_> {
         let running = |id: &BackfillId| {
             self.state.backfill(*id).is_some_and(|backfill| backfill.state == BackfillState::Running)
         };
-        let running: Vec<_> = self.state.backfills.iter().map(|(_, id)| *id).filter(running).collect();
+        let running: Vec<_> = self.state.backfill_ids().map(|(_, id)| id).filter(running).collect();
         for id in &running {
             let reason = "the cluster was restored from a snapshot: see what has run, then resume it".into();
             let verdict = Verdict { actor: BELFRY.into(), reason, at: self.now };

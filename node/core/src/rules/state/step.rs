@@ -1,8 +1,6 @@
 //! One command on its way through the state.
 //!
-//! A [`Step`] holds the data that belongs to the command and not to the state. The rules are its methods, and
-//! every change of a row goes through [`Step::add_row`] or [`Step::transition`], so that checkpoints write it
-//! and watchers hear of it.
+//! A [`Step`] holds the data that belongs to the command and not to the state. The rules are its methods.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -59,7 +57,7 @@ pub(crate) enum Edit {
 
 impl<'a> Step<'a> {
     pub(super) fn new(state: &'a mut State, at: LogPosition, now: UnixMillis) -> Self {
-        state.needs = None;
+        state.close_needs_cache();
         Self {
             state,
             at,

@@ -14,7 +14,7 @@ impl State {
     /// Takes a run out of every lane.
     pub(crate) fn leave_lane(&mut self, id: RunId) {
         if self.slot_mut(self.runs[&id].schedule).leave(id) {
-            self.ready.remove(&id);
+            self.turns.ready.remove(&id);
         }
     }
 

@@ -89,7 +89,7 @@ impl State {
     pub(crate) fn pass_place_on(&mut self, older: RunId, newer: RunId, now: UnixMillis) {
         let Some(place) = self.runs[&older].queued_at else { return };
         self.move_up(newer, place);
-        let was_queued = self.ready.contains(&older) && self.runs[&older].not_before() <= now;
+        let was_queued = self.turns.ready.contains(&older) && self.runs[&older].not_before() <= now;
         // A start deadline counts from the scheduled time.
         if was_queued && self.runs[&newer].scheduled_at > now && self.start_deadline(newer).is_none() {
             let run = self.runs.get_mut(&newer).expect("callers name rows that exist");

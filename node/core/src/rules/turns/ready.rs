@@ -65,8 +65,8 @@ impl Step<'_> {
         }
         self.state.slot_mut(schedule).set_alone_ready(may_begin);
         if !may_begin {
-            self.state.ready.remove(&id);
-        } else if self.state.ready.insert(id) {
+            self.state.turns.ready.remove(&id);
+        } else if self.state.turns.ready.insert(id) {
             self.effects.push(Effect::Offer(id));
         }
     }
@@ -74,10 +74,10 @@ impl Step<'_> {
     fn announce(&mut self, schedule: ScheduleId, ready: Ready) {
         let former = self.state.slot_mut(schedule).replace_ready(ready.clone());
         for id in former.iter().filter(|id| !ready.contains(id)) {
-            self.state.ready.remove(id);
+            self.state.turns.ready.remove(id);
         }
         for id in ready {
-            if self.state.ready.insert(id) {
+            if self.state.turns.ready.insert(id) {
                 self.effects.push(Effect::Offer(id));
             }
         }
@@ -178,7 +178,7 @@ impl State {
     pub fn waits_for_executor(&self, run: &Run) -> bool {
         let is_by_hand = matches!(run.series(), Series::Manual | Series::Repeat(_));
         let is_due = matches!(run.state, RunState::Due { .. });
-        self.ready.contains(&run.id)
+        self.turns.ready.contains(&run.id)
             || (is_due && is_by_hand && self.waits_elsewhere(run) && self.waits_of(run).is_empty())
     }
 
@@ -247,6 +247,13 @@ impl State {
 
     /// Runs that may begin now, in order of creation.
     pub fn ready(&self) -> &RunIdSet {
-        &self.ready
+        &self.turns.ready
+    }
+
+    /// Lets no run of a schedule begin from now on.
+    pub(crate) fn withdraw_offers(&mut self, schedule: ScheduleId) {
+        for id in self.slot_mut(schedule).take_ready() {
+            self.turns.ready.remove(&id);
+        }
     }
 }

@@ -28,13 +28,13 @@ impl Step<'_> {
 impl State {
     pub(crate) fn watch_deadline(&mut self, id: RunId) {
         if let Some(at) = self.start_deadline(id) {
-            self.deadlines.insert((at, id));
+            self.turns.deadlines.insert((at, id));
         }
     }
 
     pub(crate) fn unwatch_deadline(&mut self, id: RunId) {
         if let Some(at) = self.start_deadline(id) {
-            self.deadlines.remove(&(at, id));
+            self.turns.deadlines.remove(&(at, id));
         }
     }
 
@@ -46,7 +46,7 @@ impl State {
 
     /// Due runs with a start deadline, earliest first.
     pub fn start_deadlines(&self) -> impl Iterator<Item = (UnixMillis, RunId)> + '_ {
-        self.deadlines.iter().copied()
+        self.turns.deadlines.iter().copied()
     }
 }
 
