@@ -39,7 +39,7 @@ pub(crate) use outputs::{Outputs, Reports};
 pub(crate) use rows::{RowIndex, identity_of};
 pub(crate) use run_set::RunSet;
 pub(crate) use runs::{ALL as ALL_RUNS, Runs};
-pub(crate) use slot::{Alone, Lane, Lanes, Ready, Slot};
+pub(crate) use slot::{Alone, Lanes, Ready, Slot};
 pub(crate) use table::Table;
 
 pub use due::DueIndex;

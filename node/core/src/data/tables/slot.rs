@@ -103,7 +103,7 @@ pub(crate) type Ready = SmallVec<[RunId; 2]>;
 
 /// The lane of a run before its first begin.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Lane {
+enum Lane {
     Waiting,
     Backlog,
     Backfill,
@@ -242,7 +242,7 @@ impl Slot {
     }
 
     /// The lane of a run, by its trigger and the misfire policy that it was made under.
-    pub(crate) fn lane_of(&self, run: &Run) -> Lane {
+    fn lane_of(&self, run: &Run) -> Lane {
         match run.trigger {
             Trigger::Manual | Trigger::Resume | Trigger::Repeat => Lane::Manual,
             Trigger::Backfill(_) => Lane::Backfill,

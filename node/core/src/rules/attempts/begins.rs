@@ -12,58 +12,97 @@
 use arcstr::ArcStr;
 
 use crate::data::command::{Begin, BeginGroup, BeginResult, Outcome};
-use crate::data::feature::Feature;
+use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Lease, Reason, RunEvent, RunState, Series};
 use crate::rules::Step;
 use crate::rules::turns::start_deadline_of;
 
+/// An attempt that has just got its lease.
+pub(crate) struct Granted {
+    pub(crate) schedule: ScheduleId,
+    /// It is the first attempt of a run of the timing.
+    pub(crate) is_first: bool,
+    /// The begin of the attempt before it.
+    pub(crate) former_begun_at: Option<UnixMillis>,
+    pub(crate) result: BeginResult,
+}
+
 impl Step<'_> {
     #[inline(never)] // tests/bench/counts finds this stage by its name.
     pub(crate) fn begin(&mut self, groups: Vec<BeginGroup>) -> Outcome {
+        self.begin_each(groups, Self::begin_one)
+    }
+
+    /// Gives a rule each begin, with the id and the name of its executor.
+    pub(crate) fn begin_each(
+        &mut self,
+        groups: Vec<BeginGroup>,
+        rule: impl Fn(&mut Self, (&ArcStr, &ArcStr), Begin) -> BeginResult,
+    ) -> Outcome {
         let mut results = Vec::with_capacity(groups.iter().map(|group| group.begins.len()).sum());
         for group in groups {
             for begin in group.begins {
-                results.push(self.begin_one((&group.executor, &group.executor_name), begin));
+                results.push(rule(self, (&group.executor, &group.executor_name), begin));
             }
         }
         Outcome::Begun(results)
     }
 
-    fn begin_one(&mut self, (executor, executor_name): (&ArcStr, &ArcStr), begin: Begin) -> BeginResult {
+    fn begin_one(&mut self, executor: (&ArcStr, &ArcStr), begin: Begin) -> BeginResult {
+        let granted = match self.grant_lease(executor, begin) {
+            Ok(granted) => granted,
+            Err(answer) => return answer,
+        };
+        if granted.is_first {
+            self.count_begun(granted.schedule);
+        }
+        if let Some(former_begun_at) = granted.former_begun_at {
+            // The run has been open since its former attempt, and the end of this one says nothing of that time.
+            self.skip_overlapped(begin.run, (former_begun_at, self.now));
+        }
+        // From here on, this run holds the rows of the timing that wait behind it.
+        self.reconcile(granted.schedule);
+        granted.result
+    }
+
+    /// Writes the lease of an attempt into its row. The error is the answer to a begin that gets no new lease.
+    pub(crate) fn grant_lease(
+        &mut self,
+        (executor, executor_name): (&ArcStr, &ArcStr),
+        begin: Begin,
+    ) -> Result<Granted, BeginResult> {
         let now = self.now;
-        let Some(run) = self.state.runs.get(&begin.run) else { return BeginResult::Refused };
+        let Some(run) = self.state.runs.get(&begin.run) else { return Err(BeginResult::Refused) };
         if let RunState::Running(lease) = &run.state {
             // The reply was lost, and the same process asks again for the same attempt.
-            return if lease.executor == *executor && run.attempt == begin.attempt {
+            return Err(if lease.executor == *executor && run.attempt == begin.attempt {
                 let lateness = lease.begun_at.since(run.expected_at());
                 BeginResult::Begun { token: lease.token, lateness, again: true }
             } else {
                 BeginResult::Refused
-            };
+            });
         }
         if !self.state.ready().contains(&begin.run) || run.attempt.next() != begin.attempt {
             // The request alone settles nothing: it may be a late copy of one whose answer started the code.
-            let is_lost = self.state.has(Feature::AttemptDetails)
-                && run.state.is_unknown()
-                && run.attempt == begin.attempt;
+            let is_lost = run.state.is_unknown() && run.attempt == begin.attempt;
             let lost = run.state.lease().filter(|lease| is_lost && lease.executor == *executor);
-            return lost.map_or(BeginResult::Refused, |lease| BeginResult::Lost { token: lease.token });
+            return Err(lost.map_or(BeginResult::Refused, |lease| BeginResult::Lost { token: lease.token }));
         }
         let schedule = &self.state.slots[&run.schedule].schedule;
         let definition = schedule.definition_of(run.generation);
         if !self.state.has_room(&schedule.key.namespace, &definition.pool)
             || self.state.room_in_group(schedule) == Some(0)
         {
-            return BeginResult::Refused;
+            return Err(BeginResult::Refused);
         }
         if now < run.not_before() {
             // By the leader's clock, the spread or the back-off is not over.
-            return BeginResult::Refused;
+            return Err(BeginResult::Refused);
         }
         let start_deadline = start_deadline_of(run, definition);
         if start_deadline.is_some_and(|deadline| now > deadline) {
             // ExpireStarts ends the run, and gives the reason in the ledger.
-            return BeginResult::Refused;
+            return Err(BeginResult::Refused);
         }
         let lateness = now.since(self.state.released_at(run, run.expected_at()));
         // Only its reason tells a trigger that came from upstream from one that passed the guard.
@@ -83,20 +122,12 @@ impl Step<'_> {
         self.state.watch_lease(begin.run, &lease, schedule, generation);
         let run = self.transition(begin.run, &RunEvent::Begin(lease)).expect("a ready row is DUE");
         run.attempt = begin.attempt;
-        if !self.state.has(Feature::Coverage) {
-            self.state.note_window(begin.run);
-        }
         self.state.enter_lane(begin.run);
-        if is_first {
-            self.count_begun(schedule);
-        }
-        if let Some(former_begun_at) = former_begun_at {
-            // The run has been open since its former attempt, and the end of this one says nothing of that
-            // time.
-            self.skip_overlapped(begin.run, (former_begun_at, now));
-        }
-        // From here on, this run holds the rows of the timing that wait behind it.
-        self.reconcile(schedule);
-        BeginResult::Begun { token, lateness, again: false }
+        Ok(Granted {
+            schedule,
+            is_first,
+            former_begun_at,
+            result: BeginResult::Begun { token, lateness, again: false },
+        })
     }
 }

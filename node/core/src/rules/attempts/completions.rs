@@ -1,12 +1,19 @@
 //! Completions: an executor reports the end of an attempt. The run ends, is tried again, or waits again.
 
 use crate::data::command::{Completion, CompletionResult, Outcome, Retryable};
-use crate::data::definition::OverlapPolicy;
-use crate::data::ids::{RunId, UnixMillis};
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{AttemptResult, Ending, Reason, Run, RunEvent, RunState, Series};
-use crate::data::tables::Lane;
 use crate::rules::Step;
 use crate::rules::attempts::leases::held_lease;
+
+/// An attempt whose end was just written into its row.
+pub(crate) struct Recorded {
+    pub(crate) schedule: ScheduleId,
+    pub(crate) begun_at: UnixMillis,
+    pub(crate) ended_at: UnixMillis,
+    /// The run had been UNKNOWN since then.
+    pub(crate) unknown_since: Option<UnixMillis>,
+}
 
 impl Step<'_> {
     #[inline(never)] // tests/bench/counts finds this stage by its name.
@@ -16,40 +23,16 @@ impl Step<'_> {
 
     fn complete_one(&mut self, completion: &mut Completion) -> CompletionResult {
         let id = completion.run;
-        let Some(run) = self.state.runs.get(&id) else { return CompletionResult::Refused };
-        let (schedule, generation) = (run.schedule, run.generation);
-        let unknown_since = unknown_since(&run.state);
-        let held = held_lease(&run.state);
-        if is_repetition(&run.state, completion) {
-            return CompletionResult::Repeated;
-        }
-        // The attempt may have ended long ago, while there was no leader to report to.
-        let begun_at = run.state.lease().map_or(self.now, |lease| lease.begun_at);
-        let ended_at = self.now.minus(completion.ended_ago).max(begun_at).min(self.now);
-        self.interpret(run, ended_at, completion);
-        if completion.result.is_unknown() && unknown_since.is_some() {
-            // The row stays UNKNOWN, and gets the words of its executor.
-            if run.state.lease().is_none_or(|lease| lease.token != completion.token) {
-                return CompletionResult::Refused;
-            }
-            self.state.drop_report(id);
-            self.state.keep_report(id, std::mem::take(&mut completion.report).detached());
-            return CompletionResult::Repeated;
-        }
-        let event = self.completion_event(ended_at, run, completion);
-        if self.transition_at(id, &event, ended_at).is_err() {
-            return CompletionResult::Refused;
-        }
-        // A report from the hand-back of an earlier lease says nothing of this one.
-        self.state.drop_report(id);
-        if !completion.report.is_empty() {
-            self.state.keep_report(id, std::mem::take(&mut completion.report).detached());
-        }
-        if let Some(lease) = held {
-            self.end_lease(id, &lease, schedule, generation);
-        }
+        let Recorded { schedule, begun_at, ended_at, unknown_since } =
+            match self.record_completion(completion) {
+                Ok(recorded) => recorded,
+                Err(answer) => return answer,
+            };
         match &self.state.runs[&id].state {
-            RunState::Due { retry: None, .. } => self.wait_again(id),
+            RunState::Due { retry: None, .. } => {
+                self.wait_again(id);
+                self.make_way(id);
+            }
             // A run keeps its place between two attempts.
             RunState::Due { retry: Some(_), .. } | RunState::Running(_) => {}
             RunState::Ended { .. } => {
@@ -63,6 +46,47 @@ impl Step<'_> {
         }
         self.reconcile_after(schedule, ended_at);
         CompletionResult::Accepted { ended: self.state.runs[&id].state.ending() }
+    }
+
+    /// Writes a report into its row, and ends the lease. The error is the answer to a report that moves no row.
+    pub(crate) fn record_completion(
+        &mut self,
+        completion: &mut Completion,
+    ) -> Result<Recorded, CompletionResult> {
+        let id = completion.run;
+        let Some(run) = self.state.runs.get(&id) else { return Err(CompletionResult::Refused) };
+        let (schedule, generation) = (run.schedule, run.generation);
+        let unknown_since = unknown_since(&run.state);
+        let held = held_lease(&run.state);
+        if is_repetition(&run.state, completion) {
+            return Err(CompletionResult::Repeated);
+        }
+        // The attempt may have ended long ago, while there was no leader to report to.
+        let begun_at = run.state.lease().map_or(self.now, |lease| lease.begun_at);
+        let ended_at = self.now.minus(completion.ended_ago).max(begun_at).min(self.now);
+        self.interpret(run, ended_at, completion);
+        if completion.result.is_unknown() && unknown_since.is_some() {
+            // The row stays UNKNOWN, and gets the words of its executor.
+            if run.state.lease().is_none_or(|lease| lease.token != completion.token) {
+                return Err(CompletionResult::Refused);
+            }
+            self.state.drop_report(id);
+            self.state.keep_report(id, std::mem::take(&mut completion.report).detached());
+            return Err(CompletionResult::Repeated);
+        }
+        let event = self.completion_event(ended_at, run, completion);
+        if self.transition_at(id, &event, ended_at).is_err() {
+            return Err(CompletionResult::Refused);
+        }
+        // A report from the hand-back of an earlier lease says nothing of this one.
+        self.state.drop_report(id);
+        if !completion.report.is_empty() {
+            self.state.keep_report(id, std::mem::take(&mut completion.report).detached());
+        }
+        if let Some(lease) = held {
+            self.end_lease(id, &lease, schedule, generation);
+        }
+        Ok(Recorded { schedule, begun_at, ended_at, unknown_since })
     }
 
     /// The event that a report stands for: the end of the run, another attempt, or the end that was asked
@@ -103,9 +127,8 @@ impl Step<'_> {
         wanted.then(|| ended_at.plus(retry.backoff_after(run.attempt.0, run.id.0)))
     }
 
-    /// Takes a lease back that was handed back. The attempt does not count. The row takes its place again, or
-    /// makes way for a newer one.
-    fn wait_again(&mut self, id: RunId) {
+    /// Takes a lease back that was handed back. The attempt does not count. The row takes its place again.
+    pub(crate) fn wait_again(&mut self, id: RunId) {
         self.state.leave_lane(id);
         let run = self.state.runs.get_mut(&id).expect("it was just moved");
         run.attempt.0 -= 1;
@@ -124,31 +147,11 @@ impl Step<'_> {
         }
         self.state.enter_lane(id);
         self.state.watch_deadline(id);
-        let slot = &self.state.slots[&schedule];
-        let is_chained = slot.schedule.definition.chain.is_some();
-        if !first || is_chained || slot.lane_of(&self.state.runs[&id]) != Lane::Waiting {
-            return;
-        }
-        // One row waits behind those that run: the newest.
-        let newer = slot.lanes().waiting.range(id.next()..).next().copied();
-        match slot.schedule.definition.policies.overlap {
-            OverlapPolicy::BufferAll { .. } => {}
-            OverlapPolicy::Allow { .. } if newer.is_some_and(|newer| self.state.ready().contains(&newer)) => {
-            }
-            OverlapPolicy::HoldOne
-            | OverlapPolicy::Skip
-            | OverlapPolicy::CancelRunning
-            | OverlapPolicy::Allow { .. } => {
-                if let Some(newer) = newer.filter(|newer| self.state.adjoins(id, *newer)) {
-                    self.merge(id, newer);
-                }
-            }
-        }
     }
 }
 
 /// The instant since which a run is UNKNOWN, if it is.
-pub(super) fn unknown_since(state: &RunState) -> Option<UnixMillis> {
+pub(crate) fn unknown_since(state: &RunState) -> Option<UnixMillis> {
     match state {
         RunState::Ended { ending: Ending::Unknown(_), at, .. } => Some(*at),
         RunState::Due { .. } | RunState::Running(_) | RunState::Ended { .. } => None,

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::data::ids::{RunId, ScheduleId, UnixMillis};
+use crate::data::ids::{RunId, UnixMillis};
 use crate::data::run::{Ending, Run, RunState, Series};
 use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
@@ -21,7 +21,8 @@ const LOOKED_AT_MAX: usize = 64;
 
 impl Step<'_> {
     /// Keeps the duration of a run that has just succeeded.
-    pub(super) fn note_duration(&mut self, id: ScheduleId, run: RunId) {
+    pub(super) fn note_duration(&mut self, run: RunId) {
+        let id = self.state.runs[&run].schedule;
         let schedule = &self.state.slots[&id].schedule;
         let stored = &schedule.rare().took_ms;
         let took_ms = match (self.state.is_timed(schedule), stored.is_empty()) {

@@ -3,7 +3,7 @@
 //! A run ends when its attempt ended: executors report how long ago that was. The overlap policy `skip` needs this to
 //! judge instants whose rows are made late.
 //!
-//! - ENDINGS-1: a report may wait for a leader, or follow the loss of its lease. From feature level 6 on, the
+//! - ENDINGS-1: a report may wait for a leader, or follow the loss of its lease. The
 //!   last success, the last failure and the failures in a row go by the instants at which runs ended, not by
 //!   those of the reports.
 
@@ -11,21 +11,33 @@ use std::collections::BTreeMap;
 
 use crate::data::definition::UnknownOutcomePolicy;
 use crate::data::feature::Feature;
-use crate::data::ids::{Generation, RunId, ScheduleId, UnixMillis};
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Reason, Resolution, Run, RunState, Trigger};
 use crate::data::schedule::{BELFRY, Counters, Hold, LastRun, Pause, Schedule};
 use crate::data::stored::BlockId;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Counts the ending of a run, and pauses its schedule after too many failures.
+    /// Counts and books the ending of a run, and pauses its schedule after too many failures.
     pub(crate) fn count_ending(&mut self, id: RunId) {
-        if !self.state.has(Feature::EndTimes) {
-            return self.count_ending_by_report(id);
+        if !self.state.has(Feature::Coverage) {
+            return self.count_ending_until_6(id);
         }
+        let Some((ending, may_pause)) = self.add_to_counters(id) else { return };
+        self.note_late_end(id);
+        self.book_ending(id);
+        if ending == Ending::Succeeded {
+            self.note_duration(id);
+        } else if may_pause {
+            self.pause_after(id, ending);
+        }
+    }
+
+    /// Adds a run that has ended to the counters. Gives its ending, and whether that may pause its schedule.
+    pub(crate) fn add_to_counters(&mut self, id: RunId) -> Option<(Ending, bool)> {
         let run = &self.state.runs[&id];
-        let RunState::Ended { ending, at, .. } = &run.state else { return };
-        let (ending, ended_at, schedule, generation) = (*ending, *at, run.schedule, run.generation);
+        let RunState::Ended { ending, at, .. } = &run.state else { return None };
+        let (ending, ended_at, schedule) = (*ending, *at, run.schedule);
         // A repeat that succeeds mends the schedule. One that fails says nothing of how the timing is doing.
         // The repair of a period does not answer a failed trigger, which has a repair of its own.
         let is_repair = self.state.is_repair(run)
@@ -53,42 +65,45 @@ impl Step<'_> {
         if is_stopped && ended_by(counters.last_failure, ended_at) {
             counters.last_failure = (id, ended_at).into();
         }
-        self.note_late_end(id);
-        self.book_ending(id);
-        match ending {
-            Ending::Succeeded if self.state.has(Feature::Durations) => self.note_duration(schedule, id),
-            Ending::Succeeded => self.state.note_success(id),
-            // The outcome policy PAUSE applies to any run that may have been left half done, also one of a
-            // backfill.
-            Ending::Unknown(_) => self.pause_after(schedule, generation, ending),
-            Ending::Failed(_) | Ending::TimedOut if !is_past => {
-                self.pause_after(schedule, generation, ending);
-            }
-            Ending::Failed(_)
-            | Ending::TimedOut
+        let may_pause = match ending {
+            // The outcome policy PAUSE applies to any run that may have been left half done, also one of a backfill.
+            Ending::Unknown(_) => true,
+            Ending::Failed(_) | Ending::TimedOut => !is_past,
+            Ending::Succeeded
             | Ending::Skipped(_)
             | Ending::Merged { .. }
             | Ending::Expired
-            | Ending::Cancelled(_) => {}
-        }
+            | Ending::Cancelled(_) => false,
+        };
+        Some((ending, may_pause))
     }
 
     /// Counts the true ending of a run that was counted as UNKNOWN at `since`. It pauses nothing: UNKNOWN
     /// would have.
     pub(super) fn recount_unknown(&mut self, id: RunId, since: UnixMillis) {
-        let run = &self.state.runs[&id];
-        let RunState::Ended { ending, at, .. } = &run.state else { return };
-        let (ending, ended_at, schedule, trigger) = (*ending, *at, run.schedule, run.trigger);
-        let is_aside = self.state.is_aside(run);
+        self.uncount_unknown(id);
+        self.correct_counters(id, since);
+        self.note_late_end(id);
+        self.book_settled(id);
+    }
+
+    /// Takes back that a run was counted as UNKNOWN.
+    pub(crate) fn uncount_unknown(&mut self, id: RunId) {
+        let Run { schedule, trigger, .. } = self.state.runs[&id];
         if let Trigger::Backfill(backfill) = trigger {
             self.uncount_backfilled(backfill);
         }
         self.state.touch(BlockId::of_schedule(schedule));
         let counters = &mut self.state.slot_mut(schedule).schedule.counters;
         counters.unsuccessful = counters.unsuccessful.saturating_sub(1);
-        if !self.state.has(Feature::EndTimes) {
-            return self.recount_by_report(id, since);
-        }
+    }
+
+    /// Adds the true ending of a run that was UNKNOWN since `since` to the counters. Gives that ending.
+    pub(crate) fn correct_counters(&mut self, id: RunId, since: UnixMillis) -> Option<Ending> {
+        let run = &self.state.runs[&id];
+        let RunState::Ended { ending, at, .. } = &run.state else { return None };
+        let (ending, ended_at, schedule, trigger) = (*ending, *at, run.schedule, run.trigger);
+        let is_aside = self.state.is_aside(run);
         if let Trigger::Backfill(backfill) = trigger {
             self.count_backfilled(backfill, &ending);
         }
@@ -107,19 +122,15 @@ impl Step<'_> {
         counters.consecutive_failures = in_a_row;
         counters.last_failure = last_failure.unwrap_or(counters.last_failure);
         add(counters, (id, ended_at), ending, |last| !is_aside && ended_by(last, ended_at));
-        self.note_late_end(id);
-        self.book_settled(id);
-        if ending == Ending::Succeeded && !self.state.has(Feature::Coverage) {
-            self.state.note_success(id);
-        }
+        Some(ending)
     }
 
     /// Pauses a schedule whose runs keep failing, or one with a run that may have been left half done.
-    pub(crate) fn pause_after(&mut self, schedule: ScheduleId, generation: Generation, ending: Ending) {
+    pub(crate) fn pause_after(&mut self, id: RunId, ending: Ending) {
+        let Run { schedule, generation, .. } = self.state.runs[&id];
         let declared = &self.state.slots[&schedule].schedule;
         // A hold of its own outlasts a pause that others end.
-        let may_add = |pause: &Pause| self.state.has(Feature::Holds) && !pause.is_automatic();
-        if !declared.pause.as_deref().is_none_or(may_add) || declared.is_deleted() {
+        if declared.pause.as_deref().is_some_and(Pause::is_automatic) || declared.is_deleted() {
             return;
         }
         let failures = declared.counters.consecutive_failures;

@@ -22,12 +22,15 @@ const KEPT_SCARCE: usize = 4;
 impl Step<'_> {
     /// Records a success after the deadline. Call it before the window is booked, and mark the block of the schedule.
     pub(super) fn note_late_end(&mut self, id: RunId) {
+        if !self.state.has(Feature::LateEnds) {
+            return;
+        }
         let run = &self.state.runs[&id];
         let schedule = &self.state.slots[&run.schedule].schedule;
         let Some(within) = schedule.done_within() else { return };
         let RunState::Ended { ending: Ending::Succeeded, at: ended_at, .. } = run.state else { return };
         // A verdict does not say when the work ended, and a run with its own values serves no period.
-        if !self.state.has(Feature::LateEnds) || run.rare.resolution.is_some() || run.has_own_values() {
+        if run.rare.resolution.is_some() || run.has_own_values() {
             return;
         }
         let Some(instant) = self.state.oldest_work(schedule, run) else { return };

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use crate::data::ids::{Revision, RunId, ScheduleId};
 use crate::data::tables::{Counts, LeaseIndex};
 
+pub(crate) use completions::{Recorded, unknown_since};
 pub(crate) use endings::{add, ended_by, failed_at};
 
 /// The attempts under way, and the ends that were late.

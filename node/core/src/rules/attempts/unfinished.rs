@@ -130,8 +130,8 @@ impl State {
     }
 
     fn is_signed(&self, run: &Run) -> bool {
-        let definition = self.slots[&run.schedule].schedule.definition_of(run.generation);
-        self.has(Feature::RefusedStarts) && definition.target.handler == SIGNED_HTTP
+        self.has(Feature::RefusedStarts)
+            && self.slots[&run.schedule].schedule.definition_of(run.generation).target.handler == SIGNED_HTTP
     }
 }
 
@@ -139,7 +139,7 @@ impl State {
 ///
 /// An executor that is the obstacle takes no offers for a moment. So every other try follows at once, and goes to another
 /// executor if there is one.
-fn pause_after(result: AttemptResult, tries: u32, waited: Duration) -> Duration {
+pub(super) fn pause_after(result: AttemptResult, tries: u32, waited: Duration) -> Duration {
     let goes_elsewhere = result == AttemptResult::BlockedHere && !tries.is_multiple_of(2);
     if goes_elsewhere { Duration::ZERO } else { waited.clamp(PAUSE_MIN, PAUSE_MAX) }
 }

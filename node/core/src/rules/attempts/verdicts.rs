@@ -1,7 +1,6 @@
 //! Decisions of people about runs: to cancel one, and to say what became of an UNKNOWN one.
 
 use crate::data::command::{Effect, Outcome, Rejection};
-use crate::data::feature::Feature;
 use crate::data::ids::RunId;
 use crate::data::run::{Cancellation, Reason, Resolution, RunEvent, RunState, Verdict};
 use crate::rules::Step;
@@ -55,8 +54,8 @@ impl Step<'_> {
         };
         self.state.annotate(id, |run| run.rare.change(|rare| rare.resolution = Some(Box::new(verdict))));
         // The run ended when its lease was lost, not when the operator decided.
-        let ended_at = if self.state.has(Feature::EndTimes) { since } else { self.now };
-        self.transition_at(id, &RunEvent::Resolve(resolution), ended_at).expect("the row is UNKNOWN");
+
+        self.transition_at(id, &RunEvent::Resolve(resolution), since).expect("the row is UNKNOWN");
         self.recount_unknown(id, since);
         self.reconcile(schedule);
         Ok(Outcome::Run(Box::new(self.state.runs[&id].clone())))

@@ -136,21 +136,33 @@ impl Step<'_> {
     /// Carries out a trigger or a backfill for a schedule and all that is downstream of it, or for none of them.
     pub(crate) fn act_downstream(&mut self, action: Action) -> Result<Outcome, Rejection> {
         let followers = self.state.downstream_of(&action)?;
+        let mut at = self.now;
+        if let Action::TriggerSchedule { key, .. } = &action {
+            // All runs get one nominal time, by which they find each other.
+            let head = self.state.find(key)?;
+            while followers
+                .keys()
+                .chain([&head])
+                .any(|id| self.state.run_at(*id, at, Series::Manual).is_some())
+            {
+                at = at.next();
+            }
+        }
+        self.act_with_followers(action, followers, at)
+    }
+
+    /// Carries out an action as if it were given at a time, and then for the followers of its schedule.
+    pub(crate) fn act_with_followers(
+        &mut self,
+        action: Action,
+        followers: BTreeMap<ScheduleId, Values>,
+        at: UnixMillis,
+    ) -> Result<Outcome, Rejection> {
         let request = match &action {
             Action::CreateBackfill { request, .. } => Some(request.clone()),
             _trigger => None,
         };
-        let now = self.now;
-        if let Action::TriggerSchedule { key, .. } = &action
-            && self.state.has(Feature::ManualChains)
-        {
-            // All runs get one nominal time, by which they find each other.
-            let head = self.state.find(key)?;
-            let all = || followers.keys().chain([&head]);
-            while all().any(|id| self.state.run_at(*id, self.now, Series::Manual).is_some()) {
-                self.now = self.now.next();
-            }
-        }
+        let now = std::mem::replace(&mut self.now, at);
         let outcome = self.act(action);
         self.now = now;
         let outcome = outcome?;
@@ -306,7 +318,7 @@ impl State {
 
     /// Reports whether a run is an extra one that has waited, and has fewer `waits` now than runs upstream.
     pub(super) fn has_advanced(&self, run: &Run, waits: &[Wait]) -> bool {
-        if run.is_guarded() || run.attempt.0 > 0 || !self.has(Feature::ManualChains) {
+        if run.is_guarded() || run.attempt.0 > 0 {
             return false;
         }
         let schedule = &self.slots[&run.schedule].schedule;
@@ -368,19 +380,19 @@ impl State {
     /// Reports whether a run repeats a trigger of a schedule that runs after others. It may be the first one to begin,
     /// so its failure counts as that of a trigger.
     pub(crate) fn continues_chain(&self, run: &Run) -> bool {
-        run.trigger == Trigger::Repeat
+        self.has(Feature::ManualChains)
+            && run.trigger == Trigger::Repeat
             && run.window().is_empty()
-            && self.has(Feature::ManualChains)
             && self.slots[&run.schedule].schedule.definition.chain.is_some()
     }
 
     /// Reports whether a schedule is meant to have no instants, or runs after one that is.
     pub fn runs_by_hand(&self, schedule: &Schedule) -> bool {
+        if !self.has(Feature::ManualChains) {
+            return false;
+        }
         let head = self.timed_by(schedule);
-        self.has(Feature::ManualChains)
-            && head.definition.timing.allows_never
-            && head.next_fire_at.is_none()
-            && !head.is_exhausted()
+        head.definition.timing.allows_never && head.next_fire_at.is_none() && !head.is_exhausted()
     }
 
     /// The followers that a trigger or a backfill takes along, each with those of the given values that it declares.

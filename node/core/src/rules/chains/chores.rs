@@ -19,7 +19,7 @@ pub(crate) const READS_PER_ROW: usize = 8;
 impl Step<'_> {
     /// Lets this command work on the chores of all namespaces, at its end.
     pub(crate) fn do_chores(&mut self, batch: u32) -> Result<Outcome, Rejection> {
-        if !self.state.has(Feature::Chores) || batch == 0 {
+        if batch == 0 {
             return Err(Rejection::Malformed { why: "chores need feature level 8 and a batch" });
         }
         self.state.totals_mut().chores.batch = batch;
@@ -38,11 +38,11 @@ impl Step<'_> {
 
     /// Judges the runs that wait for what this command has changed, as far as its batch goes (AFTER-2).
     pub(crate) fn follow_chains(&mut self, tally: &mut FireTally) {
-        if self.state.chains.dependents.is_empty() && self.caused.is_empty() && self.tended.is_empty() {
-            return;
-        }
         if !self.state.has(Feature::Chores) {
             return self.follow_chains_at_once();
+        }
+        if self.state.chains.dependents.is_empty() && self.caused.is_empty() && self.tended.is_empty() {
+            return;
         }
         let mut heard = Changes::default();
         self.enqueue_caused(&mut heard);
@@ -214,7 +214,7 @@ impl State {
         let batch = self.chores().batch as usize;
         match action {
             Action::DoChores { batch } => *batch as usize,
-            _ if !self.has(Feature::Chores) => usize::MAX,
+
             Action::Fire(_) | Action::Begin(_) | Action::Complete(_) => batch,
             _may_share_an_entry => batch.div_ceil(COMMANDS_PER_BATCH),
         }

@@ -6,7 +6,6 @@ use std::iter::empty;
 use crate::data::chain::{Link, Ruling, When};
 use crate::data::chores::Duty;
 use crate::data::coverage::{Kind, Periods, Stretch, Window};
-use crate::data::feature::Feature;
 use crate::data::ids::ScheduleId;
 use crate::data::repair::joined;
 use crate::data::schedule::Schedule;
@@ -24,7 +23,7 @@ impl Step<'_> {
         let schedule = &self.state.slots[&id].schedule;
         let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
         let mut made_up: Vec<_> = stored.map(|stretch| stretch.window().within(served)).collect();
-        if schedule.item().is_some() && self.state.has(Feature::DebtsGoDownstream) {
+        if schedule.item().is_some() {
             // `close` is skipped on 31 May, when all items are paused. An item of 15 June may still backfill May.
             made_up.push(Window::new(served.start, schedule.created_at).within(served));
         } else if schedule.coverage().is_none() {
@@ -32,23 +31,19 @@ impl Step<'_> {
         }
         made_up.retain(|window| !window.is_empty());
         let id = self.state.declared(id);
-        if !self.state.has(Feature::Chores) {
-            return self.owe_at_once(id, &made_up);
-        }
+
         if self.state.is_named(id) {
             made_up.into_iter().for_each(|window| self.cause(id, Duty::Served(window)));
         }
     }
 
     /// Makes debts of the periods that a schedule has skipped because another one was excused for these windows.
-    pub(crate) fn owe(&mut self, id: ScheduleId, made_up: &[Window]) {
+    pub(super) fn owe(&mut self, id: ScheduleId, made_up: &[Window]) {
         let schedule = &self.state.slots[&id].schedule;
         let periods = match schedule.coverage() {
             // A run may hold a skipped period now, and end without serving it.
-            Some(stored) if self.state.has(Feature::DebtsGoDownstream) => {
-                Periods::of(schedule, (stored, schedule.handed_until), empty(), empty())
-            }
-            Some(_) | None => self.state.periods_alone(id),
+            Some(stored) => Periods::of(schedule, (stored, schedule.handed_until), empty(), empty()),
+            None => self.state.periods_alone(id),
         };
         let touched = made_up.iter().flat_map(|window| {
             let end = periods.period_at(window.end).map_or(window.end, |(period, _)| period.end);
@@ -69,7 +64,7 @@ impl Step<'_> {
     /// `extract` is paused at 02:00, so `load` and then `publish` are skipped. A resume at 08:00 makes up for the pause.
     /// From then on both owe 02:00, and a repair of `publish` waits for `load`.
     pub(crate) fn owe_downstream(&mut self, id: ScheduleId, owed: &[Window]) {
-        if owed.is_empty() || !self.state.has(Feature::DebtsGoDownstream) {
+        if owed.is_empty() {
             return;
         }
         let id = self.state.declared(id);
@@ -95,7 +90,7 @@ impl State {
         let schedule = &self.slots[&id].schedule;
         let has_same_periods =
             schedule.definition.links().len() == 1 && schedule.definition.leader().is_some();
-        if has_same_periods || !self.has(Feature::DebtsGoDownstream) {
+        if has_same_periods {
             return skipped.map(|span| span.window()).collect();
         }
         let mut owed = Vec::new();

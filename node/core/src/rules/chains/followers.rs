@@ -5,15 +5,13 @@
 use crate::data::chores::{Chore, Duty};
 use crate::data::command::{Fire, FireTally};
 use crate::data::coverage::Window;
-use crate::data::feature::Feature;
 use crate::data::ids::ScheduleId;
 use crate::data::tables::Slot;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
     /// Makes the row of a follower for a row of its leader (AFTER-3). Returns false if it takes no such row.
-    pub(crate) fn fire_follower(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
-        let keeps_time = self.state.has(Feature::ExcusesByPeople);
+    pub(super) fn fire_follower(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
         let is_backfilled = self.state.open_backfill(id).is_some();
         let Some(Slot { schedule, .. }) = self.state.slots.get_mut(&id) else { return false };
         if window.end <= schedule.watermark || schedule.is_exhausted() || schedule.is_deleted() {
@@ -25,8 +23,7 @@ impl Step<'_> {
         // The first window is that of the leader, too.
         if schedule.handed_until == schedule.created_at && schedule.coverage().is_none() && !is_backfilled {
             // A schedule from 09:00 has had no instant when it is put behind an hourly one at 11:30. It still covers 09:00 to 11:00.
-            schedule.handed_until =
-                if keeps_time { window.start.min(schedule.created_at) } else { window.start };
+            schedule.handed_until = window.start.min(schedule.created_at);
         }
         let fire = Fire::new(id, schedule.generation, None);
         self.fire_one(window.end, fire, tally);
@@ -36,9 +33,6 @@ impl Step<'_> {
     /// Passes an instant on to the followers of a schedule (AFTER-3). They get their rows now if the batch has room, so
     /// that this command can fire the next instant, too.
     pub(crate) fn fire_followers(&mut self, head: ScheduleId, window: Window, tally: &mut FireTally) {
-        if !self.state.has(Feature::Chores) {
-            return self.fire_followers_at_once(head, window, tally);
-        }
         if self.state.followers(head).next().is_some() {
             self.enqueue(Chore { schedule: head, duty: Duty::Fire { head, window } });
             let namespace = self.state.slots[&head].schedule.key.namespace.clone();

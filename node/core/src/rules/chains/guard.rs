@@ -156,8 +156,7 @@ impl Guard<'_> {
     /// still owed. Likewise, a failed `close` is still owed after the items that released it were replaced.
     fn has_begun(&self, run: &Run) -> bool {
         let stored = self.schedule.coverage().and_then(|coverage| coverage.stretch_at(run.nominal_at));
-        self.state.has(Feature::GuardedAttempts)
-            && (run.attempt.0 > 0 || stored.is_some_and(|stretch| stretch.kind == Kind::Failed))
+        run.attempt.0 > 0 || stored.is_some_and(|stretch| stretch.kind == Kind::Failed)
     }
 
     /// The wait of a run for one schedule, or the reason to skip it.
@@ -167,11 +166,7 @@ impl Guard<'_> {
         let noted = self.schedule.awaited(run.id, named.id);
         if !run.is_guarded() {
             let Some(at) = noted else { return Ok(None) };
-            let obstacle = if self.state.has(Feature::ManualChains) {
-                self.state.obstacle_in_chain(run, (other.id, named.when), at)?
-            } else {
-                self.state.obstacle_of_trigger((other.id, named.when), at)?
-            };
+            let obstacle = self.state.obstacle_in_chain(run, (other.id, named.when), at)?;
             return obstacle.map_or(Ok(None), |obstacle| wait(at, obstacle));
         }
         let Some(newest) = noted.or(named.is_leader.then_some(run.nominal_at)) else {
@@ -234,8 +229,7 @@ impl Guard<'_> {
                         .map_or(Obstacle::NoRow, |holder| Obstacle::Open(holder.id)),
                     Kind::Unknown => Obstacle::Unknown,
                     _debt => {
-                        let is_awaited = self.state.has(Feature::AwaitedDebts)
-                            && needs_each_period(self.schedule, named.when);
+                        let is_awaited = needs_each_period(self.schedule, named.when);
                         Obstacle::Debt { is_lenient, presses: is_awaited || named.periods.presses(&span) }
                     }
                 };
@@ -266,7 +260,7 @@ impl State {
     }
 
     /// The guard of a schedule, if it names others.
-    pub(crate) fn guard<'a>(&'a self, schedule: &'a Schedule) -> Option<Guard<'a>> {
+    pub(super) fn guard<'a>(&'a self, schedule: &'a Schedule) -> Option<Guard<'a>> {
         let follows = schedule.definition.chain.as_ref()?.follows;
         let named = self.named_by(schedule).enumerate().map(|(place, (other, when))| Named {
             schedule: other,
@@ -303,7 +297,7 @@ impl State {
     ///
     /// `lyon` does its work of 18:00, and is renamed at 18:10 while `close` still waits for something else. That work counts.
     pub(super) fn is_released_by_former_items(&self, group: &Schedule, input: Window) -> bool {
-        if !group.is_group() || !self.has(Feature::KeptItems) {
+        if !group.is_group() {
             return false;
         }
         let returned = self.items_under(group).filter(|item| item.created_at >= input.end);
@@ -318,16 +312,19 @@ impl State {
 
     /// The waits of a run for other schedules. Empty if none of them keeps it from beginning.
     pub fn waits_of(&self, run: &Run) -> Vec<Wait> {
+        if !self.has(Feature::Chores) {
+            return self.waits_until_7(run);
+        }
         if !matches!(run.state, RunState::Due { held: Some(Reason::After), .. }) {
             return Vec::new();
         }
         let schedule = &self.slots[&run.schedule].schedule;
-        let is_unjudged = self.has(Feature::Chores) && run.attempt.0 > 0 && !self.is_guarded_retry(run);
+        let is_unjudged = run.attempt.0 > 0 && !self.is_guarded_retry(run);
         if schedule.released_since(run.id).is_some() || is_unjudged {
             return Vec::new();
         }
         let Some(guard) = self.guard(schedule) else { return Vec::new() };
-        let guard = Guard { is_reader: self.has(Feature::Chores), ..guard };
+        let guard = Guard { is_reader: true, ..guard };
         match (guard.decide(run), guard.named.first()) {
             (Decision::Waits(waits), _) if !waits.is_empty() => waits,
             // A chore will judge it.

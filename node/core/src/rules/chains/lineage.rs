@@ -6,7 +6,6 @@
 //!   [`Step::renew_lineage`].
 
 use crate::data::chores::Duty;
-use crate::data::feature::Feature;
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
@@ -42,7 +41,7 @@ impl Lineage {
 impl Step<'_> {
     /// Keeps LINEAGE-1 after a change of a schedule.
     pub(crate) fn renew_lineage(&mut self, id: ScheduleId) {
-        if self.state.pass_lineage_on(id) && self.state.has(Feature::Chores) {
+        if self.state.pass_lineage_on(id) {
             self.cause(id, Duty::WakeAll);
         }
     }

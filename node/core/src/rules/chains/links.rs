@@ -5,7 +5,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::data::chain::{ChainProblem, DEPENDENTS_MAX, When};
+use crate::data::chain::{Chain, ChainProblem, DEPENDENTS_MAX, When};
 use crate::data::chores::Duty;
 use crate::data::command::Rejection;
 use crate::data::definition::{Definition, OverlapPolicy, Owes};
@@ -64,6 +64,16 @@ impl State {
         assumed: &[String],
     ) -> Result<(), Rejection> {
         let Some(chain) = definition.chain.as_ref().filter(|_| key.item().is_none()) else { return Ok(()) };
+        self.check_chain(key, definition, chain, assumed)
+    }
+
+    fn check_chain(
+        &self,
+        key: &ScheduleKey,
+        definition: &Definition,
+        chain: &Chain,
+        assumed: &[String],
+    ) -> Result<(), Rejection> {
         if !self.has(Feature::Chains) {
             return Err(Rejection::Malformed { why: "schedules have no chains below feature level 7" });
         }

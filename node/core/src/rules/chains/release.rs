@@ -5,7 +5,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-use crate::data::chain::{Judgement, Obstacle, Wait, When};
+use crate::data::chain::{Judgement, Obstacle, Wait};
 use crate::data::chores::Duty;
 use crate::data::coverage::{Kind, Window};
 use crate::data::feature::Feature;
@@ -24,6 +24,9 @@ pub(crate) type Waits = BTreeMap<RunId, Vec<Wait>>;
 impl Step<'_> {
     /// Judges the rows of a schedule that has changed. Rows that the batch has no room for wait for a chore.
     pub(crate) fn judge_anew(&mut self, id: ScheduleId) {
+        if !self.state.has(Feature::Chores) {
+            return self.judge_at_once(id);
+        }
         let slot = &self.state.slots[&id];
         let has_rows = slot.schedule.definition.chain.is_some()
             && self.state.rows_to_judge(&slot.lanes()).next().is_some();
@@ -34,9 +37,7 @@ impl Step<'_> {
             self.keep_offered_windows(id);
             self.cause(id, Duty::JUDGE);
         }
-        if self.state.has(Feature::Chores) {
-            self.keep_judgements(id, judgements);
-        }
+        self.keep_judgements(id, judgements);
     }
 
     /// Judges the rows of a schedule from one on, after a change of another schedule. The other rows keep their judgements.
@@ -64,9 +65,7 @@ impl Step<'_> {
         if rows.is_empty() || slot.schedule.definition.chain.is_none() {
             return (Vec::new(), None);
         }
-        if self.state.has(Feature::Chores) {
-            rows.sort_unstable();
-        }
+        rows.sort_unstable();
         self.note_awaited(id, &rows);
         let decisions = self.decide(id, &rows);
         // The chore begins with the last row again, which may merge into the next one.
@@ -75,7 +74,9 @@ impl Step<'_> {
         let mut extras = Vec::new();
         for (run, decision) in rows.into_iter().zip(decisions) {
             match decision {
-                Decision::Skip(reason, other) => self.skip_because_of(run, reason, other),
+                Decision::Skip(reason, other) => {
+                    self.skip_because_of(run, reason, other, self.state.lacks_items(other, run))
+                }
                 Decision::Waits(found) => {
                     if found.is_empty() && self.stop_futile_rerun(run) {
                         continue;
@@ -83,7 +84,8 @@ impl Step<'_> {
                     if self.state.has_advanced(&self.state.runs[&run], &found) {
                         extras.push(run);
                     }
-                    self.note_waits(id, run, &found);
+                    // A failure may still be repaired before the run begins.
+                    self.note_waits(run, &found, self.state.failures_awaited_by(id));
                     waits.insert(run, found);
                 }
             }
@@ -91,7 +93,7 @@ impl Step<'_> {
         self.merge_waiting(id, &mut waits);
         match stopped_at {
             Some(last) => self.cause(id, Duty::Judge(last)),
-            None => self.skip_surplus(id, &mut waits),
+            None => self.skip_surplus(id, &mut waits, self.state.apart_max(&self.state.slots[&id].schedule)),
         }
         extras.into_iter().for_each(|extra| self.merge_extra(extra, &mut waits));
         let (state, schedule) = (&*self.state, &self.state.slots[&id].schedule);
@@ -103,14 +105,10 @@ impl Step<'_> {
     }
 
     /// Asks the guard about the first rows: at least two, and no more once it has read a batch's worth of items.
-    pub(super) fn decide(&mut self, id: ScheduleId, rows: &[RunId]) -> Vec<Decision> {
+    pub(crate) fn decide(&mut self, id: ScheduleId, rows: &[RunId]) -> Vec<Decision> {
         let state = &*self.state;
         let guard = state.guard(&state.slots[&id].schedule).expect("the schedule has a chain");
-        let reads_max = if state.has(Feature::Chores) {
-            state.chores().batch as usize * READS_PER_ROW
-        } else {
-            usize::MAX
-        };
+        let reads_max = state.chores().batch as usize * READS_PER_ROW;
         let mut decisions = Vec::new();
         for run in rows {
             if decisions.len() >= 2 && guard.items_read() >= reads_max {
@@ -123,18 +121,15 @@ impl Step<'_> {
         decisions
     }
 
-    fn note_waits(&mut self, id: ScheduleId, run: RunId, waits: &[Wait]) {
+    /// Notes the waits of a run. A trigger forgets the runs that have released it, because retention may drop them. It
+    /// remembers those of the `kept` schedules.
+    pub(crate) fn note_waits(&mut self, run: RunId, waits: &[Wait], mut kept: Vec<ScheduleId>) {
         if !waits.is_empty() && self.state.runs[&run].state.reason() != Some(Reason::After) {
             self.transition(run, &RunEvent::Hold(Reason::After)).expect("a waiting row is DUE");
         }
-        // A trigger forgets the runs that have released it, because retention may drop them.
-        if !self.state.runs[&run].is_guarded() && self.state.slots[&id].schedule.coverage().is_some() {
-            let mut kept: Vec<_> = waits.iter().map(|wait| wait.schedule).collect();
-            if self.state.has(Feature::ManualChains) {
-                // A failure may still be repaired before the run begins.
-                let named = self.state.named_by(&self.state.slots[&id].schedule);
-                kept.extend(named.filter(|(_, when)| *when == When::Failed).map(|(other, _)| other.id));
-            }
+        let row = &self.state.runs[&run];
+        if !row.is_guarded() && self.state.slots[&row.schedule].schedule.coverage().is_some() {
+            kept.extend(waits.iter().map(|wait| wait.schedule));
             self.state.await_only(run, &kept);
         }
     }
@@ -145,8 +140,27 @@ impl Step<'_> {
         newer.into_iter().for_each(|run| self.keep_offered_window(run));
     }
 
-    /// Merges judged rows of the timing while more wait than the overlap policy allows.
+    /// Merges judged rows of the timing, and judges again those that have grown.
     fn merge_waiting(&mut self, id: ScheduleId, waits: &mut Waits) {
+        let mut grown = self.merge_judged(id, waits, State::would_fall_behind);
+        // A row is released only if its whole window is.
+        grown.retain(|run| waits.get(run).is_some_and(Vec::is_empty));
+        for run in grown {
+            if self.decide(id, &[run]) != [Decision::Waits(Vec::new())] {
+                waits.remove(&run);
+                self.cause(id, Duty::JUDGE);
+            }
+        }
+    }
+
+    /// Merges judged rows of the timing while more wait than the overlap policy allows, except a pair that `stays` apart.
+    /// Gives the rows that have grown.
+    pub(crate) fn merge_judged(
+        &mut self,
+        id: ScheduleId,
+        waits: &mut Waits,
+        stays: impl Fn(&State, RunId, RunId, &Waits) -> bool,
+    ) -> Vec<RunId> {
         self.keep_offered_windows(id);
         let slot = &self.state.slots[&id];
         let waiting: Vec<_> = slot.lanes().waiting.iter().copied().collect();
@@ -161,7 +175,7 @@ impl Step<'_> {
                     .get(older)
                     .zip(waits.get(newer))
                     .is_some_and(|(older, newer)| may_merge(older, newer))
-                && !self.state.would_fall_behind(*older, *newer, waits)
+                && !stays(self.state, *older, *newer, waits)
             {
                 self.merge(*older, *newer);
                 waits.remove(older);
@@ -169,24 +183,13 @@ impl Step<'_> {
                 grown.push(*newer);
             }
         }
-        if !self.state.has(Feature::Chores) {
-            return;
-        }
-        // A row is released only if its whole window is.
-        grown.retain(|run| waits.get(run).is_some_and(Vec::is_empty));
-        for run in grown {
-            if self.decide(id, &[run]) != [Decision::Waits(Vec::new())] {
-                waits.remove(&run);
-                self.cause(id, Duty::JUDGE);
-            }
-        }
+        grown
     }
 
     /// Skips the oldest rows if too many could not merge.
-    fn skip_surplus(&mut self, id: ScheduleId, waits: &mut Waits) {
+    pub(crate) fn skip_surplus(&mut self, id: ScheduleId, waits: &mut Waits, apart_max: usize) {
         let slot = &self.state.slots[&id];
-        let kept =
-            slot.schedule.definition.policies.overlap.waiting_max() + self.state.apart_max(&slot.schedule);
+        let kept = slot.schedule.definition.policies.overlap.waiting_max() + apart_max;
         let surplus: Vec<_> = slot.lanes().waiting.iter().rev().skip(kept).copied().collect();
         for run in surplus.into_iter().rev() {
             self.end_waiting(run, &RunEvent::Skip(Reason::BufferFull));
@@ -200,9 +203,7 @@ impl Step<'_> {
         let schedule = &state.slots[&id].schedule;
         let (mut notes, mut reads) = (Vec::new(), 0);
         for (other, _) in state.named_by(schedule).skip(usize::from(schedule.definition.leader().is_some())) {
-            let to_come =
-                self.firing_at.filter(|at| other.definition.leader().is_some() && other.watermark < *at);
-            let next = to_come.into_iter().chain(state.next_instant(other)).min();
+            let next = state.next_instant(other);
             let oldest = OnceCell::new();
             for run in rows.iter().map(|run| &state.runs[run]).filter(|run| run.is_guarded()) {
                 if schedule.awaited(run.id, other.id).is_none()
@@ -219,17 +220,18 @@ impl Step<'_> {
         }
     }
 
-    fn skip_because_of(&mut self, run: RunId, reason: Reason, other: ScheduleId) {
+    pub(crate) fn skip_because_of(
+        &mut self,
+        run: RunId,
+        reason: Reason,
+        other: ScheduleId,
+        lacks_items: bool,
+    ) {
         if self.state.runs[&run].attempt.0 > 0 {
             // SKIPPED would say that nothing ran. The row keeps the report of its last attempt.
             return self.end_waiting(run, &RunEvent::Cancel(reason));
         }
-        let upstream = &self.state.slots[&other].schedule;
-        let nominal_at = self.state.runs[&run].nominal_at;
-        let lacks_items = self.state.has(Feature::KeptItems)
-            && upstream.is_group()
-            && self.state.items_under(upstream).all(|item| item.created_at >= nominal_at);
-        let other = &upstream.key.name;
+        let other = &self.state.slots[&other].schedule.key.name;
         let message = match (reason, self.state.runs[&run].is_guarded()) {
             (Reason::NotNeeded, _) => format!("{other} has not failed"),
             (_, true) if lacks_items => format!("{other} has no item left for this period"),
@@ -268,7 +270,6 @@ impl State {
         run.attempt.0 > 0
             && matches!(run.state, RunState::Due { .. })
             && self.slots[&run.schedule].schedule.definition.chain.is_some()
-            && self.has(Feature::GuardedAttempts)
     }
 
     /// The stored form of the waits of a row.
@@ -286,10 +287,13 @@ impl State {
 
     /// Checks that the stored judgements of a schedule are those that its guard gives now.
     pub(crate) fn is_judged(&self, schedule: &Schedule) -> bool {
+        if !self.has(Feature::Chores) {
+            return schedule.rare().judgements.is_empty();
+        }
         let Some(guard) = self.guard(schedule) else { return schedule.rare().judgements.is_empty() };
         let is_right =
             |run: RunId| guard.releases(&self.runs[&run]) == schedule.released_since(run).is_some();
-        !self.has(Feature::Chores) || self.rows_to_judge(&self.slots[&schedule.id].lanes()).all(is_right)
+        self.rows_to_judge(&self.slots[&schedule.id].lanes()).all(is_right)
     }
 
     /// The newest instant of a schedule up to a moment. Where the ledger has dropped it, the moment itself stands for it.
@@ -319,9 +323,7 @@ impl State {
                 between.has(stretch.first)
                     || (stretch.kind == Kind::Failed && self.covers_since_success(newer))
             });
-            self.has(Feature::GuardedAttempts)
-                && (newer.merged_count > 0 || is_widened)
-                && newer.window_start_at == older.nominal_at
+            (newer.merged_count > 0 || is_widened) && newer.window_start_at == older.nominal_at
         };
         let adjoins = |older: &&Run| {
             newer.is_some_and(|newer| {
@@ -329,5 +331,16 @@ impl State {
             })
         };
         older.filter(adjoins).map_or(until, |older| older.nominal_at)
+    }
+
+    /// Reports whether a schedule with items had none at the nominal time of a run.
+    fn lacks_items(&self, upstream: ScheduleId, run: RunId) -> bool {
+        let (upstream, nominal_at) = (&self.slots[&upstream].schedule, self.runs[&run].nominal_at);
+        upstream.is_group() && self.items_under(upstream).all(|item| item.created_at >= nominal_at)
+    }
+
+    /// The schedules whose failures a schedule runs after.
+    fn failures_awaited_by(&self, id: ScheduleId) -> Vec<ScheduleId> {
+        self.handled_by(id).map(|upstream| upstream.id).collect()
     }
 }

@@ -94,7 +94,7 @@ impl State {
     }
 
     /// The schedules whose failure a schedule or item waits for.
-    fn handled_by(&self, handler: ScheduleId) -> impl Iterator<Item = &Schedule> {
+    pub(super) fn handled_by(&self, handler: ScheduleId) -> impl Iterator<Item = &Schedule> {
         let schedule = &self.slots[&handler].schedule;
         let links = schedule.definition.links().iter();
         let failed = links.filter(move |link| link.when == When::Failed && !schedule.is_deleted());

@@ -33,13 +33,14 @@ impl State {
 
     /// The time from which a run could begin that was wanted at `wanted_at`: the end of the runs that it waited for.
     pub fn released_at(&self, run: &Run, wanted_at: UnixMillis) -> UnixMillis {
+        if !self.has(Feature::Chores) {
+            return self.released_by_rows(run, wanted_at);
+        }
         if run.state.reason() != Some(Reason::After) || !self.waits_of(run).is_empty() {
             return wanted_at;
         }
         let schedule = &self.slots[&run.schedule].schedule;
-        if !self.has(Feature::Chores) {
-            return self.released_by_rows(schedule, run, wanted_at);
-        }
+
         schedule.released_since(run.id).map_or(wanted_at, |since| since.max(wanted_at))
     }
 

@@ -13,7 +13,7 @@ use crate::data::schedule::Pause;
 use crate::rules::{State, Step};
 
 /// The state that a run leaves its window in, or `None` if the run changes nothing.
-pub(crate) fn booking_of(run: &Run, ending: Ending) -> Option<Kind> {
+fn booking_of(run: &Run, ending: Ending) -> Option<Kind> {
     let kind = match ending {
         Ending::Succeeded => return Some(Kind::Served),
         // The newer row holds the window.
@@ -58,8 +58,8 @@ impl Step<'_> {
 
     /// Books the window of a run. Its success comes after the debts up to `after`.
     fn book_run(&mut self, id: RunId, after: UnixMillis) {
-        if !self.state.has(Feature::Coverage) {
-            return;
+        if !self.state.has(Feature::ExcusesByPeople) {
+            return self.book_until_7(id, after);
         }
         let run = &self.state.runs[&id];
         let Some(ending) = run.state.ending() else { return };
@@ -79,9 +79,7 @@ impl Step<'_> {
         if booking == Some(Kind::Served)
             && declared.coverage().is_none()
             && window.start >= declared.created_at
-            && (window.end <= declared.handed_until
-                || window.is_empty()
-                || !self.state.has(Feature::ManualChains))
+            && (window.end <= declared.handed_until || window.is_empty())
         {
             return;
         }
@@ -94,12 +92,11 @@ impl Step<'_> {
         };
         // The rows of a chain can be released out of order. Monday's late success must not hide Tuesday's failure.
         let mut stretches = declared.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-        let is_overtaken = self.state.has(Feature::OrderedSuccesses)
-            && declared.definition.chain.is_some()
+        let is_overtaken = declared.definition.chain.is_some()
             && run.series() == Series::Timing
             && stretches.any(|stretch| stretch.kind == Kind::Failed && stretch.end > window.end);
         let after = if is_overtaken { window.end } else { after };
-        let ends_failures = self.state.has(Feature::GuardedAttempts);
+
         let is_remedy = run.is_remedy() && !window.is_empty();
         let own = Window::new(self.state.own_start(run), window.end);
         let (created_at, is_deleted, now) = (declared.created_at, declared.is_deleted(), self.now);
@@ -129,7 +126,7 @@ impl Step<'_> {
                     coverage.book(created_at, own, kind.dismissed().unwrap_or(kind), now)
                 }
                 // The `:failed` run of 03:00 has widened over the debt of 02:00. The guard has judged both hours.
-                Some(kind) if ending == Ending::Cancelled(Reason::NotNeeded) && ends_failures => {
+                Some(kind) if ending == Ending::Cancelled(Reason::NotNeeded) => {
                     coverage.book(created_at, own, kind, now);
                     coverage.rebook(window, now, |former| {
                         matches!(former, Kind::Missed | Kind::Failed).then_some(kind)
@@ -139,7 +136,7 @@ impl Step<'_> {
                 // The guard has found that the owed time of a remedy needs no run.
                 None => {
                     let Some(excuse) = excuse_by_guard(ending) else { return };
-                    let ends = |kind| kind == Kind::Missed || (kind == Kind::Failed && ends_failures);
+                    let ends = |kind| kind == Kind::Missed || (kind == Kind::Failed);
                     coverage.rebook(window, now, |kind| ends(kind).then_some(excuse));
                 }
             }
@@ -150,9 +147,6 @@ impl Step<'_> {
 
     /// Books the true ending of a run that was UNKNOWN. Without a success, its debt appears now.
     pub(crate) fn book_settled(&mut self, id: RunId) {
-        if !self.state.has(Feature::Coverage) {
-            return;
-        }
         let run = &self.state.runs[&id];
         let Some(ending) = run.state.ending() else { return };
         if ending == Ending::Succeeded {
@@ -181,10 +175,10 @@ impl State {
     fn booking(&self, run: &Run, ending: Ending) -> Option<Kind> {
         let kind = booking_of(run, ending)?;
         // A repair or a newer instant has taken the place of a run that never began, so there is no failure to undo.
-        if ending == Ending::Cancelled(Reason::Replaced) && run.attempt.0 == 0 && self.has(Feature::Repairs) {
+        if ending == Ending::Cancelled(Reason::Replaced) && run.attempt.0 == 0 {
             return Some(Kind::Missed);
         }
-        if !kind.is_excused() || !self.has(Feature::ExcusesByPeople) {
+        if !kind.is_excused() {
             return Some(kind);
         }
         let schedule = &self.slots[&run.schedule].schedule;
@@ -197,11 +191,13 @@ impl State {
 
     /// Reports whether a run was cancelled after it began, and that counts as a failure.
     pub fn has_failed_by_cancel(&self, run: &Run) -> bool {
+        if !self.has(Feature::ExcusesByPeople) {
+            return false;
+        }
         let definition = &self.slots[&run.schedule].schedule.definition;
         let is_in_chain = || definition.chain.is_some() || self.is_named(self.declared(run.schedule));
         run.state.ending() == Some(Ending::Cancelled(Reason::CancelRequested))
             && run.attempt.0 > 0
-            && self.has(Feature::ExcusesByPeople)
             && (definition.liveness.owes == Owes::Each || is_in_chain())
     }
 }

@@ -38,12 +38,15 @@ impl Step<'_> {
     /// Blurred time releases downstream runs, so for an item it ends with the last time that is not excused. `lyon` is
     /// paused all Monday, and is removed and added again at 12:00. The closing of Monday still has no input.
     pub(crate) fn blur_predecessor(&mut self, id: ScheduleId) {
+        if !self.state.has(Feature::KeptItems) {
+            return self.blur_predecessor_until_7(id);
+        }
         let schedule = &self.state.slots[&id].schedule;
         let Some(former) = self.state.deleted_named(&schedule.key).next() else { return };
         let periods = self.state.periods_alone(former.id);
         let Some(first) = periods.spans(Window::ALL).find(|span| span.kind != Kind::Before) else { return };
         let mut end = periods.handed_until().min(schedule.handed_until);
-        if schedule.item().is_some() && self.state.has(Feature::KeptItems) {
+        if schedule.item().is_some() {
             let unexcused = periods.spans(Window::ALL).filter(|span| !span.kind.is_excused());
             let Some(last) = unexcused.map(|span| span.end).max() else { return };
             end = end.min(last);

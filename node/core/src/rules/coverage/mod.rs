@@ -14,8 +14,6 @@ use std::collections::BTreeSet;
 use crate::data::ids::ScheduleId;
 use crate::data::tables::Counts;
 
-pub(crate) use bookings::booking_of;
-
 /// The schedules whose coverage needs attention, and the size of all coverage.
 #[derive(Clone, Default)]
 pub(crate) struct CoverageIndex {

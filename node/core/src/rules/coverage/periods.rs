@@ -18,8 +18,11 @@ impl State {
     /// # Panics
     /// If the schedule does not exist.
     pub fn periods(&self, id: ScheduleId) -> Periods {
+        if !self.has(Feature::AwaitedDebts) {
+            return self.periods_alone(id);
+        }
         let mut periods = self.periods_alone(id);
-        if self.has(Feature::AwaitedDebts) && periods.has_calm_debt() {
+        if periods.has_calm_debt() {
             periods.set_awaited(self.awaited_time(&self.slots[&id].schedule));
         }
         periods
@@ -36,14 +39,12 @@ impl State {
         schedule: &Schedule,
         unknown: impl Iterator<Item = &'a Run>,
     ) -> Periods {
-        let id = schedule.id;
-        let (first, handed_until) = if self.has(Feature::Coverage) {
-            (Coverage::default(), schedule.handed_until)
-        } else {
-            self.first_coverage(schedule)
-        };
-        let coverage = (schedule.coverage().unwrap_or(&first), handed_until);
-        Periods::of(schedule, coverage, self.active_runs(id), unknown)
+        if !self.has(Feature::Coverage) {
+            return self.periods_by_rows(schedule, unknown);
+        }
+        let none = Coverage::default();
+        let coverage = (schedule.coverage().unwrap_or(&none), schedule.handed_until);
+        Periods::of(schedule, coverage, self.active_runs(schedule.id), unknown)
     }
 
     /// The run that succeeded for the instant of a run, if the ledger has it. It may be that run itself.

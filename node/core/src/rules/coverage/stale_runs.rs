@@ -13,7 +13,6 @@ use crate::data::chain::When;
 use crate::data::chores::{Chore, Duty, LateWork};
 use crate::data::coverage::{Coverage, Kind, Window};
 use crate::data::definition::Owes;
-use crate::data::feature::Feature;
 use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Run, RunState, Series};
 use crate::data::schedule::Schedule;
@@ -26,7 +25,7 @@ const READ_MAX: usize = 2048;
 impl Step<'_> {
     /// Has the downstream runs marked that a success has overtaken. It is called before the window is booked.
     pub(super) fn overtake_downstream(&mut self, id: RunId) {
-        if self.state.link_count() == 0 || !self.state.has(Feature::StaleRuns) {
+        if self.state.link_count() == 0 {
             return;
         }
         let run = &self.state.runs[&id];

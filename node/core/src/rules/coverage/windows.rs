@@ -19,26 +19,31 @@ use crate::rules::{State, Step};
 impl Step<'_> {
     /// Decides the windows of the runs of a schedule that have just become ready.
     pub(crate) fn widen_ready(&mut self, schedule: ScheduleId) {
+        if !self.state.has(Feature::GuardedAttempts) {
+            return self.widen_until_7(schedule);
+        }
         let slot = &self.state.slots[&schedule];
         let is_decided = |id: &RunId| self.state.has_decided_window(&self.state.runs[id]);
         let ready = slot.lanes().ready.clone();
         let (decided, undecided): (Vec<_>, Vec<_>) = ready.into_iter().partition(is_decided);
         decided.into_iter().for_each(|id| self.narrow_retry(id));
         for id in undecided {
-            let run = &self.state.runs[&id];
-            // A trigger may have taken in a row that was ready beside it.
-            if !self.state.covers_since_success(run) || !self.state.ready().contains(&id) {
-                continue;
+            if self.state.may_widen(id) {
+                self.hand_out_triggered(schedule);
+                self.widen(id);
             }
-            self.hand_out_triggered(schedule);
-            let run = &self.state.runs[&id];
-            let own = match run.trigger == Trigger::Manual {
-                true => self.state.hand_out(schedule, run.nominal_at),
-                false => run.window_start_at,
-            };
-            let start = self.reach_back(id, own);
-            self.set_window(id, start, own);
         }
+    }
+
+    /// Widens the window of a run back over the time that is not served (WINDOW-1).
+    pub(crate) fn widen(&mut self, id: RunId) {
+        let run = &self.state.runs[&id];
+        let own = match run.trigger == Trigger::Manual {
+            true => self.state.hand_out(run.schedule, run.nominal_at),
+            false => run.window_start_at,
+        };
+        let start = self.reach_back(id, own);
+        self.set_window(id, start, own);
     }
 
     /// Decides the window of a row of a chain that was offered before an older row, which must not merge into it (WINDOW-3).
@@ -67,7 +72,7 @@ impl Step<'_> {
     pub(crate) fn hand_out_triggered(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
         let may_have_trigger = schedule.coverage().is_some() || !self.state.unknown().is_empty();
-        if !may_have_trigger || !self.state.has(Feature::ManualChains) {
+        if !may_have_trigger {
             return;
         }
         let open = schedule.coverage().into_iter().flat_map(|coverage| coverage.own_starts.keys().copied());
@@ -98,10 +103,7 @@ impl Step<'_> {
     /// fails at 03:10. The next one covers only its own hour.
     fn narrow_retry(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
-        if run.attempt.0 == 0
-            || !self.state.covers_since_success(run)
-            || !self.state.has(Feature::GuardedAttempts)
-        {
+        if run.attempt.0 == 0 || !self.state.covers_since_success(run) {
             return;
         }
         let Some(coverage) = self.state.slots[&run.schedule].schedule.coverage() else { return };
@@ -188,6 +190,11 @@ impl State {
         let is_unsent =
             only.kind.is_debt() || matches!(only.kind, Kind::Unknown | Kind::Paused | Kind::Frozen);
         (is_unsent && spans.next().is_none()).then(|| only.window())
+    }
+
+    pub(crate) fn may_widen(&self, id: RunId) -> bool {
+        // A trigger may have taken in a row that was ready beside it.
+        self.covers_since_success(&self.runs[&id]) && self.ready().contains(&id)
     }
 }
 

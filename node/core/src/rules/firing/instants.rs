@@ -11,7 +11,6 @@ use std::time::Duration;
 use crate::data::command::{Fire, FireGroup, FireTally, Freeze, Outcome, ScheduleChange};
 use crate::data::coverage::{Kind, Window};
 use crate::data::definition::{MisfirePolicy, OverlapPolicy};
-use crate::data::feature::Feature;
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, RunState, Trigger};
 use crate::data::schedule::Schedule;
@@ -26,14 +25,25 @@ impl Step<'_> {
     /// Makes the rows of instants that have come.
     #[inline(never)] // tests/bench/counts finds this stage by its name.
     pub(crate) fn fire(&mut self, groups: Vec<FireGroup>) -> Outcome {
+        self.fire_each(groups, |step, nominal_at, fire, tally| {
+            let window = step.fire_one(nominal_at, fire, tally);
+            if step.state.link_count() > 0 {
+                step.fire_followers(fire.schedule, window, tally);
+            }
+        })
+    }
+
+    /// Gives a rule each instant that its schedule still expects.
+    pub(crate) fn fire_each(
+        &mut self,
+        groups: Vec<FireGroup>,
+        rule: impl Fn(&mut Self, UnixMillis, Fire, &mut FireTally),
+    ) -> Outcome {
         let mut tally = FireTally::default();
         for group in groups {
             for fire in group.fires {
                 if group.nominal_at <= self.now && self.state.takes(group.nominal_at, &fire) {
-                    let window = self.fire_one(group.nominal_at, fire, &mut tally);
-                    if self.state.link_count() > 0 {
-                        self.fire_followers(fire.schedule, window, &mut tally);
-                    }
+                    rule(self, group.nominal_at, fire, &mut tally);
                 } else {
                     tally.refused += 1;
                 }
@@ -46,7 +56,7 @@ impl Step<'_> {
     pub(crate) fn fire_one(&mut self, nominal_at: UnixMillis, fire: Fire, tally: &mut FireTally) -> Window {
         self.hand_out_triggered(fire.schedule);
         let follows_gap = self.state.may_follow_retirement(fire.schedule, nominal_at);
-        let window = Window::new(self.move_on(nominal_at, &fire), nominal_at);
+        let window = self.move_on(nominal_at, &fire);
         if self.state.has_groups() && self.leaves_to_items(fire.schedule, nominal_at) {
             self.reconcile(fire.schedule);
             return window;
@@ -56,11 +66,24 @@ impl Step<'_> {
             tally.created += 1;
             return window;
         }
+        self.add_instant(window, &fire, follows_gap, tally);
+        window
+    }
+
+    /// Makes the row of a schedule that runs its instants itself.
+    pub(crate) fn add_instant(
+        &mut self,
+        window: Window,
+        fire: &Fire,
+        follows_gap: bool,
+        tally: &mut FireTally,
+    ) {
+        let nominal_at = window.end;
         let window_start_at = self.after_restore(fire.schedule, window);
         let scheduled_at = nominal_at.plus(fire.spread_for);
         let late = self.is_late(scheduled_at);
         let trigger = if late { Trigger::CatchUp } else { Trigger::Timer };
-        let skipped = self.skips(nominal_at, scheduled_at, &fire);
+        let skipped = self.skips(nominal_at, scheduled_at, fire);
         let state = match skipped {
             Some(reason) => RunState::Ended { ending: Ending::Skipped(reason), at: self.now, lease: None },
             None => RunState::Due { held: late.then_some(Reason::CatchUp), retry: None },
@@ -73,11 +96,11 @@ impl Step<'_> {
         if let Some(reason) = skipped {
             tally.skipped += 1;
             self.state.count_skipped(fire.schedule);
-            if reason == Reason::Paused && self.state.has(Feature::RunCounts) {
+            if reason == Reason::Paused {
                 self.state.count_in_pause(fire.schedule, nominal_at);
             }
             self.book_ending(id);
-            if reason == Reason::Restored && self.state.has(Feature::RestoreOrigin) {
+            if reason == Reason::Restored {
                 // RESTORE-1: the former cluster may have begun it.
                 self.count_begun(fire.schedule);
             }
@@ -88,15 +111,14 @@ impl Step<'_> {
             self.queue(id, tally);
         }
         self.reconcile(fire.schedule);
-        window
     }
 
     pub(crate) fn is_late(&self, scheduled_at: UnixMillis) -> bool {
         self.now.0 - scheduled_at.0 > LATE_AFTER_MS
     }
 
-    /// Moves the watermark to an instant. Gives the start of its window.
-    fn move_on(&mut self, nominal_at: UnixMillis, fire: &Fire) -> UnixMillis {
+    /// Moves the watermark to an instant. Gives its window.
+    pub(crate) fn move_on(&mut self, nominal_at: UnixMillis, fire: &Fire) -> Window {
         self.state.firing.due.remove(nominal_at, fire.schedule);
         if let Some(next) = fire.next_fire_at {
             self.state.firing.due.insert(next, fire.schedule);
@@ -122,7 +144,7 @@ impl Step<'_> {
         if is_last {
             self.tell_of(fire.schedule, ScheduleChange::Changed);
         }
-        start
+        Window::new(start, nominal_at)
     }
 
     /// The start of a window without the time in which a fixed delay may have run in the former cluster (RESTORE-1).
@@ -130,9 +152,7 @@ impl Step<'_> {
         let until =
             self.state.totals.restored_until.filter(|until| window.start < *until && *until < window.end);
         let Some(until) = until else { return window.start };
-        if !self.state.has(Feature::Coverage) {
-            return window.start;
-        }
+
         let timing = &self.state.timed_by(&self.state.slots[&id].schedule).definition.timing;
         let Some(delay) = timing.fixed_delay else { return window.start };
         let schedule = &mut self.state.slot_mut(id).schedule;
@@ -155,14 +175,12 @@ impl Step<'_> {
         if self.state.totals.restored_until.is_some_and(|until| nominal_at <= until) {
             return Some(Reason::Restored);
         }
-        if slot.schedule.is_exhausted() && self.state.has(Feature::RestoreOrigin) {
+        if slot.schedule.is_exhausted() {
             return Some(Reason::MaxRuns);
         }
         // A freeze goes first, so that a resume does not make up for it.
         let is_frozen = fire.freeze == Freeze::Frozen;
-        if slot.schedule.pause.as_ref().is_some_and(|pause| pause.covers(nominal_at))
-            && !(is_frozen && self.state.has(Feature::FreezeReasons))
-        {
+        if slot.schedule.pause.as_ref().is_some_and(|pause| pause.covers(nominal_at)) && !is_frozen {
             return Some(Reason::Paused);
         }
         if is_frozen {
@@ -183,7 +201,7 @@ impl Step<'_> {
         let late = self.is_late(scheduled_at);
         match policies.overlap {
             // The end of the open run decides about an instant that has passed (`skip_overlapped`).
-            OverlapPolicy::Skip if self.state.has(Feature::EndTimes) => {
+            OverlapPolicy::Skip => {
                 let lanes = slot.lanes();
                 // An instant waits for the run of a repair, which would cause new debts otherwise.
                 let is_repairing =
@@ -192,7 +210,7 @@ impl Step<'_> {
                     lanes.open.len() > self.state.count_beside(&lanes.open) + usize::from(is_repairing);
                 (is_running && !late).then_some(Reason::Overlap)
             }
-            OverlapPolicy::Skip if !slot.lanes().open.is_empty() => Some(Reason::Overlap),
+
             OverlapPolicy::BufferAll { waiting_max }
                 if slot.lanes().waiting.len() >= waiting_max as usize
                     && !self.state.coalesces(slot, late) =>
@@ -200,7 +218,6 @@ impl Step<'_> {
                 Some(Reason::BufferFull)
             }
             OverlapPolicy::HoldOne
-            | OverlapPolicy::Skip
             | OverlapPolicy::BufferAll { .. }
             | OverlapPolicy::Allow { .. }
             | OverlapPolicy::CancelRunning => None,

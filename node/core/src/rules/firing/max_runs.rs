@@ -1,7 +1,6 @@
 //! The count of the runs of a timing that have begun. The timing ends with the last one that `max_runs` allows.
 
 use crate::data::command::ScheduleChange;
-use crate::data::feature::Feature;
 use crate::data::ids::ScheduleId;
 use crate::data::run::{Reason, RunEvent};
 use crate::data::schedule::Schedule;
@@ -12,9 +11,6 @@ impl Step<'_> {
     /// Counts a run of the timing that has begun for the first time. The timing ends with the last one that
     /// may.
     pub(crate) fn count_begun(&mut self, schedule: ScheduleId) {
-        if !self.state.has(Feature::RunCounts) {
-            return;
-        }
         self.state.touch(BlockId::of_schedule(schedule));
         let slot = self.state.slot_mut(schedule);
         slot.schedule.counters.begun += 1;

@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 
 use crate::data::definition::WindowPolicy;
-use crate::data::feature::Feature;
 use crate::data::ids::{RunId, UnixMillis};
 use crate::data::run::{Ending, Run, RunEvent, Series, Trigger};
 use crate::rules::{State, Step};
@@ -102,7 +101,7 @@ impl Step<'_> {
         let former = &self.state.runs[&older];
         let (window_start_at, count) = (former.window_start_at, former.merged_count.saturating_add(1));
 
-        let has_no_window = former.window().is_empty() && self.state.has(Feature::Coverage);
+        let has_no_window = former.window().is_empty();
         self.state.pass_own_start_on(older, newer);
         let run = self.state.runs.get_mut(&newer).expect("callers merge rows that exist");
         if !has_no_window {
@@ -110,10 +109,8 @@ impl Step<'_> {
         }
         run.merged_count = run.merged_count.saturating_add(count);
         self.touch_run(newer);
-        if self.state.has(Feature::WaitReasons) {
-            let reason = self.state.why_not_begun(&self.state.runs[&older]);
-            self.hold(older, reason);
-        }
+        let reason = self.state.why_not_begun(&self.state.runs[&older]);
+        self.hold(older, reason);
         self.state.pass_wait_on(older, newer);
         self.state.pass_place_on(older, newer, self.now);
         self.end_waiting(older, &RunEvent::Merge(newer));
@@ -124,6 +121,6 @@ impl State {
     /// Reports whether one run can stand for two rows: no other window lies between theirs (COVER-1).
     pub(crate) fn adjoins(&self, older: RunId, newer: RunId) -> bool {
         let older = self.runs[&older].window();
-        older.end == self.runs[&newer].window_start_at || older.is_empty() || !self.has(Feature::Coverage)
+        older.end == self.runs[&newer].window_start_at || older.is_empty()
     }
 }

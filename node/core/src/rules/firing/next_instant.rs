@@ -30,6 +30,9 @@ impl Step<'_> {
 
     /// Moves the next instant. The instants up to now are done with.
     pub(crate) fn retime(&mut self, id: ScheduleId, next: Option<UnixMillis>) {
+        if !self.state.has(Feature::Coverage) {
+            return self.retime_until_6(id, next);
+        }
         self.move_next(id, next);
         if let Some(retired_at) = self.state.slots[&id].schedule.retired_at() {
             // OWNER-3. A schedule for the 1st is retired on 20 June, and returns as one for the 15th: 15 June is not due.
@@ -41,12 +44,9 @@ impl Step<'_> {
             schedule.watermark = schedule.watermark.max(after);
             return;
         }
-        let has_account = self.state.has(Feature::Coverage);
+
         let schedule = &mut self.state.slot_mut(id).schedule;
         schedule.watermark = schedule.watermark.max(self.now);
-        if !has_account {
-            schedule.handed_until = schedule.watermark;
-        }
     }
 
     /// Moves the next instant. The caller reconciles the schedule, because runs may begin once it is not behind
@@ -119,7 +119,7 @@ impl Step<'_> {
         next: Option<UnixMillis>,
     ) -> Result<Option<UnixMillis>, Rejection> {
         let Some(at) = next.filter(|next| *next <= self.now) else { return Ok(None) };
-        if !self.state.has(Feature::PastInstants) || !Window::ALL.has(at) {
+        if !self.state.takes_past_instant(at) {
             return Err(Rejection::Malformed { why: "next instant is not after now" });
         }
         self.state.has_not_fired(key, at).map(|()| Some(at))
@@ -229,6 +229,10 @@ impl State {
     /// Notes the revision of the calendars that the next instant of a schedule was computed with.
     pub(crate) fn set_timed_with(&mut self, id: ScheduleId, calendars: Revision) {
         self.slot_mut(id).schedule.timed_with = calendars;
+    }
+
+    fn takes_past_instant(&self, at: UnixMillis) -> bool {
+        self.has(Feature::PastInstants) && Window::ALL.has(at)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use crate::data::command::FireTally;
 use crate::data::definition::{MisfirePolicy, OverlapPolicy};
-use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Cancellation, Reason, RunEvent, Series, Trigger, Verdict};
 use crate::data::schedule::BELFRY;
@@ -87,7 +86,7 @@ impl Step<'_> {
         let run = &self.state.runs[&id];
         let slot = &self.state.slots[&run.schedule];
         let skips = slot.schedule.definition.policies.overlap == OverlapPolicy::Skip && !run.rare.beside;
-        if !skips || self.state.is_repair(run) || !self.state.has(Feature::EndTimes) {
+        if !skips || self.state.is_repair(run) {
             return;
         }
         let overlapped = |id: &RunId| {
@@ -111,10 +110,36 @@ impl Step<'_> {
         let lanes = self.state.slots[&schedule].lanes();
         let open: Vec<_> = lanes.open.iter().copied().filter(of_timing).collect();
         drop(lanes);
-        for id in open {
-            let reason = "a newer instant took its place (CANCEL_RUNNING)".into();
-            let verdict = Verdict { actor: BELFRY.into(), reason, at: self.now };
-            self.cancel(id, Cancellation { cause: Reason::Replaced, verdict });
+        open.into_iter().for_each(|id| self.cancel_for_newer(id));
+    }
+
+    pub(crate) fn cancel_for_newer(&mut self, id: RunId) {
+        let reason = "a newer instant took its place (CANCEL_RUNNING)".into();
+        let verdict = Verdict { actor: BELFRY.into(), reason, at: self.now };
+        self.cancel(id, Cancellation { cause: Reason::Replaced, verdict });
+    }
+
+    /// Merges a row that was handed back into a newer one, if the policies say so.
+    pub(crate) fn make_way(&mut self, id: RunId) {
+        let slot = &self.state.slots[&self.state.runs[&id].schedule];
+        let is_chained = slot.schedule.definition.chain.is_some();
+        if is_chained || !slot.lanes().waiting.contains(&id) {
+            return;
+        }
+        // One row waits behind those that run: the newest.
+        let newer = slot.lanes().waiting.range(id.next()..).next().copied();
+        match slot.schedule.definition.policies.overlap {
+            OverlapPolicy::BufferAll { .. } => {}
+            OverlapPolicy::Allow { .. } if newer.is_some_and(|newer| self.state.ready().contains(&newer)) => {
+            }
+            OverlapPolicy::HoldOne
+            | OverlapPolicy::Skip
+            | OverlapPolicy::CancelRunning
+            | OverlapPolicy::Allow { .. } => {
+                if let Some(newer) = newer.filter(|newer| self.state.adjoins(id, *newer)) {
+                    self.merge(id, newer);
+                }
+            }
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::data::run::{Ending, Run, Series, Trigger};
 use crate::data::schedule::{LastRun, Schedule};
 use crate::data::stored::BlockId;
 use crate::rules::State;
-use crate::rules::coverage::booking_of;
+use crate::rules::former::level_7::kind_until_7;
 
 /// One window to book. Served time goes before owed time, and that before excused time.
 pub(crate) struct Entry {
@@ -54,7 +54,7 @@ impl State {
     }
 
     /// The account that follows from the rows of a schedule, and the end of its last window.
-    pub(crate) fn first_coverage(&self, schedule: &Schedule) -> (Coverage, UnixMillis) {
+    pub(super) fn first_coverage(&self, schedule: &Schedule) -> (Coverage, UnixMillis) {
         let (id, created_at, counters) = (schedule.id, schedule.created_at, &schedule.counters);
         let covered_until = schedule.rare().covered_until;
         let is_plain = schedule.generation.0 == 1 && !schedule.is_deleted() && covered_until.is_none();
@@ -149,7 +149,7 @@ impl State {
         let (mut entries, mut former) = (Vec::new(), Window::ALL.start);
         for run in self.rows(schedule.id) {
             let (Some(ending), Some(ended_at)) = (run.state.ending(), run.state.ended_at()) else { continue };
-            let Some(kind) = booking_of(run, ending) else { continue };
+            let Some(kind) = kind_until_7(run, ending) else { continue };
             let mut window = self.former_window(run);
             if !run.is_remedy() && !window.is_empty() {
                 // A run that was widened answers only for the time since the row before it.

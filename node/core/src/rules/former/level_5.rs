@@ -10,11 +10,11 @@ use crate::rules::attempts::{add, ended_by, failed_at};
 
 impl Step<'_> {
     /// Counts the ending of a run as the newest one, and pauses its schedule after too many failures.
-    pub(crate) fn count_ending_by_report(&mut self, id: RunId) {
+    pub(super) fn count_ending_by_report(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
         let RunState::Ended { ending, at, .. } = run.state else { return };
         let schedule = run.schedule;
-        let generation = run.generation;
+
         if let Trigger::Backfill(backfill) = run.trigger {
             self.count_backfilled(backfill, &ending);
         }
@@ -31,14 +31,14 @@ impl Step<'_> {
                 if counts_failures {
                     counters.consecutive_failures = counters.consecutive_failures.saturating_add(1);
                 }
-                self.pause_after(schedule, generation, ending);
+                self.pause_until_6(id, ending);
             }
             Ending::Skipped(_) | Ending::Merged { .. } | Ending::Expired | Ending::Cancelled(_) => {}
         }
     }
 
     /// Counts the true ending of a run that became UNKNOWN at `since`. Every run that ended since then counts as newer.
-    pub(crate) fn recount_by_report(&mut self, id: RunId, since: UnixMillis) {
+    pub(super) fn recount_by_report(&mut self, id: RunId, since: UnixMillis) {
         if !self.state.has(Feature::RunCounts) {
             // Feature level 1 takes no note of the runs that ended in between.
             return self.count_ending_by_report(id);

@@ -53,7 +53,7 @@ impl Step<'_> {
     fn keep_first_judgements(&mut self) {
         for id in self.state.slots.keys().collect::<Vec<_>>() {
             let (state, slot) = (&*self.state, &self.state.slots[&id]);
-            let Some(guard) = state.guard(&slot.schedule) else { continue };
+            let Some(guard) = state.guard_until_7(&slot.schedule) else { continue };
             let mut judgements = Vec::new();
             for run in slot.lanes().not_begun().map(|run| &state.runs[&run]) {
                 if let Decision::Waits(waits) = guard.decide(run) {

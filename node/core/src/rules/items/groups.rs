@@ -64,6 +64,11 @@ impl Step<'_> {
         if !has_items && self.state.items.groups.is_empty() {
             return self.act_alone(action);
         }
+        self.act_among_groups(action, has_items)
+    }
+
+    /// Carries out an action in a cluster in which a schedule has items, or gets them.
+    fn act_among_groups(&mut self, mut action: Action, has_items: bool) -> Result<Outcome, Rejection> {
         if !self.state.has(Feature::Items) {
             return Err(Rejection::Malformed { why: "schedules have no items below feature level 7" });
         }
@@ -334,10 +339,9 @@ impl Step<'_> {
         self.forget_departed(id);
         let schedule = &self.state.slots[&id].schedule;
         // An empty list is meant to run nothing. An empty roster lacks its executors.
-        let may_be_empty = self.state.has(Feature::Owners) && !schedule.definition.has_roster();
-        if !schedule.is_group()
-            || (!may_be_empty && self.state.listed_items_of(&schedule.key).next().is_none())
-        {
+        let lacks_executors =
+            schedule.definition.has_roster() && self.state.listed_items_of(&schedule.key).next().is_none();
+        if !schedule.is_group() || lacks_executors {
             return false;
         }
         if schedule.coverage().is_some() {

@@ -143,11 +143,14 @@ impl State {
     ///
     /// Under `Owes::Latest` a host is not: it alone could do its work, and its next run after a return does.
     pub fn outlasts_removal(&self, item: &Schedule) -> bool {
+        if !self.has(Feature::KeptItems) {
+            return false;
+        }
         if self.retires_on_removal(item) {
             return true;
         }
         let may_stay = !item.definition.has_roster() || item.definition.liveness.owes == Owes::Each;
-        self.has(Feature::KeptItems) && may_stay && self.has_unfinished_periods(item.id)
+        may_stay && self.has_unfinished_periods(item.id)
     }
 
     fn retires_on_removal(&self, item: &Schedule) -> bool {

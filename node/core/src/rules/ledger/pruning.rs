@@ -2,39 +2,50 @@
 
 use crate::data::answer::Subject;
 use crate::data::command::{Outcome, Prune};
-use crate::data::feature::Feature;
 use crate::data::ids::RunId;
 use crate::data::run::Run;
+use crate::data::schedule::Schedule;
 use crate::data::stored::BlockId;
 use crate::data::tables::identity_of;
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Prunes. The time of an UNKNOWN run changes its state when the row goes.
+    /// Drops the records that [`crate::retention::select`] chose, as far as they may still go.
     pub(crate) fn prune(&mut self, prune: Prune) -> Outcome {
-        for id in &prune.runs {
-            // A removed item goes with its last row, and guards have counted its work.
-            let is_of_removed = |run: &Run| {
-                self.state.has(Feature::KeptItems) && self.state.slots[&run.schedule].schedule.is_deleted()
-            };
-            if self.state.link_count() > 0
-                && (self.state.ledger.unknown.contains(id) || self.state.run(*id).is_some_and(is_of_removed))
+        // The time of an UNKNOWN run changes its state when the row goes. A removed item goes with its last row, and
+        // guards have counted its work.
+        self.wake_before_pruning(&prune.runs, |run, schedule| {
+            run.state.is_unknown() || schedule.is_deleted()
+        });
+        prune.retired.iter().for_each(|id| self.delete_retired(*id));
+        self.state.drop_records(prune, State::drop_row)
+    }
+
+    /// Wakes the dependents of the schedules whose guards may decide otherwise without some rows.
+    pub(crate) fn wake_before_pruning(&mut self, runs: &[RunId], matters: impl Fn(&Run, &Schedule) -> bool) {
+        if self.state.link_count() == 0 {
+            return;
+        }
+        for id in runs {
+            if let Some(run) = self.state.run(*id)
+                && matters(run, &self.state.slots[&run.schedule].schedule)
             {
-                self.wake_dependents(self.state.runs[id].schedule);
+                self.wake_dependents(run.schedule);
             }
         }
-        prune.retired.iter().for_each(|id| self.delete_retired(*id));
-        self.state.prune(prune)
     }
 }
 
 impl State {
-    /// Drops the records that [`crate::retention::select`] chose, as far as they may still go.
-    pub(crate) fn prune(&mut self, prune: Prune) -> Outcome {
+    pub(crate) fn drop_records(
+        &mut self,
+        prune: Prune,
+        drop_row: impl Fn(&mut State, RunId) -> bool,
+    ) -> Outcome {
         let mut pruned = 0;
         for id in prune.runs {
-            pruned += u32::from(self.drop_row(id));
+            pruned += u32::from(drop_row(self, id));
         }
         for id in prune.reports {
             pruned += u32::from(self.drop_report(id));
@@ -45,35 +56,41 @@ impl State {
         for sequence in prune.answers {
             pruned += u32::from(self.drop_answer(sequence));
         }
-        let mut changes: Vec<_> =
-            self.noted().all().range(..prune.changes_before).map(|(sequence, _)| sequence).collect();
-        if self.has(Feature::AuditBudgets) {
-            changes.extend(prune.changes);
-            for sequence in prune.formers {
-                pruned += u32::from(self.drop_former_definition(sequence));
-            }
+        for sequence in prune.formers {
+            pruned += u32::from(self.drop_former_definition(sequence));
         }
-        for sequence in changes {
+        let oldest = self.noted().all().range(..prune.changes_before).map(|(sequence, _)| sequence);
+        for sequence in oldest.chain(prune.changes).collect::<Vec<_>>() {
             pruned += u32::from(self.take_change(sequence).is_some());
         }
         Outcome::Pruned(pruned)
     }
 
     /// Drops the row of a run that has ended. The last row of a deleted schedule takes the schedule with it.
-    fn drop_row(&mut self, id: RunId) -> bool {
-        let ended = self.runs.get(&id).is_some_and(|run| run.state.ended_at().is_some());
-        let has_account = self.has(Feature::Coverage);
-        if !ended || self.is_answer(Subject::Run(id)) || (has_account && self.awaits_verdict(&self.runs[&id]))
-        {
+    pub(crate) fn drop_row(&mut self, id: RunId) -> bool {
+        if self.run(id).is_some_and(|run| self.awaits_verdict(run)) {
             return false;
+        }
+        let Some(run) = self.take_row(id) else { return false };
+        if run.state.is_unknown() {
+            self.blur_unknown(&run);
+        }
+        self.forget_deleted(run.schedule);
+        true
+    }
+
+    /// Takes a row out of the ledger, unless its run is not over or an answer needs it.
+    pub(crate) fn take_row(&mut self, id: RunId) -> Option<Run> {
+        if self.run(id)?.state.ended_at().is_none() || self.is_answer(Subject::Run(id)) {
+            return None;
         }
         self.drop_report(id);
         let run = self.runs.remove(&id).expect("it was just found");
         self.ledger.census.take_away(&run.state);
         self.usage.row(Sign::Minus, &run, &self.slots);
-        self.ledger.unknown.remove(&id);
-        if run.state.is_unknown() && self.ledger.unknown_of.remove(&(run.schedule, id)) && has_account {
-            self.blur_unknown(&run);
+        if run.state.is_unknown() {
+            self.ledger.unknown.remove(&id);
+            self.ledger.unknown_of.remove(&(run.schedule, id));
         }
         self.touch(BlockId::of_run(id));
         if self.ledger.by_identity.get(run.schedule, identity_of(&run)) == Some(id) {
@@ -81,10 +98,6 @@ impl State {
         }
         self.ledger.rows_by_namespace.take_away(&self.slots[&run.schedule].schedule.key.namespace, 1);
         self.slot_mut(run.schedule).rows -= 1;
-        if !has_account {
-            self.note_pruned(&run);
-        }
-        self.forget_deleted(run.schedule);
-        true
+        Some(run)
     }
 }

@@ -11,7 +11,7 @@ use crate::rules::{State, Step};
 
 impl Step<'_> {
     /// Refuses a token that its account cannot have. Removes those of the account that are of no use any more.
-    pub(super) fn make_room_for(&mut self, token: &Token) -> Result<(), Rejection> {
+    pub(crate) fn make_room_for(&mut self, token: &Token) -> Result<(), Rejection> {
         let (account, own) = (&token.account, ObjectName::Token(token.account.clone(), token.hash));
         let owner = ObjectName::Account(account.clone());
         if self.state.object(&owner).is_none() {

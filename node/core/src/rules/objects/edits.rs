@@ -1,7 +1,6 @@
 //! Objects are declared, replaced and deleted.
 
 use crate::data::command::{Effect, Outcome, Rejection};
-use crate::data::feature::Feature;
 use crate::data::ids::Revision;
 use crate::data::object::{Closed, Declared, Object, ObjectKind, ObjectName};
 use crate::data::stored::{BlockId, RestoreError};
@@ -16,8 +15,7 @@ impl Step<'_> {
         expected: Option<Revision>,
     ) -> Result<Outcome, Rejection> {
         let name = declared.name();
-        let current = self.state.catalog.object_ids.get(&name).copied();
-        let found = current.and_then(|id| self.state.objects.get(&id));
+        let found = self.state.object(&name);
         let (declared, expected) = match declared {
             Declared::Channel(given) => (
                 Declared::Channel(self.state.channel_after_put(&given)?),
@@ -28,13 +26,23 @@ impl Step<'_> {
         check_revision(&name, found, expected)?;
         if let Declared::Token(token) = &declared {
             match token.session.as_deref() {
-                Some(session) if self.state.has(Feature::Sessions) => {
-                    self.make_room_for_session(token, session)?
-                }
-                Some(_) | None => self.make_room_for(token)?,
+                Some(session) => self.make_room_for_session(token, session)?,
+                None => self.make_room_for(token)?,
             }
         }
-        let found = current.and_then(|id| self.state.objects.get(&id));
+        let closed = self.closed_after(&declared);
+        self.replace_object(declared, closed)
+    }
+
+    /// Stores an object that has passed the checks of its kind.
+    pub(crate) fn replace_object(
+        &mut self,
+        declared: Declared,
+        closed: Option<Closed>,
+    ) -> Result<Outcome, Rejection> {
+        let name = declared.name();
+        let current = self.state.catalog.object_ids.get(&name).copied();
+        let found = self.state.object(&name);
         let kind = ObjectKind::from(declared);
         if let Some(found) = found
             && found.kind == kind
@@ -48,13 +56,6 @@ impl Step<'_> {
                 self.caught_up(*user)?;
             }
         }
-        let reasons = found.map(|found| (self.state.closed_by(&found.kind), self.state.closed_by(&kind)));
-        let closed = match reasons {
-            Some((Some(reason), None)) if self.state.has(Feature::WaitReasons) => {
-                Some(Closed { reason, until: self.now })
-            }
-            _ => found.and_then(|found| found.closed),
-        };
         let id = current.unwrap_or_else(|| self.state.next_object_id());
         let object = Object { id, revision: self.revision(), updated_at: self.now, closed, kind };
         self.state.touch(BlockId::of_object(id));
@@ -174,7 +175,7 @@ impl State {
     }
 }
 
-fn check_revision(
+pub(crate) fn check_revision(
     name: &ObjectName,
     found: Option<&Object>,
     expected: Option<Revision>,

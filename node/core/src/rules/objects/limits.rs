@@ -2,7 +2,7 @@
 
 use crate::data::feature::Feature;
 use crate::data::ids::{Generation, ObjectId, ScheduleId};
-use crate::data::object::{Closed, Namespace, Object, ObjectKind, ObjectName, Pool};
+use crate::data::object::{Closed, Declared, Namespace, Object, ObjectKind, ObjectName, Pool};
 use crate::data::run::{Ending, Reason, Run, Series};
 use crate::data::stored::BlockId;
 use crate::rules::{State, Step};
@@ -11,7 +11,7 @@ impl Step<'_> {
     /// Notes that a pool or a namespace was full until now. Called when a run ends, while that run still
     /// counts.
     pub(crate) fn note_full(&mut self, schedule: ScheduleId, generation: Generation) {
-        if self.state.catalog.object_ids.is_empty() || !self.state.has(Feature::WaitReasons) {
+        if !self.state.has(Feature::WaitReasons) || self.state.catalog.object_ids.is_empty() {
             return;
         }
         let schedule = &self.state.slots[&schedule].schedule;
@@ -26,6 +26,17 @@ impl Step<'_> {
         self.state.touch(BlockId::of_object(id));
         let object = self.state.objects.get_mut(&id).expect("every name has its object");
         object.closed = Some(Closed { reason, until: self.now });
+    }
+
+    /// The last time in which a pool or a namespace took no runs, once it is declared like this.
+    pub(crate) fn closed_after(&self, declared: &Declared) -> Option<Closed> {
+        let found = self.state.object(&declared.name())?;
+        match self.state.closed_by(&found.kind) {
+            Some(reason) if self.state.closed_by(&declared.clone().into()).is_none() => {
+                Some(Closed { reason, until: self.now })
+            }
+            Some(_) | None => found.closed,
+        }
     }
 }
 
@@ -44,7 +55,7 @@ impl State {
     }
 
     /// The reason why an object that is declared like this takes no more runs, if it does not.
-    pub(super) fn closed_by(&self, kind: &ObjectKind) -> Option<Reason> {
+    fn closed_by(&self, kind: &ObjectKind) -> Option<Reason> {
         match kind {
             ObjectKind::Pool(Pool { paused: Some(_), .. }) => Some(Reason::PoolPaused),
             ObjectKind::Pool(Pool { name, slots, .. }) => {
@@ -85,8 +96,11 @@ impl State {
     /// Reports whether the instant after that of a waiting run was frozen. The state knows of a freeze by such rows
     /// alone.
     fn waited_in_freeze(&self, run: &Run) -> bool {
+        if !self.has(Feature::FreezeReasons) {
+            return false;
+        }
         let can_freeze = self.slots[&run.schedule].schedule.definition.timing.can_freeze;
-        if !can_freeze || !self.has(Feature::FreezeReasons) || run.series() != Series::Timing {
+        if !can_freeze || run.series() != Series::Timing {
             return false;
         }
         let next =

@@ -15,6 +15,8 @@ use crate::data::account::TokenHash;
 use crate::data::ids::{ObjectId, ScheduleId, ScheduleKey};
 use crate::data::tables::ObjectNames;
 
+pub(crate) use edits::check_revision;
+
 /// The objects that have names.
 #[derive(Clone, Default)]
 pub(crate) struct Catalog {

@@ -8,14 +8,16 @@ use crate::data::backfill::{
 };
 use crate::data::command::{Outcome, Rejection};
 use crate::data::coverage::{Kind, Window};
+use crate::data::definition::Timing;
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::object::{Object, ObjectKind};
 use crate::data::params::have_defaults;
 use crate::data::repair::Windows;
 use crate::data::run::{Ending, Rare, Reason, Run, RunEvent, Trigger, Verdict};
-use crate::data::schedule::BELFRY;
+use crate::data::schedule::{BELFRY, Schedule};
 use crate::data::stored::BlockId;
+use crate::rules::former::pruned_from;
 use crate::rules::schedules::NAMESAKES_MAX;
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
@@ -29,31 +31,43 @@ impl Step<'_> {
         key: ScheduleKey,
         request: BackfillRequest,
     ) -> Result<Outcome, Rejection> {
-        let schedule = self.state.find(&key)?;
+        let schedule = self.may_backfill(&key, &request)?;
+        Ok(self.add_backfill(schedule, request))
+    }
+
+    /// Refuses a backfill that a schedule cannot take now. Gives that schedule.
+    pub(crate) fn may_backfill(
+        &self,
+        key: &ScheduleKey,
+        request: &BackfillRequest,
+    ) -> Result<ScheduleId, Rejection> {
+        let schedule = self.state.find(key)?;
         if request.from_at >= request.until_at || request.until_at > self.now.next() {
             return Err(Rejection::Malformed {
                 why: "the range of a backfill ends before it begins, or after now",
             });
         }
         self.state.backfill_possible(schedule, request.mode, request.from_at, request.until_at)?;
-        Ok(self.add_backfill(schedule, request))
+        Ok(schedule)
     }
 
     pub(crate) fn add_backfill(&mut self, schedule: ScheduleId, request: BackfillRequest) -> Outcome {
-        let id = self.insert_backfill(schedule, request, None);
-        Outcome::Object(Box::new(self.state.objects[&ObjectId(id.0)].clone()))
+        let timing = self.state.timed_by(&self.state.slots[&schedule].schedule).definition.timing.clone();
+        let id = self.insert_backfill(schedule, request, Some(timing), None);
+        self.state.backfill_outcome(id)
     }
 
-    pub(super) fn insert_backfill(
+    pub(crate) fn insert_backfill(
         &mut self,
         schedule: ScheduleId,
         request: BackfillRequest,
+        timing: Option<Timing>,
         repair: Option<Windows>,
     ) -> BackfillId {
         self.state.forget_old_backfills(schedule);
         let id = self.state.next_object_id();
         self.wake_dependents(schedule);
-        let timing = &self.state.timed_by(&self.state.slots[&schedule].schedule).definition.timing;
+
         let backfill = Backfill {
             id: BackfillId(id.0),
             schedule,
@@ -61,7 +75,7 @@ impl Step<'_> {
             until_at: request.until_at,
             mode: request.mode,
             scope: request.scope,
-            timing: (self.state.has(Feature::Coverage) && repair.is_none()).then(|| timing.clone()),
+            timing,
             repair,
             created: Verdict { actor: request.actor, reason: request.reason, at: self.now },
             expected: request.expected,
@@ -90,15 +104,22 @@ impl Step<'_> {
         instants: &[UnixMillis],
         last: LastInstants,
     ) -> Outcome {
-        if !self.state.remedies.advancing.contains(&id) {
+        if !self.state.is_advancing(id) {
             return Outcome::Advanced(0);
         }
-        if !self.state.has(Feature::Coverage) {
-            return self.advance_by_rows(id, previous, instants, last);
-        }
-        let schedule = self.state.backfill(id).expect("a backfill that advances exists").schedule;
-        self.hand_out_triggered(schedule);
-        let backfill = self.state.backfill(id).expect("it was just found");
+        self.hand_out_triggered(self.state.backfill(id).expect("a backfill that advances exists").schedule);
+        self.advance_by_coverage(id, previous, instants, last)
+    }
+
+    pub(crate) fn advance_by_coverage(
+        &mut self,
+        id: BackfillId,
+        previous: Option<UnixMillis>,
+        instants: &[UnixMillis],
+        last: LastInstants,
+    ) -> Outcome {
+        let backfill = self.state.backfill(id).expect("a backfill that advances exists");
+        let schedule = backfill.schedule;
         let (instants, last) =
             if backfill.scope.owed_only { (&[][..], LastInstants::Yes) } else { (instants, last) };
         let mut ahead = Window::of_range(backfill.cursor.next(), backfill.until_at);
@@ -185,8 +206,7 @@ impl Step<'_> {
             }
             self.reconcile(schedule);
         }
-        let object = self.state.objects[&ObjectId(id.0)].clone();
-        Ok(Outcome::Object(Box::new(object)))
+        Ok(self.state.backfill_outcome(id))
     }
 
     /// Counts the ending of a row with its backfill, which may go on now.
@@ -252,19 +272,27 @@ impl State {
         have_defaults(&declared.key, &declared.definition)?;
         let unknown_until = match mode {
             BackfillMode::Reprocess => None,
-            BackfillMode::Missing if !self.has(Feature::Coverage) => {
-                declared.rare().pruned_until.filter(|until| from_at <= *until)
-            }
-            BackfillMode::Missing => {
-                let blurred = self.periods_alone(schedule).parts(Window::ALL, Kind::is_blurred);
-                let range = Window::of_range(from_at, until_at);
-                blurred.iter().rfind(|part| !part.within(range).is_empty()).map(|part| part.end)
-            }
+            BackfillMode::Missing => self.blurred_until(declared, from_at, until_at),
         };
         match unknown_until {
             Some(until) => Err(Rejection::LedgerTooShort { key: declared.key.clone(), pruned_until: until }),
             None => Ok(()),
         }
+    }
+
+    /// The end of the newest time that may have been served, if a range has some of it.
+    fn blurred_until(
+        &self,
+        schedule: &Schedule,
+        from_at: UnixMillis,
+        until_at: UnixMillis,
+    ) -> Option<UnixMillis> {
+        if !self.has(Feature::Coverage) {
+            return pruned_from(schedule, from_at);
+        }
+        let blurred = self.periods_alone(schedule.id).parts(Window::ALL, Kind::is_blurred);
+        let range = Window::of_range(from_at, until_at);
+        blurred.iter().rfind(|part| !part.within(range).is_empty()).map(|part| part.end)
     }
 
     pub(crate) fn no_backfill_is_open(&self, schedule: ScheduleId) -> Result<(), Rejection> {
@@ -299,12 +327,7 @@ impl State {
         let mut timed = timed.filter(|window| ahead.has(window.end) && !window.is_empty() && is_free(window));
         if backfill.mode == BackfillMode::Reprocess {
             let mut held = periods.parts(Window::ALL, |kind| kind == Kind::Open);
-            let key = &self.slots[&backfill.schedule].schedule.key;
-            if key.item().is_some() && self.has(Feature::KeptItems) {
-                // `lyon` is removed at 18:10 and returns at 19:10, while its former run of 18:00 is still under way.
-                let former = self.deleted_named(key).take(NAMESAKES_MAX);
-                held.extend(former.flat_map(|item| self.active_runs(item.id)).map(Run::window));
-            }
+            held.extend(self.held_by_former_items(&schedule.key));
             return timed.find(|window| held.iter().all(|part| part.within(*window).is_empty()));
         }
         let unserved = periods.ending_in(ahead).find(|span| backfill.scope.takes(span.kind));
@@ -325,6 +348,25 @@ impl State {
         });
         let unserved = unserved.and_then(|span| span.periods().next());
         unserved.into_iter().chain(untouched).chain(rests).min_by_key(|window| window.end)
+    }
+
+    /// The windows that deleted items of a name are still running.
+    ///
+    /// `lyon` is removed at 18:10 and returns at 19:10, while its former run of 18:00 is still under way.
+    fn held_by_former_items(&self, key: &ScheduleKey) -> Vec<Window> {
+        if !self.has(Feature::KeptItems) || key.item().is_none() {
+            return Vec::new();
+        }
+        let former = self.deleted_named(key).take(NAMESAKES_MAX);
+        former.flat_map(|item| self.active_runs(item.id)).map(Run::window).collect()
+    }
+
+    pub(crate) fn is_advancing(&self, id: BackfillId) -> bool {
+        self.remedies.advancing.contains(&id)
+    }
+
+    pub(crate) fn backfill_outcome(&self, id: BackfillId) -> Outcome {
+        Outcome::Object(Box::new(self.objects[&ObjectId(id.0)].clone()))
     }
 
     /// Reports whether a run was made by a backfill that is over.

@@ -7,7 +7,6 @@ use crate::data::chain::When;
 use crate::data::chores::Duty;
 use crate::data::command::{Outcome, Rejection};
 use crate::data::coverage::{Kind, Periods, Window};
-use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
 use crate::data::repair::{Mode, Plan, Target, WINDOWS_MAX, Windows, joined, touches};
@@ -200,7 +199,7 @@ impl Step<'_> {
                 actor: asked.actor.clone(),
                 reason: asked.reason.clone(),
             };
-            self.insert_backfill(schedule, request, Some(Windows::default()))
+            self.insert_backfill(schedule, request, None, Some(Windows::default()))
         });
         let former = self.state.backfill(id).and_then(|it| it.repair.clone()).unwrap_or_default();
         windows.owed.extend(former.owed);
@@ -331,9 +330,6 @@ fn is_stale(schedule: &Schedule, periods: &Periods, window: Window) -> bool {
 impl State {
     /// Refuses a plan that reaches outside its namespace, or whose definitions have changed. Gives its first schedule.
     fn check_plan(&self, namespace: &str, plan: &Plan) -> Result<ScheduleId, Rejection> {
-        if !self.has(Feature::Repairs) {
-            return Err(Rejection::Malformed { why: "repairs need feature level 8" });
-        }
         let own = |id: ScheduleId| self.schedule(id).filter(|it| it.key.namespace == namespace);
         let gone = || Rejection::PlanChanged { key: None };
         let mut first = None;

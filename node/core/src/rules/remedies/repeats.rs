@@ -69,6 +69,15 @@ impl Step<'_> {
 impl State {
     /// The rows that repeat a run (REPEAT-2). An error if the run cannot be repeated.
     pub fn repeats_of(&self, id: RunId, unless_served: bool, asked: &Verdict) -> Result<Repeats, Rejection> {
+        if !self.has(Feature::GuardedAttempts) {
+            return self.repeats_until_7(id, unless_served, asked);
+        }
+        let (run, definition) = self.repeatable(id)?;
+        self.repeats_for(run, definition, self.left_of(run, unless_served)?, asked, unless_served)
+    }
+
+    /// A run that may be repeated, with its definition.
+    pub(crate) fn repeatable(&self, id: RunId) -> Result<(&Run, Arc<Definition>), Rejection> {
         let run = self.runs.get(&id).ok_or(Rejection::RunNotFound { run: id })?;
         let schedule = &self.slots[&run.schedule].schedule;
         let key = || schedule.key.clone();
@@ -87,15 +96,26 @@ impl State {
                     current: schedule.generation,
                 }
             })?;
-        let mut earlier = if self.has(Feature::Coverage) || unless_served {
-            self.left_of(run, unless_served)?
-        } else {
-            Vec::new()
-        };
-        self.has_room_for(schedule, earlier.len())?;
-        let window = earlier.pop().unwrap_or(run.window());
-        let is_guarded = unless_served && self.has(Feature::GuardedAttempts);
-        Ok(Repeats { last: repeat(schedule, Some(run), window, asked, is_guarded), earlier, definition })
+        Ok((run, definition))
+    }
+
+    /// The rows that repeat some parts of a run's window. No part stands for the whole window.
+    pub(crate) fn repeats_for(
+        &self,
+        run: &Run,
+        definition: Arc<Definition>,
+        mut parts: Vec<Window>,
+        asked: &Verdict,
+        is_guarded: bool,
+    ) -> Result<Repeats, Rejection> {
+        let schedule = &self.slots[&run.schedule].schedule;
+        self.has_room_for(schedule, parts.len())?;
+        let window = parts.pop().unwrap_or(run.window());
+        Ok(Repeats {
+            last: repeat(schedule, Some(run), window, asked, is_guarded),
+            earlier: parts,
+            definition,
+        })
     }
 
     /// The row that makes up for an owed period. It has the definition of the run that left the debt, while that is known.
@@ -105,6 +125,7 @@ impl State {
         nominal_at: UnixMillis,
         asked: &Verdict,
     ) -> Result<Repeats, Rejection> {
+        let is_guarded = self.has(Feature::GuardedAttempts);
         let schedule = &self.slots[&self.find(key)?].schedule;
         self.runs_itself(schedule.id)?;
         let periods = self.periods_alone(schedule.id);
@@ -115,7 +136,7 @@ impl State {
         self.has_room_for(schedule, 1)?;
         let run = self.debtor(schedule.id, nominal_at);
         let then = run.and_then(|run| self.definition_then(schedule.id, run.generation, run.created_at));
-        let mut last = repeat(schedule, run, window, asked, self.has(Feature::GuardedAttempts));
+        let mut last = repeat(schedule, run, window, asked, is_guarded);
         let definition = then.unwrap_or_else(|| {
             last.generation = schedule.generation;
             schedule.definition.clone()
@@ -133,7 +154,7 @@ impl State {
     }
 
     /// The parts of a run's window whose work is left. None stands for the whole window.
-    fn left_of(&self, run: &Run, unless_served: bool) -> Result<Vec<Window>, Rejection> {
+    pub(crate) fn left_of(&self, run: &Run, unless_served: bool) -> Result<Vec<Window>, Rejection> {
         let is_left = |kind: Kind| {
             kind.is_owed() || kind.is_excused() || (kind == Kind::Unknown && run.state.is_unknown())
         };

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use crate::data::answer::{Answer, Subject};
 use crate::data::change::Note;
 use crate::data::command::{Action, Outcome, Rejection, RequestKey};
-use crate::data::feature::Feature;
 use crate::data::ids::DrawnId;
 use crate::data::stored::{BlockId, RestoreError};
 use crate::data::tables::{AnswerList, Answers};
@@ -36,11 +35,7 @@ impl Step<'_> {
             Some(_) => (self.state.definition_before(&action), self.state.object_before(&action)),
             None => (None, None),
         };
-        let words = if note.is_some() && self.state.has(Feature::AuditDetails) {
-            words_of(&action)
-        } else {
-            Default::default()
-        };
+        let words = if note.is_some() { words_of(&action) } else { Default::default() };
         let members = self.state.members_before(&action);
         let outcome = self.act(action)?;
         if let Some(note) = note {

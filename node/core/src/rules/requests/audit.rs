@@ -49,20 +49,35 @@ impl Step<'_> {
             Outcome::Run(run) => self.changes.runs.contains(&run.id),
             _other => true,
         };
-        if !has_changed || !self.state.has(Feature::Audit) {
+        if !has_changed {
             return;
         }
-        let note = if self.state.has(Feature::Sessions) {
-            note
-        } else {
-            Note { subject: ArcStr::new(), person: ArcStr::new(), ..note }
-        };
         let request = request.map(|request| request.id.clone());
         let after = match outcome {
             Outcome::Object(object) => self.state.for_the_audit(self.state.objects.get(&object.id)),
             _other => None,
         };
-        let change = Change { at: self.now, revision, request, note, actor, reason, former, before, after };
+        self.keep_change(Change {
+            at: self.now,
+            revision,
+            request,
+            note,
+            actor,
+            reason,
+            former,
+            before,
+            after,
+        });
+    }
+
+    fn keep_change(&mut self, change: Change) {
+        if !self.state.has(Feature::AuditDetails) {
+            return self.keep_change_until_6(change);
+        }
+        self.append_change(change);
+    }
+
+    pub(crate) fn append_change(&mut self, change: Change) {
         let sequence = self.state.totals.next_change;
         self.state.totals_mut().next_change += 1;
         self.state.touch(BlockId::of_change(sequence));
@@ -127,9 +142,6 @@ impl State {
 
     /// A copy of an object that gives rights.
     fn for_the_audit(&self, object: Option<&Object>) -> Option<Box<Object>> {
-        if !self.has(Feature::AuditDetails) {
-            return None;
-        }
         let object = object?;
         match object.kind {
             ObjectKind::Account(_) | ObjectKind::Token(_) | ObjectKind::Namespace(_) => {

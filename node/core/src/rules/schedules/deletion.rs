@@ -45,16 +45,15 @@ impl Step<'_> {
     ///
     /// They can ask for more rows a second than a cluster makes, and then never catch up. A deletion is the way out.
     fn is_behind_in_pause(&self, id: ScheduleId) -> bool {
+        if !self.state.has(Feature::DeletionWhileBehind) {
+            return false;
+        }
         let schedule = &self.state.slots[&id].schedule;
         let fans_out = schedule.definition.each.is_some() || schedule.definition.leader().is_some();
         let (Some(pause), Some(next)) = (&schedule.pause, self.state.next_instant(schedule)) else {
             return false;
         };
-        self.state.has(Feature::DeletionWhileBehind)
-            && fans_out
-            && pause.covers(next)
-            && pause.holds(self.now)
-            && self.now.since(next) >= FAR_BEHIND
+        fans_out && pause.covers(next) && pause.holds(self.now) && self.now.since(next) >= FAR_BEHIND
     }
 
     /// Deletes a schedule. Runs that wait become CANCELLED, and runs that are running end as they end.
@@ -111,8 +110,11 @@ impl State {
 
     /// Reports whether a schedule that deletes itself may go. It stays while it needs a person.
     pub(crate) fn is_done(&self, id: ScheduleId) -> bool {
+        if !self.has(Feature::Coverage) {
+            return self.is_done_until_6(id);
+        }
         let schedule = &self.slots[&id].schedule;
-        if self.has(Feature::Coverage) && self.unknown_runs(id).next().is_some() {
+        if self.unknown_runs(id).next().is_some() {
             return false;
         }
         if schedule.coverage().is_none() {
@@ -130,12 +132,10 @@ impl State {
     /// Reports whether a schedule that deletes itself has had its run. It stays if its only run was skipped or came
     /// too late, as that can still be triggered, and while it is paused, as a resume may make up for skipped
     /// instants.
-    fn has_had_its_run(&self, id: ScheduleId) -> bool {
+    pub(crate) fn has_had_its_run(&self, id: ScheduleId) -> bool {
         let schedule = &self.slots[&id].schedule;
         let counters = &schedule.counters;
-        if !self.has(Feature::SelfDeletionAfterRun) {
-            return counters.ended() > 0;
-        }
+
         let has_begun = counters.succeeded > 0 || counters.unsuccessful > 0;
         let is_cancelled = |run: &Run| matches!(run.state.ending(), Some(Ending::Cancelled(_)));
         let last = || self.rows_before(id, (UnixMillis(i64::MAX), Series::LAST)).next();

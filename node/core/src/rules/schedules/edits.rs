@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use crate::data::command::{Outcome, Rejection, Retime, ScheduleChange};
 use crate::data::definition::{Definition, WindowPolicy};
-use crate::data::feature::Feature;
 use crate::data::ids::{DrawnId, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::params::have_defaults;
 use crate::data::schedule::{Pause, Schedule};
@@ -56,9 +55,7 @@ impl Step<'_> {
         if let Some(at) = passed {
             self.state.go_back_before(id, at);
         }
-        if self.state.has(Feature::Coverage) {
-            self.blur_predecessor(id);
-        }
+        self.blur_predecessor(id);
         Ok(self.state.schedule_outcome(id))
     }
 

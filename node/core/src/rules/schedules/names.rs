@@ -36,8 +36,7 @@ impl State {
         if self.id_named(key).is_some() {
             return Err(Rejection::ScheduleExists { key: key.clone() });
         }
-        if self.has(Feature::KeptItems) && key.item().is_some() {
-            // Its group has checked the limit. The item that it replaces may be kept for a while.
+        if self.is_counted_by_group(key) {
             return Ok(());
         }
         let max = self.namespace(&key.namespace).and_then(|namespace| namespace.schedules_max);
@@ -45,6 +44,11 @@ impl State {
             Some(max) => Err(Rejection::TooManySchedules { namespace: key.namespace.clone(), max }),
             None => Ok(()),
         }
+    }
+
+    /// Reports whether the group of a new item has checked the limit. The item that it replaces may be kept for a while.
+    fn is_counted_by_group(&self, key: &ScheduleKey) -> bool {
+        self.has(Feature::KeptItems) && key.item().is_some()
     }
 
     /// Refuses an instant that the schedule of a name has had, or a deleted one that is still kept.

@@ -66,11 +66,7 @@ impl Step<'_> {
             }
             return Ok(self.state.schedule_outcome(id));
         }
-        if self.state.has(Feature::Coverage) {
-            self.resume(id, &pause, missed, actor)?;
-        } else {
-            self.resume_by_rows(id, &pause, missed, actor)?;
-        }
+        self.resume(id, &pause, missed, actor)?;
         self.schedule_mut(id);
         self.reconcile(id);
         Ok(self.state.schedule_outcome(id))
@@ -109,10 +105,12 @@ impl Step<'_> {
         missed: ResumeMissed,
         actor: ArcStr,
     ) -> Result<(), Rejection> {
+        if !self.state.has(Feature::ExcusesByPeople) {
+            return self.resume_until_7(id, pause, missed, actor);
+        }
         let inside = Window::new(pause.paused_at, Window::ALL.end);
         // The instants that Belfry's own hold has skipped are debts already.
-        let has_debts = self.state.has(Feature::ExcusesByPeople);
-        let is_skipped = |kind: Kind| kind == Kind::Paused || (kind == Kind::Missed && has_debts);
+        let is_skipped = |kind: Kind| matches!(kind, Kind::Paused | Kind::Missed);
         let is_wanted =
             |kind: Kind| (is_skipped(kind) || kind == Kind::Blurred) && missed != ResumeMissed::Skip;
         let wanted: Vec<_> =
@@ -200,10 +198,7 @@ impl Step<'_> {
         self.state.touch(BlockId::of_schedule(id));
         self.tell_of(id, ScheduleChange::Changed);
         let until = pause.as_ref().and_then(|pause| pause.until);
-        if pause.is_none()
-            && self.state.has(Feature::ResumeClearsFailures)
-            && !self.state.keeps_failed_trigger(id)
-        {
+        if pause.is_none() && !self.state.keeps_failures(id) {
             // A person has looked at the failures before the pause: they count no more.
             self.state.clear_failures(id);
         }
@@ -222,24 +217,26 @@ impl Step<'_> {
 impl State {
     /// Reports whether the count of failures outlasts a pause. It is the only record that a failed trigger is not yet
     /// answered, so it starts again only where `pause_after_failures` needs that.
-    fn keeps_failed_trigger(&self, id: ScheduleId) -> bool {
+    fn keeps_failures(&self, id: ScheduleId) -> bool {
+        if !self.has(Feature::Coverage) {
+            return self.keeps_failures_until_6();
+        }
         let schedule = &self.slots[&id].schedule;
         let last = schedule.counters.last_failure.get().and_then(|(run, _)| self.run(run));
-        self.has(Feature::Coverage)
-            && schedule.definition.policies.pause_after_failures.is_none()
+        schedule.definition.policies.pause_after_failures.is_none()
             && last.is_some_and(|run| run.window().is_empty())
     }
 
-    /// The pause of a schedule with one more hold. Below feature level 7 the hold replaces the former one.
+    /// The pause of a schedule with one more hold.
     pub fn pause_with(&self, id: ScheduleId, hold: Hold) -> Result<Pause, Rejection> {
+        if !self.has(Feature::Holds) {
+            return Ok(self.pause_replaced_by(id, hold));
+        }
         let schedule = &self.slots[&id].schedule;
         // A pause whose time is up is over, even if the leader has not ended it yet.
         let Some(former) = schedule.pause.as_ref().filter(|former| former.holds(hold.since)) else {
             return Ok(hold.into());
         };
-        if !self.has(Feature::Holds) {
-            return Ok(Pause { paused_at: former.paused_at, skipped: former.skipped, ..hold.into() });
-        }
         let mut holds = former.holds_at(hold.since);
         let is_full = holds.len() >= HOLDS_MAX && (hold.actor != BELFRY || holds.len() > HOLDS_MAX);
         match holds.iter_mut().find(|other| other.actor == hold.actor && other.reason == hold.reason) {

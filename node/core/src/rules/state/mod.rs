@@ -85,10 +85,7 @@ impl State {
             _makes_no_rows => step.follow_chains(&mut FireTally::default()),
         }
         step.forget_leaving();
-        let has_changed = !(step.changes.runs.is_empty() && step.changes.schedules.is_empty());
-        if has_changed && step.state.has(Feature::RestoreOrigin) {
-            step.state.totals_mut().dated_at = Some(step.now);
-        }
+        step.note_date();
         if let Some(error) = step.left_out {
             outcome = Err(error);
         }

@@ -11,6 +11,7 @@ use crate::data::change::Change;
 use crate::data::chores::Chore;
 use crate::data::command::{Changes, Effect, Rejection, ScheduleChange};
 use crate::data::definition::Definition;
+use crate::data::feature::Feature;
 use crate::data::ids::{LogPosition, Revision, ScheduleId, UnixMillis};
 use crate::rules::State;
 
@@ -105,6 +106,15 @@ impl<'a> Step<'a> {
     pub(crate) fn tell_of(&mut self, id: ScheduleId, change: ScheduleChange) {
         if self.changes.schedules.last().is_none_or(|(last, _)| *last != id) {
             self.changes.schedules.push((id, change));
+        }
+    }
+
+    /// Dates the state, if the command has changed a schedule or a row.
+    pub(super) fn note_date(&mut self) {
+        if self.state.has(Feature::RestoreOrigin)
+            && !(self.changes.runs.is_empty() && self.changes.schedules.is_empty())
+        {
+            self.state.totals_mut().dated_at = Some(self.now);
         }
     }
 }

@@ -8,7 +8,6 @@
 
 use arcstr::ArcStr;
 
-use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, ObjectId, ScheduleId};
 use crate::data::object::ObjectKind;
 use crate::data::run::{Reason, Run, RunState};
@@ -160,8 +159,7 @@ impl State {
 
     /// Number of rows of a schedule that may wait for other schedules beyond the limit of its overlap policy.
     pub(crate) fn apart_max(&self, schedule: &Schedule) -> usize {
-        let is_scarce =
-            self.has(Feature::HeldRowsLimit) && self.usage.held.get(&schedule.key.namespace) > HELD_ROWS_MAX;
+        let is_scarce = self.usage.held.get(&schedule.key.namespace) > HELD_ROWS_MAX;
         if is_scarce { APART_SCARCE } else { APART_MAX }
     }
 

@@ -22,11 +22,11 @@ use crate::rules::{State, Step};
 impl Step<'_> {
     /// Offers the runs of a schedule that may begin now, each with a place (PLACE-1).
     pub(crate) fn enqueue_ready(&mut self, schedule: ScheduleId) {
+        if !self.state.has(Feature::Places) {
+            return self.offer_ready(schedule);
+        }
         let known = self.effects.len();
         self.offer_ready(schedule);
-        if !self.state.has(Feature::Places) {
-            return;
-        }
         for effect in &self.effects[known..] {
             if let Effect::Offer(id) = effect {
                 let kept = self.state.take_kept_wait(schedule);
@@ -51,9 +51,6 @@ impl State {
     /// Items or schedules that take turns are never all done with the newest instant. A row that moved on to each new
     /// instant would wait for ever. A wait for an item says nothing of the other items.
     pub(crate) fn would_fall_behind(&self, older: RunId, newer: RunId, judged: &Waits) -> bool {
-        if !self.has(Feature::Places) {
-            return false;
-        }
         let is_for_item = |wait: &Wait| self.slots[&wait.schedule].schedule.item().is_some();
         let may_add = judged[&newer].len() > judged[&older].len() || judged[&older].iter().any(is_for_item);
         let gets_its_turn = |id: &RunId| match judged.get(id) {

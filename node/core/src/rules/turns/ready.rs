@@ -11,18 +11,19 @@ use crate::data::command::Effect;
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Reason, Run, RunEvent, RunState, Series};
+use crate::data::schedule::Schedule;
 use crate::data::tables::{Alone, Ready, RunIdSet, RunSet, Slot};
 use crate::rules::{State, Step};
 
 /// The decision about the runs of a schedule.
-struct Turn {
+pub(crate) struct Turn {
     /// Runs that may begin now.
-    ready: Ready,
+    pub(crate) ready: Ready,
     /// The first and the newest row that have to wait, and the first missed one. Each row is one of them when
     /// it comes.
-    behind: [Option<RunId>; 3],
+    pub(crate) behind: [Option<RunId>; 3],
     /// The reason why they wait.
-    held: Reason,
+    pub(crate) held: Reason,
 }
 
 impl Step<'_> {
@@ -37,7 +38,7 @@ impl Step<'_> {
             && (!alone.is_open || self.state.is_running(alone.run))
         {
             let running_max = slot.schedule.definition.policies.overlap.running_max();
-            let held = if alone.is_open { None } else { held_back(slot, running_max) };
+            let held = if alone.is_open { None } else { held_back(&slot.schedule, running_max) };
             return self.offer_alone(schedule, alone, held);
         }
         let Turn { ready, behind, held } = self.state.turn_of(slot);
@@ -92,12 +93,12 @@ impl Step<'_> {
 }
 
 /// The reason why no row of the timing may begin, when `free` more runs may run.
-fn held_back(slot: &Slot, free: usize) -> Option<Reason> {
+pub(crate) fn held_back(schedule: &Schedule, free: usize) -> Option<Reason> {
     if free == 0 {
         Some(Reason::Overlap)
-    } else if slot.schedule.pause.is_some() {
+    } else if schedule.pause.is_some() {
         Some(Reason::Paused)
-    } else if slot.schedule.catching_up {
+    } else if schedule.catching_up {
         Some(Reason::CatchUp)
     } else {
         None
@@ -106,16 +107,16 @@ fn held_back(slot: &Slot, free: usize) -> Option<Reason> {
 
 impl State {
     fn turn_of(&self, slot: &Slot) -> Turn {
+        if !self.has(Feature::Chores) {
+            return self.turn_until_7(slot);
+        }
         let lanes = slot.lanes();
-        let released = if slot.schedule.definition.chain.is_some() && self.has(Feature::Chores) {
-            Some(lanes.only(|id| slot.schedule.released_since(*id).is_some()))
-        } else {
-            self.guard(&slot.schedule).map(|guard| lanes.only(|id| guard.releases(&self.runs[id])))
-        };
+        let chain = slot.schedule.definition.chain.as_ref();
+        let released = chain.map(|_| lanes.only(|id| slot.schedule.released_since(*id).is_some()));
         let lanes = released.as_ref().unwrap_or(&lanes);
         let running_max = slot.schedule.definition.policies.overlap.running_max();
         let (mut ready, held_retries) = self.ready_retries(slot, &lanes.open, running_max);
-        let beside = if self.has(Feature::IndependentTriggers) { self.count_beside(&lanes.open) } else { 0 };
+        let beside = self.count_beside(&lanes.open);
         let mut free = running_max.saturating_sub(lanes.open.len() - held_retries - beside);
         for id in &lanes.manual {
             let run = &self.runs[id];
@@ -132,7 +133,7 @@ impl State {
             ready.push(id);
             free -= 1;
         }
-        let held = held_back(slot, free);
+        let held = held_back(&slot.schedule, free);
         let begin = if held.is_none() { free.min(lanes.waiting.len()) } else { 0 };
         lanes.waiting.iter().take(begin).for_each(|id| ready.push(*id));
         if begin < free && lanes.recovering.is_none() && turn.is_none() {
@@ -161,16 +162,18 @@ impl State {
         let is_turn = |(_, ended_at): (RunId, UnixMillis)| {
             ended_at > self.runs[&backfill].created_at && ended_at >= slot.schedule.watermark
         };
-        self.has(Feature::BackfillTurns) && ends.any(is_turn)
+        ends.any(is_turn)
     }
 
     /// Reports whether a run needs other executors than its schedule has now.
     ///
     /// They may be gone for ever. So such a run takes its place when it begins, and the timing may begin before it.
     pub fn waits_elsewhere(&self, run: &Run) -> bool {
+        if !self.has(Feature::IndependentTriggers) {
+            return false;
+        }
         let schedule = &self.slots[&run.schedule].schedule;
-        self.has(Feature::IndependentTriggers)
-            && !schedule.definition_of(run.generation).is_served_by(&schedule.definition)
+        !schedule.definition_of(run.generation).is_served_by(&schedule.definition)
     }
 
     /// Reports whether a run waits for an executor. A run of the timing that is under way hides none that
@@ -223,11 +226,6 @@ impl State {
             slot.schedule.pause.is_some()
                 && (self.runs[id].series() == Series::Timing || self.is_repair(&self.runs[id]))
         };
-        if !self.has(Feature::RetriesTakeTurns) {
-            // Under feature level 1 a trigger waits.
-            retries.retain(|id| !held_by_pause(id));
-            return (retries, 0);
-        }
         let mut room = running_max.saturating_sub(running);
         for id in retries {
             let is_held_by_guard =

@@ -42,7 +42,7 @@ impl Step<'_> {
         let declared = &self.state.slots[&schedule].schedule;
         let may_widen = declared.definition.policies.window == WindowPolicy::SinceSuccess
             || !declared.rare().retired.is_empty();
-        if may_widen && self.state.has(Feature::Coverage) {
+        if may_widen {
             self.widen_ready(schedule);
         }
         let slot = &self.state.slots[&schedule];
@@ -72,10 +72,11 @@ impl State {
     /// Reports whether the fixed delay of a definition may count. It does not wait for runs beside the
     /// timing.
     pub(crate) fn counts_delay(&self, schedule: ScheduleId, definition: &Definition) -> bool {
+        if !self.has(Feature::IndependentTriggers) {
+            return false;
+        }
         let slot = &self.slots[&schedule];
         let of_timing = |id: &RunId| self.runs[id].series() == Series::Timing;
-        self.has(Feature::IndependentTriggers)
-            && definition.timing.fixed_delay.is_some()
-            && !slot.lanes().active().any(|id| of_timing(&id))
+        definition.timing.fixed_delay.is_some() && !slot.lanes().active().any(|id| of_timing(&id))
     }
 }

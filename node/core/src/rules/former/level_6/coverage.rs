@@ -1,18 +1,15 @@
-//! The rules by which feature levels 5 and 6 decide windows, resumes and backfills: from rows, without an account.
-//!
-//! Members of a cluster below level 7 must decide alike, and old log entries keep their meaning. This file goes when the
-//! oldest supported level is 7.
+//! Windows, resumes and backfills, decided from rows and without coverage.
 
 use arcstr::ArcStr;
 
 use crate::data::backfill::{BackfillMode, BackfillRequest, BackfillScope, LastInstants};
 use crate::data::command::{Outcome, Rejection, ResumeMissed};
-use crate::data::coverage::Window;
+use crate::data::coverage::{Periods, Window};
 use crate::data::definition::WindowPolicy;
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, RunState, Series, Trigger};
-use crate::data::schedule::Pause;
+use crate::data::schedule::{Pause, Schedule};
 use crate::data::stored::BlockId;
 use crate::rules::firing::Merges;
 use crate::rules::{State, Step};
@@ -33,7 +30,7 @@ impl Step<'_> {
             let (start, end) = self.window_of_pause(id, pause);
             self.add_resume(id, Window::new(start, end), pause.skipped, actor);
         } else if let Some(backfill) = backfill {
-            self.add_backfill(id, backfill);
+            self.add_backfill_until_6(id, backfill);
         }
         Ok(())
     }
@@ -106,6 +103,12 @@ impl Step<'_> {
         }
         Outcome::Advanced(0)
     }
+
+    /// Adds a backfill that follows the current timing of its schedule.
+    pub(crate) fn add_backfill_until_6(&mut self, schedule: ScheduleId, request: BackfillRequest) -> Outcome {
+        let id = self.insert_backfill(schedule, request, None, None);
+        self.state.backfill_outcome(id)
+    }
 }
 
 impl State {
@@ -144,7 +147,7 @@ impl State {
         if self.has(Feature::Coverage) { run.window_start_at } else { self.window_start_by_rows(run) }
     }
 
-    pub(super) fn window_start_by_rows(&self, run: &Run) -> UnixMillis {
+    pub(crate) fn window_start_by_rows(&self, run: &Run) -> UnixMillis {
         let schedule = &self.slots[&run.schedule].schedule;
         let policy = schedule.definition_of(run.generation).policies.window;
         if policy == WindowPolicy::SinceInstant || !is_in_sequence(run) {
@@ -161,7 +164,7 @@ impl State {
     }
 
     /// Notes that the row of an instant was dropped, so that no backfill takes the instant for missing.
-    pub(crate) fn note_pruned(&mut self, run: &Run) {
+    pub(super) fn note_pruned(&mut self, run: &Run) {
         let is_newest = self.slots[&run.schedule].schedule.rare().pruned_until < Some(run.nominal_at);
         if self.has(Feature::RunCounts) && run.series() == Series::Timing && is_newest {
             self.slot_mut(run.schedule).schedule.change_rare(|rare| rare.pruned_until = Some(run.nominal_at));
@@ -170,7 +173,7 @@ impl State {
     }
 
     /// Gives a run that begins its window. If it is the first one and fails, the next one covers its time too.
-    pub(crate) fn note_window(&mut self, id: RunId) {
+    pub(super) fn note_window(&mut self, id: RunId) {
         let since = self.window_start_by_rows(&self.runs[&id]);
         self.runs.get_mut(&id).expect("it has just begun").window_start_at = since;
         let run = &self.runs[&id];
@@ -196,6 +199,16 @@ impl State {
     fn cover(&mut self, schedule: ScheduleId, until: UnixMillis) {
         self.touch(BlockId::of_schedule(schedule));
         self.slot_mut(schedule).schedule.change_rare(|rare| rare.covered_until = Some(until));
+    }
+
+    /// The time of a schedule, as its first coverage would have it.
+    pub(crate) fn periods_by_rows<'a>(
+        &'a self,
+        schedule: &Schedule,
+        unknown: impl Iterator<Item = &'a Run>,
+    ) -> Periods {
+        let (coverage, handed_until) = self.first_coverage(schedule);
+        Periods::of(schedule, (&coverage, handed_until), self.active_runs(schedule.id), unknown)
     }
 }
 
@@ -227,4 +240,9 @@ fn never_began(state: &RunState) -> bool {
 /// Reports whether a row of a backfill never began because the backfill was cancelled.
 fn was_abandoned(state: &RunState) -> bool {
     matches!(state, RunState::Ended { ending: Ending::Cancelled(Reason::BackfillCancelled), .. })
+}
+
+/// The newest instant whose row was dropped, if that is not before a time.
+pub(crate) fn pruned_from(schedule: &Schedule, from_at: UnixMillis) -> Option<UnixMillis> {
+    schedule.rare().pruned_until.filter(|until| from_at <= *until)
 }

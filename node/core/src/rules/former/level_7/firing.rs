@@ -1,0 +1,56 @@
+//! Instants of schedules and their followers. A schedule without a listed item makes its own row.
+
+use crate::data::command::{Fire, FireGroup, FireTally, Outcome};
+use crate::data::coverage::Window;
+use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::data::tables::Slot;
+use crate::rules::Step;
+
+impl Step<'_> {
+    pub(crate) fn fire_until_7(&mut self, groups: Vec<FireGroup>) -> Outcome {
+        self.fire_each(groups, |step, nominal_at, fire, tally| {
+            let window = step.fire_one_until_7(nominal_at, fire, tally);
+            step.fire_followers_at_once(fire.schedule, window, tally);
+        })
+    }
+
+    fn fire_one_until_7(&mut self, nominal_at: UnixMillis, fire: Fire, tally: &mut FireTally) -> Window {
+        let window = self.move_on(nominal_at, &fire);
+        let has_items = self.state.items_under(&self.state.slots[&fire.schedule].schedule).next().is_some();
+        if has_items && self.leaves_to_items(fire.schedule, nominal_at) {
+            self.reconcile(fire.schedule);
+        } else {
+            self.add_instant(window, &fire, false, tally);
+        }
+        window
+    }
+
+    /// Makes the rows of the followers of a schedule that has fired, and of theirs (AFTER-3).
+    fn fire_followers_at_once(&mut self, leader: ScheduleId, window: Window, tally: &mut FireTally) {
+        let mut next: Vec<_> = self.state.followers(leader).collect();
+        self.firing_at = Some(window.end);
+        while let Some(id) = next.pop() {
+            if self.fire_follower_until_7(id, window, tally) {
+                next.extend(self.state.fired_after(id));
+            }
+        }
+        self.firing_at = None;
+    }
+
+    /// Makes the row of a follower for a row of its leader (AFTER-3). Returns false if it takes no such row.
+    fn fire_follower_until_7(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
+        let is_backfilled = self.state.open_backfill(id).is_some();
+        let Some(Slot { schedule, .. }) = self.state.slots.get_mut(&id) else { return false };
+        if window.end <= schedule.watermark || schedule.is_exhausted() || schedule.is_deleted() {
+            return false;
+        }
+
+        // The first window is that of the leader, too.
+        if schedule.handed_until == schedule.created_at && schedule.coverage().is_none() && !is_backfilled {
+            schedule.handed_until = window.start;
+        }
+        let fire = Fire::new(id, schedule.generation, None);
+        self.fire_one_until_7(window.end, fire, tally);
+        true
+    }
+}
