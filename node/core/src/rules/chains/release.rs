@@ -16,6 +16,7 @@ use crate::data::stored::BlockId;
 use crate::data::tables::Lanes;
 use crate::rules::chains::chores::READS_PER_ROW;
 use crate::rules::chains::guard::{Decision, NEAR_MAX};
+use crate::rules::firing::adjoin;
 use crate::rules::{State, Step};
 
 /// The waits of the rows that were just judged. A row without any is released.
@@ -170,7 +171,7 @@ impl Step<'_> {
         for [older, newer] in waiting.array_windows() {
             if surplus > 0
                 && !self.state.has_decided_window(&self.state.runs[newer])
-                && self.state.adjoins(*older, *newer)
+                && adjoin(self.state.runs[older].window(), self.state.runs[newer].window())
                 && waits
                     .get(older)
                     .zip(waits.get(newer))

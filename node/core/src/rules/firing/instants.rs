@@ -1,25 +1,18 @@
 //! Instants that have come: the watermark moves, and each instant gets its row.
 //!
-//! By default a schedule has at most one waiting row of its timing, and a newer row takes its place. So a slow run
-//! and an outage of thirteen hours are the same case. While a schedule is behind, its row is not offered, so that a
-//! long backlog becomes one run and not one per log entry.
+//! While a schedule is behind, its row is not offered, so that a long backlog becomes one run and not one per log entry.
 //!
 //! The watermark never goes back, so nothing fires twice, whatever the clocks do.
 
-use std::time::Duration;
-
 use crate::data::command::{Fire, FireGroup, FireTally, Freeze, Outcome, ScheduleChange};
 use crate::data::coverage::{Kind, Window};
-use crate::data::definition::{MisfirePolicy, OverlapPolicy};
-use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, RunState, Trigger};
 use crate::data::schedule::Schedule;
 use crate::data::stored::BlockId;
+use crate::rules::firing::overlap::Occasion;
 use crate::rules::state::LATE_AFTER_MS;
 use crate::rules::{State, Step};
-
-/// [`LATE_AFTER_MS`] as a duration.
-const LATE_AFTER: Duration = Duration::from_millis(LATE_AFTER_MS.unsigned_abs());
 
 impl Step<'_> {
     /// Makes the rows of instants that have come.
@@ -54,23 +47,22 @@ impl Step<'_> {
 
     /// Makes the row of an instant. Gives its window.
     pub(crate) fn fire_one(&mut self, nominal_at: UnixMillis, fire: Fire, tally: &mut FireTally) -> Window {
-        self.hand_out_triggered(fire.schedule);
-        let follows_gap = self.state.may_follow_retirement(fire.schedule, nominal_at);
+        let id = fire.schedule;
+        self.hand_out_triggered(id);
+        let follows_gap = self.state.may_follow_retirement(id, nominal_at);
         let window = self.move_on(nominal_at, &fire);
-        if self.state.has_groups() && self.leaves_to_items(fire.schedule, nominal_at) {
-            self.reconcile(fire.schedule);
-            return window;
-        }
-        if self.state.has_groups() && self.state.slots[&fire.schedule].schedule.is_removed() {
-            self.fire_removed(fire.schedule, window);
+        if self.state.has_groups() && self.leaves_to_items(id, nominal_at) {
+            self.reconcile(id);
+        } else if self.state.has_groups() && self.state.slots[&id].schedule.is_removed() {
+            self.fire_removed(id, window);
             tally.created += 1;
-            return window;
+        } else {
+            self.add_instant(window, &fire, follows_gap, tally);
         }
-        self.add_instant(window, &fire, follows_gap, tally);
         window
     }
 
-    /// Makes the row of a schedule that runs its instants itself.
+    /// Makes the row of a schedule that runs its instants itself. The row is skipped, or waits for its turn.
     pub(crate) fn add_instant(
         &mut self,
         window: Window,
@@ -78,39 +70,48 @@ impl Step<'_> {
         follows_gap: bool,
         tally: &mut FireTally,
     ) {
-        let nominal_at = window.end;
-        let window_start_at = self.after_restore(fire.schedule, window);
+        let (schedule, nominal_at) = (fire.schedule, window.end);
+        let window = Window::new(self.after_restore(schedule, window), nominal_at);
         let scheduled_at = nominal_at.plus(fire.spread_for);
-        let late = self.is_late(scheduled_at);
-        let trigger = if late { Trigger::CatchUp } else { Trigger::Timer };
-        let skipped = self.skips(nominal_at, scheduled_at, fire);
+        let is_late = self.is_late(scheduled_at);
+        let id = self.state.next_run_id();
+        let fates = self
+            .state
+            .fates(schedule, Occasion::Instant { row: id, window, lateness: self.now.since(scheduled_at) });
+        let skipped = self.state.obstacle_to(nominal_at, fire).or(fates.skips_instant);
         let state = match skipped {
             Some(reason) => RunState::Ended { ending: Ending::Skipped(reason), at: self.now, lease: None },
-            None => RunState::Due { held: late.then_some(Reason::CatchUp), retry: None },
+            None => RunState::Due { held: is_late.then_some(Reason::CatchUp), retry: None },
         };
-        let id = self.state.next_run_id();
-        let due = Run::due(id, &self.state.slots[&fire.schedule].schedule, nominal_at, trigger, self.now);
-        self.add_row(Run { scheduled_at, window_start_at, state, ..due });
+        let trigger = if is_late { Trigger::CatchUp } else { Trigger::Timer };
+        let due = Run::due(id, &self.state.slots[&schedule].schedule, nominal_at, trigger, self.now);
+        self.add_row(Run { scheduled_at, window_start_at: window.start, state, ..due });
         tally.created += 1;
-        tally.late += u32::from(late);
+        tally.late += u32::from(is_late);
         if let Some(reason) = skipped {
             tally.skipped += 1;
-            self.state.count_skipped(fire.schedule);
-            if reason == Reason::Paused {
-                self.state.count_in_pause(fire.schedule, nominal_at);
-            }
-            self.book_ending(id);
-            if reason == Reason::Restored {
-                // RESTORE-1: the former cluster may have begun it.
-                self.count_begun(fire.schedule);
-            }
+            self.note_skipped(id, reason);
         } else {
             if follows_gap {
-                self.owe_gap(fire.schedule, Window::new(window_start_at, nominal_at));
+                self.owe_gap(schedule, window);
             }
-            self.queue(id, tally);
+            self.queue(id, fates, tally);
         }
-        self.reconcile(fire.schedule);
+        self.reconcile(schedule);
+    }
+
+    /// Counts and books a row that was made as SKIPPED.
+    fn note_skipped(&mut self, id: RunId, reason: Reason) {
+        let Run { schedule, nominal_at, .. } = self.state.runs[&id];
+        self.state.count_skipped(schedule);
+        if reason == Reason::Paused {
+            self.state.count_in_pause(schedule, nominal_at);
+        }
+        self.book_ending(id);
+        if reason == Reason::Restored {
+            // RESTORE-1: the former cluster may have begun it.
+            self.count_begun(schedule);
+        }
     }
 
     pub(crate) fn is_late(&self, scheduled_at: UnixMillis) -> bool {
@@ -166,63 +167,6 @@ impl Step<'_> {
         self.book(id, Window::new(window.start, until), Kind::BlurredOwing);
         until
     }
-
-    /// The reason to skip an instant, if there is one.
-    fn skips(&self, nominal_at: UnixMillis, scheduled_at: UnixMillis, fire: &Fire) -> Option<Reason> {
-        let slot = &self.state.slots[&fire.schedule];
-        let policies = &slot.schedule.definition.policies;
-        // RESTORE-1. The pauses in the state are older than the runs that may have begun at that instant.
-        if self.state.totals.restored_until.is_some_and(|until| nominal_at <= until) {
-            return Some(Reason::Restored);
-        }
-        if slot.schedule.is_exhausted() {
-            return Some(Reason::MaxRuns);
-        }
-        // A freeze goes first, so that a resume does not make up for it.
-        let is_frozen = fire.freeze == Freeze::Frozen;
-        if slot.schedule.pause.as_ref().is_some_and(|pause| pause.covers(nominal_at)) && !is_frozen {
-            return Some(Reason::Paused);
-        }
-        if is_frozen {
-            return Some(Reason::Blackout);
-        }
-        if slot.schedule.is_group() {
-            // EACH-2.
-            return Some(Reason::NoExecutor);
-        }
-        match policies.misfire {
-            MisfirePolicy::Skip { window } | MisfirePolicy::FireAll { window, .. }
-                if self.now.since(scheduled_at) > window.max(LATE_AFTER) =>
-            {
-                return Some(Reason::Misfire);
-            }
-            MisfirePolicy::Coalesce | MisfirePolicy::Skip { .. } | MisfirePolicy::FireAll { .. } => {}
-        }
-        let late = self.is_late(scheduled_at);
-        match policies.overlap {
-            // The end of the open run decides about an instant that has passed (`skip_overlapped`).
-            OverlapPolicy::Skip => {
-                let lanes = slot.lanes();
-                // An instant waits for the run of a repair, which would cause new debts otherwise.
-                let is_repairing =
-                    lanes.recovering.is_some_and(|id| self.state.is_repair(&self.state.runs[&id]));
-                let is_running =
-                    lanes.open.len() > self.state.count_beside(&lanes.open) + usize::from(is_repairing);
-                (is_running && !late).then_some(Reason::Overlap)
-            }
-
-            OverlapPolicy::BufferAll { waiting_max }
-                if slot.lanes().waiting.len() >= waiting_max as usize
-                    && !self.state.coalesces(slot, late) =>
-            {
-                Some(Reason::BufferFull)
-            }
-            OverlapPolicy::HoldOne
-            | OverlapPolicy::BufferAll { .. }
-            | OverlapPolicy::Allow { .. }
-            | OverlapPolicy::CancelRunning => None,
-        }
-    }
 }
 
 impl State {
@@ -236,5 +180,24 @@ impl State {
                 && !self.is_firing(fire.schedule)
                 && fire.next_fire_at.is_none_or(|next| next > nominal_at)
         })
+    }
+
+    /// The reason to skip an instant whatever the policies say, if there is one.
+    fn obstacle_to(&self, nominal_at: UnixMillis, fire: &Fire) -> Option<Reason> {
+        let schedule = &self.slots[&fire.schedule].schedule;
+        if self.totals.restored_until.is_some_and(|until| nominal_at <= until) {
+            // RESTORE-1. The pauses in the state are older than the runs that may have begun at that instant.
+            Some(Reason::Restored)
+        } else if schedule.is_exhausted() {
+            Some(Reason::MaxRuns)
+        } else if fire.freeze == Freeze::Frozen {
+            // A freeze goes before a pause, so that a resume does not make up for it.
+            Some(Reason::Blackout)
+        } else if schedule.pause.as_ref().is_some_and(|pause| pause.covers(nominal_at)) {
+            Some(Reason::Paused)
+        } else {
+            // EACH-2.
+            schedule.is_group().then_some(Reason::NoExecutor)
+        }
     }
 }

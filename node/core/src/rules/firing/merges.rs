@@ -1,8 +1,10 @@
-//! Runs that stand for others.
+//! Merges: a row that has not begun becomes MERGED, and a newer run stands for its instants.
+//!
+//! [The policies](super::overlap) decide that for most schedules, and `chains/release.rs` for those that run after others.
 //!
 //! - MERGES-1: a MERGED row names a newer one, which may be MERGED too. The last row of such a chain stands
 //!   for all of them. The chain of a schedule that was behind is as long as its backlog was. Only the
-//!   extra run of a [chain run by hand](super::manual_chains) may name an older row.
+//!   extra run of a chain that is run by hand may name an older row.
 
 use std::collections::BTreeMap;
 
@@ -114,13 +116,5 @@ impl Step<'_> {
         self.state.pass_wait_on(older, newer);
         self.state.pass_place_on(older, newer, self.now);
         self.end_waiting(older, &RunEvent::Merge(newer));
-    }
-}
-
-impl State {
-    /// Reports whether one run can stand for two rows: no other window lies between theirs (COVER-1).
-    pub(crate) fn adjoins(&self, older: RunId, newer: RunId) -> bool {
-        let older = self.runs[&older].window();
-        older.end == self.runs[&newer].window_start_at || older.is_empty()
     }
 }

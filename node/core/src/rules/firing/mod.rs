@@ -7,6 +7,7 @@ mod instants;
 mod max_runs;
 mod merges;
 mod next_instant;
+mod overlap;
 mod triggers;
 mod waiting;
 mod zones;
@@ -17,7 +18,7 @@ use crate::data::ids::ScheduleId;
 use crate::data::tables::DueIndex;
 
 pub(crate) use next_instant::retime_of;
-pub(crate) use waiting::APART_MAX;
+pub(crate) use overlap::{APART_MAX, Fates, Occasion, adjoin, held_back};
 
 pub use merges::{Merges, Standing, first_instant, wanted_at};
 pub use triggers::MANUAL_WAITING_MAX;

@@ -14,7 +14,6 @@ use std::collections::BTreeSet;
 use crate::data::ids::{RunId, UnixMillis};
 use crate::data::tables::RunIdSet;
 
-pub(crate) use ready::{Turn, held_back};
 pub(crate) use start_deadlines::start_deadline_of;
 
 /// The runs that wait to begin.

@@ -5,10 +5,10 @@ use crate::data::ids::{RunId, UnixMillis};
 use crate::data::run::{Reason, RunState, Series};
 use crate::data::tables::{Ready, RunSet, Slot};
 use crate::rules::State;
-use crate::rules::turns::{Turn, held_back};
+use crate::rules::firing::{Fates, held_back};
 
 impl State {
-    pub(crate) fn turn_until_7(&self, slot: &Slot) -> Turn {
+    pub(crate) fn turn_until_7(&self, slot: &Slot) -> Fates {
         let lanes = slot.lanes();
         let guard = self.guard_until_7(&slot.schedule);
         let released = guard.map(|guard| lanes.only(|id| guard.releases(&self.runs[id])));
@@ -48,7 +48,8 @@ impl State {
         let mut behind = lanes.waiting.iter().skip(begin);
         let missed = held.and(lanes.backlog.first().copied());
         let behind = [behind.next().copied(), behind.next_back().copied(), missed];
-        Turn { ready, behind, held: held.unwrap_or(Reason::Overlap) }
+        let waits = behind.into_iter().flatten().map(|id| (id, held.unwrap_or(Reason::Overlap))).collect();
+        Fates { starts: ready, waits, ..Fates::default() }
     }
 
     /// Reports whether the row of a backfill goes before the rows of the timing: it has waited for a run to end, and no
