@@ -4,6 +4,7 @@
 
 mod bookings;
 mod dismissals;
+mod done_or_owed;
 mod periods;
 mod stale_runs;
 mod stretches;
