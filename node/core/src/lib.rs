@@ -10,7 +10,16 @@
 //!                                                 └─ the answer to the proposer
 //! ```
 //!
+//! The crate has three layers:
+//!
+//! | folder | |
+//! |---|---|
+//! | `data` | commands, records and the tables that hold them |
+//! | `rules` | the state, and the rules that change it, in one folder for each subject |
+//! | `questions` | plans, forecasts and checks, which only read the state |
+//!
 //! Invariants, with ids that assertions and tests repeat:
+//! - LAYER-2: no layer uses one that stands below it in this table. So no question decides what a command does.
 //! - Upholds RUN-1: one row per (schedule, nominal time).
 //! - Upholds RUN-2: at most one lease per row, except by an explicit retry policy.
 //! - Upholds RUN-3: fencing tokens strictly increase.

@@ -8,6 +8,7 @@ mod consequences;
 mod coverage;
 mod golden;
 mod items;
+mod layers;
 mod liveness;
 mod places;
 mod properties;

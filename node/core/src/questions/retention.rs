@@ -130,17 +130,24 @@ pub fn select(state: &State, keep: &Retention, now: UnixMillis, cursor: Cursor) 
         .take_while(|(_, answer)| answer.answered_at < unanswered)
         .map(|(sequence, _)| sequence)
         .collect();
-    prune.changes_before = select_oldest_changes(state, keep, now);
+    select_audit(state, keep, now, &mut prune);
+    (prune, next)
+}
+
+/// Selects the changes of callers that are too old or too many.
+fn select_audit(state: &State, keep: &Retention, now: UnixMillis, prune: &mut Prune) {
+    let old = now.minus(keep.changes_for);
     if !state.has(Feature::AuditBudgets) {
-        return (prune, next);
+        prune.changes_before = select_oldest_changes(state, old, keep.changes_bytes_max);
+        return;
     }
+    prune.changes_before = select_oldest_changes(state, old, u64::MAX);
     for budget in state.noted().budgets() {
         let parts = budget.parts.values().map(|part| (part.bytes, part));
         give_way(budget.bytes, parts, keep.changes_bytes_max, |part, share| {
-            select_changes(state, part, share, &mut prune)
+            select_changes(state, part, share, prune)
         });
     }
-    (prune, next)
 }
 
 /// The greatest amount that each holder may keep, so that all together keep at most `max` (FAIR-1). Holders that keep
@@ -182,10 +189,9 @@ fn give_way<T>(
     }
 }
 
-/// The sequence before which changes of callers are too old, or below feature level 7 too many; 0 if all of them stay.
-fn select_oldest_changes(state: &State, keep: &Retention, now: UnixMillis) -> u64 {
-    let bytes_max = if state.has(Feature::AuditBudgets) { u64::MAX } else { keep.changes_bytes_max };
-    let (old, mut bytes) = (now.minus(keep.changes_for), state.changes_bytes());
+/// The sequence before which changes of callers are too old or too many; 0 if all of them stay.
+fn select_oldest_changes(state: &State, old: UnixMillis, bytes_max: u64) -> u64 {
+    let mut bytes = state.changes_bytes();
     let mut before = 0;
     for (sequence, change) in state.noted().all().iter().take(PRUNED_PER_COMMAND) {
         if change.at >= old && bytes <= bytes_max {

@@ -173,8 +173,9 @@ impl State {
     /// The size in memory of the changes that count against one limit. From feature level 7 on there are two such
     /// budgets (NOTED-1), and this is the fuller one.
     pub fn changes_bytes(&self) -> u64 {
+        let combine = if self.has(Feature::AuditBudgets) { u64::max } else { u64::saturating_add };
         let [one, other] = self.requests.noted.budgets().map(|budget| budget.bytes);
-        if self.has(Feature::AuditBudgets) { one.max(other) } else { one + other }
+        combine(one, other)
     }
 
     pub(crate) fn take_change(&mut self, sequence: u64) -> Option<Change> {

@@ -33,7 +33,7 @@ impl State {
                 Record::Change(sequence, change) => state.restore_change(sequence, *change)?,
             }
         }
-        if state.has(Feature::Chores) && state.chores().batch == 0 {
+        if state.has_lost_its_chores() {
             return Err(RestoreError::RestoredByOlder);
         }
         for mut schedule in before_their_keepers {
@@ -71,6 +71,11 @@ impl State {
         state.open_needs_cache();
         state.dirty = DirtyBlocks::default();
         Ok(state)
+    }
+
+    /// Reports whether a release of feature level 7 has rewritten the records of a later level.
+    fn has_lost_its_chores(&self) -> bool {
+        self.has(Feature::Chores) && self.chores().batch == 0
     }
 
     fn restore_schedule(

@@ -16,8 +16,9 @@ use crate::rules::State;
 impl State {
     /// A schedule as its record has it.
     pub(super) fn as_stored(&self, schedule: &Schedule) -> Schedule {
+        let is_shared = self.has(Feature::SharedDefinitions) && schedule.definition.each.is_some();
         let mut stored = schedule.clone();
-        if schedule.definition.each.is_some() && self.has(Feature::SharedDefinitions) {
+        if is_shared {
             let keeper =
                 |stand_in: &Definition| self.usage.items.users(&schedule.key.namespace, stand_in).next();
             stored.map_definitions(|definition| match definition.stand_in() {
