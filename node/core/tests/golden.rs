@@ -1,5 +1,6 @@
 //! Golden scripts: each file under `tests/golden` is a list of commands (lines that begin with `>`), each
-//! with its results. Run with `BLESS=1` to write the current results, then read the difference.
+//! with its results. Run with `BLESS=1` to write the current results, then read the difference. The folders are those
+//! of the rules. A line that begins with `# ` is a comment, and explains the next commands.
 //!
 //! A script plays the newest feature level, and may not name another in a command. The last line of its header, such as
 //! `# Since level 7.`, says that all levels from that one on give the same results. `BLESS=1` adds it to a new script.
@@ -88,14 +89,15 @@ fn commands(script: &str) -> impl Iterator<Item = &str> {
     script.lines().filter_map(|line| line.strip_prefix("> "))
 }
 
-/// The header of a script without its level, that level, and the commands with their results.
+/// The header of a script without its level, that level, and the commands with their results and comments.
 fn split(script: &str) -> (&str, Option<u32>, &str) {
+    if let Some((header, rest)) = script.split_once(SINCE) {
+        let (level, steps) = rest.split_once(".\n").unwrap();
+        return (header, Some(level.parse().unwrap()), steps);
+    }
     let header_bytes = script.lines().take_while(|line| line.starts_with('#')).map(|line| line.len() + 1);
     let (header, steps) = script.split_at(header_bytes.sum());
-    match header.split_once(SINCE) {
-        Some((text, level)) => (text, Some(level.trim_end_matches(['.', '\n']).parse().unwrap()), steps),
-        None => (header, None, steps),
-    }
+    (header, None, steps)
 }
 
 fn difference(path: &Path, problem: &str, expected: &str, actual: &str) -> String {
@@ -149,6 +151,30 @@ fn every_scenario_is_played() {
     let missing: Vec<_> =
         SCENARIOS.into_iter().filter(|issue| !headers.iter().any(|header| names(header, issue))).collect();
     assert!(missing.is_empty(), "no script and no scenario names {missing:?}");
+}
+
+#[test]
+fn comments_keep_their_places_when_the_results_are_written_anew() {
+    let script = "# Header.\n# Since level 8.\n# First.\n> restart\nwrong\n\n# Second.\n> restart\n";
+    let (header, level, steps) = split(script);
+    assert_eq!((header, level), ("# Header.\n", Some(8)));
+    assert_eq!(
+        play(World::default(), steps),
+        "# First.\n> restart\nrestarted\n\n# Second.\n> restart\nrestarted\n"
+    );
+}
+
+#[test]
+fn each_script_lies_in_the_folder_of_a_subject() {
+    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/rules");
+    for (path, _) in todays_scripts() {
+        let folder = path.parent().unwrap().file_name().unwrap();
+        assert!(
+            folder == "forecasts" || rules.join(folder).is_dir(),
+            "move {} to its subject",
+            path.display()
+        );
+    }
 }
 
 #[test]

@@ -32,15 +32,14 @@ use words::{Words, at, run_id};
 /// The timing of most scripts.
 const TIMETABLE: Every = Every { millis: 10_000 };
 
-/// Plays the commands of a script and writes the script anew.
+/// Plays the commands of a script and writes the script anew. Comments and empty lines keep their places among the commands.
 pub(crate) fn play(mut world: World, script: &str) -> String {
     let mut out = String::new();
     for line in script.lines() {
         if let Some(command) = line.strip_prefix("> ") {
             writeln!(out, "> {command}").unwrap();
             out.push_str(&world.step(command));
-        } else if line.starts_with('#') && !line.starts_with("#1 ") && out.lines().all(|l| l.starts_with('#'))
-        {
+        } else if matches!(line, "" | "#") || line.starts_with("# ") {
             writeln!(out, "{line}").unwrap();
         }
     }
