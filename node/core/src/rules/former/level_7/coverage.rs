@@ -105,7 +105,6 @@ impl Step<'_> {
     }
 
     /// Blurs the time of a deleted schedule for the new one of its name, so that no backfill does it again.
-
     pub(crate) fn blur_predecessor_until_7(&mut self, id: ScheduleId) {
         if !self.state.has(Feature::Coverage) {
             return;
