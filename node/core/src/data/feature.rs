@@ -2,7 +2,8 @@
 //!
 //! The level in force is part of the replicated state. It rises once every member understands the new one, so old and
 //! new nodes decide alike, and an old log entry keeps its meaning. Code asks for a feature by its name
-//! ([`State::has`](crate::State::has)), never for a number. A setting that needs no rule of its own has no line here: the
+//! ([`State::has`](crate::State::has)), never for a number. A rule that hands over to a former one names one of the
+//! features in which the two differ. A setting that needs no rule of its own has no line here: the
 //! contract marks its field with the level.
 //!
 //! Every cluster begins at level 1. Levels 3 (restored states), 4 (compressed blocks) and 5 (several commands in one log

@@ -48,7 +48,7 @@ impl Step<'_> {
                 }
                 completion.result = if ended_at < give_up_at || run.rare.cancel.is_some() {
                     let tries = blocked.map_or(1, |blocked| blocked.tries.saturating_add(1));
-                    let pause = pause_after(completion.result, tries, ended_at.since(since));
+                    let pause = wait_after(completion.result, tries, ended_at.since(since));
                     let next_try_at = ended_at.plus(pause).min(give_up_at);
                     report.blocked = Some(Box::new(Blocked { since, tries, next_try_at }));
                     AttemptResult::NotStarted
@@ -139,7 +139,7 @@ impl State {
 ///
 /// An executor that is the obstacle takes no offers for a moment. So every other try follows at once, and goes to another
 /// executor if there is one.
-pub(super) fn pause_after(result: AttemptResult, tries: u32, waited: Duration) -> Duration {
+fn wait_after(result: AttemptResult, tries: u32, waited: Duration) -> Duration {
     let goes_elsewhere = result == AttemptResult::BlockedHere && !tries.is_multiple_of(2);
     if goes_elsewhere { Duration::ZERO } else { waited.clamp(PAUSE_MIN, PAUSE_MAX) }
 }

@@ -1,6 +1,7 @@
 //! The policy for the end of a run: whether its period is done, owed or excused.
 //!
 //! [`booking_of`] reads the run and its schedule, and changes nothing. `bookings.rs` writes its answer into the coverage.
+//! Excused time can become owed later: by a resume (`schedules/pauses.rs`), or from upstream (`chains/debts.rs`).
 //!
 //! - EXCUSE-1: from feature level 8 on, every excused moment traces to a person's command or setting.
 

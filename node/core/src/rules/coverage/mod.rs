@@ -1,6 +1,7 @@
 //! Coverage: which periods are done, owed, excused or stale, and which window a run gets.
 //!
-//! This folder owns [`CoverageIndex`], and in each schedule its coverage and `handed_until`.
+//! This folder owns [`CoverageIndex`], and in each schedule its coverage. `handed_until` moves on through
+//! `hand_out`, and goes back only for the first window of a schedule.
 
 mod bookings;
 mod dismissals;
@@ -18,11 +19,11 @@ use crate::data::tables::Counts;
 /// The schedules whose coverage needs attention, and the size of all coverage.
 #[derive(Clone, Default)]
 pub(crate) struct CoverageIndex {
-    /// Schedules with a debt in their account.
+    /// Schedules with a debt in their coverage.
     owing: BTreeSet<ScheduleId>,
     /// Schedules that exist and have stale windows.
     with_stale_runs: BTreeSet<ScheduleId>,
-    /// Number of stretches in all accounts.
+    /// Number of stretches in all coverage.
     stretch_count: usize,
     stretches_by_namespace: Counts,
 }

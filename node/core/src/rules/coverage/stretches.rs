@@ -9,7 +9,7 @@ use crate::rules::{State, Step};
 
 const STRETCHES_SCARCE: usize = 16;
 
-/// Number of stretches in all accounts, from which on an account that changes keeps [`STRETCHES_SCARCE`]: 40 MB.
+/// Number of stretches in all coverage, from which on a coverage that changes keeps [`STRETCHES_SCARCE`]: 40 MB.
 /// That holds only in namespaces that have more than an equal share of them.
 const STRETCHES_IN_ALL_MAX: usize = 1_000_000;
 
@@ -49,7 +49,7 @@ impl State {
         coverage.and_then(|coverage| coverage.own_starts.get(&run.id).copied()).unwrap_or(run.window_start_at)
     }
 
-    /// Changes the account of a schedule, and keeps it within its limit (COVER-4).
+    /// Changes the coverage of a schedule, and keeps it within its limit (COVER-4).
     pub(super) fn change_coverage(&mut self, id: ScheduleId, change: impl FnOnce(&mut Coverage)) {
         let max = self.stretches_max(&self.slots[&id].schedule.key.namespace, STRETCHES_IN_ALL_MAX);
         self.touch(BlockId::of_schedule(id));
@@ -67,7 +67,7 @@ impl State {
         self.watch_coverage(id);
     }
 
-    /// Number of stretches that an account of a namespace may keep.
+    /// Number of stretches that a coverage of a namespace may keep.
     fn stretches_max(&self, namespace: &str, in_all_max: usize) -> usize {
         let counts = &self.coverage.stretches_by_namespace;
         let is_above_share = || counts.get(namespace) * counts.iter().len() as u64 > in_all_max as u64;
@@ -85,12 +85,12 @@ impl State {
         troubled.map(|(id, _)| id).chain(self.coverage.owing.iter().copied())
     }
 
-    /// Reports whether the stored account of a schedule has a debt. A run may hold that time.
+    /// Reports whether the stored coverage of a schedule has a debt. A run may hold that time.
     pub fn has_debts(&self, id: ScheduleId) -> bool {
         self.coverage.owing.contains(&id)
     }
 
-    /// Counts the stretches of an account, and notes whether it has a debt.
+    /// Counts the stretches of a coverage, and notes whether it has a debt.
     pub(crate) fn watch_coverage(&mut self, id: ScheduleId) {
         let schedule = &self.slots[&id].schedule;
         let coverage = schedule.coverage();

@@ -1,6 +1,7 @@
 //! The policies for overlap and misfire: which rows of a schedule start, wait, merge or are skipped.
 //!
-//! [`decide`] reads the rows that wait and run, and changes nothing. `waiting.rs` carries its decision out.
+//! [`decide`] reads the rows that wait and run, and changes nothing. `instants.rs` and `waiting.rs` carry out its
+//! decisions about rows, and `turns/ready.rs` those about turns.
 //!
 //! HOLD_ONE and COALESCE are one rule: the newest row waits, and an older row that has not begun merges into it. So a
 //! slow run and an outage of thirteen hours both leave one run.

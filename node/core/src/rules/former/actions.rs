@@ -6,6 +6,7 @@ use crate::data::run::Verdict;
 use crate::rules::Step;
 
 impl Step<'_> {
+    /// Carries out an action below feature level 8.
     pub(crate) fn act_until_7(&mut self, action: Action) -> Result<Outcome, Rejection> {
         // A command does all the work that it causes, also the one that raises the level.
         self.budget = usize::MAX;
@@ -50,6 +51,7 @@ impl Step<'_> {
         }
     }
 
+    /// Carries out an action whose rule is equal at all levels up to 7. Most of those rules are still in force.
     fn act_without_level_8(&mut self, action: Action) -> Result<Outcome, Rejection> {
         match action {
             Action::Downstream(action) => {

@@ -3,8 +3,10 @@
 //! Old log entries keep their meaning, and a cluster decides by these rules until its last member is upgraded. Each
 //! `level_N` has the rules that were last in force at that level, and goes when the oldest supported level is above it.
 //!
-//! An action with a former rule has its line in `actions.rs`. Any other function of today's rules hands over in its first
-//! statement, or not at all. A former rule calls today's functions where both are equal, so a change of such a function
+//! An action with a former rule has its line in `actions.rs`. Any other function of today's rules asks for a feature in
+//! its first statement, or not at all. It hands over to this folder, unless the former rule is one expression.
+//!
+//! A former rule calls today's functions where both are equal, so a change of such a function
 //! begins with a copy here. The scripts in `tests/golden/former` and the logs of the releases notice if it does not.
 
 mod actions;

@@ -17,6 +17,7 @@ impl Step<'_> {
         expected: Option<Revision>,
     ) -> Result<Outcome, Rejection> {
         if let Declared::Channel(given) = &declared {
+            // This refuses every channel.
             self.state.channel_after_put(given)?;
         }
         let name = declared.name();

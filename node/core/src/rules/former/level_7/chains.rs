@@ -66,13 +66,16 @@ impl Step<'_> {
         let mut waits = Waits::new();
         for (run, decision) in rows.into_iter().zip(decisions) {
             match decision {
+                // The message of a skip never blames missing items.
                 Decision::Skip(reason, other) => self.skip_because_of(run, reason, other, false),
                 Decision::Waits(found) => {
+                    // A trigger forgets also the failures that have released it.
                     self.note_waits(run, &found, Vec::new());
                     waits.insert(run, found);
                 }
             }
         }
+        // No row stays apart for the sake of its place.
         self.merge_judged(id, &mut waits, |_, _, _, _| false);
         self.skip_surplus(id, &mut waits, APART_MAX);
     }

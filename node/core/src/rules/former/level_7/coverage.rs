@@ -14,7 +14,7 @@ use crate::rules::remedies::Repeats;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Books the window of a run. Its success comes after the debts up to `after`.
+    /// Books the window of a run. Its success comes after the debts up to `after`. No rule of level 6 books.
     pub(crate) fn book_until_7(&mut self, id: RunId, after: UnixMillis) {
         let run = &self.state.runs[&id];
         let Some(ending) = run.state.ending() else { return };
