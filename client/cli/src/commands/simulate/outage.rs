@@ -212,7 +212,7 @@ impl Outage {
         self.cluster.now = now;
         while let Some(group) = self.next_fires() {
             let fired = self.cluster.apply(Action::Fire(vec![group]));
-            assert!(matches!(fired, Outcome::Fired(tally) if tally.stale == 0), "each fire is taken");
+            assert!(matches!(fired, Outcome::Fired(tally) if tally.refused == 0), "each fire is taken");
         }
         let ended = self.cluster.state.pause_ends().take_while(|(end, _)| *end <= now);
         let ended = ended.map(|(_, id)| id).collect();
