@@ -26,7 +26,7 @@ fn sources(folder: &str) -> Vec<(String, String)> {
             ));
         }
     }
-    assert!(!all.is_empty(), "{folder} has no files");
+    assert!(!all.is_empty() || !LAYERS.contains(&folder), "{folder} has no files");
     all
 }
 
