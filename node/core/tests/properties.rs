@@ -267,7 +267,8 @@ fn action() -> impl Strategy<Value = Action> {
                 resumes: true,
             };
             let mode = [repair::Mode::Run, repair::Mode::Done, repair::Mode::Stale][mode];
-            let request = repair::Request { mode, range: None, verdicts: [(run, Resolution::Failed)].into() };
+            let verdicts = [(run, Resolution::Failed)].into();
+            let request = repair::Request { mode, range: None, verdicts, takes_doubtful: run.0 % 2 == 0 };
             let plan = Box::new(repair::Plan { request, targets: vec![target; 2] });
             Action::Repair { namespace: "default".into(), plan, actor: "a".into(), reason: "r".into() }
         }),
@@ -291,6 +292,7 @@ fn action() -> impl Strategy<Value = Action> {
                 AttemptResult::Succeeded, AttemptResult::Failed, AttemptResult::TimedOut, AttemptResult::NotStarted,
                 AttemptResult::Cancelled, AttemptResult::Blocked, AttemptResult::BlockedHere, AttemptResult::Unknown,
                 AttemptResult::Unanswered,
+                AttemptResult::Doubtful,
             ][usize::from(result)];
             let report = Report { exit_code: Some(1), ..Report::default() };
             let (ended_ago, retryable) = (Duration::from_secs(ago), Retryable::Perhaps);

@@ -186,6 +186,8 @@ fn a_chatty_schedule_pushes_out_its_own_output_alone() {
         output_tail: vec![b'x'; bytes].into(),
         output_dropped: false,
         is_unknown: false,
+        follow_at: None,
+        has_not_begun: false,
         blocked: None,
         output_bytes: 0,
         output_file: None,

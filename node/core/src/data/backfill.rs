@@ -143,11 +143,20 @@ pub struct BackfillCounts {
 impl BackfillCounts {
     /// Counts the ending of a row.
     pub(crate) fn count(&mut self, ending: &Ending) {
+        *self.of(ending) += 1;
+    }
+
+    /// Takes back that the ending of a row was counted.
+    pub(crate) fn uncount(&mut self, ending: &Ending) {
+        *self.of(ending) = self.of(ending).saturating_sub(1);
+    }
+
+    fn of(&mut self, ending: &Ending) -> &mut u64 {
         match ending {
-            Ending::Succeeded => self.succeeded += 1,
-            Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_) => self.unsuccessful += 1,
+            Ending::Succeeded => &mut self.succeeded,
+            Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_) => &mut self.unsuccessful,
             Ending::Skipped(_) | Ending::Merged { .. } | Ending::Expired | Ending::Cancelled(_) => {
-                self.not_started += 1;
+                &mut self.not_started
             }
         }
     }

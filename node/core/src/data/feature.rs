@@ -149,4 +149,13 @@ features! {
     WorkingDays = 8,
 
     // Level 9 is not released, so its rules may still change. The levels above this line are frozen.
+    /// Under `each`, periods share a run only if a policy asks for that.
+    OwnRuns = 9,
+    /// Late work makes downstream runs stale whatever the schedules owe, and only their reruns clear the marks.
+    StaleByPeriod = 9,
+    /// Coverage remembers attempts that may have done their work. A remedy has the keys of the work that it takes over,
+    /// and one that does not succeed leaves served time served.
+    Doubts = 9,
+    /// The result of an executor corrects a verdict that it contradicts.
+    CorrectedVerdicts = 9,
 }

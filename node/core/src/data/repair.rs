@@ -11,14 +11,14 @@
 //!   the mode [`Mode::Stale`].
 //! - REPAIR-2: a plan is a ceiling. Time that is served meanwhile drops out, so a plan that is given twice doubles nothing.
 //! - REPAIR-3: once faults are fixed, pauses lifted and UNKNOWN runs settled, one repair leaves no debt that needs attention.
-//! - REPAIR-4: adjoining periods share one run, unless the schedule asks for each of them. The repair of a schedule
+//! - REPAIR-4: adjoining periods share one run, unless the schedule asks for each of them, or one is in doubt. The repair of a schedule
 //!   stops at its first unsuccessful run.
 
 use std::collections::BTreeMap;
 
 use crate::data::chain::When;
 use crate::data::coverage::Window;
-use crate::data::definition::{Definition, MisfirePolicy, Owes};
+use crate::data::definition::{Definition, MisfirePolicy, OverlapPolicy, Owes, WindowPolicy};
 use crate::data::ids::{Generation, RunId, ScheduleId};
 use crate::data::run::{Resolution, Run};
 use crate::data::schedule::Schedule;
@@ -38,6 +38,8 @@ pub struct Request {
     pub range: Option<Window>,
     /// The true outcomes of UNKNOWN runs.
     pub verdicts: BTreeMap<RunId, Resolution>,
+    /// Also runs work that may be done already (DOUBT-1).
+    pub takes_doubtful: bool,
 }
 
 /// The fate of the work. The numbers are those of the wire.
@@ -118,6 +120,15 @@ impl Windows {
 }
 
 impl Definition {
+    /// Reports whether one run of the timing may stand for several instants. Under `each`, a policy must ask for that.
+    pub fn merges_periods(&self) -> bool {
+        let policies = &self.policies;
+        self.liveness.owes == Owes::Latest
+            || policies.overlap == OverlapPolicy::HoldOne
+            || policies.misfire == MisfirePolicy::Coalesce
+            || policies.window == WindowPolicy::SinceSuccess
+    }
+
     /// Reports whether a repair gives each period a run of its own (REPAIR-4).
     ///
     /// A schedule that runs after a failure needs that, too. `load` and `undo` both failed at 01:00 and 02:00, and only the

@@ -172,6 +172,22 @@ impl Schedule {
         self.coverage().map_or(&[], |coverage| &coverage.stale)
     }
 
+    /// Reports whether it has doubled work, or exists and has stale work.
+    pub fn has_marks(&self) -> bool {
+        self.coverage()
+            .is_some_and(|it| !it.doubled.is_empty() || (!it.stale.is_empty() && !self.is_deleted()))
+    }
+
+    /// The nominal times whose work may have been done twice, oldest first.
+    pub fn doubled(&self) -> impl DoubleEndedIterator<Item = UnixMillis> {
+        self.coverage().into_iter().flat_map(|coverage| coverage.doubled.iter().copied())
+    }
+
+    /// Reports whether some work of a window may be done, and no person has agreed to run it again.
+    pub fn has_open_doubt(&self, window: Window) -> bool {
+        self.coverage().is_some_and(|coverage| coverage.open_doubts(window).next().is_some())
+    }
+
     /// The instant of another schedule that one of its runs waits for, if that is noted.
     pub(crate) fn awaited(&self, run: RunId, other: ScheduleId) -> Option<UnixMillis> {
         self.coverage()?.awaited.get(&(run, other)).copied()

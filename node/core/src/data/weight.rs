@@ -73,7 +73,11 @@ pub(crate) fn of_waiting_rows(definition: &Definition) -> u64 {
         _one_row_at_most => 0,
     };
     let apart = if definition.chain.is_some() { APART_SCARCE } else { 0 };
-    let waiting = (definition.policies.overlap.waiting_max() + apart) as u64 + backlog;
+    let mut waiting = (definition.policies.overlap.waiting_max() + apart) as u64 + backlog;
+    if !definition.merges_periods() {
+        // Its namespace has a limit on further rows.
+        waiting = waiting.min((2 * APART_SCARCE + apart) as u64);
+    }
     waiting * (ROW_BYTES + definition.links().len() as u64 * ENTRY_BYTES)
 }
 

@@ -229,8 +229,7 @@ impl State {
         if coverage.is_some_and(|coverage| coverage.has_debt()) != self.has_debts(id) {
             say("COVER-3", format!("the debts of schedule {id} are not known"));
         }
-        let has_stale_runs = !slot.schedule.stale_windows().is_empty() && !slot.schedule.is_deleted();
-        if has_stale_runs != self.stale_schedules().any(|stale| stale == id) {
+        if slot.schedule.has_marks() != self.stale_schedules().any(|stale| stale == id) {
             say("STALE-1", format!("the stale runs of schedule {id} are not known"));
         }
         let mut marked = coverage.iter().flat_map(|coverage| coverage.stale_attempts.keys());
@@ -256,7 +255,8 @@ impl State {
         let open = lanes.open.iter().filter(runs).count();
         let windows: Vec<_> = lanes.waiting.iter().map(|id| self.runs[id].window()).collect();
         // Rows with other windows between them do not merge.
-        let apart = windows.windows(2).filter(|pair| pair[0].end != pair[1].start).count();
+        let may_merge = self.may_merge(&slot.schedule);
+        let apart = windows.windows(2).filter(|pair| pair[0].end != pair[1].start || !may_merge).count();
         let waiting_max = overlap.waiting_max() + if self.has(Feature::Coverage) { apart } else { 0 };
         // Neither do rows that have waited for different runs of another schedule.
         // An edit that removes the links makes no new generation, and leaves their rows apart.

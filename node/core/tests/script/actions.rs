@@ -218,7 +218,7 @@ impl World {
                     })
                     .collect(),
             }]),
-            // complete #1 t1 failed exit=2
+            // complete #1 t1 failed exit=2, or: blocked retry-at=70
             "complete" => Action::Complete(vec![Completion {
                 run: run_id(name),
                 token: FencingToken(words.words[3].trim_start_matches('t').parse().unwrap()),
@@ -232,6 +232,7 @@ impl World {
                     "blocked-here" => AttemptResult::BlockedHere,
                     "unknown" => AttemptResult::Unknown,
                     "unanswered" => AttemptResult::Unanswered,
+                    "doubtful" => AttemptResult::Doubtful,
                     other => panic!("unknown result {other}"),
                 },
                 ended_ago: words.seconds("ended-ago").unwrap_or_default(),
@@ -241,6 +242,11 @@ impl World {
                 },
                 report: Report {
                     exit_code: words.options.get("exit").map(|code| code.parse().unwrap()),
+                    follow_at: words.options.get("follow-at").map(|path| Box::new((*path).to_owned())),
+                    blocked: words
+                        .options
+                        .get("retry-at")
+                        .map(|time| belfry_core::run::Blocked::until(at(time))),
                     ..Report::default()
                 },
             }]),

@@ -135,6 +135,10 @@ impl World {
             "message" => {
                 return format!("  {}\n", self.state.report(run_id(words.words[1])).unwrap().message);
             }
+            "keys" => {
+                let keys = self.state.run(run_id(words.words[1])).unwrap().keys();
+                return format!("  period={:?} idempotency={:?}\n", keys.period, keys.idempotency);
+            }
             "ends" => return self.ends(words.words[1]),
             "backfills" => {
                 let backfills = self.state.backfills_of(self.schedules[words.words[1]]);

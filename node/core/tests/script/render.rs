@@ -39,6 +39,14 @@ impl World {
         for window in self.state.schedule(self.schedules[name]).unwrap().stale_windows() {
             writeln!(out, "  {}..{} is stale", show(window.start), show(window.end)).unwrap();
         }
+        if let Some(coverage) = self.state.schedule(self.schedules[name]).unwrap().coverage() {
+            for window in coverage.doubts.keys().filter(|window| coverage.doubts[window].is_open) {
+                writeln!(out, "  {}..{} may be done", show(window.start), show(window.end)).unwrap();
+            }
+            for at in &coverage.doubled {
+                writeln!(out, "  {} may be done twice", show(*at)).unwrap();
+            }
+        }
         let debts = periods.debts();
         let [all, pressing] = [debts.all, debts.pressing].map(|owed| owed.map_or(0, |owed| owed.count));
         out + &format!("  owed={all} pressing={pressing}\n")

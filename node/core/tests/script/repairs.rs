@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use belfry_core::coverage::Window;
-use belfry_core::repair::{Mode, Plan, Planner, Request, Tracker};
+use belfry_core::repair::{Hindrance, Mode, Plan, Planner, Request, Tracker};
 use belfry_core::run::Resolution;
 use belfry_core::{Action, ScheduleId, UnixMillis};
 
@@ -11,7 +11,7 @@ use super::World;
 use super::words::{Words, at, pairs, run_id};
 
 impl World {
-    /// `T repair [NAME…] [from=10 until=40] [mode=done|stale] [verdicts=#1:failed] [plan=kept]`
+    /// `T repair [NAME…] [from=10 until=40] [mode=done|stale] [verdicts=#1:failed] [possibly-done=yes] [plan=kept]`
     pub(super) fn repair(&self, words: &Words<'_>) -> Action {
         let plan = if words.options.contains_key("plan") {
             self.plan.clone()
@@ -42,7 +42,10 @@ impl World {
             parts.extend(target.replaced.iter().map(|run| format!("replaces #{run}")));
             parts.extend(target.resumes.then(|| "resumes".to_owned()));
             parts.extend(entry.follows.map(|id| format!("after {}", self.name_of(id))));
-            parts.extend(entry.hindrances.iter().map(|it| format!("{it:?}")));
+            parts.extend(entry.hindrances.iter().map(|it| match it {
+                Hindrance::LeftOut(why, tally) => format!("leaves out {} {why:?}", tally.count),
+                other => format!("{other:?}"),
+            }));
             writeln!(out, "  {}: {}", self.name_of(target.schedule), parts.join(", ")).unwrap();
             self.plan.targets.push(target);
         }
@@ -92,5 +95,6 @@ fn request(words: &Words<'_>) -> Request {
         },
         range: words.options.get("from").map(|from| Window::of_range(at(from), at(words.options["until"]))),
         verdicts: verdicts.collect(),
+        takes_doubtful: words.options.contains_key("possibly-done"),
     }
 }

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use belfry_core::coverage::{Coverage, Kind, Stretch, Window};
+use belfry_core::coverage::{Coverage, Doubt, Kind, Stretch, Window};
 use belfry_core::{FencingToken, RunId, ScheduleId, UnixMillis};
 use belfry_internal as pb;
 
 use super::CodecError;
+use super::records::{decode_series, encode_series};
 
 pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
     let mut reached = UnixMillis::default();
@@ -26,7 +27,15 @@ pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
     };
     let stale =
         |window: &Window| pb::coverage::Stale { start_unix_ms: window.start.0, end_unix_ms: window.end.0 };
+    let doubt = |(window, doubt): (&Window, &Doubt)| pb::coverage::Doubt {
+        start_unix_ms: window.start.0,
+        end_unix_ms: window.end.0,
+        key: Some(encode_series(doubt.key)),
+        open: doubt.is_open,
+    };
     pb::Coverage {
+        doubts: coverage.doubts.iter().map(doubt).collect(),
+        doubled_unix_ms: coverage.doubled.iter().map(|at| at.0).collect(),
         stale: coverage.stale.iter().map(stale).collect(),
         stale_attempts: coverage.stale_attempts.iter().map(|(run, token)| (run.0, token.0)).collect(),
         awaited: coverage.awaited.iter().map(awaited).collect(),
@@ -60,6 +69,12 @@ pub(super) fn decode(stored: pb::Coverage) -> Result<Arc<Coverage>, CodecError> 
     coverage.stale = stored.stale.iter().map(window).collect();
     coverage.stale_attempts =
         stored.stale_attempts.into_iter().map(|(run, token)| (RunId(run), FencingToken(token))).collect();
+    for doubt in stored.doubts {
+        let window = Window::new(UnixMillis(doubt.start_unix_ms), UnixMillis(doubt.end_unix_ms));
+        let key = decode_series(doubt.key.unwrap_or_default())?;
+        coverage.doubts.insert(window, Doubt { key, is_open: doubt.open });
+    }
+    coverage.doubled = stored.doubled_unix_ms.into_iter().map(UnixMillis).collect();
     // CODEC-2: the rules compute with these numbers.
     match coverage.is_valid() {
         true => Ok(Arc::new(coverage)),

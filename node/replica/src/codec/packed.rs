@@ -12,14 +12,14 @@
 //! begin     = 1 count { executor-text [name-text] count { run~ attempt } }
 //!             names only in `begin_named`, feature level 6
 //! complete  = 1 count { run~ token~ result|flags [exit-code] [message-text] [output-text] [ended-ago-ms] [output-size]
-//!             [host-text path-text missing-size] }
+//!             [host-text path-text missing-size] [next-try-unix-ms] [follow-at-text] }
 //! ```
 
 use std::time::Duration;
 
 use arcstr::ArcStr;
 use belfry_core::command::{Begin, BeginGroup, Completion, Fire, FireGroup, Freeze, Retryable};
-use belfry_core::run::{AttemptResult, OutputFile, Report};
+use belfry_core::run::{AttemptResult, Blocked, OutputFile, Report};
 use belfry_core::{AttemptNo, FencingToken, Generation, RunId, ScheduleId, UnixMillis};
 use bytes::Bytes;
 use prost::encoding::decode_varint;
@@ -44,10 +44,22 @@ const OUTPUT_BYTES: u64 = 256;
 const OUTPUT_FILE: u64 = 512;
 /// Feature level 7: a fourth bit of the result.
 const DETAILED: u64 = 1024;
+/// Feature level 9.
+const NEXT_TRY: u64 = 2048;
+/// Feature level 9.
+const FOLLOW_AT: u64 = 4096;
 const RESULT: u64 = 7 | DETAILED;
 /// A newer release set bits beyond these (CODEC-3).
-const KNOWN_BITS: u64 =
-    RESULT | HAS_EXIT_CODE | HAS_MESSAGE | HAS_OUTPUT | NEVER_AGAIN | ENDED_AGO | OUTPUT_BYTES | OUTPUT_FILE;
+const KNOWN_BITS: u64 = RESULT
+    | HAS_EXIT_CODE
+    | HAS_MESSAGE
+    | HAS_OUTPUT
+    | NEVER_AGAIN
+    | ENDED_AGO
+    | OUTPUT_BYTES
+    | OUTPUT_FILE
+    | NEXT_TRY
+    | FOLLOW_AT;
 
 /// A packed fire. One with details has a field of its own in the command, so that older builds refuse it
 /// instead of misreading it.
@@ -185,7 +197,9 @@ pub fn encode_complete(completions: &[Completion]) -> Bytes {
             | if completion.retryable == Retryable::Never { NEVER_AGAIN } else { 0 }
             | if completion.ended_ago.is_zero() { 0 } else { ENDED_AGO }
             | if report.output_bytes == 0 { 0 } else { OUTPUT_BYTES }
-            | if report.output_file.is_none() { 0 } else { OUTPUT_FILE };
+            | if report.output_file.is_none() { 0 } else { OUTPUT_FILE }
+            | if report.blocked.is_none() { 0 } else { NEXT_TRY }
+            | if report.follow_at.is_none() { 0 } else { FOLLOW_AT };
         out.number(result_number(completion.result) | flags);
         if let Some(code) = report.exit_code {
             out.signed(code.into());
@@ -206,6 +220,12 @@ pub fn encode_complete(completions: &[Completion]) -> Bytes {
             out.bytes(file.host.as_bytes());
             out.bytes(file.path.as_bytes());
             out.number(file.missing_bytes);
+        }
+        if let Some(wish) = &report.blocked {
+            out.signed(wish.next_try_at.0);
+        }
+        if let Some(path) = &report.follow_at {
+            out.bytes(path.as_bytes());
         }
     }
     out.finish()
@@ -244,6 +264,12 @@ pub fn decode_complete(blob: &Bytes) -> Result<Vec<Completion>, CodecError> {
             let (host, path, missing_bytes) = (input.text()?, input.text()?, input.number()?);
             report.output_file = Some(Box::new(OutputFile { host, path, missing_bytes }));
         }
+        if word & NEXT_TRY != 0 {
+            report.blocked = Some(Blocked::until(UnixMillis(input.signed()?)));
+        }
+        if word & FOLLOW_AT != 0 {
+            report.follow_at = Some(input.text()?.into());
+        }
         Ok(Completion { run, token, result, ended_ago, retryable, report })
     })?;
     input.end(completions)
@@ -260,6 +286,7 @@ fn result_number(result: AttemptResult) -> u64 {
         AttemptResult::BlockedHere => DETAILED | 2,
         AttemptResult::Unknown => DETAILED | 3,
         AttemptResult::Unanswered => DETAILED | 4,
+        AttemptResult::Doubtful => DETAILED | 5,
     }
 }
 
@@ -274,6 +301,7 @@ fn result_of(number: u64) -> Option<AttemptResult> {
         (true, 2) => Some(AttemptResult::BlockedHere),
         (true, 3) => Some(AttemptResult::Unknown),
         (true, 4) => Some(AttemptResult::Unanswered),
+        (true, 5) => Some(AttemptResult::Doubtful),
         _ => None,
     }
 }
@@ -470,7 +498,9 @@ mod tests {
             output_tail: Bytes::from_static(b"\xff\x00 raw"),
             output_dropped: false,
             is_unknown: false,
-            blocked: None,
+            follow_at: Some(Box::new("/jobs/7".into())),
+            has_not_begun: false,
+            blocked: Some(Blocked::until(UnixMillis(1_800_000_000_000))),
             output_bytes: 70_000,
             output_file: Some(Box::new(OutputFile {
                 host: "web-7".into(),
@@ -488,6 +518,7 @@ mod tests {
             AttemptResult::BlockedHere,
             AttemptResult::Unknown,
             AttemptResult::Unanswered,
+            AttemptResult::Doubtful,
         ];
         let completions: Vec<_> = results
             .into_iter()
@@ -508,8 +539,8 @@ mod tests {
     #[test]
     fn codec_3_an_unknown_flag_is_an_error() {
         // One completion of run 1 by token 1, succeeded, with a flag of a future release.
-        let blob = Bytes::from_static(&[1, 1, 2, 2, 0x81, 16]);
-        assert!(matches!(decode_complete(&blob), Err(CodecError::Unknown { value: 2049, .. })));
+        let blob = Bytes::from_static(&[1, 1, 2, 2, 0x81, 64]);
+        assert!(matches!(decode_complete(&blob), Err(CodecError::Unknown { value: 8193, .. })));
     }
 
     proptest! {

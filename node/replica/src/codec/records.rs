@@ -9,8 +9,8 @@ use belfry_core::chain::Judgement;
 use belfry_core::deadline::{LateEnd, LateEnds};
 use belfry_core::params::Values;
 use belfry_core::run::{
-    Blocked, Cancellation, Ending, Lease, OutputFile, Reason, Repeated, Report, Retrying, Run, RunState,
-    Series, Trigger, Verdict,
+    Blocked, Cancellation, Ending, Keys, Lease, OutputFile, Reason, Repeated, Report, Retrying, Run,
+    RunState, Series, Trigger, Verdict,
 };
 use belfry_core::schedule::{Counters, Hold, LastRun, Pause, Rare, Schedule};
 use belfry_core::state::{BlockKind, Record, Restore, Totals};
@@ -601,28 +601,43 @@ fn encode_run(run: &Run) -> pb::Run {
         beside: run.rare.beside,
         params: run.rare.params.0.to_string(),
         repeats: run.rare.repeats.as_deref().map(encode_repeated),
+        period_key: run.rare.keys.as_ref().map(|keys| encode_series(keys.period)),
+        idempotency_key: run.rare.keys.as_ref().map(|keys| encode_series(keys.idempotency)),
     }
 }
 
 fn encode_repeated(repeated: &Repeated) -> pb::Repeated {
-    let (series, id) = match repeated.series {
+    let pb::Series { series, id } = encode_series(repeated.series);
+    pb::Repeated { series, id, reason: repeated.reason.to_string(), guarded: repeated.is_guarded }
+}
+
+pub(super) fn encode_series(series: Series) -> pb::Series {
+    let (series, id) = match series {
         Series::Timing => (1, 0),
         Series::Manual => (3, 0),
         Series::Backfill(id) => (4, id.0),
         Series::Repeat(id) => (6, id.0),
     };
-    pb::Repeated { series, id, reason: repeated.reason.to_string(), guarded: repeated.is_guarded }
+    pb::Series { series, id }
 }
 
 fn decode_repeated(repeated: pb::Repeated) -> Result<Repeated, CodecError> {
-    let series = match repeated.series {
-        1 => Series::Timing,
-        3 => Series::Manual,
-        4 => Series::Backfill(BackfillId(repeated.id)),
-        6 => Series::Repeat(RunId(repeated.id)),
-        other => return Err(CodecError::Unknown { field: "series", value: other.into() }),
-    };
+    let series = decode_series(pb::Series { series: repeated.series, id: repeated.id })?;
     Ok(Repeated { series, reason: repeated.reason.into(), is_guarded: repeated.guarded })
+}
+
+pub(super) fn decode_series(pb::Series { series, id }: pb::Series) -> Result<Series, CodecError> {
+    match series {
+        1 => Ok(Series::Timing),
+        3 => Ok(Series::Manual),
+        4 => Ok(Series::Backfill(BackfillId(id))),
+        6 => Ok(Series::Repeat(RunId(id))),
+        other => Err(CodecError::Unknown { field: "series", value: other.into() }),
+    }
+}
+
+fn decode_keys((period, idempotency): (pb::Series, pb::Series)) -> Result<Keys, CodecError> {
+    Ok(Keys { period: decode_series(period)?, idempotency: decode_series(idempotency)? })
 }
 
 pub(super) fn encode_verdict(verdict: &Verdict) -> pb::Verdict {
@@ -667,6 +682,7 @@ fn decode_run(run: pb::Run) -> Result<Run, CodecError> {
         cancel,
         resolution: run.resolution.map(decode_verdict).map(Box::new),
         repeats: run.repeats.map(decode_repeated).transpose()?.map(Box::new),
+        keys: run.period_key.zip(run.idempotency_key).map(decode_keys).transpose()?.map(Box::new),
     };
     Ok(Run {
         id: RunId(run.id),
@@ -758,6 +774,8 @@ fn encode_report(id: RunId, report: &Report) -> pb::Report {
             pb::OutputFile { host: host.clone(), path: path.clone(), missing_bytes: *missing_bytes }
         }),
         is_unknown: report.is_unknown,
+        has_not_begun: report.has_not_begun,
+        follow_at: report.follow_at.as_deref().cloned().unwrap_or_default(),
         blocked: report.blocked().map(|it| pb::Blocked {
             since: it.since.0,
             tries: it.tries,
@@ -776,6 +794,8 @@ fn decode_report(report: pb::Report) -> (RunId, Report) {
         output_bytes,
         output_file,
         is_unknown,
+        has_not_begun,
+        follow_at,
         blocked,
     } = report;
     let blocked = blocked.map(|pb::Blocked { since, tries, next_try_at }| {
@@ -794,6 +814,8 @@ fn decode_report(report: pb::Report) -> (RunId, Report) {
             output_bytes,
             output_file,
             is_unknown,
+            has_not_begun,
+            follow_at: (!follow_at.is_empty()).then(|| follow_at.into()),
             blocked,
         },
     )

@@ -33,6 +33,7 @@ pub(super) fn encode_plan(Plan { request, targets }: &Plan) -> pb::RepairPlan {
         range: encode_list(request.range.as_slice()),
         verdicts: request.verdicts.iter().map(|(run, verdict)| (run.0, *verdict as u32)).collect(),
         targets: targets.iter().map(target).collect(),
+        takes_doubtful: request.takes_doubtful,
     }
 }
 
@@ -55,6 +56,7 @@ pub(super) fn decode_plan(plan: pb::RepairPlan) -> Result<Plan, CodecError> {
             other => return Err(unknown("mode of a repair", other)),
         },
         range: decode_list(&plan.range).pop(),
+        takes_doubtful: plan.takes_doubtful,
         verdicts: verdicts.collect::<Result<_, CodecError>>()?,
     };
     Ok(Plan { request, targets: plan.targets.into_iter().map(target).collect() })
@@ -96,7 +98,7 @@ mod tests {
         };
         let verdicts = [(RunId(9), Resolution::DidNotRun)].into();
         let plan = Plan {
-            request: Request { mode: Mode::Stale, range: Some(Window::ALL), verdicts },
+            request: Request { mode: Mode::Stale, range: Some(Window::ALL), verdicts, takes_doubtful: true },
             targets: vec![target],
         };
         assert_eq!(read_plan(&write_plan(&plan)).unwrap(), plan);

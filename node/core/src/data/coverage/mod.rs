@@ -16,12 +16,14 @@
 //!   Served time runs again only if a person says so.
 //! - COVER-4: an account is bounded. Its oldest stretches fold into one that is blurred, and never called served.
 
+mod doubts;
 mod periods;
 mod stale;
 mod stretch;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+pub use doubts::{DOUBTS_MAX, Doubt};
 pub use periods::{Debts, Owed, Periods};
 pub use stale::STALE_MAX;
 pub use stretch::{Kind, Stretch, Window};
@@ -44,6 +46,10 @@ pub struct Coverage {
     pub stale: Vec<Window>,
     /// Running and UNKNOWN runs, each with the attempt that is stale if it succeeds.
     pub stale_attempts: BTreeMap<RunId, FencingToken>,
+    /// The windows of attempts that may have done their work. Feature level 9, like the next field.
+    pub doubts: BTreeMap<Window, Doubt>,
+    /// The nominal times of runs whose success came after their rerun had begun, until a person dismisses them.
+    pub doubled: BTreeSet<UnixMillis>,
 }
 
 impl Coverage {

@@ -64,11 +64,13 @@ impl Periods {
             spans.extend(next);
             reached = next.map_or(reached, |next| next.end);
         }
-        let doubted = |span: Stretch| match span.kind {
-            Kind::Served | Kind::Blurred | Kind::BlurredOwing => span,
-            _unserved => span.as_kind(Kind::Unknown, never),
-        };
         for run in unknown {
+            let doubted = |span: Stretch| match span.kind {
+                // A rerun of done work may still be rewriting its result.
+                Kind::Served if !run.redoes_work() => span,
+                Kind::Blurred | Kind::BlurredOwing => span,
+                _unserved => span.as_kind(Kind::Unknown, never),
+            };
             stretch::replace(&mut spans, run.window(), |inside| inside.into_iter().map(doubted).collect());
         }
         let mut is_running = false;

@@ -1,4 +1,4 @@
-//! Stale windows: served time whose run began before its upstream work was done.
+//! Stale windows: served time whose run began before its upstream work was done, or whose rerun broke off.
 //!
 //! They are a list beside the stretches, because served time stores no borders.
 
@@ -10,7 +10,7 @@ pub const STALE_MAX: usize = 256;
 impl Coverage {
     /// Marks the served parts of a window as stale.
     pub(crate) fn mark_stale(&mut self, window: Window) {
-        let mut served = vec![window];
+        let mut served = Vec::from_iter((!window.is_empty()).then_some(window));
         let from = self.stretches.partition_point(|stretch| stretch.end <= window.start);
         for stretch in self.stretches[from..].iter().take_while(|stretch| stretch.start < window.end) {
             cut_out(&mut served, stretch.window());
@@ -37,7 +37,7 @@ impl Coverage {
 }
 
 /// Takes some time out of windows that are in order.
-fn cut_out(windows: &mut Vec<Window>, time: Window) {
+pub(super) fn cut_out(windows: &mut Vec<Window>, time: Window) {
     let from = windows.partition_point(|window| window.end <= time.start);
     let until = windows.partition_point(|window| window.start < time.end);
     if from < until && !time.is_empty() {

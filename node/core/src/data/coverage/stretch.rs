@@ -36,6 +36,11 @@ impl Window {
         self.start < at && at <= self.end
     }
 
+    /// Reports whether two runs with these windows do some of the same work. A trigger has an empty one, as its repeats do.
+    pub fn shares_work(self, other: Window) -> bool {
+        self == other || !self.within(other).is_empty()
+    }
+
     /// The moments that it shares with another window.
     #[must_use]
     pub fn within(self, other: Window) -> Self {

@@ -16,7 +16,7 @@ use crate::data::schedule::Schedule;
 
 pub(crate) use census::Endings;
 pub use census::{Census, StateSet};
-pub use rare::{Rare, RareBox};
+pub use rare::{Keys, Rare, RareBox};
 pub use reason::Reason;
 pub use report::{Blocked, OutputFile, Report};
 pub use state::{Ending, Lease, Retrying, RunState};
@@ -139,6 +139,24 @@ impl Run {
             Trigger::Repeat => self.rare.repeats.as_ref().is_some_and(|run| run.series != Series::Manual),
             Trigger::Timer | Trigger::CatchUp | Trigger::Manual | Trigger::Resume => false,
         }
+    }
+
+    /// The series in its keys.
+    #[inline]
+    pub fn keys(&self) -> Keys {
+        self.rare
+            .keys
+            .as_deref()
+            .copied()
+            .unwrap_or(Keys { period: self.series(), idempotency: self.series() })
+    }
+
+    /// Reports whether a person has asked for it although its work was done. Always false below feature level 9.
+    pub fn redoes_work(&self) -> bool {
+        self.rare
+            .keys
+            .as_ref()
+            .is_some_and(|keys| matches!(keys.period, Series::Backfill(_) | Series::Repeat(_)))
     }
 
     /// The part of its schedule's ledger that it belongs to.

@@ -5,7 +5,7 @@ use std::ops::Deref;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
-use super::{Cancellation, Repeated, Verdict};
+use super::{Cancellation, Repeated, Series, Verdict};
 use crate::data::params::Values;
 
 /// Data that few runs have.
@@ -23,6 +23,17 @@ pub struct Rare {
     pub resolution: Option<Box<Verdict>>,
     /// The run that it repeats. Only with [`Trigger::Repeat`](super::Trigger::Repeat).
     pub repeats: Option<Box<Repeated>>,
+    /// The keys of a remedy. Without them, both name the run itself. Feature level 9.
+    pub keys: Option<Box<Keys>>,
+}
+
+/// The series that the keys of a run have behind the uid of its schedule and its nominal time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Keys {
+    /// That of the period key, which names the work.
+    pub period: Series,
+    /// That of the idempotency key.
+    pub idempotency: Series,
 }
 
 /// [`Rare`] behind one pointer. The default value has no allocation, so equal values have one form.
@@ -36,6 +47,7 @@ static NOTHING: Rare = Rare {
     cancel: None,
     resolution: None,
     repeats: None,
+    keys: None,
 };
 
 impl RareBox {

@@ -21,7 +21,12 @@ pub struct Report {
     pub output_file: Option<Box<OutputFile>>,
     /// The last attempt that began has no known result, by the word of its executor. Set by the state machine.
     pub is_unknown: bool,
-    /// The wait of a run whose work could not begin. Set by the state machine.
+    /// The path at which the next attempt follows the work of a signed request. Feature level 9.
+    #[allow(clippy::box_collection, reason = "each completion has room for it, and nearly none has it")]
+    pub follow_at: Option<Box<String>>,
+    /// No attempt of a rerun could begin its work. Set by the state machine, from feature level 9 on.
+    pub has_not_begun: bool,
+    /// The wait of a run whose work could not begin. In a completion, only the next try counts: the receiver has asked for it.
     pub blocked: Option<Box<Blocked>>,
 }
 
@@ -47,6 +52,13 @@ pub struct OutputFile {
     pub missing_bytes: u64,
 }
 
+impl Blocked {
+    /// The wish of a receiver for the next try, as a completion carries it. Feature level 9.
+    pub fn until(next_try_at: UnixMillis) -> Box<Self> {
+        Box::new(Self { since: UnixMillis::default(), tries: 0, next_try_at })
+    }
+}
+
 impl Report {
     /// Reports whether there is nothing to keep.
     pub fn is_empty(&self) -> bool {
@@ -60,6 +72,8 @@ impl Report {
                 output_bytes: 0,
                 output_file: None,
                 is_unknown: false,
+                follow_at: None,
+                has_not_begun: false,
                 blocked: None,
             } if message.is_empty() && output_tail.is_empty()
         )
@@ -73,7 +87,8 @@ impl Report {
     /// Rough size in memory.
     pub fn weight_bytes(&self) -> u64 {
         let file = self.output_file.as_ref().map_or(0, |file| file.host.len() + file.path.len() + 56);
-        (self.message.len() + self.output_tail.len() + file) as u64 + 32
+        let path = self.follow_at.as_ref().map_or(0, |path| path.len());
+        (self.message.len() + self.output_tail.len() + file + path) as u64 + 32
     }
 
     /// Copies the output. A slice would keep the whole log entry or message in memory.

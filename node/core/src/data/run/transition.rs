@@ -105,6 +105,12 @@ impl RunState {
                 Ok(ended(ending, lease.clone()))
             }
 
+            (RunState::Ended { lease: Some(lease), .. }, RunEvent::Reopen(token))
+                if lease.token == *token =>
+            {
+                Ok(ended(Ending::Unknown(Reason::LeaseLost), Some(lease.clone())))
+            }
+
             (from, event) => Err(IllegalTransition { from: from.name(), event: event.name() }),
         }
     }
@@ -129,6 +135,8 @@ pub enum RunEvent {
     Fail(FencingToken, Reason),
     /// An operator settles an UNKNOWN run.
     Resolve(Resolution),
+    /// The executor with this token contradicts that verdict, so the run is UNKNOWN until its report is taken.
+    Reopen(FencingToken),
     /// A newer run takes its place.
     Merge(RunId),
     /// Its start deadline passed.
@@ -149,6 +157,7 @@ impl RunEvent {
             RunEvent::Retry(..) => "be retried",
             RunEvent::Fail(..) => "fail",
             RunEvent::Resolve(_) => "be resolved",
+            RunEvent::Reopen(_) => "be reopened",
             RunEvent::Skip(_) => "be skipped",
             RunEvent::LoseLease(..) => "lose its lease",
             RunEvent::Merge(_) => "be merged",
@@ -179,6 +188,8 @@ pub enum AttemptResult {
     Unknown,
     /// A request with the idempotency key got no answer, and may be repeated. Feature level 7.
     Unanswered,
+    /// It has failed by the word of a proxy, so the work may be done. Feature level 9.
+    Doubtful,
 }
 
 impl AttemptResult {
@@ -214,7 +225,9 @@ fn ending_of(result: AttemptResult) -> Option<Ending> {
     match result {
         AttemptResult::Succeeded => Some(Ending::Succeeded),
         // The cluster has no request to cancel this run. So it did not do its work.
-        AttemptResult::Failed | AttemptResult::Cancelled => Some(Ending::Failed(None)),
+        AttemptResult::Failed | AttemptResult::Doubtful | AttemptResult::Cancelled => {
+            Some(Ending::Failed(None))
+        }
         AttemptResult::TimedOut => Some(Ending::TimedOut),
         // Stored rows have no reason of their own for this. `Report::is_unknown` tells it from a silent executor.
         AttemptResult::Unknown | AttemptResult::Unanswered => Some(Ending::Unknown(Reason::LeaseLost)),

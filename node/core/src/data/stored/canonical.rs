@@ -202,6 +202,8 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
         }
         Record::Report(_, report) => out
             .unless_default(100, report.is_unknown, |out, is_unknown| out.number(is_unknown.into()))
+            .unless_default(103, report.follow_at.as_deref().map_or("", String::as_str), Canonical::text)
+            .unless_default(102, report.has_not_begun.into(), Canonical::number)
             .unless_default(101, report.blocked(), |out, blocked| {
                 out.option(blocked, |out, it| {
                     out.signed(it.since.0).number(it.tries.into()).signed(it.next_try_at.0)
@@ -216,6 +218,11 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 .unless_default(60, run.rare.params.0.as_str(), Canonical::text)
                 .unless_default(85, run.queued_at, instant)
                 .unless_default(86, is_guarded.into(), Canonical::number)
+                .unless_default(90, run.rare.keys.as_deref(), |out, keys| {
+                    out.option(keys, |out, keys| {
+                        write_series(write_series(out, keys.period), keys.idempotency)
+                    })
+                })
         }
         Record::Answer(..) => out,
     }
@@ -294,6 +301,15 @@ fn write_coverage(out: Canonical, coverage: &Coverage) -> Canonical {
     })
     .unless_default(87, coverage.stale_attempts.len(), |out, _| {
         out.each(coverage.stale_attempts.iter(), |out, (run, token)| out.number(run.0).number(token.0))
+    })
+    .unless_default(90, coverage.doubts.len(), |out, _| {
+        out.each(coverage.doubts.iter(), |out, (window, doubt)| {
+            write_series(out.signed(window.start.0).signed(window.end.0), doubt.key)
+                .number(doubt.is_open.into())
+        })
+    })
+    .unless_default(91, coverage.doubled.len(), |out, _| {
+        out.each(coverage.doubled.iter(), |out, at| out.signed(at.0))
     })
 }
 

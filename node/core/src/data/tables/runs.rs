@@ -287,6 +287,12 @@ mod tests {
                 rare: RareBox::from(Rare {
                     actor: cancel.as_ref().map(|verdict| verdict.actor.clone()).unwrap_or_default(),
                     beside: numbers.4,
+                    keys: numbers.4.then(|| {
+                        Box::new(crate::data::run::Keys {
+                            period: Series::Timing,
+                            idempotency: Series::Manual,
+                        })
+                    }),
                     cancel: cancel
                         .map(|verdict| Box::new(Cancellation { cause: Reason::CancelRequested, verdict })),
                     params: crate::data::params::Values(

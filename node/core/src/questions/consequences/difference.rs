@@ -86,6 +86,9 @@ impl Difference<'_> {
             return false;
         }
         let window = run.window();
+        if self.before.schedule(run.schedule).is_some_and(|it| it.has_open_doubt(window)) {
+            return true;
+        }
         if !window.is_empty() {
             let periods = self.before.periods_alone(run.schedule);
             return periods.spans(window).any(|span| span.kind == Kind::Served || span.kind.is_blurred())
@@ -97,7 +100,10 @@ impl Difference<'_> {
         if run.trigger == Trigger::Manual {
             let periods = self.without.periods_alone(run.schedule);
             let newest = periods.state_at(periods.handed_until());
-            return !run.has_own_values() && matches!(newest, Some(Kind::Served | Kind::Unknown));
+            let last = Window::of_range(periods.handed_until(), periods.handed_until().next());
+            let is_doubted = self.without.schedule(run.schedule).is_some_and(|it| it.has_open_doubt(last));
+            return !run.has_own_values()
+                && (is_doubted || matches!(newest, Some(Kind::Served | Kind::Unknown)));
         }
         let rows = self.with.rows_from(run.schedule, run.nominal_at);
         rows.take_while(|other| other.nominal_at == run.nominal_at)

@@ -8,7 +8,7 @@ use crate::data::repair::Plan;
 use crate::data::schedule::Schedule;
 use crate::rules::State;
 
-pub use planner::{Entry, Hindrance, Planner};
+pub use planner::{Entry, Hindrance, Omission, Planner, Tally};
 pub use tracker::{Progress, Tracker};
 pub use walk::Position;
 

@@ -1,10 +1,13 @@
 //! Plans a repair from the coverage of schedules, one schedule at a time, so that the caller can let go of the state in between.
+//!
+//! - REPAIR-5: a plan takes or names each owed period and each stale run of the schedules that it is about.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::walk::{Position, Walk};
 use crate::data::chain::{Obstacle, When};
-use crate::data::coverage::{Kind, Periods, Window};
+use crate::data::coverage::{Kind, Periods, Stretch, Window};
+use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
 use crate::data::repair::{Mode, Plan, Request, Target, WINDOWS_MAX, joined, touches};
@@ -33,14 +36,16 @@ struct Scope {
     is_selected: bool,
     /// The time that upstream schedules will run.
     upstream: BTreeSet<Window>,
-    /// The stale windows among it, each with its schedule.
+    /// The windows among it that make runs stale, each with its schedule.
     reruns: BTreeSet<(ScheduleId, Window)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Passed {
+    /// Downstream runs wait for it.
     Owed,
-    Stale,
+    /// It also makes the downstream runs stale that have gone ahead.
+    Late,
 }
 
 /// The plan for one schedule or item, with the facts that a person wants to know about it.
@@ -83,10 +88,61 @@ pub enum Hindrance {
     Params,
     /// The schedule owes instants at which it had no items.
     NoItems,
-    /// A run is stale, and the request does not ask for those.
-    Stale,
+    /// The request does not ask for these.
+    LeftOut(Omission, Tally),
     /// The runs wait for this schedule, which the repair does not reach.
     Upstream(ScheduleId),
+}
+
+/// Work that a repair runs only if a person asks for it (REPAIR-5).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Omission {
+    /// Owed work whose attempt may have done it.
+    PossiblyDone,
+    /// Owed periods that a later success has overtaken. A job that reads the clock would only do today's work again.
+    Overtaken,
+    /// Runs that are stale, or will be after this repair.
+    Stale,
+    /// Periods of the given range that a pause or a freeze has excused. A backfill runs them.
+    Excused,
+}
+
+/// Some periods or runs.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Tally {
+    /// Their number.
+    pub count: u64,
+    /// The oldest nominal time.
+    pub first: UnixMillis,
+    /// The newest nominal time.
+    pub last: UnixMillis,
+}
+
+impl Tally {
+    /// These and some more.
+    #[must_use]
+    pub fn and(self, more: Self) -> Self {
+        Self {
+            count: self.count + more.count,
+            first: self.first.min(more.first),
+            last: self.last.max(more.last),
+        }
+    }
+
+    fn of(span: Stretch) -> Self {
+        Self { count: span.count.into(), first: span.first, last: span.end }
+    }
+
+    fn one(at: UnixMillis) -> Self {
+        Self { count: 1, first: at, last: at }
+    }
+}
+
+impl Hindrance {
+    /// Reports whether the report asks a person for this work.
+    pub fn needs_person(&self) -> bool {
+        !matches!(self, Hindrance::LeftOut(Omission::Overtaken | Omission::Excused, _))
+    }
 }
 
 impl State {
@@ -150,8 +206,9 @@ impl Planner {
         };
         let target = Target { schedule: schedule.id, generation: schedule.generation, ..Target::default() };
         let mut entry = Entry { target, ..Entry::default() };
-        look.add_debts(&mut entry, read);
-        look.add_triggers(&mut entry);
+        let mut doubted = look.add_debts(&mut entry, read);
+        look.add_triggers(&mut entry, &mut doubted);
+        entry.leave_out(Omission::PossiblyDone, doubted);
         if self.request.mode == Mode::Done {
             look.add_leftovers(&mut entry);
         } else {
@@ -187,7 +244,7 @@ impl Planner {
             let scope = self.walk.add(state, downstream);
             for (window, passed) in &time {
                 scope.upstream.insert(*window);
-                if *passed == Passed::Stale {
+                if *passed == Passed::Late {
                     scope.reruns.insert((own, *window));
                 }
             }
@@ -199,6 +256,11 @@ impl Entry {
     /// Reports whether the entry belongs in the plan.
     pub fn is_notable(&self) -> bool {
         self.target.has_work() || self.follows.is_some() || self.is_under_way || !self.hindrances.is_empty()
+    }
+
+    fn leave_out(&mut self, omission: Omission, all: impl IntoIterator<Item = Tally>) {
+        let tally = all.into_iter().reduce(Tally::and);
+        self.hindrances.extend(tally.map(|tally| Hindrance::LeftOut(omission, tally)));
     }
 
     fn reach(&mut self, at: UnixMillis) {
@@ -216,7 +278,7 @@ struct Look<'a> {
     is_selected: bool,
     /// The time that upstream schedules will run.
     upstream: Vec<Window>,
-    /// The stale windows among it, each with its schedule.
+    /// The windows among it that make runs stale, each with its schedule.
     reruns: BTreeSet<(ScheduleId, Window)>,
 }
 
@@ -262,7 +324,31 @@ impl Look<'_> {
         joined(wanted)
     }
 
-    fn add_debts(&self, entry: &mut Entry, read: &mut usize) {
+    /// Reports whether a doubt keeps the work of a window out of the plan.
+    fn is_doubted(&self, window: Window) -> bool {
+        !self.request.takes_doubtful
+            && self.request.mode != Mode::Done
+            && self.schedule.has_open_doubt(window)
+    }
+
+    /// Names the debts and the excused time that the request is about, and does not ask for.
+    fn add_unwanted(&self, entry: &mut Entry, periods: &Periods, wanted: &[Window]) {
+        if !self.is_selected || self.schedule.is_group() || self.request.mode == Mode::Done {
+            return;
+        }
+        if let Some(range) = self.request.range {
+            let excused =
+                periods.ending_in(range).filter(|span| matches!(span.kind, Kind::Paused | Kind::Frozen));
+            return entry.leave_out(Omission::Excused, excused.map(Tally::of));
+        }
+        let starts = [Window::ALL.start].into_iter().chain(wanted.iter().map(|window| window.end));
+        let ends = wanted.iter().map(|window| window.start).chain([Window::ALL.end]);
+        let others = starts.zip(ends).flat_map(|(start, end)| periods.ending_in(Window::new(start, end)));
+        entry.leave_out(Omission::Overtaken, others.filter(|span| span.kind.is_debt()).map(Tally::of));
+    }
+
+    /// Adds the owed periods. Gives those that are left out, because they may be done.
+    fn add_debts(&self, entry: &mut Entry, read: &mut usize) -> Vec<Tally> {
         let unknown = self.state.unknown_runs(self.schedule.id);
         let (undone, others): (Vec<_>, Vec<_>) = unknown.partition(|run| self.is_called_undone(run));
         for run in &others {
@@ -272,15 +358,14 @@ impl Look<'_> {
             }
         }
         *read += undone.len() + others.len();
+        let answered: Vec<_> = undone.iter().map(|run| run.window()).collect();
         // The verdicts come first, and the time of those runs is owed from then on.
         let settled =
             (!undone.is_empty()).then(|| self.state.periods_beside(self.schedule, others.into_iter()));
         let periods = settled.as_ref().unwrap_or(&self.periods);
         let wanted = self.wanted();
-        if wanted.is_empty() {
-            return;
-        }
-        let mut owed = Vec::new();
+        self.add_unwanted(entry, periods, &wanted);
+        let (mut owed, mut doubted) = (Vec::new(), Vec::new());
         for debt in wanted.iter().flat_map(|window| periods.ending_in(*window)).filter(|it| it.kind.is_debt())
         {
             if debt.kind.is_blurred() {
@@ -291,6 +376,16 @@ impl Look<'_> {
                 entry.hindrances.insert(Hindrance::Undoing(run.id));
             } else if self.request.mode != Mode::Done && !self.has_defaults() {
                 entry.hindrances.insert(Hindrance::Params);
+            } else if self.is_doubted(debt.window()) {
+                for part in self.schedule.cut_at_doubts(debt.window()) {
+                    let tally = debt.cut(part).map(Tally::of).reduce(Tally::and);
+                    if self.is_doubted(part) && !answered.iter().any(|window| window.shares_work(part)) {
+                        doubted.extend(tally);
+                    } else {
+                        entry.periods += tally.map_or(0, |tally| tally.count);
+                        owed.push(part);
+                    }
+                }
             } else {
                 entry.periods += u64::from(debt.count);
                 owed.push(debt.window());
@@ -302,8 +397,12 @@ impl Look<'_> {
         entry.runs = match self.request.mode {
             Mode::Done => 0,
             Mode::Run | Mode::Stale if self.schedule.definition.repairs_each_period() => entry.periods,
-            Mode::Run | Mode::Stale => entry.target.windows.owed.len() as u64,
+            Mode::Run | Mode::Stale => {
+                entry.target.windows.owed.iter().flat_map(|it| self.schedule.cut_at_doubts(*it)).count()
+                    as u64
+            }
         };
+        doubted
     }
 
     fn has_defaults(&self) -> bool {
@@ -324,7 +423,7 @@ impl Look<'_> {
         }
     }
 
-    fn add_triggers(&self, entry: &mut Entry) {
+    fn add_triggers(&self, entry: &mut Entry, doubted: &mut Vec<Tally>) {
         let settled = self.state.unknown_runs(self.schedule.id).filter(|run| self.is_called_undone(run));
         for run in settled.chain(self.state.failed_trigger_after(self.schedule, &self.request.verdicts)) {
             if !run.window().is_empty() || !self.concerns(run.window()) {
@@ -335,6 +434,8 @@ impl Look<'_> {
                 entry.hindrances.insert(Hindrance::Undoing(undo.id));
             } else if self.request.mode != Mode::Done && self.schedule.holds_repair_of(run) {
                 entry.hindrances.insert(Hindrance::Paused);
+            } else if self.is_doubted(run.window()) && !self.is_called_undone(run) {
+                doubted.push(Tally::one(run.nominal_at));
             } else if self.request.mode == Mode::Done || run.values_under(&self.schedule.definition).is_some()
             {
                 entry.target.triggers.push(run.id);
@@ -365,12 +466,16 @@ impl Look<'_> {
         let overtaken =
             self.reruns.iter().flat_map(|rerun| self.state.overtaken_by_rerun(self.schedule, *rerun));
         let served = |window| self.periods.parts(window, |kind| kind == Kind::Served);
-        let stale: BTreeSet<_> = marked.chain(overtaken).flat_map(served).collect();
+        let mut stale: BTreeSet<_> = marked.chain(overtaken).flat_map(served).collect();
+        let has_failed = |run: &&Run| self.request.verdicts.get(&run.id) == Some(&Resolution::Failed);
+        let broken =
+            self.state.unknown_runs(self.schedule.id).filter(|run| run.redoes_work()).filter(has_failed);
+        stale.extend(broken.map(Run::window).filter(|window| !window.is_empty() && self.concerns(*window)));
         if stale.is_empty() {
             return;
         }
         if self.request.mode != Mode::Stale {
-            entry.hindrances.insert(Hindrance::Stale);
+            entry.leave_out(Omission::Stale, stale.iter().map(|window| Tally::one(window.end)));
         } else if self.has_defaults() {
             stale.iter().for_each(|window| entry.reach(window.end));
             entry.target.windows.stale = stale.into_iter().take(WINDOWS_MAX).collect();
@@ -460,7 +565,15 @@ impl Look<'_> {
         let mut owed = entry.target.windows.owed.clone();
         owed.extend(open.chain(settled).map(Run::window));
         owed.extend(self.state.repair_ahead(self.schedule.id).into_iter().flat_map(|ahead| &ahead.owed));
-        let stale = entry.target.windows.stale.iter().map(|window| (*window, Passed::Stale));
-        joined(owed).into_iter().map(|window| (window, Passed::Owed)).chain(stale).collect()
+        let mut late = entry.target.windows.stale.clone();
+        if self.state.has(Feature::StaleByPeriod) {
+            let repairs = self.state.active_runs(self.schedule.id).filter(|run| self.state.is_repair(run));
+            let ahead = self.state.repair_ahead(self.schedule.id).into_iter().flat_map(|ahead| &ahead.owed);
+            late.extend(joined(
+                ahead.chain(&entry.target.windows.owed).copied().chain(repairs.map(Run::window)),
+            ));
+        }
+        let late = late.into_iter().map(|window| (window, Passed::Late));
+        joined(owed).into_iter().map(|window| (window, Passed::Owed)).chain(late).collect()
     }
 }

@@ -26,6 +26,7 @@ pub struct Tracker {
     passed: BTreeSet<ScheduleId>,
     mode: Mode,
     range: Window,
+    has_range: bool,
     started_at: UnixMillis,
     /// The findings so far.
     pub progress: Progress,
@@ -44,6 +45,8 @@ pub struct Progress {
     pub open: u64,
     /// The schedules whose work is not done, upstream first.
     pub left: Vec<ScheduleId>,
+    /// The other schedules with work that the plan has left out, which needs no person.
+    pub left_out: Vec<ScheduleId>,
 }
 
 impl Tracker {
@@ -62,6 +65,7 @@ impl Tracker {
             walk,
             passed: BTreeSet::new(),
             mode: plan.request.mode,
+            has_range: plan.request.range.is_some(),
             range: plan
                 .request
                 .range
@@ -98,6 +102,8 @@ impl Tracker {
             schedule.definition.chain.is_some() && state.chores().count_in(&schedule.key.namespace) > 0;
         if is_blocked || !open.is_empty() || self.has_work_left(state, schedule, planned.as_ref()) {
             self.progress.left.push(schedule.id);
+        } else if self.has_left_out(state, schedule, planned.is_some()) {
+            self.progress.left_out.push(schedule.id);
         }
         true
     }
@@ -129,6 +135,15 @@ impl Tracker {
                 self.progress.unsuccessful += 1;
             }
         }
+    }
+
+    fn has_left_out(&self, state: &State, schedule: &Schedule, is_planned: bool) -> bool {
+        let is_left =
+            |kind: Kind| kind.is_debt() || (self.has_range && matches!(kind, Kind::Paused | Kind::Frozen));
+        let has_periods =
+            || state.periods_alone(schedule.id).ending_in(self.range).any(|span| is_left(span.kind));
+        self.mode != Mode::Done
+            && (touches(schedule.stale_windows(), self.range) || (is_planned && has_periods()))
     }
 
     fn has_work_left(&self, state: &State, schedule: &Schedule, planned: Option<&Windows>) -> bool {

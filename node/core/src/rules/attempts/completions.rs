@@ -21,13 +21,21 @@ impl Step<'_> {
         Outcome::Completed(completions.iter_mut().map(|completion| self.complete_one(completion)).collect())
     }
 
-    fn complete_one(&mut self, completion: &mut Completion) -> CompletionResult {
+    pub(super) fn complete_one(&mut self, completion: &mut Completion) -> CompletionResult {
         let id = completion.run;
+        let reported = completion.result;
+        let has_status = completion.report.exit_code.is_some();
         let Recorded { schedule, begun_at, ended_at, unknown_since } =
             match self.record_completion(completion) {
                 Ok(recorded) => recorded,
+                Err(CompletionResult::Repeated) if self.state.contradicts_verdict(completion) => {
+                    return self.correct_verdict(completion);
+                }
                 Err(answer) => return answer,
             };
+        if reported != AttemptResult::Succeeded {
+            self.weigh_failure(id, reported, has_status);
+        }
         match &self.state.runs[&id].state {
             RunState::Due { retry: None, .. } => {
                 self.wait_again(id);
@@ -95,9 +103,13 @@ impl Step<'_> {
         let token = completion.token;
         match (completion.result, &run.rare.cancel) {
             (AttemptResult::Cancelled, Some(cancel)) => RunEvent::CompleteCancelled(token, cancel.cause),
-            (AttemptResult::Failed | AttemptResult::TimedOut | AttemptResult::Cancelled, None)
-                if run.state.ended_at().is_none() && completion.retryable == Retryable::Perhaps =>
-            {
+            (
+                AttemptResult::Failed
+                | AttemptResult::Doubtful
+                | AttemptResult::TimedOut
+                | AttemptResult::Cancelled,
+                None,
+            ) if run.state.ended_at().is_none() && completion.retryable == Retryable::Perhaps => {
                 let code = completion.report.exit_code;
                 match self.next_attempt_at(ended_at, run, code) {
                     Some(at) => RunEvent::Retry(token, at, Reason::RetryBackoff),

@@ -151,6 +151,29 @@ impl Step<'_> {
         self.set_pause(schedule, Some(pause));
         self.state.slot_mut(schedule).schedule.revision = self.revision();
     }
+
+    /// Counts a run as UNKNOWN again, which a verdict had given an ending.
+    pub(super) fn recount_as_unknown(&mut self, id: RunId, former: Ending) {
+        let Run { schedule, trigger, .. } = self.state.runs[&id];
+        if let Trigger::Backfill(backfill) = trigger
+            && self.state.backfill(backfill).is_some()
+        {
+            self.backfill_mut(backfill).counts.uncount(&former);
+        }
+        let successes = self.state.rows(schedule).filter(|run| run.state.ending() == Some(Ending::Succeeded));
+        let last_success = successes.filter_map(|run| Some((run.state.ended_at()?, run.id))).max();
+        let counters = &mut self.state.slot_mut(schedule).schedule.counters;
+        if counters.last_success.get().is_some_and(|(run, _)| run == id) {
+            counters.last_success = last_success.map(|(at, run)| (run, at)).into();
+        }
+        let count = match former {
+            Ending::Succeeded => &mut counters.succeeded,
+            Ending::Skipped(_) => &mut counters.not_started,
+            _failed => &mut counters.unsuccessful,
+        };
+        *count = count.saturating_sub(1);
+        self.add_to_counters(id);
+    }
 }
 
 impl State {

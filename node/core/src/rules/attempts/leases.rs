@@ -24,6 +24,7 @@ impl Step<'_> {
             }
             self.state.drop_outdated_report(loss.run);
             self.state.doubt_lost_attempt(loss.run);
+            self.state.note_doubt(loss.run);
             self.end_lease(loss.run, &lease, schedule, generation);
             if self.state.runs[&loss.run].state.ended_at().is_some() {
                 self.state.leave_lane(loss.run);

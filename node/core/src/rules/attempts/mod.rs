@@ -4,6 +4,7 @@
 
 mod begins;
 mod completions;
+mod corrections;
 mod durations;
 mod endings;
 mod late_ends;

@@ -9,6 +9,7 @@
 //!   one is merged into takes over the wait, so that a schedule with a short period fails, too.
 //! - BLOCKED-3: an attempt that never began does not settle the unknown result of the attempt before it. Nor does a signed
 //!   request whose start is refused: a 404 or a 500 need not come from the record of the receiver.
+//! - BLOCKED-4: signed work that a stopping executor hands on gets a further attempt, whatever its retries are. That one only polls.
 
 use std::time::Duration;
 
@@ -32,6 +33,7 @@ impl Step<'_> {
     /// Turns a completion into the one that the ledger takes. A blocked try becomes a hand-back, or the end of its attempt.
     pub(super) fn interpret(&self, run: &Run, ended_at: UnixMillis, completion: &mut Completion) {
         let report = &mut completion.report;
+        let wanted_at = report.blocked.take().map_or(ended_at, |wish| wish.next_try_at);
         match (completion.result, &run.state) {
             (AttemptResult::Blocked | AttemptResult::BlockedHere, RunState::Running(lease)) => {
                 let former = self.state.report(run.id);
@@ -41,6 +43,8 @@ impl Step<'_> {
                 let give_up_at = since.plus(definition.policies.attempt_timeout);
                 // BLOCKED-3
                 report.is_unknown = is_unknown;
+                report.has_not_begun =
+                    run.redoes_work() && (run.attempt.0 == 1 || former.is_some_and(|it| it.has_not_begun));
                 if is_unknown {
                     report.message.insert_str(0, EARLIER_UNKNOWN);
                 } else if run.attempt.0 > 1 {
@@ -49,7 +53,7 @@ impl Step<'_> {
                 completion.result = if ended_at < give_up_at || run.rare.cancel.is_some() {
                     let tries = blocked.map_or(1, |blocked| blocked.tries.saturating_add(1));
                     let pause = wait_after(completion.result, tries, ended_at.since(since));
-                    let next_try_at = ended_at.plus(pause).min(give_up_at);
+                    let next_try_at = ended_at.plus(pause).max(wanted_at).min(give_up_at);
                     report.blocked = Some(Box::new(Blocked { since, tries, next_try_at }));
                     AttemptResult::NotStarted
                 } else if is_unknown {
@@ -66,7 +70,7 @@ impl Step<'_> {
                     report.clone_from(former);
                 }
             }
-            (AttemptResult::Failed, RunState::Running(_))
+            (AttemptResult::Failed | AttemptResult::Doubtful, RunState::Running(_))
                 if report.exit_code.is_some()
                     && self.state.report(run.id).is_some_and(|former| former.is_unknown)
                     && self.state.is_signed(run) =>
@@ -84,6 +88,11 @@ impl Step<'_> {
     pub(super) fn unknown_event(&self, run: &Run, ended_at: UnixMillis, completion: &Completion) -> RunEvent {
         let definition = self.state.slots[&run.schedule].schedule.definition_of(run.generation);
         let policy = definition.policies.unknown_outcome;
+        let is_wanted = run.rare.cancel.is_none() && !self.state.slots[&run.schedule].schedule.is_deleted();
+        if completion.report.follow_at.is_some() && is_wanted && self.state.is_signed(run) {
+            // BLOCKED-4
+            return RunEvent::Retry(completion.token, ended_at, Reason::RetryBackoff);
+        }
         let may_repeat =
             completion.result == AttemptResult::Unanswered || policy == UnknownOutcomePolicy::Retry;
         let is_wanted = may_repeat && completion.retryable == Retryable::Perhaps;
@@ -93,6 +102,19 @@ impl Step<'_> {
                 RunEvent::Complete(completion.token, AttemptResult::Failed)
             }
             None => RunEvent::Complete(completion.token, completion.result),
+        }
+    }
+
+    /// Notes the doubt that a report leaves. A receiver that states a failure under the same key ends an earlier doubt.
+    pub(super) fn weigh_failure(&mut self, id: RunId, result: AttemptResult, has_status: bool) {
+        let run = &self.state.runs[&id];
+        if self.state.followed_at(run).is_some() {
+            return;
+        }
+        if result.is_unknown() || result == AttemptResult::Doubtful {
+            self.state.note_doubt(id);
+        } else if result == AttemptResult::Failed && !has_status && self.state.is_signed(run) {
+            self.state.end_doubts(run.schedule, &[run.window()]);
         }
     }
 }
@@ -114,7 +136,10 @@ impl State {
 
     /// Drops a report that says nothing of a later lease, which is lost. "Nothing was sent" would be false.
     pub(super) fn drop_outdated_report(&mut self, id: RunId) {
-        if self.report(id).is_some_and(|report| report.blocked.is_some() || report.is_unknown) {
+        if self
+            .report(id)
+            .is_some_and(|report| report.blocked.is_some() || report.is_unknown || report.has_not_begun)
+        {
             self.drop_report(id);
         }
     }
@@ -132,6 +157,15 @@ impl State {
     fn is_signed(&self, run: &Run) -> bool {
         self.has(Feature::RefusedStarts)
             && self.slots[&run.schedule].schedule.definition_of(run.generation).target.handler == SIGNED_HTTP
+    }
+
+    /// The path at which the next attempt of a run follows work that an executor has handed on (BLOCKED-4).
+    #[inline]
+    pub fn followed_at(&self, run: &Run) -> Option<&str> {
+        if run.attempt.0 == 0 || run.state.ending().is_some() || !self.is_signed(run) {
+            return None;
+        }
+        self.report(run.id)?.follow_at.as_deref().map(String::as_str)
     }
 }
 

@@ -11,16 +11,19 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::data::chain::When;
 use crate::data::coverage::{Stretch, Window};
-use crate::data::ids::{ScheduleId, UnixMillis};
-use crate::data::run::{Run, RunState, Trigger};
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
+use crate::data::run::{Reason, Run, RunState, Trigger};
 use crate::data::schedule::Schedule;
 use crate::rules::State;
+use crate::rules::chains::guard::lacks_doubted_input;
 use crate::rules::chains::links::linked_to;
 
 /// Number of downstream schedules whose backfills make a debt press. The backfill of a further one is reported once
 /// its run is overdue.
 const BACKFILLS_ASKED_MAX: usize = 16;
 
+/// Number of the held runs of followers that make a debt press. A further one is reported once it is overdue.
+const HELD_MAX: usize = 256;
 /// Number of schedules in the cache: enough for a few readers, each at an item that names 16 schedules.
 const CACHED_MAX: usize = 64;
 
@@ -30,6 +33,8 @@ struct Needs {
     awaited: BTreeSet<Window>,
     /// The first instant of each of their debts.
     owed_instants: BTreeSet<UnixMillis>,
+    /// The runs of followers that their guards hold.
+    held: BTreeSet<RunId>,
 }
 
 /// The needs that readers have asked for since the last command, by upstream schedule.
@@ -62,10 +67,13 @@ impl State {
         if !self.is_named(named) {
             return BTreeSet::new();
         }
-        let Needs { mut awaited, owed_instants } = match &self.chains.needs {
+        let Needs { mut awaited, owed_instants, held } = match &self.chains.needs {
             Some(cache) => cache.get_or_read(named, || self.needs_after(named)),
             None => self.needs_after(named),
         };
+        let held =
+            held.into_iter().map(|run| &self.runs[&run]).filter(|run| lacks_doubted_input(run, upstream));
+        awaited.extend(held.map(|run| Window::new(just_before(run.nominal_at), run.nominal_at)));
         // The repair of the hourly run of 05:00 will wait for the daily run of 00:00, which lies before its window.
         let oldest = OnceCell::new();
         for instant in owed_instants {
@@ -113,7 +121,14 @@ impl State {
                 awaited.extend(schedule.stale_windows());
             }
         }
-        Needs { awaited, owed_instants }
+        let followers = self
+            .links_to(named)
+            .filter(|(it, when)| *when == When::Succeeded && it.follows(&self.slots[&named].schedule));
+        let runs = followers.flat_map(|(it, _)| self.with_items(it)).flat_map(|it| self.active_runs(it.id));
+        let is_held = |run: &&Run| matches!(run.state, RunState::Due { held: Some(Reason::After), .. });
+        let held =
+            runs.filter(is_held).filter(|run| run.is_guarded()).map(|run| run.id).take(HELD_MAX).collect();
+        Needs { awaited, owed_instants, held }
     }
 
     /// Lets readers cache their answers, until the next command.

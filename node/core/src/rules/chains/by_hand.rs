@@ -48,6 +48,7 @@ impl Step<'_> {
                 Ok(run) => {
                     let id = self.state.next_run_id();
                     self.add_row(Run { id, ..run });
+                    self.state.give_keys(id);
                     self.state.enter_lane(id);
                     made.push(id);
                 }

@@ -5,7 +5,7 @@
 use std::cell::Cell;
 
 use crate::data::chain::{Judgement, Obstacle, Ruling, Wait, When};
-use crate::data::coverage::{Kind, Periods, Window};
+use crate::data::coverage::{Coverage, Kind, Periods, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Reason, Run, RunState, Trigger};
@@ -182,6 +182,9 @@ impl Guard<'_> {
         if is_repair && self.state.has_paused_rerun(other.id, input) && self.state.is_stale_rerun(run) {
             return wait(newest, Obstacle::Backfill);
         }
+        if is_repair && let Some(remedy) = self.state.renewing(run, other.id, input) {
+            return wait(remedy.nominal_at.min(newest), Obstacle::Open(remedy.id));
+        }
         // A backfill works by period, whatever the schedules owe. A repair keeps the usual strictness of each link.
         let is_backfill = matches!(run.trigger, Trigger::Backfill(_)) && !is_repair;
         let backfill = is_backfill.then(|| self.state.backfill(self.state.open_backfill(other.id)?));
@@ -214,6 +217,11 @@ impl Guard<'_> {
                 let cause = self.state.active_runs(other.id).find(is_cause);
                 cause.map_or(Ok(None), |cause| wait(newest, Obstacle::Open(cause.id)))
             }
+            Ruling::Go
+                if named.is_leader && named.when == When::Succeeded && lacks_doubted_input(run, other) =>
+            {
+                wait(newest, Obstacle::Debt { is_lenient, presses: true })
+            }
             Ruling::Go => Ok(None),
             Ruling::Excused if self.has_begun(run) => Ok(None),
             Ruling::NotNeeded if self.has_begun(run) && is_dismissed() => Ok(None),
@@ -242,6 +250,15 @@ impl Guard<'_> {
 /// The upstream time that a run with the window `own` reads. `newest` is the last upstream instant up to its end.
 pub(crate) fn input_of(own: Window, newest: UnixMillis) -> Window {
     Window::new(own.start.min(UnixMillis(newest.0.saturating_sub(1))), newest)
+}
+
+/// Reports whether the leader of a follower's row owes that very instant, and was in doubt about it.
+///
+/// The payout of Monday is UNKNOWN, and that of Tuesday succeeds. "It did not run" must not send Monday's remittance.
+pub(super) fn lacks_doubted_input(run: &Run, leader: &Schedule) -> bool {
+    let at = run.nominal_at;
+    let is_owed = |it: &Coverage| it.stretch_at(at).is_some_and(|stretch| stretch.kind.is_owed());
+    !run.is_remedy() && leader.coverage().is_some_and(|it| it.doubts_at(at) && is_owed(it))
 }
 
 /// An item that is retired on 15 June has no run for 30 June, so the closing of June does not wait for it.

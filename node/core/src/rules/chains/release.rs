@@ -143,6 +143,9 @@ impl Step<'_> {
 
     /// Merges judged rows of the timing, and judges again those that have grown.
     fn merge_waiting(&mut self, id: ScheduleId, waits: &mut Waits) {
+        if !self.state.may_merge(&self.state.slots[&id].schedule) {
+            return self.keep_offered_windows(id);
+        }
         let mut grown = self.merge_judged(id, waits, State::would_fall_behind);
         // A row is released only if its whole window is.
         grown.retain(|run| waits.get(run).is_some_and(Vec::is_empty));

@@ -27,7 +27,9 @@ impl Step<'_> {
         if run.has_own_values() {
             // PARAMS-2: it serves no period.
             if schedule.coverage().is_some() {
+                let done = (ending == Ending::Succeeded).then_some((run.schedule, run.window()));
                 self.state.await_only(id, &[]);
+                done.into_iter().for_each(|(schedule, window)| self.state.end_doubts(schedule, &[window]));
             }
             return;
         }
@@ -51,6 +53,9 @@ impl Step<'_> {
         let own = Window::new(self.state.own_start(run), window.end);
         let declared = &self.state.slots[&schedule].schedule;
         let (created_at, now) = (declared.created_at, self.now);
+        let kept = if matches!(booking, Booking::Period(_)) { self.state.kept_by(run) } else { Vec::new() };
+        // An UNKNOWN rerun holds its window until its verdict, unless only a part of that was served.
+        let has_broken_off = self.state.has_broken_off(run) || (run.state.is_unknown() && !run.redoes_work());
         match booking {
             Booking::Done { .. } if !window.is_empty() => {
                 // The trigger of a one-off has served time beyond its instant.
@@ -68,16 +73,23 @@ impl Step<'_> {
             coverage.awaited.retain(|(run, _), _| *run != id);
             if let Booking::Done { overtakes_until } = booking {
                 coverage.book(created_at, window, Kind::Served, now);
+                coverage.end_doubts(window);
                 overtakes_until.into_iter().for_each(|until| coverage.supersede(until));
             }
             if let Booking::Period(kind) | Booking::PeriodAndDebts(kind) = booking {
                 coverage.book(created_at, own, kind, now);
             }
+            for served in &kept {
+                coverage.book(created_at, *served, Kind::Served, now);
+                if has_broken_off {
+                    coverage.mark_stale(*served);
+                }
+            }
             if let Booking::Debts(kind) | Booking::PeriodAndDebts(kind) = booking {
                 coverage.rebook(window, now, |former| former.is_owed().then_some(kind));
             }
         });
-        self.update_stale_marks(id, (booking != Booking::Nothing).then_some(own));
+        self.update_stale_marks(id, (booking != Booking::Nothing && kept.is_empty()).then_some(own));
     }
 
     /// Books the true ending of a run that was UNKNOWN. Without a success, its debt appears now.
@@ -93,7 +105,11 @@ impl Step<'_> {
         let never_began =
             matches!(ending, Ending::Skipped(_)) && run.attempt.0 <= 1 && run.trigger != Trigger::Repeat;
         let (schedule, window, now) = (run.schedule, run.window(), self.now);
+        let has_broken_off = run.redoes_work() && self.state.has_broken_off(run);
         self.update_stale_marks(id, None);
+        if has_broken_off {
+            self.state.mark_windows_stale(schedule, [window]);
+        }
         let Some((own, _)) = self.state.periods_alone(schedule).period_at(window.end) else { return };
         let debt = if never_began { Kind::Missed } else { Kind::Failed };
         self.state.change_coverage(schedule, |coverage| {
@@ -109,6 +125,26 @@ impl State {
             return false;
         }
         fails_by_cancel(run, &self.slots[&run.schedule].schedule, self.is_named(self.declared(run.schedule)))
+    }
+
+    /// The time in the window of a remedy that was served before it, and stays so (COVER-3).
+    fn kept_by(&self, run: &Run) -> Vec<Window> {
+        // Only the remedies of feature level 9 have keys.
+        if run.rare.keys.is_none() {
+            return Vec::new();
+        }
+        self.stored_periods(run.schedule).parts(run.window(), |kind| kind == Kind::Served)
+    }
+
+    /// Reports whether the work of an ended run began, and is known not to have come to its end.
+    fn has_broken_off(&self, run: &Run) -> bool {
+        let begun = match run.state.ending() {
+            Some(Ending::Failed(_) | Ending::TimedOut | Ending::Cancelled(_)) => run.attempt.0,
+            // Its last attempt did not run.
+            Some(Ending::Skipped(_)) => run.attempt.0.saturating_sub(1),
+            _unknown_or_done => 0,
+        };
+        begun > 0 && !self.report(run.id).is_some_and(|report| report.has_not_begun)
     }
 }
 

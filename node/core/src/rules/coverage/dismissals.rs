@@ -15,6 +15,7 @@ impl Step<'_> {
             self.state.periods_alone(id).ending_in(within).filter(|span| span.kind.is_debt()).collect();
         let windows: Vec<_> = debts.iter().map(|debt| debt.window()).collect();
         self.rebook(id, &windows, Kind::dismissed);
+        self.state.end_doubts(id, &windows);
         // A failed trigger has no period. The dismissal answers it, too.
         let counters = &self.state.slots[&id].schedule.counters;
         let last = counters.last_failure.get().and_then(|(run, _)| self.state.run(run));
@@ -24,7 +25,7 @@ impl Step<'_> {
             self.schedule_mut(id);
             self.state.clear_failures(id);
         }
-        let stale = self.dismiss_stale(id, within);
+        let stale = self.dismiss_marks(id, within);
         if !debts.is_empty() || stale > 0 {
             self.schedule_mut(id);
         }

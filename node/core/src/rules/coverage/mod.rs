@@ -6,6 +6,7 @@
 mod bookings;
 mod dismissals;
 mod done_or_owed;
+mod doubts;
 mod periods;
 mod stale_runs;
 mod stretches;
@@ -21,7 +22,7 @@ use crate::data::tables::Counts;
 pub(crate) struct CoverageIndex {
     /// Schedules with a debt in their coverage.
     owing: BTreeSet<ScheduleId>,
-    /// Schedules that exist and have stale windows.
+    /// Schedules with [marks](crate::Schedule::has_marks).
     with_stale_runs: BTreeSet<ScheduleId>,
     /// Number of stretches in all coverage.
     stretch_count: usize,

@@ -1,5 +1,7 @@
 //! The time of a schedule by state, as rules and questions read it.
 
+use std::iter::empty;
+
 use crate::data::coverage::{Coverage, Kind, Periods};
 use crate::data::feature::Feature;
 use crate::data::ids::ScheduleId;
@@ -91,5 +93,11 @@ impl State {
         let rows = self.rows_from(run.schedule, at).take(LOOKED_AT_MAX);
         rows.take_while(move |other| !is_trigger || other.nominal_at == at)
             .filter(move |other| if is_trigger { other.window().is_empty() } else { other.window().has(at) })
+    }
+
+    /// The time of a schedule as it is booked, whatever runs hold it or are UNKNOWN.
+    pub(crate) fn stored_periods(&self, id: ScheduleId) -> Periods {
+        let (schedule, none) = (&self.slots[&id].schedule, Coverage::default());
+        Periods::of(schedule, (schedule.coverage().unwrap_or(&none), schedule.handed_until), empty(), empty())
     }
 }

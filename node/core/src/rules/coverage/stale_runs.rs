@@ -3,20 +3,19 @@
 //! Lyon's run of 18:00 is dismissed, so `close` begins at 18:05. A repeat for Lyon succeeds at 21:00. Now `close` is
 //! stale. Its rerun at 21:30 clears the mark, and makes the run of `statements` stale in turn.
 //!
-//! Only a link that waits for a success makes runs stale. Under `latest`, only the newest success can be stale, and
-//! the next one clears it. The windows are copied from the rows. Where retention has dropped those, a schedule
-//! that owes each period gets the window of the upstream work.
+//! Only a link that waits for a success makes runs stale, and it does so whatever the schedules owe. The windows are
+//! copied from the rows. Where retention has dropped those, a schedule gets the window of the upstream work.
 //!
-//! - STALE-1: under `each`, every run that upstream work has overtaken is stale, rerun or dismissed.
+//! - STALE-1: every run that upstream work has overtaken is stale, rerun or dismissed.
 
 use crate::data::chain::When;
 use crate::data::chores::{Chore, Duty, LateWork};
 use crate::data::coverage::{Coverage, Kind, Window};
-use crate::data::definition::Owes;
+use crate::data::feature::Feature;
 use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
-use crate::data::run::{Ending, Run, RunState, Series};
+use crate::data::run::{Ending, Run, RunState};
 use crate::data::schedule::Schedule;
-use crate::rules::chains::{NEAR_MAX, READS_PER_ROW, both_owe_latest};
+use crate::rules::chains::{NEAR_MAX, READS_PER_ROW};
 use crate::rules::{State, Step};
 
 /// Number of rows that one chore reads. More than a schedule keeps by default.
@@ -50,7 +49,7 @@ impl Step<'_> {
         rest
     }
 
-    /// Brings the marks up to date after the booking of a run. A rerun that fails leaves a debt in place of the mark.
+    /// Brings the marks up to date after the booking of a run. `booked` is time that it has left not served.
     pub(super) fn update_stale_marks(&mut self, id: RunId, booked: Option<Window>) {
         let run = &self.state.runs[&id];
         let schedule = &self.state.slots[&run.schedule].schedule;
@@ -63,10 +62,12 @@ impl Step<'_> {
         let is_stale = has_served(run) && run.state.lease().is_some_and(|lease| Some(lease.token) == marked);
         let is_unknown = run.state.is_unknown();
         let window = run.window();
-        let cleared = match schedule.definition.liveness.owes {
-            Owes::Latest if has_succeeded => Some(Window::new(Window::ALL.start, window.end)),
-            Owes::Each if has_succeeded => Some(window),
-            Owes::Latest | Owes::Each => booked,
+        let cleared = match has_succeeded {
+            true if self.state.minds_newest_alone(schedule) => {
+                Some(Window::new(Window::ALL.start, window.end))
+            }
+            true => Some(window),
+            false => booked,
         };
         self.state.change_coverage(run.schedule, |coverage| {
             if !is_unknown {
@@ -81,20 +82,23 @@ impl Step<'_> {
         });
     }
 
-    /// Clears the marks whose nominal times lie in a window. Gives their number.
-    pub(super) fn dismiss_stale(&mut self, id: ScheduleId, within: Window) -> u64 {
-        let all = self.state.slots[&id].schedule.stale_windows();
-        let count = all.iter().filter(|window| within.has(window.end)).count();
+    /// Clears the marks of stale and of doubled work whose nominal times lie in a window. Gives their number.
+    pub(super) fn dismiss_marks(&mut self, id: ScheduleId, within: Window) -> u64 {
+        let schedule = &self.state.slots[&id].schedule;
+        let marked = schedule.stale_windows().iter().map(|window| window.end).chain(schedule.doubled());
+        let count = marked.filter(|at| within.has(*at)).count();
         if count > 0 {
-            self.state
-                .change_coverage(id, |coverage| coverage.stale.retain(|window| !within.has(window.end)));
+            self.state.change_coverage(id, |coverage| {
+                coverage.stale.retain(|window| !within.has(window.end));
+                coverage.doubled.retain(|at| !within.has(*at));
+            });
         }
         count as u64
     }
 }
 
 impl State {
-    /// Schedules that have stale windows, in order of creation.
+    /// Schedules that have stale windows or doubled work, in order of creation.
     pub fn stale_schedules(&self) -> impl Iterator<Item = ScheduleId> + '_ {
         self.coverage.with_stale_runs.iter().copied()
     }
@@ -109,7 +113,7 @@ impl State {
     pub(crate) fn chores_after(&self, id: ScheduleId, work: LateWork) -> Vec<Chore> {
         let mut chores = Vec::new();
         for (dependent, _) in self.links_to(id).filter(|(_, when)| *when == When::Succeeded) {
-            let work = work.across(&self.slots[&id].schedule, dependent);
+            let work = self.work_across(work, &self.slots[&id].schedule, dependent);
             chores.push(Chore { schedule: dependent.id, duty: Duty::MarkStale(work) });
         }
         chores
@@ -148,7 +152,7 @@ impl State {
     fn overtaken_without_rows(&self, id: ScheduleId, work: LateWork, read: &mut usize) -> Coverage {
         let schedule = &self.slots[&id].schedule;
         let mut found = Coverage::default();
-        if schedule.definition.liveness.owes != Owes::Each || schedule.is_group() {
+        if self.minds_newest_alone(schedule) || schedule.is_group() {
             return found;
         }
         let window = Window::new(work.start_at, work.last_at);
@@ -182,7 +186,7 @@ impl State {
         let link =
             self.named_by(schedule).find(|(other, when)| other.id == named && *when == When::Succeeded);
         let Some(((other, _), upstream)) = link.zip(self.schedule(upstream)) else { return Vec::new() };
-        let work = self.work_of(upstream, window, None).across(other, schedule);
+        let work = self.work_across(self.work_of(upstream, window, None), other, schedule);
         self.overtaken_by(schedule.id, work).0.stale
     }
 
@@ -192,7 +196,7 @@ impl State {
         let window = run.window();
         let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
         let made_up = stored.find_map(|stretch| stretch.cut(window).next()).map(|stretch| stretch.first);
-        if window.is_empty() || (made_up.is_none() && !run.is_remedy()) {
+        if window.is_empty() || (!run.is_remedy() && (made_up.is_none() || self.was_done_on_time(run))) {
             return None;
         }
         Some(self.work_of(schedule, window, made_up))
@@ -219,35 +223,20 @@ impl State {
         }
     }
 
-    /// The earliest nominal time at which a run of a schedule can be stale.
-    fn stale_from(&self, id: ScheduleId) -> UnixMillis {
-        if self.slots[&id].schedule.definition.liveness.owes == Owes::Each {
-            return Window::ALL.start;
-        }
-        let mut newest = Window::ALL.start;
-        for run in self.rows_before(id, (Window::ALL.end, Series::Timing)).take(NEAR_MAX) {
-            newest = run.nominal_at;
-            if run.state.ending() == Some(Ending::Succeeded) && !run.has_own_values() {
-                break;
-            }
-        }
-        newest
-    }
-
     /// Marks the served time of some windows as stale.
     pub(crate) fn mark_windows_stale(&mut self, id: ScheduleId, windows: impl IntoIterator<Item = Window>) {
         self.change_coverage(id, |coverage| {
             windows.into_iter().for_each(|window| coverage.mark_stale(window))
         });
     }
+
+    /// Reports whether a person has settled a run as done. That says nothing of downstream runs which began too early.
+    fn was_done_on_time(&self, run: &Run) -> bool {
+        self.has(Feature::StaleByPeriod) && run.rare.resolution.is_some()
+    }
 }
 
 impl LateWork {
-    /// The work as one link sees it. A lenient link needs only the newest instant, not all of a window.
-    fn across(self, upstream: &Schedule, downstream: &Schedule) -> Self {
-        if both_owe_latest(downstream, upstream) { Self { last_at: Window::ALL.start, ..self } } else { self }
-    }
-
     /// Reports whether a run from its first instant on needed it.
     ///
     /// The hourly work of 15:00 is needed by the daily run of the next 02:30, whose window has it. The daily work of 00:00

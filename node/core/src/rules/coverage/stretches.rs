@@ -59,6 +59,7 @@ impl State {
             change(coverage);
             coverage.fold(max);
             coverage.fold_stale();
+            coverage.fold_doubts(max);
         });
         self.coverage.stretch_count -= former;
         self.coverage
@@ -102,7 +103,7 @@ impl State {
         } else {
             self.coverage.owing.remove(&id);
         }
-        if schedule.stale_windows().is_empty() || schedule.is_deleted() {
+        if !schedule.has_marks() {
             self.coverage.with_stale_runs.remove(&id);
         } else {
             self.coverage.with_stale_runs.insert(id);

@@ -4,7 +4,8 @@
 //! decisions about rows, and `turns/ready.rs` those about turns.
 //!
 //! HOLD_ONE and COALESCE are one rule: the newest row waits, and an older row that has not begun merges into it. So a
-//! slow run and an outage of thirteen hours both leave one run.
+//! slow run and an outage of thirteen hours both leave one run. Where rows may not merge, they wait one behind the other,
+//! and the oldest is skipped at the limit.
 
 #[cfg(test)]
 mod tests;
@@ -38,6 +39,24 @@ pub(crate) enum Occasion {
     WasOpen(RunId, (UnixMillis, UnixMillis)),
     /// The schedule or its runs have changed, so other runs may have their turn.
     Turn,
+}
+
+/// The room that the waiting rows of a schedule have.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Room {
+    /// One run may stand for several instants.
+    Shared,
+    /// Each instant needs a run of its own.
+    Own,
+    /// So it does, and very many rows of the namespace wait already. No quota has paid for more than a few.
+    Scarce,
+}
+
+impl Room {
+    /// Number of rows that may wait under a limit.
+    fn of(self, limit: usize) -> usize {
+        if self == Room::Scarce { limit.min(crate::data::weight::APART_SCARCE) } else { limit }
+    }
 }
 
 /// The facts about a run that waits or is open.
@@ -89,11 +108,12 @@ pub(crate) struct Fates {
 #[inline]
 pub(crate) fn decide(
     schedule: &Schedule,
+    room: Room,
     lanes: &Lanes,
     row: impl Fn(RunId) -> Row,
     occasion: Occasion,
 ) -> Fates {
-    let rows = Rows { schedule, lanes, row };
+    let rows = Rows { schedule, room, lanes, row };
     match occasion {
         Occasion::Instant { row, window, lateness } => match rows.skips_instant(lateness) {
             Some(reason) => Fates { skips_instant: Some(reason), ..Fates::default() },
@@ -128,6 +148,7 @@ pub(crate) fn adjoin(older: Window, newer: Window) -> bool {
 
 struct Rows<'a, F> {
     schedule: &'a Schedule,
+    room: Room,
     lanes: &'a Lanes,
     row: F,
 }
@@ -148,7 +169,7 @@ impl<F: Fn(RunId) -> Row> Rows<'_, F> {
                 is_overlapped.then_some(Reason::Overlap)
             }
             OverlapPolicy::BufferAll { waiting_max } => {
-                let is_full = self.lanes.waiting.len() >= waiting_max as usize;
+                let is_full = self.lanes.waiting.len() >= self.room.of(waiting_max as usize);
                 (is_full && !self.coalesces(is_late)).then_some(Reason::BufferFull)
             }
             OverlapPolicy::HoldOne | OverlapPolicy::Allow { .. } | OverlapPolicy::CancelRunning => None,
@@ -161,7 +182,7 @@ impl<F: Fn(RunId) -> Row> Rows<'_, F> {
         let mut fates = Fates::default();
         if is_late && let MisfirePolicy::FireAll { count_max, .. } = definition.policies.misfire {
             // Several rows are too many after an edit that lowered the limit, or after a run was handed back.
-            let surplus = (lanes.backlog.len() + 1).saturating_sub(count_max as usize);
+            let surplus = (lanes.backlog.len() + 1).saturating_sub(self.room.of(count_max as usize));
             let oldest = lanes.backlog.iter().copied().chain([new]).take(surplus);
             fates.skips.extend(oldest.map(|id| (id, Reason::Misfire)));
             return fates;
@@ -176,9 +197,9 @@ impl<F: Fn(RunId) -> Row> Rows<'_, F> {
         if definition.chain.is_some() || !(self.coalesces(is_late) || self.shares_a_place(newest)) {
             return fates;
         }
-        if adjoin((self.row)(newest).window, window) {
+        if self.room == Room::Shared && adjoin((self.row)(newest).window, window) {
             fates.merges = Some((newest, new));
-        } else if lanes.waiting.len() >= overlap.waiting_max() + APART_MAX {
+        } else if lanes.waiting.len() >= overlap.waiting_max() + self.room.of(APART_MAX) {
             fates.skips.extend(lanes.waiting.first().map(|oldest| (*oldest, Reason::BufferFull)));
         }
         fates
@@ -191,7 +212,7 @@ impl<F: Fn(RunId) -> Row> Rows<'_, F> {
         }
         let newer = *self.lanes.waiting.range(id.next()..).next()?;
         let merges = self.shares_a_place(newer) && adjoin((self.row)(id).window, (self.row)(newer).window);
-        merges.then_some((id, newer))
+        (merges && self.room == Room::Shared).then_some((id, newer))
     }
 
     /// The rows whose instants came while a run was open, under SKIP.

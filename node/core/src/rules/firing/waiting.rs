@@ -1,9 +1,11 @@
 //! Rows that wait to begin: this asks the [policies](super::overlap) about them, and carries the answer out.
 
 use crate::data::command::FireTally;
+use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Cancellation, Reason, Run, RunEvent, RunState, Trigger, Verdict};
-use crate::data::schedule::BELFRY;
+use crate::data::schedule::{BELFRY, Schedule};
+use crate::rules::firing::overlap::Room;
 use crate::rules::firing::overlap::{Fates, Occasion, Row, RowKind, decide};
 use crate::rules::{State, Step};
 
@@ -63,7 +65,12 @@ impl State {
     #[inline]
     pub(crate) fn fates(&self, id: ScheduleId, occasion: Occasion) -> Fates {
         let slot = &self.slots[&id];
-        decide(&slot.schedule, &slot.lanes(), |id| self.row_facts(&self.runs[&id]), occasion)
+        let room = match self.may_merge(&slot.schedule) {
+            true => Room::Shared,
+            false if self.has_long_queues(&slot.schedule.key.namespace) => Room::Scarce,
+            false => Room::Own,
+        };
+        decide(&slot.schedule, room, &slot.lanes(), |id| self.row_facts(&self.runs[&id]), occasion)
     }
 
     fn row_facts(&self, run: &Run) -> Row {
@@ -86,5 +93,11 @@ impl State {
             created_at: run.created_at,
             is_running,
         }
+    }
+
+    /// Reports whether one run of a schedule's timing may stand for several instants.
+    #[inline]
+    pub fn may_merge(&self, schedule: &Schedule) -> bool {
+        schedule.definition.merges_periods() || !self.has(Feature::OwnRuns)
     }
 }

@@ -14,6 +14,7 @@ mod first_coverage;
 mod level_5;
 mod level_6;
 mod level_7;
+mod level_8;
 mod raise;
 
 pub(super) use level_6::pruned_from;

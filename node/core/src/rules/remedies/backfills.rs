@@ -182,6 +182,7 @@ impl Step<'_> {
             Run::due(run, &self.state.slots[&schedule].schedule, window.end, Trigger::Backfill(id), self.now);
         let rare = Rare { actor, ..Rare::default() }.into();
         self.add_row(Run { rare, window_start_at: window.start, ..due });
+        self.state.give_keys(run);
         self.state.enter_lane(run);
         self.state.remedies.advancing.remove(&id);
         schedule

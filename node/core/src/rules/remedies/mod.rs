@@ -3,6 +3,7 @@
 //! This folder owns [`Remedies`], and the objects of backfills and repairs.
 
 mod backfills;
+mod keys;
 mod repairs;
 mod repeats;
 

@@ -7,6 +7,7 @@ use crate::data::chain::When;
 use crate::data::chores::Duty;
 use crate::data::command::{Outcome, Rejection};
 use crate::data::coverage::{Kind, Periods, Window};
+use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
 use crate::data::repair::{Mode, Plan, Target, WINDOWS_MAX, Windows, joined, touches};
@@ -46,6 +47,11 @@ impl Step<'_> {
             if plan.request.mode != Mode::Stale {
                 target.windows.stale.clear();
             }
+            if plan.request.takes_doubtful || plan.request.mode == Mode::Done {
+                let triggers = target.triggers.iter().filter_map(|run| self.state.run(*run)).map(Run::window);
+                let agreed: Vec<_> = target.windows.owed.iter().copied().chain(triggers).collect();
+                self.state.answer_doubts(target.schedule, agreed);
+            }
             match plan.request.mode {
                 Mode::Done => self.record_done(target, asked),
                 Mode::Run | Mode::Stale => self.start_repair(target, until, asked),
@@ -75,6 +81,7 @@ impl Step<'_> {
                 && failed.schedule == id
                 && self.state.is_unanswered(failed)
                 && !self.state.slots[&id].schedule.holds_repair_of(failed)
+                && !self.state.slots[&id].schedule.has_open_doubt(failed.window())
             {
                 self.repeat_as_defined(run, asked);
             }
@@ -145,9 +152,10 @@ impl Step<'_> {
         let schedule = &state.slots[&id].schedule;
         let mut found = BTreeSet::new();
         for (other, _) in state.named_by(schedule) {
-            let marks = state
-                .with_items(other)
-                .flat_map(|it| it.stale_windows().iter().map(|window| (*window, it.id)));
+            let marks = state.with_items(other).flat_map(|it| {
+                let rerun = it.stale_windows().iter().copied().chain(state.being_made_up(it.id));
+                rerun.map(|window| (window, it.id))
+            });
             for (window, upstream) in marks.collect::<BTreeMap<_, _>>() {
                 found.extend(state.overtaken_by_rerun(schedule, (upstream, window)));
             }
@@ -295,6 +303,22 @@ impl Step<'_> {
         self.backfill_mut(id).state = state;
         self.state.ask_for_more(id);
     }
+
+    /// Cancels a remedy that has not begun and is not needed any more. Its repair goes on with the rest.
+    pub(crate) fn drop_rerun(&mut self, id: RunId, reason: &str) {
+        let run = &self.state.runs[&id];
+        let own =
+            self.state.open_repair(run.schedule).filter(|repair| run.trigger == Trigger::Backfill(*repair));
+        let before =
+            own.and_then(|id| self.state.backfill(id)).map(|it| (it.id, it.state.clone(), it.repair.clone()));
+        let verdict = Verdict { actor: BELFRY.into(), reason: reason.into(), at: self.now };
+        self.cancel(id, Cancellation { cause: Reason::Replaced, verdict });
+        if let Some((repair, state, Some(ahead))) = before {
+            self.keep_windows(repair, ahead);
+            self.backfill_mut(repair).state = state;
+            self.state.ask_for_more(repair);
+        }
+    }
 }
 
 /// The work that a cancelled run leaves behind.
@@ -307,10 +331,11 @@ enum Withdrawn {
 /// Takes the window of the next run out of a repair, and all time before it that needs no run (REPAIR-1).
 fn take_next(ahead: &mut Windows, schedule: &Schedule, periods: &Periods) -> Option<Window> {
     let owed = ahead.owed.iter().find_map(|window| {
+        let part = *runnable(schedule, periods, *window).first()?;
         if schedule.definition.repairs_each_period() {
-            periods.spans(*window).find(|span| span.kind.is_owed())?.periods().next()
+            periods.spans(part).next()?.periods().next()
         } else {
-            periods.parts(*window, Kind::is_owed).first().copied()
+            schedule.cut_at_doubts(part).first().copied()
         }
     });
     let stale = ahead.stale.iter().copied().find(|window| is_stale(schedule, periods, *window));
@@ -321,6 +346,11 @@ fn take_next(ahead: &mut Windows, schedule: &Schedule, periods: &Periods) -> Opt
         !window.is_empty()
     });
     Some(next)
+}
+
+/// The parts of a window that are owed, and have no open doubt.
+fn runnable(schedule: &Schedule, periods: &Periods, window: Window) -> Vec<Window> {
+    periods.parts(window, Kind::is_owed).into_iter().flat_map(|part| schedule.beyond_doubt(part)).collect()
 }
 
 fn is_stale(schedule: &Schedule, periods: &Periods, window: Window) -> bool {
@@ -362,7 +392,7 @@ impl State {
             let later = periods.ending_in(Window::new(newest.end, until).within(Window::ALL));
             newest.end = later.take_while(|span| span.kind.is_owed()).fold(newest.end, |_, span| span.end);
         }
-        let owed = planned.into_iter().flat_map(|window| periods.parts(window, Kind::is_owed));
+        let owed = planned.into_iter().flat_map(|window| runnable(schedule, &periods, window));
         let mut stale = windows.stale;
         stale.retain(|window| is_stale(schedule, &periods, *window));
         stale.sort_unstable();
@@ -373,7 +403,8 @@ impl State {
 
     fn count_runs(&self, schedule: &Schedule, windows: &Windows) -> u64 {
         if !schedule.definition.repairs_each_period() {
-            return windows.all().count() as u64;
+            let owed = windows.owed.iter().flat_map(|window| schedule.cut_at_doubts(*window));
+            return (owed.count() + windows.stale.len()) as u64;
         }
         let periods = self.periods_alone(schedule.id);
         let spans = windows.owed.iter().flat_map(|window| periods.spans(*window));
@@ -499,8 +530,8 @@ impl State {
         self.named_by(schedule).filter(|(_, when)| *when == When::Succeeded).find_map(|(upstream, _)| {
             let newest = schedule.awaited(run.id, upstream.id).unwrap_or(run.nominal_at);
             let input = input_of(run.window(), newest);
-            self.with_items(upstream)
-                .find(|it| touches(it.stale_windows(), input) && self.backfills_of(it.id).any(has_stopped))
+            let is_left = |it: &Schedule| touches(it.stale_windows(), input) || self.owes_input(it, input);
+            self.with_items(upstream).find(|it| self.backfills_of(it.id).any(has_stopped) && is_left(it))
         })
     }
 
@@ -511,5 +542,30 @@ impl State {
 
     pub(crate) fn has_open_repairs(&self) -> bool {
         !self.remedies.repairs.is_empty()
+    }
+
+    /// The time that the repair and the other remedies of a schedule are about to run.
+    fn being_made_up(&self, id: ScheduleId) -> Vec<Window> {
+        if !self.has(Feature::StaleByPeriod) {
+            return Vec::new();
+        }
+        let held = self.active_runs(id).filter(|run| run.is_remedy()).map(Run::window);
+        joined(self.repair_ahead(id).into_iter().flat_map(|ahead| ahead.owed.iter().copied()).chain(held))
+    }
+
+    /// The upstream remedy that renews the input of a stale run's rerun. A lenient link alone would not wait for it.
+    pub(crate) fn renewing(&self, run: &Run, upstream: ScheduleId, input: Window) -> Option<&Run> {
+        if !self.has(Feature::StaleByPeriod) || !self.is_stale_rerun(run) {
+            return None;
+        }
+        self.active_runs(upstream).find(|it| it.is_remedy() && !it.window().within(input).is_empty())
+    }
+
+    fn owes_input(&self, upstream: &Schedule, input: Window) -> bool {
+        self.has(Feature::StaleByPeriod)
+            && self
+                .periods_alone(upstream.id)
+                .spans(input)
+                .any(|span| span.kind.is_debt() || span.kind == Kind::Unknown)
     }
 }

@@ -58,6 +58,7 @@ impl Step<'_> {
                 scheduled_at: end,
                 ..last.clone()
             });
+            self.state.give_keys(id);
             self.state.enter_lane(id);
         }
         self.continue_chain(id);

@@ -125,6 +125,7 @@ impl State {
         let is_given_up =
             matches!(last, Some(Kind::Dismissed | Kind::Blurred)) && schedule.counters.ended() > 0;
         periods.debts().pressing.is_none()
+            && schedule.doubled().next().is_none()
             && (schedule.stale_windows().is_empty() || schedule.definition.liveness.owes == Owes::Latest)
             && (self.has_had_its_run(id) || (is_given_up && schedule.pause.is_none()))
     }

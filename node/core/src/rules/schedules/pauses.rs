@@ -171,6 +171,8 @@ impl Step<'_> {
         let run = self.state.runs.get_mut(&run).expect("it was just added");
         run.window_start_at = window.start;
         run.merged_count = u32::try_from(instants).unwrap_or(u32::MAX);
+        let run = run.id;
+        self.state.give_keys(run);
     }
 
     /// Ends pauses whose time is up, once the instants inside them have their rows.

@@ -35,6 +35,8 @@ pub(crate) struct Usage {
     heavy_rows: Counts,
     /// Rows that wait for other schedules, by namespace.
     held: Counts,
+    /// Rows that wait behind others of their schedule, by namespace.
+    queued: Counts,
     /// Schedules that are in the pool with the name of their namespace, by that name.
     in_own_pool: Counts,
     /// Number of namespaces that name a pool, by pool.
@@ -97,6 +99,9 @@ impl Usage {
         }
         match run.state {
             RunState::Due { held: Some(Reason::After), .. } => sign.count(&mut self.held, namespace(), 1),
+            RunState::Due { held: Some(Reason::Overlap | Reason::CatchUp), .. } => {
+                sign.count(&mut self.queued, namespace(), 1)
+            }
             RunState::Ended { .. } if bytes > 0 => sign.count(&mut self.heavy_rows, namespace(), 1),
             RunState::Due { .. } | RunState::Running(_) | RunState::Ended { .. } => {}
         }
@@ -161,6 +166,11 @@ impl State {
     pub(crate) fn apart_max(&self, schedule: &Schedule) -> usize {
         let is_scarce = self.usage.held.get(&schedule.key.namespace) > HELD_ROWS_MAX;
         if is_scarce { APART_SCARCE } else { APART_MAX }
+    }
+
+    /// Reports whether so many rows of a namespace wait that a schedule which merges none keeps only a few.
+    pub(crate) fn has_long_queues(&self, namespace: &str) -> bool {
+        self.usage.held.get(namespace) + self.usage.queued.get(namespace) > HELD_ROWS_MAX
     }
 
     /// The pools that the editors of a namespace may use.

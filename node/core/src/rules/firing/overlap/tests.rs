@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{APART_MAX, Fates, Occasion, Row, RowKind, decide};
+use super::{APART_MAX, Fates, Occasion, Room, Row, RowKind, decide};
 use crate::data::chain::{Chain, Judgement};
 use crate::data::coverage::Window;
 use crate::data::definition::{Declaration, Definition, MisfirePolicy, OverlapPolicy, Target, Timing};
@@ -28,6 +28,15 @@ fn a_new_instant() {
         ("skip", "1:running,beside", "instant 2", ""),
         ("skip", "1:running,repair", "instant 2", ""),
         ("skip", "1:waiting", "instant 2", "1 merges into 2"),
+        ("skip own-runs", "1:waiting", "instant 2", ""),
+        ("skip scarce", "1:waiting 2:waiting 3:waiting", "instant 4", "1 is skipped: BufferFull"),
+        ("buffer-9 own-runs", "1:running 2:waiting 3:waiting", "instant 4", ""),
+        (
+            "buffer-9 scarce",
+            "1:running 2:waiting 3:waiting",
+            "instant 4",
+            "the instant is skipped: BufferFull",
+        ),
         ("buffer-2", "1:running 2:waiting", "instant 3", ""),
         ("buffer-2", "1:waiting 2:waiting", "instant 3", "the instant is skipped: BufferFull"),
         ("allow-2", "1:waiting,ready", "instant 2", ""),
@@ -127,7 +136,13 @@ fn a_turn() {
 fn check(cases: &[(&str, &str, &str, &str)]) {
     for (settings, rows, occasion, expected) in cases {
         let (lanes, facts) = read_rows(rows);
-        let fates = decide(&schedule(settings), &lanes, |id| facts[&id], read_occasion(occasion));
+        let schedule = schedule(settings);
+        let rooms = [("own-runs", Room::Own), ("scarce", Room::Scarce)];
+        let room = rooms
+            .into_iter()
+            .find(|(word, _)| settings.contains(word))
+            .map_or(Room::Shared, |(_, room)| room);
+        let fates = decide(&schedule, room, &lanes, |id| facts[&id], read_occasion(occasion));
         assert_eq!(in_words(&fates), *expected, "{settings} | {rows} | {occasion}");
     }
 }
@@ -165,6 +180,8 @@ fn schedule(settings: &str) -> Schedule {
             "released-2" => {
                 schedule.change_rare(|rare| rare.judgements.push((RunId(2), Judgement::Released(second(0)))))
             }
+            "own-runs" | "scarce" => {}
+            "buffer-9" => policies.overlap = OverlapPolicy::BufferAll { waiting_max: 9 },
             "paused" => schedule.pause = Some(Box::default()),
             "behind" => schedule.catching_up = true,
             "just-ended" => schedule.counters.last_success = (RunId(9), second(99)).into(),

@@ -1,0 +1,134 @@
+//! Doubts: windows whose attempts have not succeeded, and may have done the work all the same.
+//!
+//! A proxy answers 504 for the payout of 02:00, and the receiver pays at 02:01. The period is owed, and in doubt.
+//!
+//! - DOUBT-1: no repair runs owed time with an open doubt.
+//! - DOUBT-2: a window in doubt shares no run of a repair with other time, so that run can keep its idempotency key.
+
+use super::{Coverage, Window};
+use crate::data::ids::UnixMillis;
+use crate::data::run::Series;
+use crate::data::schedule::Schedule;
+
+/// Number of doubts of one schedule: 10 KiB. Beyond it, old ones are dropped or joined.
+pub const DOUBTS_MAX: usize = 256;
+/// Number of doubled runs that one schedule remembers. The older ones keep their rows.
+const DOUBLED_MAX: usize = 64;
+
+/// The doubt about the window of an attempt. That of a trigger is empty.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Doubt {
+    /// The series in the idempotency key of the attempt.
+    pub key: Series,
+    /// No person and no policy has said that the work may run again. An UNKNOWN run asks by its row instead.
+    pub is_open: bool,
+}
+
+impl Coverage {
+    /// The windows with open doubts that share a moment with a window.
+    pub fn open_doubts(&self, window: Window) -> impl Iterator<Item = Window> {
+        let open = self.doubts.iter().filter(|(_, doubt)| doubt.is_open);
+        open.map(|(doubted, _)| *doubted).filter(move |doubted| doubted.shares_work(window))
+    }
+
+    /// Reports whether a moment is in doubt, open or not.
+    pub(crate) fn doubts_at(&self, at: UnixMillis) -> bool {
+        self.doubts.keys().any(|doubted| doubted.has(at))
+    }
+
+    /// Notes that a person has agreed to run a window again.
+    pub(crate) fn answer_doubts(&mut self, window: Window) {
+        let answered = self.doubts.iter_mut().filter(|(doubted, _)| doubted.shares_work(window));
+        answered.for_each(|(_, doubt)| doubt.is_open = false);
+    }
+
+    /// Forgets the doubts that lie inside a window, because its result is known.
+    pub(crate) fn end_doubts(&mut self, window: Window) {
+        self.doubts.retain(|doubted, _| !(doubted.shares_work(window) && doubted.within(window) == *doubted));
+    }
+
+    /// Keeps the lists within their limits. It drops only an old doubt, and only if no period stays open by it.
+    pub(crate) fn fold_doubts(&mut self, max: usize) {
+        let max = max.min(DOUBTS_MAX);
+        while self.doubts.len() > max {
+            let spare = self
+                .doubts
+                .iter()
+                .take(max / 2)
+                .find(|(doubted, doubt)| !doubt.is_open || doubted.is_empty());
+            if let Some(spare) = spare.map(|(doubted, _)| *doubted) {
+                self.doubts.remove(&spare);
+            } else if let Some(((older, _), (newer, doubt))) =
+                self.doubts.pop_first().zip(self.doubts.pop_first())
+            {
+                self.doubts.insert(Window::new(older.start, newer.end.max(older.end)), doubt);
+            }
+        }
+        while self.doubled.len() > DOUBLED_MAX {
+            self.doubled.pop_first();
+        }
+    }
+}
+
+impl Schedule {
+    /// The parts of a window that have no open doubt (DOUBT-1).
+    pub(crate) fn beyond_doubt(&self, window: Window) -> Vec<Window> {
+        let mut parts = vec![window];
+        self.coverage()
+            .into_iter()
+            .flat_map(|coverage| coverage.open_doubts(window))
+            .for_each(|doubted| super::stale::cut_out(&mut parts, doubted));
+        parts
+    }
+
+    /// A window, cut wherever a doubt begins or ends (DOUBT-2).
+    pub(crate) fn cut_at_doubts(&self, window: Window) -> Vec<Window> {
+        let doubted = self
+            .coverage()
+            .into_iter()
+            .flat_map(|coverage| coverage.doubts.keys())
+            .filter(|doubted| doubted.shares_work(window));
+        let mut borders: Vec<_> =
+            doubted.flat_map(|it| [it.start, it.end]).filter(|at| window.has(*at)).collect();
+        borders.extend([window.start, window.end]);
+        borders.sort_unstable();
+        borders.dedup();
+        borders.array_windows().map(|[start, end]| Window::new(*start, *end)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn window(start: i64, end: i64) -> Window {
+        Window::new(UnixMillis(start), UnixMillis(end))
+    }
+
+    fn doubting(all: impl IntoIterator<Item = (Window, bool)>) -> Coverage {
+        let doubts =
+            all.into_iter().map(|(window, is_open)| (window, Doubt { key: Series::Timing, is_open }));
+        Coverage { doubts: doubts.collect(), ..Coverage::default() }
+    }
+
+    #[test]
+    fn a_success_ends_only_the_doubts_about_its_own_work() {
+        let mut coverage = doubting([(window(10, 20), true), (window(15, 15), true), (window(20, 40), true)]);
+        coverage.end_doubts(window(0, 30));
+        assert_eq!(Vec::from_iter(coverage.doubts.keys().copied()), [window(15, 15), window(20, 40)]);
+        coverage.end_doubts(window(15, 15));
+        assert_eq!(coverage.doubts.len(), 1);
+    }
+
+    #[test]
+    fn no_period_loses_its_open_doubt_at_the_limit() {
+        let periods =
+            || (0..3 * DOUBTS_MAX as i64).map(|place| (window(20 * place, 20 * place + 10), place % 3 > 0));
+        let mut coverage = doubting(periods());
+        coverage.fold_doubts(usize::MAX);
+        assert_eq!(coverage.doubts.len(), DOUBTS_MAX);
+        assert!(coverage.doubts.contains_key(&window(15_300, 15_310)), "a new doubt keeps its key");
+        assert!(periods().all(|(period, is_open)| !is_open
+            || coverage.open_doubts(period).any(|it| it.within(period) == period)));
+    }
+}

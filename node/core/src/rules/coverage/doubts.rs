@@ -1,0 +1,52 @@
+//! Doubts and doubled work are written into the coverage here. The invariants are those of `data/coverage/doubts.rs`.
+
+use crate::data::coverage::Doubt;
+use crate::data::coverage::Window;
+use crate::data::definition::UnknownOutcomePolicy;
+use crate::data::feature::Feature;
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
+use crate::rules::State;
+
+impl State {
+    /// Notes that the last attempt of a run may have done its work. An open doubt about an earlier attempt stays open.
+    pub(crate) fn note_doubt(&mut self, id: RunId) {
+        if !self.has(Feature::Doubts) {
+            return;
+        }
+        let run = &self.runs[&id];
+        let policy =
+            self.slots[&run.schedule].schedule.definition_of(run.generation).policies.unknown_outcome;
+        let may_repeat = matches!(policy, UnknownOutcomePolicy::Retry | UnknownOutcomePolicy::Fail);
+        let (window, key, is_open) =
+            (run.window(), run.keys().idempotency, !may_repeat && !run.state.is_unknown());
+        self.change_coverage(run.schedule, |coverage| {
+            let was_open = coverage.doubts.get(&window).is_some_and(|former| former.is_open);
+            coverage.doubts.insert(window, Doubt { key, is_open: is_open || was_open });
+        });
+    }
+
+    /// Notes that a person has agreed to run some windows again.
+    pub(crate) fn answer_doubts(&mut self, id: ScheduleId, windows: impl IntoIterator<Item = Window>) {
+        if self.has_doubts(id) {
+            self.change_coverage(id, |coverage| {
+                windows.into_iter().for_each(|it| coverage.answer_doubts(it))
+            });
+        }
+    }
+
+    /// Forgets the doubts about windows whose result is known, or whose work is given up.
+    pub(crate) fn end_doubts(&mut self, id: ScheduleId, windows: &[Window]) {
+        if self.has_doubts(id) {
+            self.change_coverage(id, |coverage| windows.iter().for_each(|it| coverage.end_doubts(*it)));
+        }
+    }
+
+    /// Notes that the work of a nominal time may have been done twice.
+    pub(crate) fn note_doubled(&mut self, id: ScheduleId, at: UnixMillis) {
+        self.change_coverage(id, |coverage| _ = coverage.doubled.insert(at));
+    }
+
+    fn has_doubts(&self, id: ScheduleId) -> bool {
+        self.slots[&id].schedule.coverage().is_some_and(|coverage| !coverage.doubts.is_empty())
+    }
+}
