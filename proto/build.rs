@@ -21,6 +21,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(".") // deterministic encoding of everything that is stored
         .extern_path(".google.rpc", "::tonic_types::pb") // as error details have it
         .boxed(".belfry.v1.Completion.output_file") // most have none, and a storm moves many
+        .boxed(".belfry.v1.Completion.sequel")
         .boxed(".belfry.v1.ScheduleStatus.words") // only on request
         .boxed(".belfry.v1.Schedule.each") // most have none
         .boxed(".belfry.v1.ScheduleStatus.items")

@@ -61,6 +61,8 @@ pub(crate) struct Unserved {
     pub(crate) count: u64,
     /// True if some of the time is blurred. It counts as one period, and may have more.
     pub(crate) may_be_more: bool,
+    /// True if the attempt for the period that stands for the others may have done its work.
+    pub(crate) may_be_done: bool,
     pub(crate) since: UnixMillis,
 }
 
@@ -93,6 +95,7 @@ impl Unserved {
             last: at,
             count: 1,
             may_be_more: owing == Owing::Blurred,
+            may_be_done: false,
             since: at,
         }
     }
@@ -149,6 +152,7 @@ impl Unserved {
             has_repair: state.has(Feature::Repairs),
             presses: state.has(Feature::Repairs) && state.periods(schedule.id).presses(debt),
             cause: if is_failing { Cause::Failing } else { Cause::NotServed },
+            may_be_done: schedule.has_open_doubt(Window::of_range(at, at.next())),
             stretch: (first, last),
             first,
             last,
@@ -165,6 +169,7 @@ impl Unserved {
         Some(Self {
             has_repair: state.has(Feature::Repairs),
             presses: true,
+            may_be_done: schedule.has_open_doubt(run.window()),
             count: 0,
             since,
             has_account: state.has(Feature::Coverage),

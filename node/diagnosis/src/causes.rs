@@ -18,7 +18,7 @@ pub(crate) fn traits(cause: Cause) -> Traits {
     let (rank, can_wait, holds_up) = match cause {
         Cause::NoLeader => (0, false, true),
         Cause::NoExecutor => (2, false, true),
-        Cause::UnknownOutcome => (3, false, false),
+        Cause::UnknownOutcome | Cause::DoneTwice => (3, false, false),
         Cause::PausedByFailures => (4, false, false),
         Cause::Failing => (5, false, false),
         Cause::NotServed | Cause::StaleRuns => (6, false, false),
@@ -28,7 +28,7 @@ pub(crate) fn traits(cause: Cause) -> Traits {
         Cause::Ahead => (9, false, true),
         Cause::Slow => (10, false, true),
         Cause::NotDone | Cause::AtRisk => (9, false, false),
-        Cause::SettingsDropped => (10, true, false),
+        Cause::SettingsDropped | Cause::MergedPeriods => (10, true, false),
         Cause::NodeAway => (11, true, false),
         Cause::ClockOff => (12, true, false),
         Cause::DiskLow => (13, true, false),

@@ -1,6 +1,10 @@
 //! The consequences of a call in words.
 
+use crate::steps;
+use belfry_core::Definition;
 use belfry_core::consequences::{Consequences, Fate, Work};
+use belfry_core::coverage::{self, Window};
+use belfry_core::repair::{Mode, Plan, Tally, Target};
 use belfry_core::{Action, Feature, Schedule, ScheduleKey, State};
 use belfry_proto::v1 as pb;
 use pb::consequence::Kind;
@@ -43,6 +47,55 @@ pub fn of_pause(state: &State, schedule: &Schedule) -> Option<String> {
         );
     }
     Some(note)
+}
+
+/// The note about the periods that a resume leaves excused under `--owes each`, with the command that makes up for them.
+pub fn of_resume(before: &State, after: &State, key: &ScheduleKey) -> Option<String> {
+    let schedule = after.schedule_named(key).filter(|it| owes_each(it))?;
+    let skipped =
+        after.items_under(schedule).chain([schedule]).filter(|it| it.pause.is_none() && !it.is_group());
+    let skipped = skipped.filter_map(|it| Some((it.id, before.schedule(it.id)?.pause.as_ref()?.paused_at)));
+    let spans = skipped.flat_map(|(id, since)| {
+        let periods = after.periods_alone(id);
+        let spans = periods.ending_in(Window::new(since, Window::ALL.end));
+        spans.filter(|span| span.kind == coverage::Kind::Paused).collect::<Vec<_>>()
+    });
+    let tally = spans
+        .map(|span| Tally { count: span.count.into(), first: span.first, last: span.end })
+        .reduce(Tally::and)?;
+    let step = steps::make_up_excused(&names::schedule_name(key), (tally.first, tally.last));
+    let periods = counted(tally.count, "period of its pause stays", "periods of its pause stay");
+    Some(format!(
+        "{key} owes each period, and {periods} without a run. To make up for that: `{}`.",
+        step.command
+    ))
+}
+
+/// The note about the failed runs that a repair does again.
+pub fn of_repair(state: &State, plan: &Plan) -> Option<String> {
+    let has_failed = |target: &Target| {
+        let periods = state.periods_alone(target.schedule);
+        let mut spans = target.windows.owed.iter().flat_map(|window| periods.spans(*window));
+        !target.triggers.is_empty() || spans.any(|span| span.kind == coverage::Kind::Failed)
+    };
+    let mut targets = plan.targets.iter().filter(|target| state.schedule(target.schedule).is_some());
+    (plan.request.mode != Mode::Done && targets.any(has_failed)).then(|| {
+        "A run that failed may have done a part of its work. Its rerun has the same period key.".to_owned()
+    })
+}
+
+/// The note about the policies that follow a change of `owes`.
+pub fn of_owes(key: &ScheduleKey, before: &Definition, after: &Definition) -> Option<String> {
+    let waiting = |it: &Definition| (it.policies.overlap, it.policies.misfire);
+    if before.liveness.owes == after.liveness.owes || waiting(before) == waiting(after) {
+        return None;
+    }
+    let now = if after.merges_periods() {
+        "periods that wait or were missed share one run"
+    } else {
+        "each period gets a run of its own"
+    };
+    Some(format!("The policies of {key} for overlap and misfire change too: {now}."))
 }
 
 /// The note about the debts that a trigger leaves under `--owes each`. Other actions have none.

@@ -21,6 +21,7 @@ pub mod fit;
 pub mod incidents;
 pub mod items;
 pub mod late_notices;
+pub mod left_out;
 pub mod names;
 pub mod now;
 pub mod output;

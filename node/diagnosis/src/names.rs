@@ -223,7 +223,22 @@ pub(crate) fn last_segment(name: &str) -> &str {
     name.rsplit('/').next().unwrap_or(name)
 }
 
-/// Returns the idempotency key of a run. All attempts of a run share it, and no other run has it.
+/// A key that no other run has, in any cluster. It is the idempotency key, unless the run has taken that over.
+pub fn own_key(schedule: &Schedule, run: &Run) -> String {
+    RunIds::default().key(schedule, run.into())
+}
+
+/// The [`own_key`] of a run of the contract.
+pub fn own_key_of(run: &pb::Run) -> String {
+    joined([&run.schedule_uid, "-", last_segment(&run.name)])
+}
+
+/// The key that names the work of a run (KEY-1).
+pub fn period_key(schedule: &Schedule, run: &Run) -> String {
+    RunIds::default().key(schedule, RunKey { nominal_at: run.nominal_at, series: run.keys().period })
+}
+
+/// The key that all attempts of a run share (KEY-2).
 pub fn idempotency_key(schedule: &Schedule, run: &Run) -> String {
     RunIds::default().idempotency_key(schedule, run)
 }
@@ -314,7 +329,11 @@ impl RunIds {
 
     /// See [`idempotency_key`].
     pub fn idempotency_key(&mut self, schedule: &Schedule, run: &Run) -> String {
-        let id = self.of(run.into());
+        self.key(schedule, RunKey { nominal_at: run.nominal_at, series: run.keys().idempotency })
+    }
+
+    fn key(&mut self, schedule: &Schedule, run: RunKey) -> String {
+        let id = self.of(run);
         schedule.uid.with_text(|uid| joined([uid, "-", id]))
     }
 

@@ -40,7 +40,10 @@ pub fn with_stale(span: &Stretch, stale: &[Window]) -> Vec<pb::Period> {
 }
 
 fn as_stale(served: pb::Period) -> pb::Period {
-    let text = format!("{}, but stale: upstream work succeeded after the run began", served.text);
+    let text = format!(
+        "{}, but stale: upstream work succeeded after the run began, or a rerun broke off",
+        served.text
+    );
     pb::Period { cause: Cause::Stale.into(), text, ..served }
 }
 

@@ -1,5 +1,7 @@
 //! The plan and the progress of a repair, in words.
 
+use crate::left_out;
+use belfry_core::repair::{Omission, Tally};
 use std::collections::BTreeMap;
 
 use belfry_core::chain::When;
@@ -38,12 +40,16 @@ impl Sums {
         self.periods += entry.periods;
         self.resumed += u64::from(target.resumes);
         self.under_way += u64::from(entry.is_under_way);
-        self.hindered += u64::from(!entry.hindrances.is_empty());
+        self.hindered += u64::from(entry.hindrances.iter().any(Hindrance::needs_person));
         self.continues_chain |= continues_chain(state, entry);
     }
 
-    /// The plan in a sentence or two.
-    pub fn summary(&self, request: &Request) -> String {
+    /// The plan in a few sentences, with the work that it leaves out.
+    pub fn summary(&self, request: &Request, left_out: &[pb::repair_response::LeftOut]) -> String {
+        self.of_plan(request, !left_out.is_empty()) + &left_out::sentences(left_out)
+    }
+
+    fn of_plan(&self, request: &Request, leaves_out: bool) -> String {
         let is_done = request.mode == Mode::Done;
         let parts = [
             (request.verdicts.len() as u64, "verdict", "verdicts"),
@@ -76,9 +82,10 @@ impl Sums {
             "There is nothing to run yet.".to_owned()
         } else if request.range.is_some() {
             "Nothing is owed in that time.".to_owned()
+        } else if leaves_out {
+            "There is nothing to run unless you ask for it.".to_owned()
         } else {
-            "Nothing needs a repair. Give a range (--since) for owed periods that a later success has overtaken."
-                .to_owned()
+            "Nothing needs a repair.".to_owned()
         };
         match self.hindered {
             0 => plan,
@@ -133,6 +140,7 @@ pub fn entry(
     let hindrances = entry.hindrances.iter().filter_map(|it| hindrance(state, schedule, *it));
     let (mut obstacles, steps): (Vec<_>, Vec<_>) = hindrances.take(ENTRY_STEPS_MAX).unzip();
     obstacles.dedup();
+    let steps = steps.into_iter().flatten().collect();
     let (parts, others) = match mode {
         Mode::Done => (done_by_hand(entry), 0),
         Mode::Run | Mode::Stale => (
@@ -150,6 +158,23 @@ pub fn entry(
         steps,
         stage,
     }
+}
+
+/// The facts that a person should know before the verdict on an UNKNOWN run.
+pub fn unknown_note(state: &State, id: RunId) -> Option<String> {
+    let run = state.run(id)?;
+    let (lease, lost_at) = (run.state.lease()?, run.state.ended_at()?);
+    let executor = if lease.executor_name.is_empty() { &lease.executor } else { &lease.executor_name };
+    let heard = if run.reason() == Some(Reason::LeaseLost) && !state.may_have_run(run) {
+        let silence = state.schedule(run.schedule)?.definition_of(run.generation).policies.lease_duration;
+        format!(
+            "Its executor {executor} was last heard at about {}.",
+            time(lost_at.minus(silence).max(lease.begun_at))
+        )
+    } else {
+        format!("Its executor {executor} had no result at {}.", time(lost_at))
+    };
+    Some(format!("Its work may still be running. {heard}"))
 }
 
 /// The resource name of a run.
@@ -234,8 +259,8 @@ fn owed_runs(state: &State, schedule: &Schedule, entry: &Entry) -> String {
     text
 }
 
-/// A clause for the plan, and the step for a person.
-fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option<(String, pb::Step)> {
+/// A clause for the plan, and the step for a person if the summary has none.
+fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option<(String, Option<pb::Step>)> {
     let name = &names::schedule_name(&schedule.key);
     let (clause, step) = match hindrance {
         Hindrance::Unknown(run) => {
@@ -262,7 +287,7 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
         }
         Hindrance::Blurred(window) => {
             let clause = format!("the time up to {} has no details, and is left out", time(window.end));
-            return Some((clause, steps::check_blurred(name, (window.start.next(), window.end))));
+            return Some((clause, Some(steps::check_blurred(name, (window.start.next(), window.end)))));
         }
         Hindrance::Paused => {
             ("held by a pause", steps::resume(&crate::items::paused_with(state, &schedule.key)))
@@ -279,14 +304,22 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
             "it had no items, so nothing can run",
             steps::inspect(name, "Look at those periods, then dismiss them", "schedule coverage"),
         ),
-        Hindrance::Stale => ("stale runs are left out", steps::repair_stale(name)),
+        Hindrance::LeftOut(omission, Tally { count, first, last }) => {
+            let step = match omission {
+                Omission::PossiblyDone => Some(steps::repair_doubted(name, (first, last))),
+                Omission::Overtaken => None,
+                Omission::Stale => Some(steps::repair_stale(name)),
+                Omission::Excused => Some(steps::make_up_excused(name, (first, last))),
+            };
+            return Some((format!("leaves out {}", left_out::in_words(omission, count)), step));
+        }
         Hindrance::Upstream(id) => {
             let upstream = &state.schedule(id)?.key;
             let step = steps::inspect(&names::schedule_name(upstream), "See what holds it up", "why");
-            return Some((format!("waits for {}, which is not selected", upstream.name), step));
+            return Some((format!("waits for {}, which is not selected", upstream.name), Some(step)));
         }
     };
-    Some((clause.to_owned(), step))
+    Some((clause.to_owned(), Some(step)))
 }
 
 /// The progress of a repair.
@@ -298,18 +331,25 @@ pub fn progress(state: &State, progress: &Progress) -> pb::RepairProgress {
         format!("{} running or waiting.", counted(open, "is", "are"))
     } else if left_count > 0 {
         format!("{} a person.", counted(left_count, "schedule needs", "schedules need"))
+    } else if !progress.left_out.is_empty() {
+        let schedules = counted(progress.left_out.len() as u64, "schedule", "schedules");
+        format!("The repair has ended, and has left out work of {schedules}.")
     } else {
         "The repair is complete.".to_owned()
     };
-    let left = progress.left.iter().filter_map(|id| state.schedule(*id)).take(LEFT_STEPS_MAX);
-    let step = |it: &Schedule| steps::inspect(&names::schedule_name(&it.key), "See what is left", "why");
+    let left = progress.left.iter().map(|id| (id, "See what is left", "why"));
+    let left_out = progress.left_out.iter().map(|id| (id, "See what is left out", "schedule coverage"));
+    let left = left.chain(left_out).take(LEFT_STEPS_MAX);
+    let step = |(id, text, command): (&ScheduleId, &str, &str)| {
+        Some(steps::inspect(&names::schedule_name(&state.schedule(*id)?.key), text, command))
+    };
     pb::RepairProgress {
         is_over: !goes_on,
         succeeded_count: succeeded,
         unsuccessful_count: unsuccessful,
         open_count: open,
         left_count,
-        steps: if goes_on { Vec::new() } else { left.map(step).collect() },
+        steps: if goes_on { Vec::new() } else { left.filter_map(step).collect() },
         summary: format!("{} succeeded{failed}. {rest}", counted(succeeded, "run", "runs")),
     }
 }

@@ -1,14 +1,13 @@
-//! Stale runs: they began before the upstream work for their time was done.
+//! Stale runs: they began before the upstream work for their time was done, or their reruns broke off.
 
 use belfry_core::coverage::Window;
 use belfry_core::run::Ending;
 use belfry_core::{Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
-use pb::step::Action;
 
 use crate::names::{self, short};
+use crate::steps;
 use crate::words::time;
-use crate::{steps, wire};
 
 /// The stale runs of one schedule that no rerun has taken.
 #[derive(Clone, Debug)]
@@ -22,6 +21,8 @@ pub(crate) struct Stale {
     unbroken_until: UnixMillis,
     /// The name of the oldest one, if the ledger still has it.
     pub(crate) run: Option<String>,
+    /// The newest run for that instant is a rerun that did not succeed.
+    pub(crate) has_broken_off: bool,
 }
 
 impl Stale {
@@ -34,6 +35,7 @@ impl Stale {
         Some(Self {
             schedule: names::schedule_name(&schedule.key),
             count: windows.len(),
+            has_broken_off: has_broken_off(state, schedule, first),
             first,
             unbroken_until: unbroken.last()?.end,
             run: run.map(|run| names::run_name(&schedule.key, run)),
@@ -41,6 +43,17 @@ impl Stale {
     }
 
     pub(crate) fn text(&self) -> String {
+        if self.has_broken_off {
+            let more = if self.count > 1 {
+                format!(", and {} runs are stale in all", self.count)
+            } else {
+                String::new()
+            };
+            let (name, first) = (short(&self.schedule), time(self.first));
+            return format!(
+                "{name} is stale: the work of {first} was done, then a rerun of it broke off{more}"
+            );
+        }
         let runs = match self.count {
             1 => format!("its run of {}", time(self.first)),
             count => format!("{count} runs since {}", time(self.first)),
@@ -52,19 +65,16 @@ impl Stale {
     }
 
     pub(crate) fn steps(&self) -> Vec<pb::Step> {
-        let name = short(&self.schedule);
-        let range = steps::range(self.first, self.unbroken_until);
-        let command = format!("belfry schedule dismiss {name} {range} --reason …");
-        let dismiss = pb::Step {
-            first_time: Some(wire::timestamp(self.first)),
-            time: Some(wire::timestamp(self.unbroken_until)),
-            ..steps::act(
-                Action::Dismiss,
-                &self.schedule,
-                "If the result is still good, dismiss the mark",
-                command,
-            )
-        };
+        let instants = (self.first, self.unbroken_until);
+        let dismiss =
+            steps::dismiss(&self.schedule, instants, "If the result is still good, dismiss the mark");
         vec![steps::repair_stale(&self.schedule), dismiss]
     }
+}
+
+/// Reports whether the last run that began for an instant redid work that was done, and did not succeed.
+pub(crate) fn has_broken_off(state: &State, schedule: &Schedule, at: UnixMillis) -> bool {
+    let rows = state.rows_from(schedule.id, at).take_while(|run| run.nominal_at == at);
+    let last = rows.filter(|run| run.attempt.0 > 0 && run.state.ending().is_some()).max_by_key(|run| run.id);
+    last.is_some_and(|run| run.redoes_work() && run.state.ending() != Some(Ending::Succeeded))
 }

@@ -83,8 +83,9 @@ pub(crate) fn running(run: &str) -> Vec<Step> {
 /// Records the result of a run that may have done its work.
 pub(crate) fn settle(run: &str, executor: &str) -> Step {
     let on = if executor.is_empty() { String::new() } else { format!(" on {executor}") };
-    let text =
-        format!("Check whether the work was done{on}, then record the result (or --failed, --did-not-run)");
+    let text = format!(
+        "Check whether the work was done{on} or is still running, then record the result (or --failed, --did-not-run)"
+    );
     act(Action::Settle, run, text, format!("belfry run resolve {} --did-run --reason …", short(run)))
 }
 
@@ -104,6 +105,32 @@ pub(crate) fn trigger(schedule: &str, text: &str) -> Step {
 pub(crate) fn repair_stale(schedule: &str) -> Step {
     let text = "Run the stale work again, with the runs downstream of it";
     act(Action::RepairStale, schedule, text, format!("belfry repair {} --stale --reason …", short(schedule)))
+}
+
+/// Runs owed work that may be done already. It has no action, because a person checks that first.
+pub(crate) fn repair_doubted(schedule: &str, (first, last): (UnixMillis, UnixMillis)) -> Step {
+    let command =
+        format!("belfry repair {} {} --possibly-done --reason …", short(schedule), range(first, last));
+    advice("Check whether the work was done. Give --done if so, or else run it again", command)
+}
+
+/// Runs periods that a pause or a freeze has excused.
+pub(crate) fn make_up_excused(schedule: &str, instants: (UnixMillis, UnixMillis)) -> Step {
+    advice("If their work is needed, make up for the excused periods", backfill(schedule, instants, ""))
+}
+
+/// Gives up the debts and the marks from `first` to `last`.
+pub(crate) fn dismiss(
+    schedule: &str,
+    (first, last): (UnixMillis, UnixMillis),
+    text: impl Into<String>,
+) -> Step {
+    let command = format!("belfry schedule dismiss {} {} --reason …", short(schedule), range(first, last));
+    Step {
+        first_time: Some(wire::timestamp(first)),
+        time: Some(wire::timestamp(last)),
+        ..act(Action::Dismiss, schedule, text, command)
+    }
 }
 
 pub(crate) fn allow_more_runs(schedule: &str) -> Step {
@@ -136,7 +163,7 @@ pub(crate) fn start_executor(
     let flags = match handler {
         "command" | "http" => "",
         "command+secrets" | "http+secrets" => " --secrets DIR",
-        belfry_schedule::SIGNED_HTTP => " --offer http --signing-keys DIR",
+        belfry_schedule::SIGNED_HTTP | belfry_schedule::SIGNED_FOLLOW => " --offer http --signing-keys DIR",
         "container" | "container+options" => " --container docker",
         own => {
             let of = namespace.map(|namespace| format!(" for namespace {namespace}")).unwrap_or_default();
@@ -255,6 +282,11 @@ pub(crate) fn remedy(unserved: &Unserved) -> Step {
         Owing::Missed => ("", "Run it if its work is still needed"),
         Owing::Blurred => return check_blurred(schedule, unserved.stretch),
     };
+    let text = if unserved.may_be_done {
+        "Check whether the work was done. The repair asks before it runs it again"
+    } else {
+        text
+    };
     if unserved.has_repair {
         let range = (unserved.first, unserved.last);
         return if unserved.presses { repair(schedule, text) } else { repair_within(schedule, range, text) };
@@ -289,11 +321,6 @@ pub(crate) fn serve(unserved: &Unserved) -> Vec<Step> {
         1 if !unserved.may_be_more => "If the work is no longer needed, dismiss the period".to_owned(),
         _ => format!("If the work is no longer needed, dismiss all {all}"),
     };
-    let command = format!("belfry schedule dismiss {} {} --reason …", short(schedule), range(*first, *last));
-    steps.push(Step {
-        first_time: Some(wire::timestamp(*first)),
-        time: Some(wire::timestamp(*last)),
-        ..act(Action::Dismiss, schedule, text, command)
-    });
+    steps.push(dismiss(schedule, (*first, *last), text));
     steps
 }

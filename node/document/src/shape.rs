@@ -78,7 +78,7 @@ const SHAPES: [(&str, &str); 32] = [
         "name schedule_uid schedule_generation state reason? trigger nominal_time scheduled_time \
          create_time begin_time end_time lateness window_start_time merged_count merged_into? attempt \
          executor? executor_name? fencing_token exit_code message? output_tail output_dropped? \
-         output_file? idempotency_key params? actor? cancel resolution next_attempt_time backfill? progress? \
+         output_file? idempotency_key period_key? params? actor? cancel resolution next_attempt_time backfill? progress? \
          reason_text? output_note? item? passed? downstream? schedules_left_out? item_runs?",
     ),
     (

@@ -28,6 +28,20 @@ pub const POLICIES: pb::Policies = pb::Policies {
     window_policy: pb::WindowPolicy::SinceInstant as i32,
 };
 
+/// The policies for overlap and misfire of a schedule that says nothing of them.
+///
+/// Under `--owes each` every period gets a run of its own. A window since the last success is meant for many periods.
+pub fn waiting(owes: pb::Owes, window: pb::WindowPolicy) -> (pb::OverlapPolicy, pb::MisfirePolicy) {
+    if owes == pb::Owes::Each && window != pb::WindowPolicy::SinceSuccess {
+        (pb::OverlapPolicy::BufferAll, pb::MisfirePolicy::FireAll)
+    } else {
+        (POLICIES.overlap_policy(), POLICIES.misfire_policy())
+    }
+}
+
+/// The window of FIRE_ALL where that is the default: a payout that is two days late still runs.
+pub const EACH_MISFIRE_WINDOW: Option<prost_types::Duration> = seconds(30 * 24 * 3600);
+
 /// No second attempt. The waits are those of a schedule that only asks for more attempts.
 pub const RETRY: pb::Retry = pb::Retry {
     max_attempts: 1,

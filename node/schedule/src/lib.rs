@@ -50,7 +50,7 @@ pub use resources::{
     HIDDEN, MAIL_ADDRESSES_MAX, is_mail_address, read_calendar, read_channel, read_namespace, read_pause,
     read_pool,
 };
-pub use signed::{SIGNED_HTTP, SignedTarget, SignedTargetError};
+pub use signed::{SIGNED_FOLLOW, SIGNED_HTTP, SignedTarget, SignedTargetError};
 pub use target::{COMMAND, CONTAINER, CRON_JOB, HTTP, handler_with_secrets, plain_secrets};
 pub use time::{duration, instant, span, timestamp};
 pub use timing::{allows_never, by_hand, is_by_hand, is_one_off, may_never_fire, moves};

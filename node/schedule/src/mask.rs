@@ -1,6 +1,7 @@
 //! Update masks: which fields of a schedule an update means. Fields are found by their descriptors, and copied as
 //! they are encoded, so that a new one needs nothing here.
 
+use crate::defaults;
 use std::borrow::Cow;
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -29,6 +30,8 @@ pub struct Mask {
     /// True if the mask names the overlap policy, and the misfire policy, by themselves.
     overlap: bool,
     misfire: bool,
+    /// True if policies with default values follow a change of `owes`.
+    follows_owes: bool,
 }
 
 impl Mask {
@@ -46,7 +49,7 @@ impl Mask {
     pub fn read(mask: Option<&prost_types::FieldMask>, found: &mut Violations) -> Self {
         let paths = mask.map_or(&[][..], |mask| &mask.paths);
         if paths.is_empty() || paths == ["*"] {
-            return Self { paths: None, overlap: false, misfire: false };
+            return Self { paths: None, overlap: false, misfire: false, follows_owes: false };
         }
         let known = LazyCell::new(known_paths);
         let read = |path: &str| {
@@ -64,7 +67,8 @@ impl Mask {
         let paths: BTreeSet<&str> = paths.iter().map(String::as_str).collect();
         let [overlap, misfire] =
             ["policies.overlap_policy", "policies.misfire_policy"].map(|path| paths.contains(path));
-        Self { paths: Some(paths.into_iter().filter_map(read).collect()), overlap, misfire }
+        let follows_owes = !paths.contains("policies");
+        Self { paths: Some(paths.into_iter().filter_map(read).collect()), overlap, misfire, follows_owes }
     }
 
     /// `current` with the masked fields of `given`.
@@ -85,7 +89,34 @@ impl Mask {
         }
         let paths: Vec<_> = paths.iter().map(Vec::as_slice).collect();
         let merged = merge(&paths, &current.encode_to_vec(), &given.encode_to_vec());
-        pb::Schedule::decode(merged.as_slice()).expect(SOUND)
+        let mut merged = pb::Schedule::decode(merged.as_slice()).expect(SOUND);
+        if self.follows_owes {
+            unset_defaults(&current, &mut merged, self);
+        }
+        merged
+    }
+}
+
+/// Unsets the policies that had their defaults before a change of `owes`, so that they get the new ones.
+fn unset_defaults(before: &pb::Schedule, after: &mut pb::Schedule, mask: &Mask) {
+    let [former, owes] = [before, after].map(|it| it.liveness.unwrap_or_default().owes() == pb::Owes::Each);
+    let Some(policies) = after.policies.as_mut().filter(|_| former != owes) else { return };
+    let former = if former { pb::Owes::Each } else { pb::Owes::Latest };
+    let (overlap, misfire) = defaults::waiting(former, policies.window_policy());
+    let is_default = |limit: u32, count: Option<defaults::Count>| limit == count.map_or(0, |it| it.default);
+    if !mask.overlap
+        && policies.overlap_policy() == overlap
+        && is_default(policies.overlap_limit, defaults::overlap_limit(overlap))
+    {
+        (policies.overlap_policy, policies.overlap_limit) = (0, 0);
+    }
+    if !mask.misfire
+        && policies.misfire_policy() == misfire
+        && is_default(policies.misfire_limit, defaults::misfire_limit(misfire))
+        && policies.misfire_window
+            == defaults::EACH_MISFIRE_WINDOW.filter(|_| misfire == pb::MisfirePolicy::FireAll)
+    {
+        (policies.misfire_policy, policies.misfire_limit, policies.misfire_window) = (0, 0, None);
     }
 }
 
@@ -93,7 +124,7 @@ impl Mask {
 pub(crate) fn copy(paths: &[String], from: &pb::Schedule, to: &pb::Schedule) -> pb::Schedule {
     let numbers = |path: &String| Some(fields(path)?.iter().map(FieldDescriptor::number).collect());
     let paths = paths.iter().filter_map(numbers).collect();
-    Mask { paths: Some(paths), overlap: false, misfire: false }.merged(to, from)
+    Mask { paths: Some(paths), overlap: false, misfire: false, follows_owes: false }.merged(to, from)
 }
 
 const SOUND: &str = "it was just encoded";

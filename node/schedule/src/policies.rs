@@ -25,13 +25,18 @@ fn field(name: &str) -> impl Display {
 }
 
 impl Reader<'_> {
-    pub(crate) fn policies(&self, given: Option<pb::Policies>, found: &mut Violations) -> pb::Policies {
+    pub(crate) fn policies(
+        &self,
+        given: Option<pb::Policies>,
+        owes: pb::Owes,
+        found: &mut Violations,
+    ) -> pb::Policies {
         let mut policies = given.unwrap_or_default();
         let stored = self.stored.policies.as_ref();
         if stored == Some(&policies) {
             return policies;
         }
-        read_choices(&mut policies, found);
+        read_choices(&mut policies, owes, found);
         // Limits and windows depend on their policy. Nothing is known about those of an unknown policy.
         if let Ok(overlap) = pb::OverlapPolicy::try_from(policies.overlap_policy) {
             let (limit, count) = (&mut policies.overlap_limit, defaults::overlap_limit(overlap));
@@ -83,18 +88,22 @@ impl Reader<'_> {
     }
 }
 
-fn read_choices(policies: &mut pb::Policies, found: &mut Violations) {
+fn read_choices(policies: &mut pb::Policies, owes: pb::Owes, found: &mut Violations) {
+    let (overlap, misfire) = defaults::waiting(owes, policies.window_policy());
+    if policies.misfire_policy == 0 && misfire == pb::MisfirePolicy::FireAll {
+        policies.misfire_window = policies.misfire_window.or(defaults::EACH_MISFIRE_WINDOW);
+    }
     choose(
         field("overlap_policy"),
         &mut policies.overlap_policy,
-        POLICIES.overlap_policy(),
+        overlap,
         "HOLD_ONE, SKIP, BUFFER_ALL, ALLOW and CANCEL_RUNNING",
         found,
     );
     choose(
         field("misfire_policy"),
         &mut policies.misfire_policy,
-        POLICIES.misfire_policy(),
+        misfire,
         "COALESCE, SKIP and FIRE_ALL",
         found,
     );

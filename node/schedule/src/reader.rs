@@ -75,7 +75,7 @@ impl Reader<'_> {
             None => self.timing(given.timing, found),
         };
         let target = self.target(given.target, found);
-        let policies = Some(self.policies(given.policies, found));
+        let policies = Some(self.policies(given.policies, given.liveness.unwrap_or_default().owes(), found));
         let mut schedule = pb::Schedule {
             timing,
             target,

@@ -13,6 +13,8 @@ use crate::{Violations, names};
 
 /// The handler of signed HTTP requests.
 pub const SIGNED_HTTP: &str = "belfry.http";
+/// The handler that follows signed work which another executor has handed on. An older executor would start it again.
+pub const SIGNED_FOLLOW: &str = "belfry.http+follow";
 
 /// An HTTP request, and the name of the key that signs it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -161,8 +161,10 @@ impl Reader<'_> {
         // A repair at 02:10 has not ended an incident whose schedule failed again at 03:00.
         let from = schedule.counters.last_failure.get().map_or(self.since, |(_, at)| at.max(self.since));
         let has_succeeded = schedule.counters.last_success.get().is_some_and(|(_, at)| at >= from);
-        let is_about_work =
-            matches!(family(self.cause), Cause::Failing | Cause::NotDone | Cause::Slow | Cause::StaleRuns);
+        let is_about_work = matches!(
+            family(self.cause),
+            Cause::Failing | Cause::NotDone | Cause::Slow | Cause::StaleRuns | Cause::DoneTwice
+        );
         if is_about_work && let Some(actor) = self.actor("DismissDebt", &name, from) {
             (Fate::Dismissed, actor)
         } else if is_about_work && let Some(actor) = self.repairer(schedule, &name, from) {

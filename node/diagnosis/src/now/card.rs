@@ -165,6 +165,15 @@ fn wording(why: &Why, affected: &Affected<'_>) -> Card {
             }
             card
         }
+        Why::DoneTwice { .. } => {
+            plain("Done twice", "A lost run reported its success after its rerun had begun")
+        }
+        Why::Merged { .. } => {
+            plain("Merged", "It owes each period, and its policies merged some into later runs")
+        }
+        Why::Stale { .. } if suspect.and_then(|it| it.stale.as_ref()).is_some_and(|it| it.has_broken_off) => {
+            plain("Stale", "The work was done, then a rerun of it broke off")
+        }
         Why::Stale { .. } => {
             plain("Stale", "Work began before the upstream work for its time was done or redone")
         }

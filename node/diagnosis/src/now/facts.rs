@@ -1,5 +1,6 @@
 //! The facts from which [`judge`](super::judge) finds what needs a person, and the way in which the ledger shows them.
 
+use super::irregular::{Doubled, Merged};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -183,6 +184,8 @@ pub struct Suspect {
     pub(super) is_late: bool,
     pub(super) slow: Option<Slow>,
     pub(super) stale: Option<Stale>,
+    pub(super) doubled: Option<Doubled>,
+    pub(super) merged: Option<Merged>,
     pub(super) late: Option<Late>,
     /// A run that will not be done by its limit, because it was skipped.
     pub(super) skipped: Option<NamedRun>,
@@ -321,6 +324,10 @@ impl Suspect {
             limit: limit(state, schedule, schedule.definition_of(run.generation)),
         });
         let generation = waiting.map_or(schedule.generation, |(_, run)| run.generation);
+        let mut need = Need::of(schedule, generation);
+        if waiting.is_some_and(|(_, run)| state.followed_at(run).is_some()) {
+            belfry_schedule::SIGNED_FOLLOW.clone_into(&mut need.handler);
+        }
         let slow = judgement.get(Fault::Slow).and_then(|slow| {
             let run = state.run(slow.run?)?;
             let expected = schedule.definition.liveness.warn_after.unwrap_or_default();
@@ -358,7 +365,7 @@ impl Suspect {
             id: schedule.id,
             name: names::schedule_name(&schedule.key),
             is_outside: false,
-            need: Need::of(schedule, generation),
+            need,
             waits,
             replacement: waiting.and_then(|(_, run)| crate::steps::replace(state, run)).map(Box::new),
             roll_back: waiting.and_then(|_| crate::steps::use_other_version(state, schedule)).map(Box::new),
@@ -390,6 +397,8 @@ impl Suspect {
             is_late,
             slow,
             stale: Stale::of(state, schedule),
+            doubled: Doubled::of(state, schedule),
+            merged: Merged::of(state, schedule, now),
             late: Late::of(state, schedule, (now, freeze), looked_at),
             skipped: undone::skipped(state, schedule, now),
             undone: Undone::of(state, schedule, &periods, now),
@@ -452,13 +461,19 @@ pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
             && state.periods(schedule.id).debts().pressing.is_some()
     };
     let has_work = may_owe
-        || !schedule.stale_windows().is_empty()
+        || schedule.has_marks()
+        || Merged::of(state, schedule, now).is_some()
         || is_awaited()
         || undone::skipped(state, schedule, now).is_some();
     // A run may wait for the executors of a former definition, or without alerts.
     let may_wait = !schedule.rare().retired.is_empty()
         || (definition.liveness.disabled && state.active_counts(schedule.id).0 > 0);
-    !schedule.is_deleted() && (has_work || may_wait || counters.consecutive_failures > 0 || pause.is_some())
+    if schedule.is_deleted() {
+        // Nobody can dismiss the mark of a one-off that has deleted itself, so it ends after a day.
+        let succeeded_at = counters.last_success.get().map(|(_, at)| at);
+        return schedule.has_marks() && succeeded_at.is_some_and(|at| last_day(now).has(at));
+    }
+    has_work || may_wait || counters.consecutive_failures > 0 || pause.is_some()
 }
 
 /// The range of the usual report. A clock that was set back does not hide what was booked before.

@@ -1,7 +1,7 @@
 //! Judges what needs a person now. A pure function of the [`Facts`].
 //!
 //! - ATTENTION-1: a schedule is named under its greatest cause. If no executor takes its runs, it is not overdue as well.
-//!   Only a run that is slow, stale, late for its limit, or of an unknown outcome, is a matter of its own.
+//!   Only a run that is slow, stale, doubled, merged, late for its limit, or of an unknown outcome, is a matter of its own.
 //! - ATTENTION-2: one cause is one concern, however many schedules it affects. The items of a schedule share its concerns.
 //! - ATTENTION-3: the sentence of a concern and its first steps are about one schedule.
 
@@ -88,6 +88,12 @@ pub(super) enum Why {
     Stale {
         schedule: String,
         can_wait: bool,
+    },
+    DoneTwice {
+        schedule: String,
+    },
+    Merged {
+        schedule: String,
     },
     CannotStart {
         schedule: String,
@@ -285,6 +291,8 @@ impl Why {
         if let Why::PausedByFailures { schedule, .. }
         | Why::Unserved { schedule, .. }
         | Why::Stale { schedule, .. }
+        | Why::DoneTwice { schedule }
+        | Why::Merged { schedule }
         | Why::CannotStart { schedule }
         | Why::Overdue { schedule, .. }
         | Why::After { schedule, .. }
@@ -316,6 +324,8 @@ impl Why {
             Why::SuccessMissed { .. } => Cause::SuccessMissed,
             Why::Ahead => Cause::Ahead,
             Why::Stale { .. } => Cause::StaleRuns,
+            Why::DoneTwice { .. } => Cause::DoneTwice,
+            Why::Merged { .. } => Cause::MergedPeriods,
             Why::Skipped { .. } => Cause::NotDone,
             Why::Slow { .. } => Cause::Slow,
             Why::NodeAway { .. } => Cause::NodeAway,
@@ -367,6 +377,8 @@ impl Why {
             Why::PausedByFailures { schedule, .. }
             | Why::Unserved { schedule, .. }
             | Why::Stale { schedule, .. }
+            | Why::DoneTwice { schedule }
+            | Why::Merged { schedule }
             | Why::CannotStart { schedule }
             | Why::Overdue { schedule, .. }
             | Why::After { schedule, .. }
@@ -425,6 +437,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
             .into_iter()
             .chain(late(suspect))
             .chain(stale(suspect))
+            .chain(irregular(suspect))
             .chain(greatest(suspect, executors, facts.now));
         found.map(move |found| (suspect, alike(&found.0, suspect), found))
     });
@@ -561,7 +574,18 @@ fn slow(suspect: &Suspect) -> Option<Found> {
     Some((why, Some(slow.run.clone()), slow.since))
 }
 
-/// Under `latest`, the next success replaces a stale run, so it can wait.
+fn irregular(suspect: &Suspect) -> impl Iterator<Item = Found> {
+    let schedule = || suspect.name.clone();
+    let doubled =
+        suspect.doubled.as_ref().map(|it| (Why::DoneTwice { schedule: schedule() }, it.run.clone(), it.at));
+    let merged = suspect
+        .merged
+        .as_ref()
+        .map(|it| (Why::Merged { schedule: schedule() }, Some(it.run.clone()), it.run.0));
+    doubled.into_iter().chain(merged)
+}
+
+/// Under `latest`, an old period wakes nobody.
 fn stale(suspect: &Suspect) -> Option<Found> {
     let stale = suspect.stale.as_ref()?;
     let why = Why::Stale { schedule: suspect.name.clone(), can_wait: !suspect.owes_each };

@@ -11,6 +11,7 @@ mod executors;
 mod facts;
 mod findings;
 mod held_up;
+mod irregular;
 mod judge;
 mod next_deadline;
 mod undone;

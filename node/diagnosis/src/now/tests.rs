@@ -43,6 +43,8 @@ fn suspect(name: &str) -> Suspect {
         is_late: false,
         slow: None,
         stale: None,
+        doubled: None,
+        merged: None,
         late: None,
         skipped: None,
         undone: Default::default(),

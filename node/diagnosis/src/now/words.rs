@@ -155,6 +155,8 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             format!("Channel {} cannot deliver its messages: {error}", short(channel))
         }
         Why::Dropped(dropped) => dropped.text(),
+        Why::DoneTwice { .. } => suspect.and_then(|it| Some(it.doubled.as_ref()?.text())).unwrap_or_default(),
+        Why::Merged { .. } => suspect.and_then(|it| Some(it.merged.as_ref()?.text())).unwrap_or_default(),
         Why::Stale { .. } => suspect.and_then(|it| Some(it.stale.as_ref()?.text())).unwrap_or_default(),
         Why::CalendarEnding { calendar, last_day, has_ended } => {
             let ends = if *has_ended { "ended" } else { "ends" };
@@ -264,6 +266,15 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             return each(&|_, suspect| {
                 suspect.and_then(|it| Some(it.stale.as_ref()?.steps())).unwrap_or_default()
             });
+        }
+        Why::DoneTwice { .. } => {
+            return each(&|_, suspect| {
+                suspect.and_then(|it| Some(it.doubled.as_ref()?.steps())).unwrap_or_default()
+            });
+        }
+        Why::Merged { .. } => {
+            let first = affected.named().find_map(|(_, suspect)| suspect?.merged.as_ref());
+            first.map(super::irregular::Merged::steps).unwrap_or_default()
         }
         Why::Slow { .. } => return runs().map(steps::running).collect(),
         Why::LongPause { .. } => {

@@ -167,3 +167,32 @@ fn a_target_comes_whole_from_one_of_the_two() {
     assert_eq!(mask(&["description", "pool"]).merged(&stored, &other).target, stored.target);
     assert_eq!(mask(&["target"]).merged(&stored, &pb::Schedule::default()).target, None);
 }
+
+#[test]
+fn the_policies_that_have_their_defaults_follow_owes() {
+    use pb::MisfirePolicy::{Coalesce, FireAll};
+    use pb::OverlapPolicy::{BufferAll, HoldOne, Skip};
+    let owing = |owes: pb::Owes| pb::Schedule {
+        liveness: Some(pb::Liveness { owes: owes.into(), ..Default::default() }),
+        ..hourly()
+    };
+    let set =
+        |stored: &pb::Schedule, owes| read(mask(&["liveness.owes"]).merged(stored, &owing(owes))).unwrap();
+    let waiting = |it: &pb::Schedule| {
+        it.policies.as_ref().map(|it| (it.overlap_policy(), it.misfire_policy())).unwrap()
+    };
+    let (latest, each) = (read(hourly()).unwrap(), read(owing(pb::Owes::Each)).unwrap());
+    assert_eq!([waiting(&latest), waiting(&each)], [(HoldOne, Coalesce), (BufferAll, FireAll)]);
+    assert_eq!(set(&latest, pb::Owes::Each).policies, each.policies);
+    assert_eq!(set(&each, pb::Owes::Latest).policies, latest.policies, "the step back");
+
+    let policies = Some(pb::Policies { overlap_policy: Skip.into(), ..Default::default() });
+    let skipping = read(pb::Schedule { policies, ..hourly() }).unwrap();
+    assert_eq!(waiting(&set(&skipping, pb::Owes::Each)), (Skip, FireAll));
+    let stored = pb::Schedule { policies: latest.policies, ..each };
+    assert_eq!(
+        waiting(&set(&stored, pb::Owes::Each)),
+        (HoldOne, Coalesce),
+        "a stored schedule stays as it is"
+    );
+}

@@ -1,5 +1,6 @@
 //! Reads and compiles the facts for [`belfry_diagnosis::edits`] and [`CalendarChange`], and puts their sentences into answers.
 
+use belfry_diagnosis::consequences::of_owes;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +46,7 @@ impl Api {
                 notes.extend(contradiction(state, key, definition));
             }
             notes.extend(kept_items(state, key, definition));
+            notes.extend(stored.and_then(|stored| of_owes(key, stored, definition)));
             let keeps_timing = stored.is_some_and(|stored| stored.timing == definition.timing);
             if keeps_timing { None } else { Before::of(state, key) }
         });

@@ -494,6 +494,7 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
             Output::LeftOut => Default::default(),
         },
         idempotency_key: names::idempotency_key(&schedule, &run),
+        period_key: names::period_key(&schedule, &run),
         params: run.rare.params.by_name(known.map_or(&[], |definition| &definition.params)),
         actor: run.rare.actor.to_string(),
         cancel: run.rare.cancel.as_ref().map(|cancel| verdict(&cancel.verdict)),

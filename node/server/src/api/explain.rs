@@ -217,7 +217,7 @@ impl Api {
                 }
                 let row = found.run.run.clone();
                 let run = encode::run(found.run, Output::LeftOut);
-                let trace_id = self.0.traces.id_of(&row, &run.idempotency_key);
+                let trace_id = self.0.traces.id_of(&row, &names::own_key_of(&run));
                 explanation.trace_id = trace_id.map_or_else(String::new, |id| id.to_string());
                 explanation.run = Some(pb::Run { progress: self.progress(&row), ..run });
                 explanation.stands_for = found.stands_for.map(|run| encode::run(run, Output::LeftOut));

@@ -48,7 +48,7 @@ impl RunService for Api {
         let (caller, span) = (Caller::of(&request), CallSpan::of(&request));
         let span = span.filter(|_| !request.get_ref().validate_only);
         let run = self.repeat(&caller, request.into_inner()).await?;
-        span.iter().for_each(|span| span.link_to_run(&run.name, &run.idempotency_key));
+        span.iter().for_each(|span| span.link_to_run(&run));
         Ok(Response::new(run))
     }
 }

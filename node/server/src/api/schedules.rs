@@ -73,7 +73,7 @@ impl ScheduleService for Api {
         let (caller, span) = (Caller::of(&request), CallSpan::of(&request));
         let span = span.filter(|_| !request.get_ref().validate_only);
         let run = self.trigger(&caller, request.into_inner()).await?;
-        span.iter().for_each(|span| span.link_to_run(&run.name, &run.idempotency_key));
+        span.iter().for_each(|span| span.link_to_run(&run));
         Ok(Response::new(run))
     }
 
@@ -81,7 +81,7 @@ impl ScheduleService for Api {
         let (caller, span) = (Caller::of(&request), CallSpan::of(&request));
         let span = span.filter(|_| !request.get_ref().validate_only);
         let run = self.make_up_period(&caller, request.into_inner()).await?;
-        span.iter().for_each(|span| span.link_to_run(&run.name, &run.idempotency_key));
+        span.iter().for_each(|span| span.link_to_run(&run));
         Ok(Response::new(run))
     }
 

@@ -128,7 +128,7 @@ pub(super) struct RunNames {
 impl RunNames {
     pub(super) fn of(shared: &Shared, state: &State, run: &Run) -> Option<Self> {
         let schedule = state.schedule(run.schedule)?;
-        let trace_id = shared.traces.id_of(run, &names::idempotency_key(schedule, run));
+        let trace_id = shared.traces.id_of(run, &names::own_key(schedule, run));
         Some(Self {
             run: names::run_name(&schedule.key, run),
             schedule: names::schedule_name(&schedule.key),

@@ -43,6 +43,7 @@ struct Terms<'a> {
     lease_duration: Duration,
     item: Option<&'a str>,
     handler: &'a str,
+    follow_at: Option<&'a str>,
     /// `None` if it is empty: `memcmp` is slow for the dangling pointer of an empty payload.
     payload: Option<&'a Bytes>,
 }
@@ -68,11 +69,15 @@ pub(super) fn write(state: &State, runs: Vec<Offered<'_>>, form: Form) -> Vec<pb
     let mut grants = Vec::<pb::Grant>::with_capacity(if form == Form::Single { runs.len() } else { 1 });
     let mut last_terms = None;
     for Offered { schedule, run, params } in runs {
-        let terms = Terms::of(schedule, run);
+        let terms = Terms::of(schedule, run, state.followed_at(run));
         let own = pb::Sibling {
             run_id: run.id.0,
             run: ids.name(&schedule.key, run),
             idempotency_key: ids.idempotency_key(schedule, run),
+            period_key: match run.rare.keys.as_ref().is_some_and(|keys| keys.period != keys.idempotency) {
+                true => belfry_diagnosis::names::period_key(schedule, run),
+                false => String::new(),
+            },
             nominal_unix_ms: run.nominal_at.0,
             scheduled_unix_ms: run.scheduled_at.0,
             window_start_unix_ms: state.window_start_of(run).0,
@@ -92,7 +97,7 @@ pub(super) fn write(state: &State, runs: Vec<Offered<'_>>, form: Form) -> Vec<pb
 }
 
 impl<'a> Terms<'a> {
-    fn of(schedule: &'a Schedule, run: &Run) -> Self {
+    fn of(schedule: &'a Schedule, run: &Run, follow_at: Option<&'a str>) -> Self {
         let definition = schedule.definition_of(run.generation);
         let may_overlap = matches!(schedule.definition.policies.overlap, OverlapPolicy::Allow { .. });
         Self {
@@ -105,7 +110,12 @@ impl<'a> Terms<'a> {
             attempt_timeout: definition.policies.attempt_timeout,
             lease_duration: definition.policies.lease_duration,
             item: schedule.item(),
-            handler: &definition.target.handler,
+            handler: if follow_at.is_some() {
+                belfry_schedule::SIGNED_FOLLOW
+            } else {
+                &definition.target.handler
+            },
+            follow_at,
             payload: Some(&definition.target.payload).filter(|payload| !payload.is_empty()),
         }
     }
@@ -115,6 +125,7 @@ impl<'a> Terms<'a> {
             run_id: own.run_id,
             run: own.run,
             idempotency_key: own.idempotency_key,
+            period_key: own.period_key,
             nominal_unix_ms: own.nominal_unix_ms,
             scheduled_unix_ms: own.scheduled_unix_ms,
             window_start_unix_ms: own.window_start_unix_ms,
@@ -128,6 +139,7 @@ impl<'a> Terms<'a> {
             lease_duration_ms: millis(self.lease_duration),
             item: self.item.unwrap_or_default().to_owned(),
             handler: self.handler.to_owned(),
+            follow_at: self.follow_at.unwrap_or_default().to_owned(),
             payload: self.payload.cloned().unwrap_or_default(),
             params,
             // The dispatch loop knows whether the cluster sends traces.
@@ -157,6 +169,7 @@ mod tests {
             run_id: own.run_id,
             run: own.run,
             idempotency_key: own.idempotency_key,
+            period_key: own.period_key,
             nominal_unix_ms: own.nominal_unix_ms,
             scheduled_unix_ms: own.scheduled_unix_ms,
             window_start_unix_ms: own.window_start_unix_ms,

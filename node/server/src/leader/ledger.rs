@@ -64,6 +64,15 @@ impl Needs {
         self.last.insert((definition.clone(), need)).1.clone()
     }
 
+    /// The need of a run. Work that was handed on needs an executor that can follow it.
+    fn of_run(&mut self, state: &State, run: &Run, definition: &Arc<Definition>, taker: Taker) -> Need {
+        let need = self.of(definition, taker);
+        match state.followed_at(run) {
+            Some(_) => Need { handler: belfry_schedule::SIGNED_FOLLOW.into(), ..need },
+            None => need,
+        }
+    }
+
     fn intern(&mut self, pool: &str, handler: &str, extras: Extras) -> Need {
         if extras != *self.no_extras {
             return Need { pool: pool.into(), handler: handler.into(), extras: Arc::new(extras) };
@@ -222,7 +231,7 @@ pub(super) fn ready_run(state: &State, now: UnixMillis, id: RunId, needs: &mut N
     let wait = run.not_before().max(next_try_at.unwrap_or_default()).since(now);
     Some(ReadyRun {
         id,
-        need: needs.of(definition, schedule.taker()),
+        need: needs.of_run(state, run, definition, schedule.taker()),
         namespace: schedule.key.namespace.clone(),
         class,
         priority: Priority::new(definition.priority.get()).unwrap_or_default(),

@@ -464,12 +464,15 @@ async fn handle(
             let received_at = reign.shared.clock.now();
             let mut sent = completions.completions;
             let is_detailed = sent.iter().any(|completion| completion.detail != 0);
-            if is_detailed && !reign.shared.replica.read(|state| state.has(Feature::AttemptDetails)) {
-                sent.iter_mut().for_each(|completion| completion.detail = 0);
+            if is_detailed {
+                reign
+                    .shared
+                    .replica
+                    .read(|state| sent.iter_mut().for_each(|it| drop_newer_details(state, it)));
             }
             let mut completions = Vec::with_capacity(sent.len());
             for sent in sent {
-                completions.push(completion(sent)?);
+                completions.push(completion(sent, received_at)?);
             }
             let refused = mandate.keep_own(reign, executor, &mut completions, |completion| completion.run);
             refuse_completions(outbox, &refused);
@@ -592,14 +595,30 @@ fn in_parts(mut completions: Vec<Completion>) -> Vec<Vec<Completion>> {
     parts
 }
 
+/// Length of the path at which signed work is followed. With a longer one the run is UNKNOWN.
+const FOLLOW_AT_BYTES_MAX: usize = 2048;
+
+/// Takes the details out of a completion that some members could not read in the log.
+fn drop_newer_details(state: &belfry_core::State, completion: &mut pb::Completion) {
+    let knows_doubts = state.has(Feature::Doubts);
+    let is_doubtful = completion.detail() == pb::completion::Detail::Doubtful;
+    if !state.has(Feature::AttemptDetails) || (is_doubtful && !knows_doubts) {
+        completion.detail = 0;
+    }
+    if !knows_doubts {
+        completion.sequel = None;
+    }
+}
+
 /// Reads a completion and cuts its texts to the size that is kept. Returns `None` if it has no result.
-fn completion(completion: pb::Completion) -> Option<Completion> {
+fn completion(completion: pb::Completion, now: UnixMillis) -> Option<Completion> {
     use pb::completion::{Detail, Result as Wire};
     let result = match (completion.result(), completion.detail()) {
         (Wire::NotStarted | Wire::Failed, Detail::Blocked) => AttemptResult::Blocked,
         (Wire::NotStarted, Detail::BlockedHere) => AttemptResult::BlockedHere,
         (Wire::Failed, Detail::Unknown) => AttemptResult::Unknown,
         (Wire::Failed, Detail::Unanswered) => AttemptResult::Unanswered,
+        (Wire::Failed, Detail::Doubtful) => AttemptResult::Doubtful,
         (Wire::Succeeded, _) => AttemptResult::Succeeded,
         (Wire::Failed, _) => AttemptResult::Failed,
         (Wire::TimedOut, _) => AttemptResult::TimedOut,
@@ -608,6 +627,12 @@ fn completion(completion: pb::Completion) -> Option<Completion> {
         (Wire::Cancelled, _) => AttemptResult::Cancelled,
         (Wire::Unspecified, _) => return None,
     };
+    let sequel = completion.sequel.map(|sequel| *sequel).unwrap_or_default();
+    let wait = Duration::from_millis(sequel.retry_after_ms.saturating_sub(completion.ended_ago_ms));
+    let wished = result == AttemptResult::Blocked && !wait.is_zero();
+    let blocked = wished.then(|| belfry_core::run::Blocked::until(now.plus(wait.min(ATTEMPT_MAX))));
+    let is_handed_on =
+        result == AttemptResult::Unknown && (1..=FOLLOW_AT_BYTES_MAX).contains(&sequel.follow_at.len());
     let output = completion.output_tail;
     let tail_from = output.len().saturating_sub(OUTPUT_TAIL_BYTES_MAX);
     Some(Completion {
@@ -623,6 +648,8 @@ fn completion(completion: pb::Completion) -> Option<Completion> {
             output_tail: Bytes::copy_from_slice(&output[tail_from..]),
             output_bytes: completion.output_bytes,
             output_file: completion.output_file.and_then(|file| output_file(*file)),
+            blocked,
+            follow_at: is_handed_on.then(|| Box::new(sequel.follow_at)),
             ..Report::default()
         },
     })

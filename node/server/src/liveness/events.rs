@@ -83,7 +83,7 @@ pub(super) fn of_run(state: &State, run: &Run) -> Option<Event> {
     }
     let schedule = state.schedule(run.schedule)?;
     let token = lease.as_ref().map_or(0, |lease| lease.token.0);
-    let id = format!("{kind}-{}-{token}", names::idempotency_key(schedule, run));
+    let id = format!("{kind}-{}-{token}", names::own_key(schedule, run));
     let mut event = event(id, kind, *at, described(&schedule.key, &schedule.uid, &schedule.definition));
     let mut document = json!({
         "name": names::run_name(&schedule.key, run),

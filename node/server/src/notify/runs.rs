@@ -119,10 +119,6 @@ fn notice(state: &State, id: RunId, uid: u64) -> Option<Notice> {
         next_step: of_ended(state, schedule, run).as_ref().map(next_step).unwrap_or_default(),
         page: name.clone(),
         run: name,
-        ..outbox::single(
-            Kind::Run,
-            format!("{uid}-{}", names::idempotency_key(schedule, run)),
-            run.state.ended_at()?,
-        )
+        ..outbox::single(Kind::Run, format!("{uid}-{}", names::own_key(schedule, run)), run.state.ended_at()?)
     })
 }

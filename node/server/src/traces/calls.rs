@@ -84,8 +84,8 @@ impl CallSpan {
     }
 
     /// Links to the trace of the run that the call made.
-    pub(crate) fn link_to_run(&self, name: &str, idempotency_key: &str) {
-        let trace = TraceId::of(idempotency_key);
+    pub(crate) fn link_to_run(&self, run: &belfry_proto::v1::Run) {
+        let (name, trace) = (run.name.as_str(), TraceId::of(&belfry_diagnosis::names::own_key_of(run)));
         let mut notes = self.notes();
         notes.attributes.push(attribute("belfry.run", name));
         notes.links.push(Link { trace_id: trace.bytes(), span_id: trace.span("run", 0).to_vec() });

@@ -1,7 +1,7 @@
 //! The ids of traces and spans. They are hashes of names, so all who know a run know its trace.
 //!
 //! ```text
-//!   trace  xxh3_128("run" 0 idempotency key)
+//!   trace  xxh3_128("run" 0 own key of the run)
 //!   span   xxh3_64(trace, what 0 number)       what: "run", "wait" or "attempt"
 //! ```
 
@@ -77,9 +77,9 @@ fn read_hex(text: &str, digits: usize) -> Option<u128> {
 }
 
 impl TraceId {
-    /// The trace of the run with this idempotency key.
-    pub fn of(idempotency_key: &str) -> Self {
-        Self(xxh3_128(format!("run\0{idempotency_key}").as_bytes()).to_be_bytes())
+    /// The trace of the run with this [key](belfry_diagnosis::names::own_key).
+    pub fn of(own_key: &str) -> Self {
+        Self(xxh3_128(format!("run\0{own_key}").as_bytes()).to_be_bytes())
     }
 
     /// The id of one of its spans.

@@ -70,10 +70,10 @@ impl Traces {
         Ok((Self(Some(Arc::new(queue))), Some(exporter)))
     }
 
-    /// The trace of a run with its idempotency key. `None` if none is sent for it.
-    pub fn id_of(&self, run: &Run, idempotency_key: &str) -> Option<TraceId> {
+    /// The trace of a run with its own key. `None` if none is sent for it.
+    pub fn id_of(&self, run: &Run, own_key: &str) -> Option<TraceId> {
         let queue = self.0.as_ref()?;
-        let id = TraceId::of(idempotency_key);
+        let id = TraceId::of(own_key);
         spans::are_sent(run, id, queue.sample).then_some(id)
     }
 
@@ -81,9 +81,11 @@ impl Traces {
     pub(crate) fn set_parents<'a>(&self, state: &State, grants: impl Iterator<Item = &'a mut pb::Grant>) {
         let Some(queue) = &self.0 else { return };
         for grant in grants {
-            let id = TraceId::of(&grant.idempotency_key);
-            let is_sent =
-                state.run(RunId(grant.run_id)).is_some_and(|run| spans::are_sent(run, id, queue.sample));
+            let run = state.run(RunId(grant.run_id));
+            let own = run
+                .and_then(|run| Some(belfry_diagnosis::names::own_key(state.schedule(run.schedule)?, run)));
+            let id = TraceId::of(own.as_ref().unwrap_or(&grant.idempotency_key));
+            let is_sent = run.is_some_and(|run| spans::are_sent(run, id, queue.sample));
             // A second attempt follows a failed one, and such a run is always sent.
             grant.trace_parent = id.parent(grant.attempt, is_sent || grant.attempt > 1);
         }

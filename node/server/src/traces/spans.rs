@@ -12,7 +12,7 @@ use crate::names;
 /// `None` if no attempt ended, or if sampling leaves the run out.
 pub(super) fn of(state: &State, run: &Run, attempt_ended_at: UnixMillis, sample: f64) -> Option<Vec<Span>> {
     let schedule = state.schedule(run.schedule)?;
-    let id = TraceId::of(&names::idempotency_key(schedule, run));
+    let id = TraceId::of(&names::own_key(schedule, run));
     let (ending, ended_at, lease) = match &run.state {
         RunState::Ended { ending, at, lease } => (Some(ending), *at, lease.as_ref()),
         RunState::Due { retry: Some(retry), .. } => (None, attempt_ended_at, Some(&retry.lease)),

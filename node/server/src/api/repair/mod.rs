@@ -56,6 +56,9 @@ impl Api {
         };
         self.barrier(&permit, Freshness::Linearizable).await?;
         self.needs(Feature::Repairs, "a repair")?;
+        if question.takes_doubtful || given.as_ref().is_some_and(|plan| plan.request.takes_doubtful) {
+            self.needs(Feature::Doubts, "possibly_done")?;
+        }
         let (plan, mut answer) = match given {
             Some(plan) => {
                 self.check_namespace(&plan, names::namespace_of(&request.parent))?;

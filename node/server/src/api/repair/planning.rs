@@ -2,9 +2,11 @@
 
 use belfry_core::account::Right;
 use belfry_core::coverage::Window;
+use belfry_core::repair::Target;
 use belfry_core::repair::{Hindrance, Mode, PAGE_SIZE, Plan, Planner, Position, Request};
 use belfry_core::run::Resolution;
 use belfry_core::{Rejection, ScheduleKey, State};
+use belfry_diagnosis::left_out::{self, Omissions, Selection};
 use belfry_diagnosis::repair::{self as words, Stages, Sums};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
@@ -32,6 +34,7 @@ pub(super) struct Question {
     selector: Selector,
     filter: Filter,
     mode: Mode,
+    pub(super) takes_doubtful: bool,
     range: Option<Window>,
     verdicts: Vec<Verdict>,
     /// The name of the list, for its tokens.
@@ -102,8 +105,10 @@ impl Question {
         let has_range = request.from_time.is_some() || request.to_time.is_some();
         let range = has_range.then(|| read_range(request.from_time, request.to_time, found));
         let list = format!(
-            "Repair {} {:?} {selector} {filter:?} {mode:?} {range:?}",
-            request.parent, request.schedules
+            "Repair {} {:?} {selector} {filter:?} {mode:?} {range:?}{}",
+            request.parent,
+            request.schedules,
+            if request.possibly_done { " possibly done" } else { "" }
         );
         let after = match pages::place(&list, &request.page_token, found) {
             Some(Place::Repair(namespace, position)) => Some((namespace, position)),
@@ -115,6 +120,7 @@ impl Question {
             selector,
             filter,
             mode,
+            takes_doubtful: request.possibly_done,
             range,
             verdicts,
             list,
@@ -124,7 +130,7 @@ impl Question {
 
     /// The request for one namespace. A verdict on a run that is settled by now is left out.
     fn request_in(&self, state: &State, namespace: &str) -> Result<Request, ApiError> {
-        let mut request = Request { mode: self.mode, range: self.range, ..Request::default() };
+        let mut request = self.request();
         for verdict in self.verdicts.iter().filter(|it| it.schedule.namespace == namespace) {
             let run = runs::find(state, &verdict.schedule, verdict.run);
             let run = run.ok_or_else(|| ApiError::RunNotFound { name: verdict.name.clone() })?;
@@ -133,6 +139,22 @@ impl Question {
             }
         }
         Ok(request)
+    }
+
+    /// The request without its verdicts.
+    fn request(&self) -> Request {
+        Request {
+            mode: self.mode,
+            range: self.range,
+            takes_doubtful: self.takes_doubtful,
+            ..Request::default()
+        }
+    }
+
+    fn in_words<T>(&self, namespace: &str, tell: impl FnOnce(Selection<'_>) -> T) -> T {
+        let names: Vec<_> = self.named.iter().map(|key| key.name.to_string()).collect();
+        let selector = self.selector.to_string();
+        tell(Selection { namespace, names: &names, selector: &selector, has_filter: !self.filter.is_empty() })
     }
 
     fn token(&self, namespace: &str, position: Option<Position>) -> String {
@@ -151,6 +173,7 @@ impl Api {
         if let Some(only) = &question.namespace {
             return self.plan_in(question, only, after).await;
         }
+        let mut refused = Vec::new();
         loop {
             if after.is_none() {
                 let Some(next) = self.0.replica.read(|state| namespace_after(state, &namespace)) else {
@@ -165,17 +188,28 @@ impl Api {
                     page.next_page_token = question.token(&namespace, None);
                 }
                 if plan.has_work() || !page.entries.is_empty() {
+                    page.summary += &left_out::sentences(&refused);
+                    page.left_out.extend(refused);
                     return Ok((plan, page));
                 }
+            } else if refused.len() < LISTED_MAX && caller.may(Right::View, &namespace).is_ok() {
+                let (plan, page) = self.plan_in(question, &namespace, None).await?;
+                let needs_work = |(target, entry): &(&Target, &pb::repair_response::Entry)| {
+                    target.has_work() || !entry.steps.is_empty()
+                };
+                let count = plan.targets.iter().zip(&page.entries).filter(needs_work).count() as u64;
+                let tell =
+                    |selection: Selection<'_>| left_out::not_permitted(selection, &plan.request, count);
+                refused.extend((count > 0).then(|| question.in_words(&namespace, tell)));
             }
             breathe().await;
         }
-        let request = Request { mode: question.mode, range: question.range, ..Request::default() };
-        let summary = Sums::default().summary(&request);
-        Ok((
-            Plan::default(),
-            pb::RepairResponse { summary, parent: names::namespace_name("-"), ..Default::default() },
-        ))
+        let summary = match refused.is_empty() {
+            true => Sums::default().summary(&question.request(), &[]),
+            false => format!("There is nothing more that you may run.{}", left_out::sentences(&refused)),
+        };
+        let parent = names::namespace_name("-");
+        Ok((Plan::default(), pb::RepairResponse { summary, parent, left_out: refused, ..Default::default() }))
     }
 
     /// Plans one page of a namespace. Earlier pages are planned again, because they pass their time downstream.
@@ -192,6 +226,7 @@ impl Api {
         let mut page = pb::RepairResponse { parent: names::namespace_name(namespace), ..Default::default() };
         let mut sums = Sums::default();
         let mut stages = Stages::default();
+        let mut omissions = Omissions::default();
         let mut last = after;
         let mut size = 0;
         let mut bytes = 0;
@@ -213,7 +248,9 @@ impl Api {
                 if let Hindrance::Unknown(run) = hindrance
                     && page.unknown_runs.len() < LISTED_MAX
                 {
-                    page.unknown_runs.extend(words::run_name(state, *run));
+                    let name = words::run_name(state, *run);
+                    page.unknown_notes.extend(name.clone().zip(words::unknown_note(state, *run)));
+                    page.unknown_runs.extend(name);
                 }
             }
             let told = words::entry(state, schedule, &entry, question.mode, stage);
@@ -221,12 +258,14 @@ impl Api {
             size += entry.target.size();
             bytes += told.encoded_len();
             sums.add(state, &entry);
+            omissions.add(schedule, &entry);
             page.entries.push(told);
             plan.targets.push(entry.target);
             true
         })
         .await;
-        page.summary = sums.summary(&plan.request);
+        page.left_out = question.in_words(namespace, |selection| omissions.told(selection, &plan.request));
+        page.summary = sums.summary(&plan.request, &page.left_out);
         Ok((plan, page))
     }
 

@@ -1,0 +1,115 @@
+//! Periods that did not get exactly one run of their own: they were done twice, or merged although each is owed.
+
+use belfry_core::coverage::Window;
+use belfry_core::definition::{MisfirePolicy, OverlapPolicy, WindowPolicy};
+use belfry_core::run::Series;
+use belfry_core::{Schedule, State, UnixMillis};
+use belfry_proto::v1 as pb;
+
+use super::facts::{NamedRun, ROWS_MAX, last_day, named};
+use crate::names::{self, short};
+use crate::words::{counted, time};
+use crate::{account, steps};
+
+/// The work of one schedule that may have been done twice.
+#[derive(Clone, Debug)]
+pub(super) struct Doubled {
+    schedule: String,
+    count: usize,
+    is_deleted: bool,
+    /// The oldest nominal time.
+    pub(super) at: UnixMillis,
+    /// Its first run, if the ledger still has it.
+    pub(super) run: Option<NamedRun>,
+}
+
+impl Doubled {
+    pub(super) fn of(state: &State, schedule: &Schedule) -> Option<Self> {
+        let at = schedule.doubled().next()?;
+        let run =
+            state.rows_from(schedule.id, at).take_while(|run| run.nominal_at == at).min_by_key(|run| run.id);
+        Some(Self {
+            schedule: names::schedule_name(&schedule.key),
+            count: schedule.doubled().count(),
+            is_deleted: schedule.is_deleted(),
+            at,
+            run: run.map(|run| named(schedule, run)),
+        })
+    }
+
+    pub(super) fn text(&self) -> String {
+        let more = if self.count > 1 { format!(" ({} periods in all)", self.count) } else { String::new() };
+        format!(
+            "{} may have done the work of {} twice{more}: a lost run reported its success after its rerun had begun",
+            short(&self.schedule),
+            time(self.at)
+        )
+    }
+
+    pub(super) fn steps(&self) -> Vec<pb::Step> {
+        let look =
+            steps::inspect(&self.schedule, "Look at both runs, and undo what was done twice", "run list");
+        let dismiss = || steps::dismiss(&self.schedule, (self.at, self.at), "Then dismiss the mark");
+        [look].into_iter().chain((!self.is_deleted).then(dismiss)).collect()
+    }
+}
+
+/// The runs of the last day that stood for several periods, although their schedule owes each.
+#[derive(Clone, Debug)]
+pub(super) struct Merged {
+    schedule: String,
+    /// Number of the periods without a run of their own.
+    count: u64,
+    /// The newest of those runs.
+    pub(super) run: NamedRun,
+}
+
+impl Merged {
+    /// Reports whether a schedule may have such runs. An author who names one policy that merges has asked for them.
+    pub(super) fn is_possible(schedule: &Schedule) -> bool {
+        let policies = &schedule.definition.policies;
+        account::owes_each(schedule)
+            && schedule.counters.not_started > 0
+            && policies.overlap == OverlapPolicy::HoldOne
+            && policies.misfire == MisfirePolicy::Coalesce
+            && policies.window != WindowPolicy::SinceSuccess
+    }
+
+    pub(super) fn of(state: &State, schedule: &Schedule, now: UnixMillis) -> Option<Self> {
+        if !Self::is_possible(schedule) {
+            return None;
+        }
+        let rows = state.rows_before(schedule.id, (Window::ALL.end, Series::LAST)).take(ROWS_MAX);
+        let recent = rows.take_while(|run| last_day(now).has(run.nominal_at));
+        let mut merged =
+            recent.filter(|run| run.merged_count > 0 && run.attempt.0 > 0 && !run.is_remedy()).peekable();
+        let run = named(schedule, merged.peek()?);
+        let count = merged.map(|run| u64::from(run.merged_count)).sum();
+        Some(Self { schedule: names::schedule_name(&schedule.key.declared()), count, run })
+    }
+
+    pub(super) fn text(&self) -> String {
+        let periods = counted(self.count, "period", "periods");
+        format!(
+            "{} owes each period, and its policies merged {periods} into later runs: a job that reads only its nominal time has left that work out",
+            short(&self.schedule)
+        )
+    }
+
+    pub(super) fn steps(&self) -> Vec<pb::Step> {
+        let name = short(&self.schedule);
+        vec![
+            steps::advice(
+                "Give each period a run of its own",
+                format!(
+                    "belfry schedule set {name} --overlap buffer-all --misfire fire-all --misfire-window 30d"
+                ),
+            ),
+            steps::inspect(
+                &self.schedule,
+                "Look at the MERGED runs, and repeat those whose work is missing",
+                "run list",
+            ),
+        ]
+    }
+}
