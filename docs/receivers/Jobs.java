@@ -22,7 +22,7 @@ record Jobs(String key, JdbcTemplate database, Executor workers) implements Http
             var event = JsonParser.parseString(new String(body, UTF_8)).getAsJsonObject();
             var type = event.get("type").getAsString();
             var data = event.getAsJsonObject("data");
-            var id = data.get("idempotency_key").getAsString();
+            var id = data.get("period_key").getAsString();
             exchange.getResponseHeaders().set("Retry-After", "1");
             if (!type.equals("run.start")) {
                 if (type.equals("run.cancel")) database.update("UPDATE job_runs SET cancel = true WHERE id = ?", id);
@@ -30,7 +30,7 @@ record Jobs(String key, JdbcTemplate database, Executor workers) implements Http
                 exchange.sendResponseHeaders(rows.isEmpty() ? 404 : 200, 0);
                 if (!rows.isEmpty()) exchange.getResponseBody().write(new Gson().toJson(rows.get(0)).getBytes(UTF_8));
             } else if (data.get("schedule").getAsString().equals("pay")) {
-                if (database.queryForObject("SELECT claim_run(?, ?)", Boolean.class, id, data.get("attempt").getAsInt())) {
+                if (database.queryForObject("SELECT claim_run(?, ?)", Boolean.class, id, data.get("fencing_token").getAsString())) {
                     workers.execute(() -> work(id, data));
                 }
                 exchange.getResponseHeaders().set("Location", "/jobs/status");

@@ -24,7 +24,8 @@ type Jobs struct {
 }
 
 type Run struct {
-	ID             string `json:"idempotency_key"`
+	ID             string `json:"period_key"`
+	Token          string `json:"fencing_token"`
 	Schedule, Body string
 	Attempt        int
 }
@@ -46,7 +47,7 @@ func (j *Jobs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			RETURNING json_build_object('state', state, 'message', message)`, run.ID, event.Type == "run.cancel").Scan(&report)
 	} else if run.Schedule != "pay" {
 		w.WriteHeader(http.StatusBadRequest)
-	} else if err = j.DB.QueryRow("SELECT claim_run($1, $2)", run.ID, run.Attempt).Scan(&claimed); err == nil {
+	} else if err = j.DB.QueryRow("SELECT claim_run($1, $2)", run.ID, run.Token).Scan(&claimed); err == nil {
 		w.Header().Set("Location", "/jobs/status")
 		w.WriteHeader(http.StatusAccepted)
 	}

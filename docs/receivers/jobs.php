@@ -26,7 +26,7 @@ $body = file_get_contents('php://input');
 if (!is_signed($body)) return answer(401);
 http_response_code(500); // With display_errors, PHP would answer a crash with 200, which counts as success.
 ['type' => $type, 'data' => $data] = json_decode($body, true);
-$id = $data['idempotency_key'];
+$id = $data['period_key'];
 $database = new PDO(getenv('DATABASE_DSN'));
 $row = function (string $sql, ...$values) use ($database) {
     $statement = $database->prepare($sql);
@@ -42,7 +42,7 @@ if ($type !== 'run.start') {
 if ($data['schedule'] !== 'pay') return answer(400);
 ignore_user_abort(true);
 set_time_limit(0);
-$claimed = $row('SELECT claim_run(?, ?)', $id, $data['attempt'])['claim_run'];
+$claimed = $row('SELECT claim_run(?, ?)', $id, $data['fencing_token'])['claim_run'];
 header('Location: /jobs/status');
 answer(202);
 if (!$claimed) return;

@@ -9,7 +9,7 @@ class JobsController < ActionController::API
 
   class Job < ActiveJob::Base
     def perform(data)
-      run = Run.where(id: data["idempotency_key"], attempt: data["attempt"])
+      run = Run.where(id: data["period_key"], token: data["fencing_token"])
       return if run.where(taken: false).update_all(taken: true).zero?
 
       begin
@@ -26,12 +26,12 @@ class JobsController < ActionController::API
 
     # Not `params`: it includes the query string, which is not signed.
     type, data = JSON.parse(request.raw_post).values_at("type", "data")
-    id = data["idempotency_key"]
+    id = data["period_key"]
     response.set_header("Retry-After", "1")
     if type == "run.start"
       return head :bad_request unless data["schedule"] == "pay"
 
-      claim = Run.sanitize_sql(["SELECT claim_run(?, ?)", id, data["attempt"]])
+      claim = Run.sanitize_sql(["SELECT claim_run(?, ?)", id, data["fencing_token"]])
       Job.perform_later(data) if Run.connection.select_value(claim)
       return head :accepted, location: "/jobs/status"
     end

@@ -64,6 +64,34 @@ def test_another_executor_resumes_polling(payment: Payment, url: str) -> None:
     payment.ends("SUCCEEDED", "began paid")
 
 
+def test_a_stopping_executor_hands_the_work_on(payment: Payment, url: str) -> None:
+    payment.start(url)
+    payment.shows("is working")
+    payment.executor.terminate()
+    payment.executor.wait(60)
+    payment.start_executor()
+    payment.order("1.pay")
+    assert payment.ends("SUCCEEDED", "began paid")["attempt"] == 2
+
+
+def test_a_repair_does_failed_work_again_and_done_work_not(payment: Payment, url: str) -> None:
+    payment.order("1.fail")
+    payment.start(url, "--lease=5s")
+    payment.ends("FAILED", "began")
+    (payment.folder / "1.fail").unlink()
+    payment.belfry("repair", "pay", "--reason=test", "--yes")
+    until(lambda: payment.witness() == "began began")
+    payment.executor.kill()
+    payment.order("1.pay")
+    until(lambda: payment.witness() == "began began paid")
+    payment.start_executor()
+    until(lambda: payment.belfry("run", "list", "pay", "--state=unknown")["runs"])
+    lost = payment.belfry("run", "list", "pay", "--state=unknown")["runs"][0]["name"]
+    payment.belfry("run", "resolve", lost, "--failed", "--reason=a wrong verdict", "--yes")
+    payment.belfry("repair", "pay", "--reason=test", "--yes", "--wait")
+    assert payment.witness() == "began began paid"
+
+
 def test_a_wrong_schedule_or_key_starts_nothing(payment: Payment, url: str) -> None:
     payment.start(url, schedule="other")
     assert "400" in payment.ends("FAILED")["message"]
@@ -73,7 +101,7 @@ def test_a_wrong_schedule_or_key_starts_nothing(payment: Payment, url: str) -> N
 
 
 def test_only_a_fresh_signature_gets_an_answer(url: str) -> None:
-    body = json.dumps({"type": "run.status", "data": {"idempotency_key": "never started"}})
+    body = json.dumps({"type": "run.status", "data": {"period_key": "never started"}})
 
     def signed(age: timedelta) -> dict[str, str]:
         time = datetime.now(timezone.utc) - age

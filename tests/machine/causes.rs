@@ -36,6 +36,8 @@ fn flags(cause: Cause) -> Option<&'static str> {
         Cause::AtRisk => return None,
         // It needs a second schedule. The tests of chains have it.
         Cause::StaleRuns => return None,
+        // The tests of ordinary jobs have these.
+        Cause::DoneTwice | Cause::MergedPeriods => return None,
         // These lie with nodes, which the test kills at its end.
         Cause::NoLeader | Cause::NodeAway => return None,
         // The tests of channels, of business days and of full and slow disks have these.

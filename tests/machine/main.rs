@@ -15,6 +15,7 @@ mod notify;
 mod page;
 mod partition;
 mod power;
+mod proxies;
 mod receivers;
 mod timers;
 mod users;

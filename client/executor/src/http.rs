@@ -1,6 +1,6 @@
 //! The handler `http`: makes one HTTP request and judges its status.
 //!
-//! The payload is an encoded `HttpTarget`. Headers describe the run: `Belfry-Run`, `Belfry-Nominal-Time`,
+//! The payload is an encoded `HttpTarget`. Headers describe the run: `Belfry-Run`, `Belfry-Period-Key`, `Belfry-Nominal-Time`,
 //! `Belfry-Scheduled-Time`, `Belfry-Attempt`, `Belfry-Max-Attempts`, `Belfry-Fencing-Token`,
 //! `Belfry-Window-Start`, `Belfry-Merged-Count`, `Belfry-Deadline`, `Belfry-Trigger`, `Belfry-Backfill`, and
 //! `Idempotency-Key` (unless the target sets one itself). Instants are RFC 3339. The run of an item has `Belfry-Item`.
@@ -14,6 +14,7 @@
 //! For the same reason each request has a connection of its own. The server may have closed a kept one, or
 //! its machine may be gone. That shows only after the request was sent, and then it may have arrived or not.
 
+use crate::status::{self, Meaning};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -93,7 +94,14 @@ impl HttpHandler {
         let (is_unsent, cause) = tokio::select! {
             biased;
             response = dial.send(request) => match response {
-                Ok(response) => return Ok(judge(response, &call.success_codes, run).await),
+                Ok(response) => {
+                    let is_of_proxy = status::meaning(response.status()) == Meaning::OfProxy;
+                    let outcome = judge(response, &call.success_codes, run).await;
+                    if is_of_proxy && !only_reads && matches!(outcome, Outcome::Failed { .. }) {
+                        run.doubt_failure();
+                    }
+                    return Ok(outcome);
+                }
                 Err(error) => (error.is_connect(), innermost(&error)),
             },
             () = run.cancelled.cancelled() => {
@@ -326,6 +334,7 @@ fn headers(target: &pb::HttpTarget, run: &RunContext) -> Result<HeaderMap, HttpE
         set(&mut headers, TRACE_PARENT, parent)?;
     }
     set(&mut headers, "Belfry-Run", run.run.as_str())?;
+    set(&mut headers, "Belfry-Period-Key", run.period_key())?;
     if let Some(item) = &run.item {
         set(&mut headers, "Belfry-Item", item)?;
     }
@@ -367,48 +376,75 @@ pub(crate) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<()
 }
 
 /// Judges a response by its status. The start of the body becomes the output, as far as it arrives in time.
-pub(crate) async fn judge(mut response: Response, success_codes: &[StatusCode], run: &RunContext) -> Outcome {
-    let status = response.status();
-    let mut message = format!("status {status}");
-    if status.is_redirection()
-        && let Some(location) = response.headers().get(LOCATION)
-    {
-        message.push_str(&format!(
-            ", redirects to {} (redirects are not followed)",
-            String::from_utf8_lossy(location.as_bytes())
-        ));
-    }
-    let mut body = Vec::new();
-    let in_time = run.time_left().saturating_sub(BODY_MARGIN);
-    let is_cut = tokio::select! {
-        biased;
-        ended = read_start(&mut response, &mut body, OUTPUT_TAIL_BYTES) => {
-            if let Err(error) = &ended {
-                message.push_str(&format!(", its body was cut off: {}", innermost(error)));
+async fn judge(response: Response, success_codes: &[StatusCode], run: &RunContext) -> Outcome {
+    let answer = Answer::read(response, run, OUTPUT_TAIL_BYTES).await;
+    answer.outcome(success_codes, run)
+}
+
+/// A response with the start of its body.
+pub(crate) struct Answer {
+    pub(crate) status: StatusCode,
+    pub(crate) body: Vec<u8>,
+    is_cut: bool,
+    /// The status in words.
+    pub(crate) message: String,
+}
+
+impl Answer {
+    pub(crate) async fn read(mut response: Response, run: &RunContext, bytes_max: usize) -> Self {
+        let status = response.status();
+        let mut message = format!("status {status}");
+        if status.is_redirection()
+            && let Some(location) = response.headers().get(LOCATION)
+        {
+            message.push_str(&format!(
+                ", redirects to {} (redirects are not followed)",
+                String::from_utf8_lossy(location.as_bytes())
+            ));
+        }
+        let mut body = Vec::new();
+        let in_time = run.time_left().saturating_sub(BODY_MARGIN);
+        let is_cut = tokio::select! {
+            biased;
+            ended = read_start(&mut response, &mut body, bytes_max) => {
+                if let Err(error) = &ended {
+                    message.push_str(&format!(", its body was cut off: {}", innermost(error)));
+                }
+                ended.is_err() || body.len() >= OUTPUT_TAIL_BYTES
             }
-            ended.is_err() || body.len() == OUTPUT_TAIL_BYTES
-        }
-        () = sleep(in_time) => {
-            message.push_str(", its body did not end in time");
-            true
-        }
-        () = run.cancelled.cancelled() => {
-            message.push_str(", its body had not ended");
-            true
-        }
-    };
-    if is_cut {
-        run.output.write_start(whole_characters(&body));
-    } else {
-        run.output.write(&body);
+            () = sleep(in_time) => {
+                message.push_str(", its body did not end in time");
+                true
+            }
+            () = run.cancelled.cancelled() => {
+                message.push_str(", its body had not ended");
+                true
+            }
+        };
+        Self { status, body, is_cut, message }
     }
-    let exit_code = i32::from(status.as_u16());
-    let success =
-        if success_codes.is_empty() { status.is_success() } else { success_codes.contains(&status) };
-    if success {
-        Outcome::SucceededWith { exit_code, message }
-    } else {
-        Outcome::Failed { exit_code: Some(exit_code), message }
+
+    /// Makes the start of the body the output of a run.
+    pub(crate) fn keep_output(&self, run: &RunContext) {
+        if self.is_cut {
+            run.output.write_start(whole_characters(&self.body[..self.body.len().min(OUTPUT_TAIL_BYTES)]));
+        } else {
+            run.output.write(&self.body);
+        }
+    }
+
+    /// The outcome by the status alone.
+    pub(crate) fn outcome(self, success_codes: &[StatusCode], run: &RunContext) -> Outcome {
+        self.keep_output(run);
+        let Self { status, message, .. } = self;
+        let exit_code = i32::from(status.as_u16());
+        let success =
+            if success_codes.is_empty() { status.is_success() } else { success_codes.contains(&status) };
+        if success {
+            Outcome::SucceededWith { exit_code, message }
+        } else {
+            Outcome::Failed { exit_code: Some(exit_code), message }
+        }
     }
 }
 

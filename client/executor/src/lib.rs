@@ -37,6 +37,7 @@ mod outputs;
 mod program;
 mod secrets;
 mod signed;
+mod status;
 
 use belfry_kube::innermost;
 use belfry_sdk::executor::ExecutorBuilder;

@@ -1,6 +1,6 @@
 //! The handlers that an executor offers, with the guards of its host. They hold whatever the cluster says.
 
-use belfry_schedule::{CRON_JOB, SIGNED_HTTP};
+use belfry_schedule::{CRON_JOB, SIGNED_FOLLOW, SIGNED_HTTP};
 use belfry_sdk::executor::{ExecutorBuilder, Handler, Outcome, RunContext};
 
 use crate::command::{HostCommandHandler, OfHost, Users};
@@ -115,6 +115,7 @@ impl Offer {
             if let Some(secrets) = secrets {
                 signed = signed.secrets(secrets);
             }
+            offering.add(SIGNED_FOLLOW, signed.clone());
             offering.add(SIGNED_HTTP, signed);
         }
         if let Some(containers) = containers {

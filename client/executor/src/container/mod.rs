@@ -382,8 +382,8 @@ impl Wanted {
     }
 }
 
-/// The name of a lease's container (CONTAINER-1). No other run has this idempotency key, not even one of a
-/// former schedule with the same name.
+/// The name of a lease's container (CONTAINER-1). The idempotency key sets it apart from those of other
+/// clusters, and of a former schedule with the same name.
 fn name(run: &RunContext) -> String {
     let allowed = |sign: char| if sign.is_ascii_alphanumeric() || "_.-".contains(sign) { sign } else { '-' };
     let key: String = run.idempotency_key.chars().map(allowed).collect();
@@ -395,7 +395,7 @@ fn token(name: &str) -> Option<u64> {
     name.rsplit('-').next()?.parse().ok()
 }
 
-/// The label on the containers of all attempts of a run.
+/// The label on the containers of all attempts of a run, and of a run that takes over from one in doubt.
 fn label(run: &RunContext) -> String {
     format!("belfry.idempotency-key={}", run.idempotency_key)
 }

@@ -15,7 +15,7 @@ use crate::innermost;
 /// Limit of one poll, which only looks a state up.
 const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limit of an answer. It leaves room for the 64 KiB of output that are kept, however JSON escapes them.
-const ANSWER_BYTES_MAX: usize = 1024 * 1024;
+pub(super) const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 /// Bounds of the wait between polls during a grace, which is too short for the receiver's own pace.
 const GRACE_PAUSE_MIN: Duration = Duration::from_millis(100);
 const GRACE_PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -105,14 +105,7 @@ impl Polls<'_> {
                     run.unknown(format!("the receiver has lost the run: status {status} for a minute")),
                 );
             }
-            Poll::Unknown { message, output } => {
-                run.output.write(output.as_bytes());
-                return Some(run.unknown(message));
-            }
-            Poll::Ended { outcome, output } => {
-                run.output.write(output.as_bytes());
-                return Some(outcome);
-            }
+            stated @ (Poll::Unknown { .. } | Poll::Ended { .. }) => return stated_outcome(run, stated),
         }
         None
     }
@@ -125,6 +118,17 @@ impl Polls<'_> {
         self.missing_since = None;
         Duration::ZERO
     }
+}
+
+/// The outcome that a receiver has stated, if it has. Its output becomes that of the run.
+pub(super) fn stated_outcome(run: &RunContext, stated: Poll) -> Option<Outcome> {
+    let (outcome, output) = match stated {
+        Poll::Unknown { message, output } => (run.unknown(message), output),
+        Poll::Ended { outcome, output } => (outcome, output),
+        Poll::Running | Poll::Unclear | Poll::Lost => return None,
+    };
+    run.output.write(output.as_bytes());
+    Some(outcome)
 }
 
 struct Answer {

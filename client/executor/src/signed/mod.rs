@@ -18,9 +18,14 @@ mod keys;
 mod request;
 mod verdict;
 
+use self::follow::{ANSWER_BYTES_MAX, stated_outcome};
+use crate::http::Answer;
+use crate::status::retry_after;
+use reqwest::{StatusCode, Url};
 use std::io;
 use std::path::PathBuf;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use belfry_sdk::executor::{Cancellation, Handler, Outcome, RunContext};
@@ -31,7 +36,7 @@ use self::follow::{Stop, follow};
 pub(crate) use self::keys::KeyError;
 use self::request::{Kind, Requests};
 use self::verdict::{Cause, Start};
-use crate::http::{BODY_MARGIN, Dial, HttpError, judge};
+use crate::http::{BODY_MARGIN, Dial, HttpError};
 use crate::{HttpHandler, Secrets, innermost};
 
 /// The longest time that a receiver gets to stop before the attempt timeout: the default grace of a cancel.
@@ -64,54 +69,91 @@ impl SignedHandler {
     async fn try_run(&self, run: &RunContext) -> Result<Outcome, HttpError> {
         let mut requests = Requests::new(self, run)?;
         let dial = Dial::new(run, &requests.url);
-        let host = &dial.host;
         let (stop, stopping) = watch::channel(None);
         let mut out_of_time = pin!(until_out_of_time(run, &dial, &stop));
-
-        let answer = tokio::select! {
-            biased;
-            answer = dial.send(requests.sign(Kind::Start)) => answer.map_err(|error| (error.is_connect(), innermost(&error))),
-            () = &mut out_of_time => Err((dial.is_unsent(), "the executor stopped waiting".to_owned())),
+        let started = match run.follow_at() {
+            Some(path) => verdict::at_path(&requests.url, path)
+                .map(|location| (location, Duration::ZERO))
+                .map_err(|cause| run.unknown(format!("the work cannot be followed: {cause}"))),
+            None => start(run, &mut requests, &dial, out_of_time.as_mut()).await,
         };
-        let response = match answer {
-            Ok(response) => response,
-            Err((is_unsent, cause)) if is_unsent => return Ok(dial.not_started(&cause)),
-            Err((_, cause)) => {
-                return Ok(run.unknown(format!("no answer from {host}, the work may have begun: {cause}")));
-            }
+        let (location, pause) = match started {
+            Ok(accepted) => accepted,
+            Err(outcome) => return Ok(outcome),
         };
-        let status = response.status();
-        requests.url = match verdict::of_start(&requests.url, status, response.headers()) {
-            Start::Accepted(location) => location,
-            Start::Ended => return Ok(judge(response, &[], run).await),
-            Start::Deferred => {
-                return Ok(Outcome::NotStarted {
-                    message: format!("{host} asks to try later: status {status}"),
-                });
-            }
-            Start::Unknown(cause) => {
-                return Ok(run.unknown(format!("status {status}, the work may have begun: {cause}")));
-            }
-        };
-        let pause = verdict::pause(response.headers(), SystemTime::now());
-        drop(response);
-
+        let path = verdict::path_of(&location);
+        requests.url = location;
         run.progress("the receiver has accepted the run");
         Ok(tokio::select! {
             biased;
             outcome = follow(run, requests, pause, stopping) => outcome,
             () = out_of_time => {
-                let latest = run.latest_progress().unwrap_or_default();
+                let (host, latest) = (&dial.host, run.latest_progress().unwrap_or_default());
+                if run.cancellation() == Some(Cancellation::Draining) {
+                    run.hand_on(path);
+                }
                 run.unknown(format!("no result from {host} in time, the work may go on: {latest}"))
             }
         })
     }
 }
 
+/// Sends the start. Gives the address to poll and the wait before that, or else the outcome of the attempt.
+async fn start(
+    run: &RunContext,
+    requests: &mut Requests<'_>,
+    dial: &Arc<Dial>,
+    out_of_time: impl Future<Output = ()>,
+) -> Result<(Url, Duration), Outcome> {
+    let host = &dial.host;
+    let sent = tokio::select! {
+        biased;
+        sent = dial.send(requests.sign(Kind::Start)) => sent.map_err(|error| (error.is_connect(), innermost(&error))),
+        () = out_of_time => Err((dial.is_unsent(), "the executor stopped waiting".to_owned())),
+    };
+    let response = sent.map_err(|(is_unsent, cause)| match is_unsent {
+        true => dial.not_started(&cause),
+        false => run.unknown(format!("no answer from {host}, the work may have begun: {cause}")),
+    })?;
+    let (status, headers) = (response.status(), response.headers().clone());
+    // Accepted work must be followed, also if the body of that answer has no end.
+    let bytes_max = if status == StatusCode::ACCEPTED { 0 } else { ANSWER_BYTES_MAX };
+    let answer = Answer::read(response, run, bytes_max).await;
+    Err(match verdict::of_start(&requests.url, status, &headers, &answer.body) {
+        Start::Accepted(location) => return Ok((location, verdict::pause(&headers, SystemTime::now()))),
+        Start::Ended => answer.outcome(&[], run),
+        Start::Stated(stated) => stated_outcome(run, stated).expect("the receiver has stated an end"),
+        Start::Deferred => {
+            run.retry_after(retry_after(&headers, SystemTime::now()).unwrap_or_default());
+            Outcome::NotStarted { message: format!("{host} asks to try later: status {status}") }
+        }
+        Start::Unknown(cause) => {
+            answer.keep_output(run);
+            run.unknown(format!("{}, the work may have begun: {cause}", answer.message))
+        }
+    })
+}
+
 impl Handler for SignedHandler {
     async fn run(&self, run: RunContext) -> Outcome {
         let guard = UnknownIfDropped(&run);
-        let outcome = self.try_run(&run).await.unwrap_or_else(|error| error.outcome());
+        let outcome = self.try_run(&run).await.unwrap_or_else(|error| match run.follow_at() {
+            Some(_) => run.unknown(format!("the work cannot be followed: {error}")),
+            None => {
+                // Only the receiver can end the doubt of a run whose key this one has taken over.
+                if run.backfill
+                    && run
+                        .run
+                        .as_str()
+                        .rsplit('/')
+                        .next()
+                        .is_some_and(|id| !run.idempotency_key.ends_with(id))
+                {
+                    run.doubt_failure();
+                }
+                error.outcome()
+            }
+        });
         std::mem::forget(guard);
         outcome
     }
@@ -130,7 +172,7 @@ impl Drop for UnknownIfDropped<'_> {
 /// Announces when the receiver is to stop, and completes when the attempt can wait no longer.
 ///
 /// The runtime discards a success after the attempt timeout. So an attempt that times out at 10:00:00 cancels at 9:59:50,
-/// and work that ends at 9:59:55 still succeeds. A shutdown cancels nothing: the work does not need this executor.
+/// and work that ends at 9:59:55 still succeeds. A shutdown cancels nothing: the next executor follows the work.
 async fn until_out_of_time(run: &RunContext, dial: &Dial, stop: &watch::Sender<Option<Stop>>) {
     let time_left = run.time_left().saturating_sub(BODY_MARGIN);
     let deadline = Instant::now() + time_left;

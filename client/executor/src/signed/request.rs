@@ -101,7 +101,7 @@ impl<'a> Requests<'a> {
     /// A hash, because an idempotency key may contain the dot that separates the signed parts.
     fn id(&self, kind: Kind) -> String {
         let parts =
-            format!("{} {} {} {}", self.run.idempotency_key, self.run.attempt, kind.name(), self.count);
+            format!("{} {} {} {}", self.run.idempotency_key, self.run.fencing_token, kind.name(), self.count);
         format!("msg_{}", URL_SAFE_NO_PAD.encode(digest(&SHA256, parts.as_bytes())))
     }
 
@@ -117,6 +117,7 @@ impl<'a> Requests<'a> {
             "namespace": run.run.namespace(),
             "schedule": run.run.schedule().split('@').next(),
             "item": run.item,
+            "period_key": run.period_key(),
             "idempotency_key": run.idempotency_key,
             // JavaScript would round a number of 64 bits.
             "fencing_token": run.fencing_token.to_string(),

@@ -1,9 +1,10 @@
 //! The meaning of a receiver's answers, as pure functions. docs/reference/http.md has them as a table.
 
+use crate::status::{self, Meaning};
 use std::time::{Duration, SystemTime};
 
 use belfry_sdk::executor::Outcome;
-use reqwest::header::{HeaderMap, LOCATION, RETRY_AFTER};
+use reqwest::header::{HeaderMap, LOCATION};
 use reqwest::{StatusCode, Url};
 use serde_json::Value;
 
@@ -23,6 +24,8 @@ pub(super) enum Start {
     Accepted(Url),
     /// The work may have begun, and cannot be followed for this reason.
     Unknown(&'static str),
+    /// The body has the result, or says that it is not known.
+    Stated(Poll),
     /// The status is the result, as for a plain request.
     Ended,
 }
@@ -49,13 +52,23 @@ pub(super) enum Cause {
     Timeout,
 }
 
-/// Judges the answer to a start that was sent to `url`.
-pub(super) fn of_start(url: &Url, status: StatusCode, headers: &HeaderMap) -> Start {
-    match status.as_u16() {
-        429 | 503 if headers.contains_key(RETRY_AFTER) => Start::Deferred,
-        202 => location(url, headers).map_or_else(Start::Unknown, Start::Accepted),
-        // Cloudflare answers 520 for a broken connection, and 524 for a receiver that is still working.
-        502..=504 | 520 | 524 => Start::Unknown("a proxy may have passed the request on"),
+/// Judges the answer to a start that was sent to `url`. A `state` in the body goes before the status.
+pub(super) fn of_start(url: &Url, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Start {
+    let accepted = || location(url, headers).map_or_else(Start::Unknown, Start::Accepted);
+    let report = read_report(body);
+    if state_of(&report) == "deferred" {
+        return Start::Deferred;
+    }
+    match (of_report(&report, None), status::meaning(status)) {
+        (Poll::Running, _) => accepted(),
+        (stated @ (Poll::Ended { .. } | Poll::Unknown { .. }), _) => Start::Stated(stated),
+        (_, Meaning::Throttled) => Start::Deferred,
+        (_, Meaning::OfProxy) => Start::Unknown("a proxy may have passed the request on"),
+        _ if status == StatusCode::ACCEPTED => accepted(),
+        // Azure writes 500 for a receiver that is still working, and PHP turns 202 with a Location into 302.
+        _ if status == StatusCode::INTERNAL_SERVER_ERROR || status.is_redirection() => {
+            Start::Unknown("the answer states no result")
+        }
         _ => Start::Ended,
     }
 }
@@ -63,8 +76,18 @@ pub(super) fn of_start(url: &Url, status: StatusCode, headers: &HeaderMap) -> St
 /// The address to poll (SIGNED-2).
 fn location(url: &Url, headers: &HeaderMap) -> Result<Url, &'static str> {
     let given = headers.get(LOCATION).ok_or("it has no Location to poll")?;
-    let given = String::from_utf8_lossy(given.as_bytes());
-    let mut location = url.join(&given).map_err(|_| "its Location is not a URL")?;
+    at_path(url, &String::from_utf8_lossy(given.as_bytes()))
+}
+
+/// The path and the query of an address to poll. It leaves the password out, because the cluster stores it.
+pub(super) fn path_of(location: &Url) -> String {
+    // The dot keeps a path that begins with two slashes from naming a host.
+    format!("/.{}{}", location.path(), location.query().map(|query| format!("?{query}")).unwrap_or_default())
+}
+
+/// The address to poll for a `Location`, or for the path that another executor has handed on.
+pub(super) fn at_path(url: &Url, given: &str) -> Result<Url, &'static str> {
+    let mut location = url.join(given).map_err(|_| "its Location is not a URL")?;
     if location.origin() != url.origin() {
         return Err("its Location has another scheme, host or port; answer with a path alone");
     }
@@ -86,19 +109,25 @@ pub(super) fn is_missing(status: StatusCode) -> bool {
 /// Judges the answer to a poll or a cancel (SIGNED-1). `missing_for` is the time for which all answers have denied the run.
 pub(super) fn of_poll(status: StatusCode, body: &[u8], missing_for: Duration, asked: Option<Cause>) -> Poll {
     match status.as_u16() {
-        200 => of_report(body, asked),
+        200 => of_report(&read_report(body), asked),
         202 => Poll::Running,
         _ if is_missing(status) && missing_for >= MISSING_FOR_MAX => Poll::Lost,
         _ => Poll::Unclear,
     }
 }
 
-/// Only `state` must be right. A malformed message is no reason to lose a result.
-fn of_report(body: &[u8], asked: Option<Cause>) -> Poll {
-    let body = String::from_utf8_lossy(body);
+fn read_report(body: &[u8]) -> Value {
     // PHP sends the byte-order mark of its source file.
-    let report: Value = serde_json::from_str(body.trim_start_matches('\u{feff}')).unwrap_or_default();
-    let state = report["state"].as_str().unwrap_or_default().to_ascii_lowercase();
+    serde_json::from_str(String::from_utf8_lossy(body).trim_start_matches('\u{feff}')).unwrap_or_default()
+}
+
+fn state_of(report: &Value) -> String {
+    report["state"].as_str().unwrap_or_default().to_ascii_lowercase()
+}
+
+/// Only `state` must be right. A malformed message is no reason to lose a result.
+fn of_report(report: &Value, asked: Option<Cause>) -> Poll {
+    let state = state_of(report);
     let output = text(&report["output"]);
     let mut message = text(&report["message"]);
     if message.is_empty() {
@@ -131,15 +160,7 @@ fn text(value: &Value) -> String {
 
 /// The wait before the next poll.
 pub(super) fn pause(headers: &HeaderMap, now: SystemTime) -> Duration {
-    let given = headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let wanted = if let Ok(seconds) = given.parse() {
-        Duration::from_secs(seconds)
-    } else if let Ok(date) = httpdate::parse_http_date(given) {
-        date.duration_since(now).unwrap_or_default()
-    } else {
-        PAUSE
-    };
-    wanted.clamp(PAUSE_MIN, PAUSE_MAX)
+    status::retry_after(headers, now).unwrap_or(PAUSE).clamp(PAUSE_MIN, PAUSE_MAX)
 }
 
 #[cfg(test)]
@@ -156,15 +177,15 @@ mod tests {
 
     #[test]
     fn the_table_of_starts() {
-        let url = Url::parse("https://ann:pw@shop.example/jobs").unwrap();
         for (status, header, expected) in [
             (200, "", "ended"),
             (201, "location: /jobs/1", "ended"),
-            (307, "location: /jobs/1", "ended"),
-            (429, "", "ended"),
-            (500, "retry-after: 1", "ended"),
+            (400, "", "ended"),
+            (302, "location: /jobs/1", "unknown"),
+            (500, "retry-after: 1", "unknown"),
+            (429, "", "deferred"),
             (429, "retry-after: 1", "deferred"),
-            (503, "retry-after: 1", "deferred"),
+            (503, "retry-after: 1", "unknown"),
             (502, "retry-after: 1", "unknown"),
             (503, "", "unknown"),
             (504, "", "unknown"),
@@ -180,14 +201,49 @@ mod tests {
             (202, "location: https://shop.example:8443/status", "unknown"),
             (202, "location: //other.example/status", "unknown"),
         ] {
-            let start = of_start(&url, StatusCode::from_u16(status).unwrap(), &headers(header));
-            let found = match &start {
-                Start::Deferred => "deferred",
-                Start::Accepted(location) => location.as_str(),
-                Start::Unknown(_) => "unknown",
-                Start::Ended => "ended",
-            };
-            assert_eq!(found, expected, "{status} {header}");
+            assert_eq!(start(status, header, ""), expected, "{status} {header}");
+        }
+    }
+
+    #[test]
+    fn the_state_in_the_body_of_a_start_goes_before_its_status() {
+        for (status, header, state, expected) in [
+            (200, "", "failed", "failed"),
+            (500, "", "failed", "failed"),
+            (200, "", "succeeded", "succeeded"),
+            (200, "", "unknown", "unknown"),
+            (503, "", "deferred", "deferred"),
+            (201, "location: /jobs/1", "running", "https://ann:pw@shop.example/jobs/1"),
+            (200, "", "running", "unknown"),
+            (200, "", "CA", "ended"),
+        ] {
+            assert_eq!(
+                start(status, header, &format!(r#"{{"state": "{state}"}}"#)),
+                expected,
+                "{status} {state}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_address_survives_being_handed_on() {
+        let url = Url::parse("https://ann:pw@shop.example/jobs").unwrap();
+        for given in ["/jobs/1?a=b%20c", "https://shop.example//status/1", "status"] {
+            let location = at_path(&url, given).unwrap();
+            assert!(!path_of(&location).contains("pw"));
+            assert_eq!(at_path(&url, &path_of(&location)), Ok(location));
+        }
+    }
+
+    fn start(status: u16, header: &str, body: &str) -> String {
+        let url = Url::parse("https://ann:pw@shop.example/jobs").unwrap();
+        match of_start(&url, StatusCode::from_u16(status).unwrap(), &headers(header), body.as_bytes()) {
+            Start::Deferred => "deferred".into(),
+            Start::Accepted(location) => location.into(),
+            Start::Stated(Poll::Ended { outcome: Outcome::SucceededWith { .. }, .. }) => "succeeded".into(),
+            Start::Stated(Poll::Ended { .. }) => "failed".into(),
+            Start::Unknown(_) | Start::Stated(_) => "unknown".into(),
+            Start::Ended => "ended".into(),
         }
     }
 

@@ -185,7 +185,7 @@ async fn gets_its_input_its_environment_and_its_folder() {
         "from stdin\nhello\n{}\n\
          BELFRY_ATTEMPT=2\nBELFRY_BACKFILL=true\nBELFRY_DEADLINE=1970-01-01T00:01:00Z\nBELFRY_FENCING_TOKEN=44\n\
          BELFRY_IDEMPOTENCY_KEY=key\nBELFRY_MAX_ATTEMPTS=5\nBELFRY_MERGED_COUNT=3\nBELFRY_NAMESPACE=n\n\
-         BELFRY_NOMINAL_TIME=1970-01-01T00:00:00Z\nBELFRY_RUN=namespaces/n/schedules/s/runs/r\n\
+         BELFRY_NOMINAL_TIME=1970-01-01T00:00:00Z\nBELFRY_PERIOD_KEY=key\nBELFRY_RUN=namespaces/n/schedules/s/runs/r\n\
          BELFRY_SCHEDULE=s\nBELFRY_SCHEDULED_TIME=1970-01-01T00:00:01Z\nBELFRY_TRIGGER=timer\n\
          BELFRY_WINDOW_START=1969-12-31T23:59:00Z\n",
         folder.path().canonicalize().unwrap().display()

@@ -97,6 +97,7 @@ async fn tells_the_server_which_run_it_is() {
         "x-own: mine",
         "belfry-param-dry-run: für nichts",
         "idempotency-key: key",
+        "belfry-period-key: key",
         "belfry-run: namespaces/n/schedules/s/runs/r",
         "belfry-nominal-time: 1970-01-01T00:00:00Z",
         "belfry-scheduled-time: 1970-01-01T00:00:01Z",

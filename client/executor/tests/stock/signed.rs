@@ -117,7 +117,7 @@ async fn the_body_describes_the_run_and_the_output_hides_the_key() {
     assert_eq!(data["body"], "ü");
     assert_eq!(start.header("x-gate"), "open sesame");
     assert!(!start.head.contains("\nbelfry-") && !start.head.contains("idempotency"), "{}", start.head);
-    start.answer("500 Oops", &format!("{KEY} open sesame")).await;
+    start.answer("400 Oops", &format!("{KEY} open sesame")).await;
     assert_eq!(scene.ends("Failed {", Detail::Unspecified).await, "whsec_[secret jobs]= [secret gate]");
 }
 
@@ -130,8 +130,9 @@ async fn a_run_gets_no_key_of_another_namespace() {
 async fn a_start_can_end_the_attempt() {
     for (status, words, detail) in [
         ("200 OK", "Succeeded", Detail::Unspecified),
-        ("307 Moved\r\nlocation: /new", "redirects are not followed", Detail::Unspecified),
-        ("503 Busy\r\nretry-after: 1", "NotStarted", Detail::Unspecified),
+        ("307 Moved\r\nlocation: /new", "redirects are not followed", Detail::Unknown),
+        ("503 Busy\r\nretry-after: 1", "a proxy may have", Detail::Unknown),
+        ("429 Busy", "NotStarted", Detail::Unspecified),
         ("202 Accepted", "no Location", Detail::Unknown),
         ("garbage", "no answer", Detail::Unknown),
     ] {
@@ -139,6 +140,19 @@ async fn a_start_can_end_the_attempt() {
         scene.take("run.start").await.answer(status, "").await;
         scene.ends(words, detail).await;
     }
+}
+
+#[belfry_limit::test]
+async fn a_start_states_its_result_or_its_wait() {
+    let scene = Scene::begin("shop").await;
+    scene.take("run.start").await.answer("200 OK", r#"{"state": "failed", "output": "no funds"}"#).await;
+    assert_eq!(scene.ends("Failed {", Detail::Unspecified).await, "no funds");
+
+    let scene = Scene::begin("shop").await;
+    let run = scene.run.clone();
+    scene.take("run.start").await.answer("503 Busy\r\nretry-after: 3600", r#"{"state": "deferred"}"#).await;
+    scene.ends("NotStarted", Detail::Unspecified).await;
+    assert_eq!(run.wanted_wait(), Duration::from_secs(3600));
 }
 
 #[belfry_limit::test]
