@@ -9,17 +9,18 @@ import { h } from "./dom.js";
 import { stateBadge } from "./parts.js";
 import { repairInWords, sightOfPlans } from "./plan.js";
 import { showProgress } from "./progress.js";
-import { link, now, scheduleOf, short } from "./words.js";
-import { when } from "./zone.js";
+import { capital, link, now, scheduleOf, short } from "./words.js";
+import { inZone, when } from "./zone.js";
 
 /** @import { Sight } from "./consequences.js" */
 /** @import { Choice, Field, Values } from "./dialogs.js" */
-/** @import { Child, RepairResponse, Run, Step } from "./types" */
+/** @import { Child, RepairResponse, RepairResponse_LeftOut as LeftOut, Run, Step } from "./types" */
 
 /**
  * The fields of a request that select work in one namespace, or with `-` in all.
  *
- * @typedef {{ namespace: string, schedules?: string[], filter?: string, from_time?: string, to_time?: string }} Selection
+ * @typedef {{ namespace: string, schedules?: string[], filter?: string, from_time?: string, to_time?: string,
+ *   possibly_done?: boolean }} Selection
  */
 /** A page of a plan, with the request that may have started it. @typedef {RepairResponse & { request?: object }} Plan */
 
@@ -77,6 +78,10 @@ export async function planRerun({ name, nominal_time: time }) {
 function open(title, selection, mode) {
   /** The runs of all plans so far: a verdict takes its run out of the next plan. @type {Map<string, Run>} */
   const unknown = new Map();
+  /** The facts that the node gives about each of them. @type {Record<string, string>} */
+  const notes = {};
+  /** The work that plans so far have left out, by kind: an answer takes it into the next plan. @type {Map<string, LeftOut[]>} */
+  const offers = new Map();
   let hasMore = false;
   ask({
     title,
@@ -84,13 +89,16 @@ function open(title, selection, mode) {
     isWide: true,
     button: (sight, values) => repairInWords(sight, values.mode),
     about: (values) => [
-      [...unknown].map(([name, run]) => question(name, run, values[name])),
+      [...unknown].map(([name, run]) => question(name, run, notes[name], values[name])),
+      [...offers].map(([kind, all]) => offer(kind, all, values[kind])),
       hasMore && h("p.note.wait", {}, "More runs are unknown. The next repair asks about them."),
     ],
     fields: [modeField(selection, mode), reason("the database is back")],
     async look(values) {
       const verdicts = [...unknown.keys()].filter((run) => values[run]).map((run) => ({ run, outcome: values[run] }));
-      const plans = await plansFor(selection, values.mode, verdicts);
+      const plans = await plansFor(widened(selection, offers, values), values.mode, verdicts);
+      addOffers(offers, plans);
+      Object.assign(notes, ...plans.map((plan) => plan.unknown_notes));
       hasMore = await addUnknown(unknown, plans);
       const sight = sightOfPlans(plans, values.mode);
       if (isUnderWay(plans)) return { ...sight, summary: followButton(title, plans) };
@@ -100,6 +108,41 @@ function open(title, selection, mode) {
     again: async () => open(title, selection, mode),
     send: (values, _, report, plans) => start(title, plans, values, report),
   });
+}
+
+/** Notes the work that plans leave out. The field for the mode offers stale work. @param {Map<string, LeftOut[]>} offers @param {Plan[]} plans */
+function addOffers(offers, plans) {
+  for (const kind of ["OVERTAKEN", "POSSIBLY_DONE"]) {
+    const all = plans.flatMap((plan) => plan.left_out ?? []).filter((one) => one.kind === kind);
+    if (all.length > 0) offers.set(kind, all);
+  }
+}
+
+/**
+ * A selection with the work that the reader has taken along.
+ *
+ * @param {Selection} selection @param {Map<string, LeftOut[]>} offers @param {Values} values @returns {Selection}
+ */
+function widened(selection, offers, values) {
+  if (values.mode === "DONE") return selection;
+  const oldest = Math.min(...(offers.get("OVERTAKEN") ?? []).map((one) => Date.parse(one.first_time ?? "")));
+  return {
+    ...selection,
+    ...values.OVERTAKEN && { from_time: new Date(oldest).toISOString() },
+    ...values.POSSIBLY_DONE && { possibly_done: true },
+  };
+}
+
+/** Asks whether to take some work along. @param {string} kind @param {LeftOut[]} all */
+function offer(kind, all, answer = "") {
+  const text = capital(all.map((one) => one.step?.text).join("; "));
+  /** @type {Choice[]} */
+  const choices = [["", "Leave it out"], ["yes", "Run it too"]];
+  return h("section.question", { "data-key": kind },
+    h("h3", {}, text),
+    h("p", {}, all[0].question),
+    h("div.choices", { role: "radiogroup", "aria-label": text },
+      choices.map((one) => choice(one, { name: kind, checked: one[0] === answer }))));
 }
 
 /** True if an earlier repair has all the work of a plan. @param {Plan[]} plans */
@@ -136,7 +179,7 @@ async function plansFor({ namespace, ...selection }, mode, verdicts) {
   while (pages.length < PAGES_MAX) {
     const page = await change("POST", `v1/namespaces/${namespace}:repair`, { ...body, page_token: pages.at(-1)?.next_page_token });
     pages.push(page);
-    if (!page.next_page_token) return pages.filter((one) => one.has_work || one.entries);
+    if (!page.next_page_token) return pages.filter((one) => one.has_work || one.entries || one.left_out);
   }
   throw new Error("This is too much for one dialog. Choose one namespace or a shorter range, or use `belfry repair`.");
 }
@@ -151,32 +194,34 @@ async function addUnknown(known, plans) {
 }
 
 /** @param {string} name @param {Run} run */
-function question(name, run, verdict = "") {
+function question(name, run, note = "", verdict = "") {
   const text = `Did ${short(scheduleOf(name))} run?`;
   const time = when(run.nominal_time);
   return h("section.question.unknown", { "data-key": name },
     h("div.row", {}, h("h3", {}, text), stateBadge("UNKNOWN"), h("small.end", {}, time)),
-    h("p", {}, clues(run), " ", h("a", { href: link(name), target: "_blank" }, "Open the run")),
+    h("p", {}, note && `${inZone(note)} `, clues(run), " ", h("a", { href: link(name), target: "_blank" }, "Open the run")),
     h("div.choices", { role: "radiogroup", "aria-label": `${text} ${time}` },
       [...OUTCOMES, LATER].map((one) => choice(one, { name, checked: one[0] === verdict }))));
 }
 
 /** The facts with which a person can find out the outcome of a run. @param {Run} run @returns {Child[]} */
 export const clues = ({ executor_name: executor, idempotency_key: key }) =>
-  [`Check whether its work was done${executor ? ` on ${executor}` : ""}. It used this key: `, h("code", {}, key)];
+  [`Check whether its work was done${executor ? ` on ${executor}` : ""} or is still running. It used this key: `, h("code", {}, key)];
 
 /**
  * Starts the pages of a plan, and shows their progress. A page without work is sent too, so that the end names the
  * work that it leaves.
  *
  * @param {string} title
- * @param {Plan[]} plans
+ * @param {Plan[]} pages
  * @param {Values} values
  * @param {(text: string) => void} report
  * @returns {Promise<Child[]>}
  */
-export async function start(title, plans, { reason, actor }, report) {
+export async function start(title, pages, { reason, actor }, report) {
   const form = shownForm();
+  // The last page may only name namespaces that the reader may not run.
+  const plans = pages.filter((page) => page.has_work || page.entries);
   for (const page of plans) {
     // PLAN-1: a second try is the same request, even if the reason was edited in between.
     page.request ??= { plan: page.plan, plan_base64: page.plan_base64, reason, actor, request_id: requestId() };

@@ -189,7 +189,7 @@ async function foreseeRepeat(name, body) {
   } catch (error) {
     if (isTransient(error)) throw error;
     const sight = await foresee([`${name}:repeat`, body]);
-    const warning = h("p", {}, "Make sure that its work is safe to do twice: the new run has another idempotency key.");
+    const warning = h("p", {}, "Make sure that its work is safe to do twice: a run for work that is done has other keys.");
     return { ...sight, text: [sight.text, warning], isGrave: true };
   }
 }

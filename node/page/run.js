@@ -212,7 +212,7 @@ function isCut(run) {
 }
 
 /** @param {Run} run @returns {[string, Child][]} */
-function ids({ output_file: file, idempotency_key: key, fencing_token: token, repeats, repeated_by: repeat, merged_into: into, name }) {
+function ids({ output_file: file, period_key: period, idempotency_key: key, fencing_token: token, repeats, repeated_by: repeat, merged_into: into, name }) {
   const run = (/** @type {string} */ other) => h("a", { href: link(other) }, short(other));
   /** @type {[string, Child][]} */
   const all = [
@@ -221,7 +221,8 @@ function ids({ output_file: file, idempotency_key: key, fencing_token: token, re
     ["Part of", into && run(into)],
     ["Name", name],
     ["Whole output", file && `${file.host}:${file.path}`],
-    ["Idempotency key", key],
+    ["Period key", period],
+    ["Idempotency key", key !== period && key],
     ["Fencing token", token],
   ];
   return all.filter(([, value]) => value);

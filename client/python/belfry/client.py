@@ -209,14 +209,17 @@ class Client(_Base):
         end: datetime | None = None,
         mode: RepairMode = "run",
         verdicts: Mapping[str, Resolution] | None = None,
+        possibly_done: bool = False,
         dry_run: bool = False,
     ) -> Repair:
         """Runs the owed work of some schedules or of the namespace once, in the order of their chains.
 
         It takes the debts that need attention, or all from ``start`` on and before ``end``. An UNKNOWN run is left out
-        unless ``verdicts`` has its outcome. ``dry_run`` only returns the plan, and needs no ``reason``.
+        unless ``verdicts`` has its outcome, and work that a proxy's answer left in doubt unless ``possibly_done`` is
+        set. The summary names all that is left out. ``dry_run`` only returns the plan, and needs no ``reason``.
         """
-        call = self._client.repair(_names(schedules), reason, selector, start, end, mode, dict(verdicts or {}), dry_run)
+        given = dict(verdicts or {})
+        call = self._client.repair(_names(schedules), reason, selector, start, end, mode, given, possibly_done, dry_run)
         return repair_of(_wait(call), dry_run)
 
     def wait_for_repair(self, repair: Repair, timeout: float | None = None) -> RepairResult:
@@ -373,10 +376,12 @@ class AsyncClient(_Base):
         end: datetime | None = None,
         mode: RepairMode = "run",
         verdicts: Mapping[str, Resolution] | None = None,
+        possibly_done: bool = False,
         dry_run: bool = False,
     ) -> Repair:
         """Runs owed work once, in the order of its chains: see :meth:`Client.repair`."""
-        call = self._client.repair(_names(schedules), reason, selector, start, end, mode, dict(verdicts or {}), dry_run)
+        given = dict(verdicts or {})
+        call = self._client.repair(_names(schedules), reason, selector, start, end, mode, given, possibly_done, dry_run)
         return repair_of(await _answer(call), dry_run)
 
     async def wait_for_repair(self, repair: Repair, timeout: float | None = None) -> RepairResult:

@@ -57,6 +57,7 @@ class Run:
         item: str | None = None,
         attempt: int = 1,
         max_attempts: int | None = None,
+        period_key: str | None = None,
         idempotency_key: str | None = None,
         fencing_token: int = 1,
         manual: bool = True,
@@ -64,8 +65,8 @@ class Run:
     ) -> Run:
         """A run without a cluster, for tests. It may take an hour.
 
-        Unless the keywords say otherwise, it is a run by hand that is due now, with an empty window and an idempotency
-        key of its own, in its last attempt.
+        Unless the keywords say otherwise, it is a run by hand that is due now, with an empty window and
+        keys of its own, in its last attempt.
         """
         nominal = _millis("nominal_time", nominal_time or datetime.now(timezone.utc))
         start = nominal if window_start is None else _millis("window_start", window_start)
@@ -83,6 +84,7 @@ class Run:
             "attempt": attempt,
             "max_attempts": max_attempts,
             "idempotency_key": idempotency_key or f"trial-{uuid.uuid4()}",
+            "period_key": period_key or "",
             "fencing_token": fencing_token,
             "manual": manual,
             "backfill": backfill,
@@ -148,8 +150,13 @@ class Run:
         return self._attempt.max_attempts
 
     @property
+    def period_key(self) -> str:
+        """Names the work: equal for all attempts, repairs and backfills of one period. Guard effects with it."""
+        return self._attempt.period_key
+
+    @property
     def idempotency_key(self) -> str:
-        """Equal for all attempts of this run, and for no other run."""
+        """Equal for all attempts of this run. A repair has another one, unless the result of this run is in doubt."""
         return self._attempt.idempotency_key
 
     @property

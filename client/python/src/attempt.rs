@@ -130,6 +130,7 @@ struct TrialFacts {
     attempt: u32,
     max_attempts: u32,
     idempotency_key: String,
+    period_key: String,
     fencing_token: u64,
     manual: bool,
     backfill: bool,
@@ -144,7 +145,7 @@ impl Attempt {
             PyValueError::new_err("name: write namespaces/NAMESPACE/schedules/SCHEDULE/runs/RUN")
         })?;
         let (outcome, _) = oneshot::channel();
-        let mut run = RunContext::for_trial(name, payload);
+        let mut run = RunContext::for_trial(name, payload).with_period_key(facts.period_key);
         run.nominal_time = UnixMillis(facts.nominal_time);
         run.scheduled_time = run.nominal_time;
         run.window_start = UnixMillis(facts.window_start);
@@ -232,6 +233,11 @@ impl Attempt {
     #[getter]
     fn max_attempts(&self) -> PyResult<u32> {
         self.run().map(|run| run.max_attempts)
+    }
+
+    #[getter]
+    fn period_key(&self) -> PyResult<&str> {
+        self.run().map(RunContext::period_key)
     }
 
     #[getter]

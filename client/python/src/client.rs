@@ -234,6 +234,7 @@ impl Client {
         end: Option<Bound<'_, PyAny>>,
         mode: &str,
         verdicts: BTreeMap<String, String>,
+        possibly_done: bool,
         dry_run: bool,
     ) -> PyResult<Call> {
         let read =
@@ -251,6 +252,7 @@ impl Client {
             from_time: read("start", start)?.map(Into::into),
             to_time: read("end", end)?.map(Into::into),
             mode: repair_mode(mode)?.into(),
+            possibly_done,
             verdicts: verdicts.into_iter().map(verdict).collect::<PyResult<_>>()?,
             reason,
             validate_only: dry_run,

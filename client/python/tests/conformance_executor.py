@@ -97,6 +97,12 @@ def unknown(run: belfry.Run, payload: bytes) -> None:
         raise belfry.ResultUnknown(payload.decode())
 
 
+@executor.handler("key")
+def key(run: belfry.Run, payload: bytes) -> None:
+    with told(run, payload):
+        raise RuntimeError(run.period_key)
+
+
 @executor.handler("unanswered")
 async def unanswered(run: belfry.Run, payload: bytes) -> None:
     with told(run, payload):

@@ -190,6 +190,7 @@ def test_a_trial_has_the_time_and_the_attempt_that_the_test_gives() -> None:
     assert (run.attempt, run.max_attempts, run.backfill) == (3, 4, True)
     assert run.idempotency_key != belfry.Run.trial().idempotency_key
     assert belfry.Run.trial(idempotency_key="again").idempotency_key == "again"
+    assert belfry.Run.trial(period_key="monday").period_key == "monday"
     with pytest.raises(ValueError, match="nominal_time has no time zone"):
         belfry.Run.trial(nominal_time=datetime(2027, 1, 1))
     with pytest.raises(ValueError, match="window_start is after nominal_time"):

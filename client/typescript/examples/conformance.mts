@@ -23,6 +23,7 @@ executor.handler("succeed", told(() => undefined));
 executor.handler("fail", told((text) => { throw new Error(text); }));
 executor.handler("unknown", told((text) => { throw new ResultUnknown(text); }));
 executor.handler("unanswered", told((text) => { throw new Unanswered(text); }));
+executor.handler("key", told((_, run) => { throw new Error(run.periodKey); }));
 executor.handler("wait", told(async (file, { signal }) => {
   while (!existsSync(file)) await sleep(10, undefined, { signal });
 }));

@@ -3,8 +3,8 @@ import { Executor } from "belfry-sdk";
 
 export const executor = new Executor({ slots: 4, ownNamespace: true, acceptLateSuccess: true });
 
-executor.handler("digest", async ({ idempotencyKey, signal }) => {
-  const headers = { "Idempotency-Key": idempotencyKey };
+executor.handler("digest", async ({ periodKey, signal }) => {
+  const headers = { "Idempotency-Key": periodKey };
   const response = await fetch(new URL("/digest", process.env.MAILER), { method: "POST", headers, signal });
   if (!response.ok) throw new Error(`the mailer answered ${response.status}`);
 });

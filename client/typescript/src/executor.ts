@@ -140,11 +140,11 @@ export class Executor {
     const schedule = typeof handler === "string" ? handler : handler.name;
     const code = this.#handlers.get(schedule);
     if (!code) throw invalid("handler", `unknown handler "${schedule}"`);
-    const { nominalTime = new Date(), attempt = 1 } = facts;
+    const { nominalTime = new Date(), attempt = 1, idempotencyKey = `trial-${randomUUID()}` } = facts;
     const usual: Facts = {
       name: `namespaces/default/schedules/${schedule}/runs/trial`, namespace: "default", schedule,
       nominalTime, scheduledTime: nominalTime, windowStart: nominalTime, mergedCount: 0, attempt, maxAttempts: attempt,
-      idempotencyKey: `trial-${randomUUID()}`, fencingToken: 1n, manual: true, backfill: false, traceParent: "",
+      periodKey: idempotencyKey, idempotencyKey, fencingToken: 1n, manual: true, backfill: false, traceParent: "",
       payload: bytesOf(payload), params: {}, item: undefined,
     };
     const [output, notes] = [[] as Uint8Array[], {} as { progress?: string }];

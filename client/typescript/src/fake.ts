@@ -129,9 +129,10 @@ class Memory implements Transport {
     const scheduleUid = this.#get(name).uid;
     const earlier = this.#runs.get(requestId);
     if (earlier) return earlier;
+    const key = randomUUID();
     const run = complete("Run", {
       name: `${name}/runs/${this.#runs.size + 1}-manual`, scheduleUid, params,
-      state: "DUE", trigger: "MANUAL", nominalTime: new Date(), idempotencyKey: randomUUID(),
+      state: "DUE", trigger: "MANUAL", nominalTime: new Date(), periodKey: key, idempotencyKey: key,
     }) as api.Run;
     this.#runs.set(requestId || randomUUID(), run);
     return run;

@@ -24,7 +24,9 @@ export interface Facts {
   /** The number of this attempt, from 1. */
   attempt: number;
   maxAttempts: number;
-  /** Equal for all attempts of this run, and for no other run. */
+  /** Names the work: equal for all attempts, repairs and backfills of one period. Guard effects with it. */
+  periodKey: string;
+  /** Equal for all attempts of this run. A repair has another one, unless the result of this run is in doubt. */
   idempotencyKey: string;
   /** Larger for every later attempt of the schedule. */
   fencingToken: bigint;
@@ -92,6 +94,7 @@ export function factsOf(grant: api.Grant, token: string): Facts {
   const [, namespace = "", , schedule = ""] = name.split("/");
   return {
     name, namespace, schedule, mergedCount, attempt, maxAttempts, idempotencyKey, manual, backfill, traceParent, payload,
+    periodKey: grant.periodKey || idempotencyKey,
     nominalTime: new Date(grant.nominalUnixMs),
     scheduledTime: new Date(grant.scheduledUnixMs),
     windowStart: new Date(grant.windowStartUnixMs),

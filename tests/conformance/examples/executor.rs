@@ -119,6 +119,7 @@ async fn main() -> Result<(), ExecutorError> {
             told(run, async |_, _| Outcome::Succeeded).await
         })
         .handler("unknown", |run| told(run, async |run, payload| run.unknown(payload)))
+        .handler("key", |run| told(run, async |run, _| Outcome::failed(run.period_key())))
         .handler("unanswered", |run| told(run, async |run, payload| run.unanswered(payload)))
         .handler("table", |run| told(run, async |run, case| act(run, case).await.into_outcome()))
         .handler("compute", |run| {

@@ -19,7 +19,7 @@ const SDK: &str = env!("CARGO_BIN_EXE_conformance-executor");
 const BARE: &str = env!("CARGO_BIN_EXE_bare-executor");
 
 /// For each rule a scenario that notices when it is broken.
-const NOTICED: [(&str, &str); 38] = [
+const NOTICED: [(&str, &str); 39] = [
     ("DIAL-1", "redirected"),
     ("DIAL-2", "leadership_moves"),
     ("DIAL-3", "leadership_moves"),
@@ -34,6 +34,7 @@ const NOTICED: [(&str, &str); 38] = [
     ("GRANT-1", "unknown_handler"),
     ("GRANT-2", "succeeds"),
     ("GRANT-3", "other_namespace"),
+    ("GRANT-4", "period_key"),
     ("BEGIN-1", "succeeds"),
     ("BEGIN-2", "offered_twice"),
     ("BEGIN-3", "begin_answer_lost"),

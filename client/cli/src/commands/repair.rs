@@ -1,5 +1,6 @@
 //! `belfry repair`: shows the node's plan, asks for verdicts and consent, starts the repair, and follows it.
 
+use belfry_sdk::pb::repair_response::left_out::Kind;
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::time::Duration;
@@ -36,13 +37,16 @@ pub(crate) struct RepairArgs {
     /// Record that the work of the named schedules was done by hand. Downstream runs continue.
     #[arg(long, requires = "names", conflicts_with = "stale")]
     done: bool,
-    /// Also run work again that went ahead without its input, and the work downstream of it.
+    /// Also run work again that went ahead without its input or whose rerun broke off, and the work downstream of it.
     #[arg(long)]
     stale: bool,
+    /// Also run work that may be done already, as after a proxy's 504. Check that first.
+    #[arg(long, conflicts_with = "done")]
+    possibly_done: bool,
     /// Reason for the audit. Required to start the repair.
     #[arg(long, value_name = "TEXT", value_parser = common::reason)]
     reason: Option<String>,
-    /// Do not ask. UNKNOWN runs are left as they are.
+    /// Do not ask. UNKNOWN runs, and all that the plan leaves out, are left as they are.
     #[arg(short, long)]
     yes: bool,
     /// Show the progress until the end. Exits with 8 if some work needs a person.
@@ -136,6 +140,7 @@ fn requests(context: &Context, args: &RepairArgs) -> Result<Vec<pb::RepairReques
         from_time,
         to_time,
         mode: mode.into(),
+        possibly_done: args.possibly_done,
         validate_only: true,
         explain: true,
         ..Default::default()
@@ -143,39 +148,77 @@ fn requests(context: &Context, args: &RepairArgs) -> Result<Vec<pb::RepairReques
     Ok(named.into_iter().map(request).collect())
 }
 
-/// Plans, and plans again after verdicts. Those may bring further UNKNOWN runs into the plan.
+/// Plans, and plans again after each answer. That may bring further questions.
 async fn plan(
     client: &Client,
     mut request: pb::RepairRequest,
     asks: bool,
 ) -> Result<Vec<pb::RepairResponse>, Failure> {
-    let mut left = Vec::new();
+    let (mut left, mut offered) = (Vec::new(), Vec::new());
     loop {
         let pages = client.repair_all(request.clone()).await?;
         let given = request.verdicts.len();
-        for run in pages.iter().flat_map(|page| &page.unknown_runs) {
+        for (run, page) in pages.iter().flat_map(|page| page.unknown_runs.iter().map(move |run| (run, page)))
+        {
             if !asks || left.contains(run) {
                 continue;
             }
+            page.unknown_notes.get(run).into_iter().for_each(|note| prose(note));
             match ask_for_verdict(run)? {
                 Some(outcome) => request.verdicts.push(Verdict { run: run.clone(), outcome: outcome.into() }),
                 None => left.push(run.clone()),
             }
         }
-        if request.verdicts.len() == given {
+        if request.verdicts.len() == given && !(asks && widen(&mut request, &pages, &mut offered)?) {
             return Ok(pages);
         }
     }
 }
 
+/// Offers the work that a plan leaves out, each kind once. Returns true as soon as the request takes more.
+fn widen(
+    request: &mut pb::RepairRequest,
+    pages: &[pb::RepairResponse],
+    offered: &mut Vec<Kind>,
+) -> io::Result<bool> {
+    for kind in [Kind::Overtaken, Kind::PossiblyDone, Kind::Stale] {
+        let all: Vec<_> =
+            pages.iter().flat_map(|page| &page.left_out).filter(|it| it.kind() == kind).collect();
+        let Some(first) = all.first().filter(|_| !offered.contains(&kind)) else { continue };
+        offered.push(kind);
+        all.iter()
+            .filter_map(|it| it.step.as_ref())
+            .for_each(|step| prose(&format!("The plan leaves out {}.", step.text)));
+        if !matches!(ask(&format!("{} [y/N]", first.question))?.to_lowercase().as_str(), "y" | "yes") {
+            continue;
+        }
+        match kind {
+            Kind::Overtaken => {
+                // A range must also hold the debts that other pages have taken without one.
+                let planned =
+                    pages.iter().flat_map(|page| &page.entries).filter_map(|entry| entry.first_time);
+                let times = all.iter().filter_map(|it| it.first_time).chain(planned);
+                request.from_time = times.min_by_key(|at| (at.seconds, at.nanos));
+            }
+            Kind::PossiblyDone => request.possibly_done = true,
+            _stale => request.mode = Mode::Stale.into(),
+        }
+        return Ok(true);
+    }
+    Ok(false)
+}
+
+fn ask(question: &str) -> io::Result<String> {
+    write!(io::stderr(), "{} ", crate::output::for_stderr(question))?;
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    Ok(answer.trim().to_owned())
+}
+
 fn ask_for_verdict(run: &str) -> io::Result<Option<Resolution>> {
     loop {
         let run = text::printable(&names::shown(run));
-        let question = format!("{run} is UNKNOWN. Did it run? [did-run/failed/did-not-run/leave]");
-        write!(io::stderr(), "{} ", crate::output::for_stderr(&question))?;
-        let mut answer = String::new();
-        io::stdin().read_line(&mut answer)?;
-        match answer.trim() {
+        match ask(&format!("{run} is UNKNOWN. Did it run? [did-run/failed/did-not-run/leave]"))?.as_str() {
             "did-run" => return Ok(Some(Resolution::Succeeded)),
             "failed" => return Ok(Some(Resolution::Failed)),
             "did-not-run" => return Ok(Some(Resolution::DidNotRun)),
@@ -230,8 +273,11 @@ fn cells(entry: &pb::repair_response::Entry) -> Vec<Cell> {
 
 /// Waits for the pages in their order, which is that of the chains.
 async fn wait(client: &Client, pages: &[pb::RepairResponse]) -> Result<(), Failure> {
-    let mut is_complete = true;
-    for page in pages {
+    let mut left_out = pages.iter().flat_map(|page| &page.left_out);
+    let mut is_complete = !left_out.any(|it| it.kind() == Kind::NotPermitted);
+    for page in
+        pages.iter().filter(|page| !page.entries.is_empty() || page.has_work || page.left_out.is_empty())
+    {
         let end =
             client.wait_for_repair(page, |progress| prose(&about(pages, page, &progress.summary))).await?;
         end.steps.iter().for_each(|step| prose(&format!("  {}", names::step(step))));

@@ -40,7 +40,7 @@ async def invoice(run: belfry.Run, order: Order) -> None:
     async with pool.connection() as connection:
         await connection.execute(
             "INSERT INTO invoices (key, customer, amount) VALUES (%s, %s, %s) ON CONFLICT (key) DO NOTHING",
-            (run.idempotency_key, order.customer, order.amount),
+            (run.period_key, order.customer, order.amount),
         )
 
 

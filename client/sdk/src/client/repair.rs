@@ -39,7 +39,7 @@ impl Client {
         loop {
             let mut page = self.repair(asked.clone()).await?;
             asked.page_token = std::mem::take(&mut page.next_page_token);
-            if pages.is_empty() || !is_empty(&page) {
+            if pages.is_empty() || !is_empty(&page) || !page.left_out.is_empty() {
                 pages.push(page);
             }
             if asked.page_token.is_empty() {

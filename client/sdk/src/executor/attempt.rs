@@ -77,6 +77,7 @@ pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
     }
     let mut completion = completion(run_id, fencing_token, outcome, output);
     completion.set_detail(detail(completion.result(), told.detail()));
+    completion.sequel = told.sequel().clone();
     if !told.is_left() {
         caught(|| ends::log(&run, attempt, &completion));
     }
@@ -159,7 +160,7 @@ fn detail(result: RunResult, chosen: Detail) -> Detail {
         Detail::Unspecified => false,
         Detail::Blocked => matches!(result, RunResult::NotStarted | RunResult::Failed),
         Detail::BlockedHere => result == RunResult::NotStarted,
-        Detail::Unknown | Detail::Unanswered => result == RunResult::Failed,
+        Detail::Unknown | Detail::Unanswered | Detail::Doubtful => result == RunResult::Failed,
     };
     if fits { chosen } else { Detail::Unspecified }
 }
@@ -285,6 +286,7 @@ fn completion(run_id: u64, fencing_token: u64, outcome: Outcome, output: &Output
         output_file,
         non_retryable,
         detail: Detail::Unspecified.into(),
+        sequel: None,
         // Set when the completion is sent.
         ended_ago_ms: 0,
     }

@@ -36,6 +36,10 @@ impl Claim {
             attempt: run.attempt,
             max_attempts: run.max_attempts,
             idempotency_key: run.idempotency_key.clone(),
+            period_key: Some(run.period_key())
+                .filter(|key| *key != run.idempotency_key)
+                .unwrap_or_default()
+                .to_owned(),
             nominal_unix_ms: run.nominal_time.0,
             scheduled_unix_ms: run.scheduled_time.0,
             window_start_unix_ms: run.window_start.0,

@@ -1,9 +1,11 @@
 //! The context of a run, which its handler receives.
 
+use crate::pb;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -115,8 +117,10 @@ pub struct RunContext {
     pub attempt: u32,
     /// The most attempts that the run may have. If the last one fails, the run has failed.
     pub max_attempts: u32,
-    /// A key that all attempts of this run share, and no other run has.
+    /// A key that all attempts of this run share. A repair has another one, unless the result of this run is in doubt.
+    /// Prefer [`RunContext::period_key`].
     pub idempotency_key: String,
+    taken_over: Option<Box<TakenOver>>,
     /// A number that grows with every lease of the schedule. A system that the run writes to can refuse
     /// tokens smaller than one it has seen.
     pub fencing_token: u64,
@@ -147,6 +151,14 @@ pub struct RunContext {
     told: Arc<Told>,
 }
 
+/// The facts that a run has from an earlier one. Few runs have any.
+#[derive(Clone, Debug, Default)]
+struct TakenOver {
+    /// Empty if it equals the idempotency key.
+    period_key: String,
+    follow_at: String,
+}
+
 /// State that the runtime and the code of a run share.
 #[derive(Debug)]
 pub(super) struct Told {
@@ -154,6 +166,7 @@ pub(super) struct Told {
     left: AtomicBool,
     /// The [`Detail`] that the handler has chosen for its outcome.
     detail: AtomicI32,
+    sequel: Mutex<Option<Box<pb::completion::Sequel>>>,
     pub(super) stop: Stop,
     pub(super) note: Note,
     pub(super) deadline: Deadline,
@@ -176,6 +189,7 @@ impl Told {
             run_id,
             left: AtomicBool::new(false),
             detail: AtomicI32::new(0),
+            sequel: Mutex::default(),
             stop: Stop::new(),
             note: Note::default(),
             deadline: Deadline::new(now, timeout),
@@ -196,6 +210,11 @@ impl Told {
         Detail::try_from(self.detail.load(Ordering::Acquire)).unwrap_or_default()
     }
 
+    /// The wishes of the handler for the next attempt.
+    pub(super) fn sequel(&self) -> MutexGuard<'_, Option<Box<pb::completion::Sequel>>> {
+        self.sequel.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn choose(&self, detail: Detail) {
         self.detail.store(detail.into(), Ordering::Release);
     }
@@ -212,6 +231,7 @@ impl RunContext {
         let told = Told::new(0, Instant::now(), TRIAL_TIMEOUT, Arc::new(shared));
         Self {
             idempotency_key: run.as_str().to_owned(),
+            taken_over: None,
             run,
             nominal_time: now,
             scheduled_time: now,
@@ -270,6 +290,26 @@ impl RunContext {
         self
     }
 
+    /// The key that names the work. Pass it to a payment API, or store it in a unique column, and the work is done once.
+    ///
+    /// All runs for one period and item share it: attempts, repairs, repeats and backfills. Only a run that a person asks
+    /// for although the work is done has another.
+    #[must_use]
+    pub fn period_key(&self) -> &str {
+        self.taken_over
+            .as_ref()
+            .map(|it| &it.period_key)
+            .filter(|key| !key.is_empty())
+            .unwrap_or(&self.idempotency_key)
+    }
+
+    /// Gives a trial a period key.
+    #[must_use]
+    pub fn with_period_key(mut self, key: impl Into<String>) -> Self {
+        self.taken_over.get_or_insert_default().period_key = key.into();
+        self
+    }
+
     /// The payload, read as JSON. No payload stands for `null`. An input that cannot be read is an error that names the
     /// field and that no retry can mend.
     ///
@@ -299,6 +339,9 @@ impl RunContext {
             // A leader without retries sends 0.
             max_attempts: grant.max_attempts.max(grant.attempt),
             idempotency_key: offer.idempotency_key,
+            taken_over: (!offer.period_key.is_empty() || !grant.follow_at.is_empty()).then(|| {
+                Box::new(TakenOver { period_key: offer.period_key, follow_at: grant.follow_at.clone() })
+            }),
             fencing_token,
             deadline: now.after(told.deadline.allowed()),
             lease: Duration::from_millis(grant.lease_duration_ms),
@@ -363,6 +406,39 @@ impl RunContext {
             self.told.choose(Detail::Unanswered);
         }
         Outcome::failed(message)
+    }
+
+    /// Notes that the failure which the handler returns is the word of a proxy. The run fails and is retried as usual, and
+    /// a repair asks before it runs that period.
+    pub fn doubt_failure(&self) {
+        if self.told.detail() == Detail::Unspecified {
+            self.told.choose(Detail::Doubtful);
+        }
+    }
+
+    /// Sets the least time until the next try of a handler that returns [`Outcome::NotStarted`]. The attempt timeout limits it.
+    pub fn retry_after(&self, wait: Duration) {
+        self.told.sequel().get_or_insert_default().retry_after_ms =
+            u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+    }
+
+    /// For the stock handler of signed requests: hands work on that goes on at a path, when its executor stops.
+    #[doc(hidden)]
+    pub fn hand_on(&self, path: String) {
+        self.told.sequel().get_or_insert_default().follow_at = path;
+    }
+
+    /// The path at which a former attempt has left its work.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn follow_at(&self) -> Option<&str> {
+        self.taken_over.as_ref().map(|it| it.follow_at.as_str()).filter(|path| !path.is_empty())
+    }
+
+    /// The time that [`RunContext::retry_after`] has set. For tests of handlers.
+    #[must_use]
+    pub fn wanted_wait(&self) -> Duration {
+        Duration::from_millis(self.told.sequel().as_ref().map_or(0, |sequel| sequel.retry_after_ms))
     }
 
     /// The detail that [`RunContext::unknown`], [`RunContext::unanswered`] or [`RunContext::hold_offers`] has added to
@@ -541,6 +617,7 @@ impl RunContext {
             ("BELFRY_SCHEDULED_TIME", self.scheduled_time.to_string()),
             ("BELFRY_ATTEMPT", self.attempt.to_string()),
             ("BELFRY_MAX_ATTEMPTS", self.max_attempts.to_string()),
+            ("BELFRY_PERIOD_KEY", self.period_key().to_owned()),
             ("BELFRY_IDEMPOTENCY_KEY", self.idempotency_key.clone()),
             ("BELFRY_FENCING_TOKEN", self.fencing_token.to_string()),
             ("BELFRY_WINDOW_START", self.window_start.to_string()),
@@ -610,7 +687,7 @@ mod tests {
             run.environment().into_iter().map(|(name, value)| format!("{name}={value}")).collect();
         let expected = "BELFRY_RUN=namespaces/n/schedules/s/runs/r BELFRY_NAMESPACE=n BELFRY_SCHEDULE=s \
             BELFRY_NOMINAL_TIME=1970-01-01T01:00:00Z BELFRY_SCHEDULED_TIME=1970-01-01T01:00:01.500Z BELFRY_ATTEMPT=2 \
-            BELFRY_MAX_ATTEMPTS=5 BELFRY_IDEMPOTENCY_KEY=key BELFRY_FENCING_TOKEN=77 BELFRY_WINDOW_START=1970-01-01T00:00:00Z \
+            BELFRY_MAX_ATTEMPTS=5 BELFRY_PERIOD_KEY=key BELFRY_IDEMPOTENCY_KEY=key BELFRY_FENCING_TOKEN=77 BELFRY_WINDOW_START=1970-01-01T00:00:00Z \
             BELFRY_MERGED_COUNT=4 BELFRY_DEADLINE=1970-01-01T02:01:00Z BELFRY_TRIGGER=timer BELFRY_BACKFILL=true \
             TRACEPARENT=00-1-2-03";
         assert_eq!(written.join(" "), expected);

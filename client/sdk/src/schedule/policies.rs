@@ -50,7 +50,8 @@ durations! {
 }
 
 impl Schedule {
-    /// The policy for an instant that comes while a run is running. Default: [`Overlap::HoldOne`].
+    /// The policy for an instant that comes while a run is running. Default: [`Overlap::HoldOne`], or
+    /// [`Overlap::BufferAll`] with [`Owes::Each`].
     pub fn overlap(self, policy: Overlap) -> Self {
         self.policy("overlap_policy", |policies| policies.set_overlap_policy(policy))
     }
@@ -60,7 +61,8 @@ impl Schedule {
         self.policy("overlap_limit", |policies| policies.overlap_limit = runs)
     }
 
-    /// The policy for instants that passed while the cluster was down. Default: [`Misfire::Coalesce`].
+    /// The policy for instants that passed while the cluster was down. Default: [`Misfire::Coalesce`], or
+    /// [`Misfire::FireAll`] with [`Owes::Each`].
     pub fn misfire(self, policy: Misfire) -> Self {
         self.policy("misfire_policy", |policies| policies.set_misfire_policy(policy))
     }

@@ -84,6 +84,7 @@ scenarios! {
     runs::name_used_again: "a new run with the name of a former one starts",
     runs::blocked [Need::Handler("blocked")]: "work that cannot begin is handed back, and the same attempt starts later",
     runs::result_unknown [Need::Handler("unknown")]: "work without a known result is not reported as a plain failure",
+    runs::period_key [Need::Handler("key")]: "the code gets the key that names its work",
     runs::unanswered [Need::Handler("unanswered")]: "a request without an answer is not reported as a plain failure",
     runs::output_on_request [Need::Output]: "an executor that offers it sends output while the code runs",
     results::table_of_results [Need::Handler("table")]: "returns, errors and marks end a run as in the SDKs",

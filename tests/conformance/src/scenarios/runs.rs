@@ -85,6 +85,17 @@ pub(super) async fn unanswered(stage: &mut Stage) -> Result<(), Breach> {
     fails_with(stage, "unanswered", Detail::Unanswered).await
 }
 
+pub(super) async fn period_key(stage: &mut Stage) -> Result<(), Breach> {
+    for given in ["the-period-of-monday", ""] {
+        let grant = pb::Grant { period_key: given.to_owned(), ..stage.grant("key", "") };
+        let key = if given.is_empty() { grant.idempotency_key.clone() } else { given.to_owned() };
+        let id = stage.offer(grant).await?;
+        let report = stage.reported(id, Failed).await?;
+        check("GRANT-4", report.message.contains(&key), format!("the period key {key}"), words(&report))?;
+    }
+    Ok(())
+}
+
 async fn fails_with(stage: &mut Stage, handler: &str, detail: Detail) -> Result<(), Breach> {
     let grant = stage.grant(handler, "the line broke");
     let id = stage.offer(grant).await?;

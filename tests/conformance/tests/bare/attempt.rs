@@ -157,6 +157,7 @@ async fn handler(
     let outcome = match grant.handler.as_str() {
         "fail" => (Ending::Failed, Some(3), payload),
         "unknown" | "unanswered" => (Ending::Failed, None, payload),
+        "key" => (Ending::Failed, None, grant.period_key.clone()),
         name @ ("wait" | "extend") => tokio::select! {
             () = exists(&payload, (name == "extend").then_some(&*deadline)) => succeeded(),
             _ = ending.wait_for(|is_ending| *is_ending) => (Ending::Cancelled, None, "told to end".to_owned()),

@@ -30,8 +30,8 @@ const NAMESPACE: &str = "conformance";
 const GRACE: Duration = Duration::from_secs(10);
 /// Time in which code ends that was told to. Then it is aborted.
 const ABORT_AFTER: Duration = Duration::from_secs(1);
-const HANDLERS: [&str; 9] =
-    ["succeed", "fail", "wait", "stubborn", "compute", "blocked", "unknown", "unanswered", "extend"];
+const HANDLERS: [&str; 10] =
+    ["succeed", "fail", "wait", "stubborn", "compute", "blocked", "unknown", "unanswered", "extend", "key"];
 /// Least number of started attempts that are remembered.
 const REMEMBERED_MIN: usize = 10_000;
 const FOR_EVER: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -377,6 +377,10 @@ impl Executor {
             .insert(run_id, Held::Running { token: fencing_token, tell, deadline: Arc::clone(&deadline) });
         let (ends, broken) = (self.ends.clone(), self.broken.clone());
         tokio::spawn(async move {
+            let mut grant = grant;
+            if grant.period_key.is_empty() || broken == "GRANT-4" {
+                grant.period_key.clone_from(&grant.idempotency_key);
+            }
             let completion = carry_out(grant, fencing_token, told, deadline, &broken).await;
             // The loop ends only when nothing is held.
             let _ = ends.send((run_id, completion));

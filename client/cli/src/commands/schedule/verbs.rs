@@ -351,7 +351,7 @@ fn say_skipped(name: &str, pause: Option<&pb::Pause>, missed: MissedArg) {
     };
     let fate = match (pause.skipped_count, missed) {
         (0, _) => "",
-        (_, MissedArg::Skip) => "; they stay skipped, unless --missed says otherwise",
+        (_, MissedArg::Skip) => "; they stay skipped",
         (_, MissedArg::Coalesce) => "; those that are not done run together",
         (_, MissedArg::FireAll) => "; those that are not done run one at a time",
     };

@@ -222,7 +222,11 @@ impl RunView {
             ("Executor", some(&self.executor_in_words())),
             ("Whole output", self.output_file_in_words().map(Cell::from)),
             ("Fencing token", (self.fencing_token > 0).then(|| self.fencing_token.to_string().into())),
-            ("Idempotency key", some(&self.idempotency_key)),
+            ("Period key", some(&self.period_key)),
+            (
+                "Idempotency key",
+                some(&self.idempotency_key).filter(|_| self.idempotency_key != self.period_key),
+            ),
             ("Generation", Some(self.schedule_generation.to_string().into())),
         ]
         .into_iter()

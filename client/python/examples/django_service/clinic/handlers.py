@@ -22,14 +22,14 @@ class Reminder:
 @executor.handler("remind-patient")
 def remind_patient(run: belfry.Run, reminder: Reminder) -> None:
     text = f"Your appointment is on {localtime(reminder.time):%A at %H:%M}."
-    message = Message(key=run.idempotency_key, recipient=reminder.patient, text=text)
+    message = Message(key=run.period_key, recipient=reminder.patient, text=text)
     Message.objects.bulk_create([message], ignore_conflicts=True)
 
 
 @executor.handler("agenda")
 async def agenda(run: belfry.Run) -> None:
     count = await Appointment.objects.filter(time__date=localdate(run.nominal_time)).acount()
-    message = Message(key=run.idempotency_key, recipient="front desk", text=f"{count} appointments today.")
+    message = Message(key=run.period_key, recipient="front desk", text=f"{count} appointments today.")
     await Message.objects.abulk_create([message], ignore_conflicts=True)
 
 

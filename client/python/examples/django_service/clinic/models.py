@@ -10,7 +10,7 @@ class Appointment(models.Model):
 class Message(models.Model):
     """A message in somebody's inbox."""
 
-    # The idempotency key of the run that wrote it: a retry adds no second message.
+    # The period key of the run that wrote it: a retry or a repair adds no second message.
     key = models.TextField(primary_key=True)
     recipient = models.CharField(max_length=100)
     text = models.TextField()

@@ -55,6 +55,7 @@ async fn user_code_starts_with_its_lease_and_ends_with_an_acknowledgement() {
     let (run, decide) = subject.next_start().await;
     assert_eq!((run.fencing_token, run.attempt, run.merged_count), (70, 1, 3));
     assert_eq!((run.idempotency_key.as_str(), run.payload.as_ref()), ("key-7", b"p".as_slice()));
+    assert_eq!(run.period_key(), "key-7", "a grant without a period key");
     run.output.line("hello");
     decide.send(Outcome::Succeeded).unwrap();
     let completion = session.completion().await;
@@ -278,6 +279,7 @@ async fn each_sibling_is_an_offer_of_its_own_with_the_terms_of_its_grant() {
             run_id,
             run,
             idempotency_key,
+            period_key: format!("period-{run_id}"),
             nominal_unix_ms: 5,
             scheduled_unix_ms: 6,
             window_start_unix_ms: 0,
@@ -303,6 +305,7 @@ async fn each_sibling_is_an_offer_of_its_own_with_the_terms_of_its_grant() {
     session.answer(4, 40).await;
     let (run, _decide) = subject.next_start().await;
     assert_eq!((run.run.as_str(), &*run.idempotency_key), ("namespaces/n/schedules/s/runs/4", "key-4"));
+    assert_eq!(run.period_key(), "period-4");
     assert_eq!([run.nominal_time.0, run.scheduled_time.0, run.window_start.0], [5, 6, 0]);
     assert_eq!(
         (run.fencing_token, run.attempt, &*run.payload, &*run.params["dry"]),

@@ -20,13 +20,13 @@ pub(super) struct PolicyArgs {
     /// Time that a cancelled run has to end before it is killed, or `none` for the default of 10s.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     cancel_grace: Option<Limit>,
-    /// Policy for an instant that comes while a run is running. Default: hold-one.
+    /// Policy for an instant that comes while a run is running. Default: hold-one, or buffer-all with `--owes each`.
     #[arg(long, value_enum, help_heading = "Overlaps and missed instants")]
     overlap: Option<OverlapArg>,
     /// buffer-all: how many may wait (100); allow: how many may run at once (10). `none` for the default.
     #[arg(long, value_name = "N", value_parser = Count::parse, help_heading = "Overlaps and missed instants")]
     overlap_limit: Option<Count>,
-    /// Policy for instants that Belfry missed. Default: coalesce.
+    /// Policy for instants that Belfry missed. Default: coalesce, or fire-all with `--owes each`.
     #[arg(long, value_enum, help_heading = "Overlaps and missed instants")]
     misfire: Option<MisfireArg>,
     /// skip: later than this is missed (1m); fire-all: how far back to go (1d). `none` for the default.
