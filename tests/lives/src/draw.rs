@@ -71,6 +71,10 @@ pub(crate) enum Verb {
     Release(Release),
     /// The last node is upgraded. The life has begun at this former feature level.
     RaiseFrom(u32),
+    /// The jobs of this life are ordinary ones. It is the first act.
+    Ordinary,
+    /// A person repeats a run by mistake, and cancels the repeat.
+    TakeBack,
 }
 
 /// The change that a version of the service brings, besides the options of its act.
@@ -100,6 +104,16 @@ pub(crate) enum Trouble {
     },
     HandsBack,
     NoExecutor,
+    /// The job has its effect, and then fails.
+    FailsAfterEffect,
+    /// A proxy gives up on the request, and answers in the place of the job.
+    Proxied {
+        has_worked: bool,
+    },
+    /// The cluster loses the executor, which goes on and reports later.
+    Stalls {
+        succeeds: bool,
+    },
 }
 
 /// The settings of a schedule: one in how many schedules has each, and its values.
@@ -137,6 +151,15 @@ const SETTINGS: &[(&str, u64, &[&str])] = &[
     ("warn-after", 12, &["10"]),
     ("done-within", 12, &["20"]),
     ("success-within", 12, &["600"]),
+];
+
+/// The settings of an ordinary schedule. Scripts ignore `job` and `keyed`, which describe the job behind it.
+const ORDINARY: &[(&str, u64, &[&str])] = &[
+    ("owes-each", 2, &["yes"]),
+    ("job", 1, &["current", "period", "window"]),
+    ("keyed", 2, &["yes"]),
+    ("each", 8, &["p,q"]),
+    ("attempts", 8, &["2"]),
 ];
 
 /// Timings: a period and its phase in seconds, or no instants.
@@ -183,6 +206,78 @@ pub(crate) fn acts(seed: u64) -> Vec<Act> {
     acts
 }
 
+/// The acts of the other life of a seed. Its jobs are ordinary ones, and its schedules have nearly no setting but `--owes`.
+pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
+    let chance = &mut Chance::new(seed, "ordinary");
+    let count = chance.within(1..4) as usize;
+    let mut acts = vec![act(chance, DUSK, Verb::Ordinary, 0)];
+    for place in 0..count {
+        let mut options = some(chance, ORDINARY);
+        if place > 0 && !chance.one_in(5) {
+            options.insert("after", chance.pick(&NAMES[..place]).to_string());
+        }
+        acts.push(Act { options, ..act(chance, DUSK, Verb::Create, place) });
+    }
+    let dawn = DUSK + chance.within(30..120);
+    for _ in 0..chance.within(2..16) {
+        let (at, place) = (chance.within(DUSK..dawn), chance.within(0..count as u64) as usize);
+        let (verb, later) = (ordinary_verb(chance), at + chance.within(1..30));
+        let mut first = act(chance, at, verb, place);
+        first
+            .options
+            .retain(|option, value| ["named", "range", "verdicts"].contains(option) || value == "stale");
+        let payload = |value: &str| Options::from([("payload", value.to_owned())]);
+        match verb {
+            // A bad deploy is undone.
+            Verb::Edit => {
+                first.options = payload("broken");
+                acts.push(Act { at: later, options: payload(""), ..first.clone() });
+            }
+            Verb::Pause => acts.push(Act { at: later, verb: Verb::Resume, ..first.clone() }),
+            // A person answers the alert at once.
+            Verb::Break(Trouble::Stalls { .. }, _) => {
+                let options = Options::from([("verdicts", "yes".to_owned())]);
+                acts.push(Act { at: later, verb: Verb::Repair, options, ..first.clone() });
+            }
+            _other => {}
+        }
+        acts.push(first);
+    }
+    acts.sort_by_key(|act| act.at);
+    acts
+}
+
+fn ordinary_verb(chance: &mut Chance) -> Verb {
+    let (seconds, has_worked) = (chance.within(5..45), chance.one_in(2));
+    weighted(
+        chance,
+        &[
+            (5, Verb::Break(Trouble::Fails, seconds)),
+            (3, Verb::Break(Trouble::FailsAfterEffect, seconds)),
+            (3, Verb::Break(Trouble::Proxied { has_worked }, seconds)),
+            (2, Verb::Break(Trouble::Vanishes { has_worked }, seconds)),
+            (3, Verb::Break(Trouble::Stalls { succeeds: has_worked }, seconds)),
+            (2, Verb::Break(Trouble::Slow, seconds)),
+            (2, Verb::Break(Trouble::NoExecutor, seconds)),
+            (3, Verb::Outage(seconds)),
+            (2, Verb::Edit),
+            (1, Verb::Pause),
+            (1, Verb::Cancel),
+            (2, Verb::TakeBack),
+            (1, Verb::Repeat),
+            (2, Verb::Resolve),
+            (4, Verb::Repair),
+            (1, Verb::Ask),
+            (1, Verb::Restart),
+        ],
+    )
+}
+
+fn weighted(chance: &mut Chance, table: &[(usize, Verb)]) -> Verb {
+    let all: Vec<_> = table.iter().flat_map(|(weight, verb)| std::iter::repeat_n(*verb, *weight)).collect();
+    *chance.pick(&all)
+}
+
 fn releases(chance: &mut Chance, count: u64, dawn: u64) -> Vec<Act> {
     use Release::{Change, Remove, Rename, Restore, RollBack};
     let mut acts = Vec::new();
@@ -202,7 +297,7 @@ fn releases(chance: &mut Chance, count: u64, dawn: u64) -> Vec<Act> {
 fn verb(chance: &mut Chance) -> Verb {
     let seconds = chance.within(5..45);
     let has_worked = chance.one_in(2);
-    let weighted = [
+    let table = [
         (12, Verb::Break(Trouble::Fails, seconds)),
         (1, Verb::Break(Trouble::TimesOut, seconds)),
         (3, Verb::Break(Trouble::Slow, seconds)),
@@ -237,9 +332,7 @@ fn verb(chance: &mut Chance) -> Verb {
         (2, Verb::Prune),
         (1, Verb::SmallBatches),
     ];
-    let all: Vec<_> =
-        weighted.into_iter().flat_map(|(weight, verb)| std::iter::repeat_n(verb, weight)).collect();
-    *chance.pick(&all)
+    weighted(chance, &table)
 }
 
 fn act(chance: &mut Chance, at: u64, verb: Verb, place: usize) -> Act {

@@ -32,9 +32,12 @@ struct Flags {
     /// The first seed.
     #[arg(long, default_value_t = 0)]
     from: u64,
-    /// The number of lives.
+    /// The number of seeds. Each has one life with ideal jobs, and one with ordinary jobs.
     #[arg(long, default_value_t = 1000)]
     seeds: u64,
+    /// Play only the lives with ordinary jobs.
+    #[arg(long)]
+    ordinary: bool,
     /// The feature level. Some lives begin below it, and rise to it.
     #[arg(long, default_value_t = belfry_core::FEATURE_LEVEL)]
     level: u32,
@@ -52,9 +55,12 @@ fn main() -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     let mut failed = BTreeMap::<&str, Vec<u64>>::new();
     let mut lives = 0;
-    for seed in flags.from..flags.from + flags.seeds {
+    let both = |seed| [(seed, draw::acts(seed)), (seed, draw::ordinary_acts(seed))];
+    for (seed, acts) in (flags.from..flags.from + flags.seeds).flat_map(both) {
+        if flags.ordinary && acts[0].verb != draw::Verb::Ordinary {
+            continue;
+        }
         lives += 1;
-        let acts = draw::acts(seed);
         let Some(breach) = life::live(&acts, flags.level).breach else { continue };
         let seeds = failed.entry(breach.kind).or_default();
         seeds.push(seed);

@@ -29,6 +29,9 @@ fn shrink(mut acts: Vec<Act>, fails: impl Fn(&[Act]) -> bool) -> Vec<Act> {
 
 /// The lives that lack one act or one of its options. A creation can also come later, which saves instants.
 fn smaller_at(acts: &[Act], place: usize) -> Vec<Vec<Act>> {
+    if acts[place].verb == Verb::Ordinary {
+        return Vec::new();
+    }
     let mut all = vec![[&acts[..place], &acts[place + 1..]].concat()];
     for option in acts[place].options.keys() {
         let mut plainer = acts.to_vec();

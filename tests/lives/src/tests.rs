@@ -9,8 +9,12 @@ use belfry_proto::methods::METHODS;
 use crate::{draw, life, shrink};
 
 fn check(seeds: Range<u64>) {
+    check_drawn(draw::acts, seeds);
+}
+
+fn check_drawn(draw: fn(u64) -> Vec<draw::Act>, seeds: Range<u64>) {
     for seed in seeds {
-        let acts = draw::acts(seed);
+        let acts = draw(seed);
         if let Some(breach) = life::live(&acts, FEATURE_LEVEL).breach {
             panic!("seed {seed} fails:\n{}", shrink::script(acts, FEATURE_LEVEL, breach.kind));
         }
@@ -25,6 +29,29 @@ fn the_first_lives_keep_all_invariants() {
 #[test]
 fn further_lives_keep_all_invariants() {
     check(700..1400);
+}
+
+#[test]
+fn lives_of_ordinary_jobs_keep_all_invariants() {
+    check_drawn(draw::ordinary_acts, 0..700);
+}
+
+/// The rules of level 8 keep the promise only for ideal jobs.
+#[test]
+fn the_faults_of_level_8_are_found() {
+    let mut missing = BTreeSet::from([
+        "EFFECT-1",
+        "EFFECT-2",
+        "EFFECT-3: done work runs again",
+        "EFFECT-3: work that may be done runs again",
+        "EFFECT-3: work is doubled unsaid",
+        "EFFECT-5",
+    ]);
+    let mut breaches = (0..5000).filter_map(|seed| life::live(&draw::ordinary_acts(seed), 8).breach);
+    while !missing.is_empty() {
+        let breach = breaches.next().unwrap_or_else(|| panic!("no life shows {missing:?}"));
+        missing.retain(|kind| !breach.kind.starts_with(kind));
+    }
 }
 
 /// `--after-failures 3` must not hide a failure that an `--owes each` schedule waits for.

@@ -1,5 +1,6 @@
 //! Executors: they take every run that may begin, and tell the witness what they really did.
 
+use belfry_core::Feature;
 use std::collections::BTreeMap;
 
 use belfry_core::command::BeginResult;
@@ -8,6 +9,7 @@ use belfry_core::{FencingToken, Outcome, Run, RunId};
 
 use super::{Life, seconds};
 use crate::draw::Trouble;
+use crate::witness::effects::Told;
 use crate::witness::{Checked, Offer, first_name};
 
 #[derive(Default)]
@@ -31,9 +33,10 @@ struct Attempt {
 
 impl Life {
     pub(super) fn work(&mut self) -> Checked {
+        self.end_stalled()?;
         for attempt in std::mem::take(&mut self.executors.running) {
             if attempt.ends_at <= self.now {
-                self.end(&attempt);
+                self.end(&attempt)?;
             } else if self.state().cancelling().contains(&attempt.run) {
                 self.complete(&attempt, "cancelled");
             } else {
@@ -68,7 +71,7 @@ impl Life {
         let takes = match trouble {
             Some(Trouble::Hangs) => definition.policies.attempt_timeout.as_secs(),
             Some(Trouble::Slow) => 14,
-            Some(Trouble::TimesOut | Trouble::Vanishes { .. }) => 4,
+            Some(Trouble::TimesOut | Trouble::Vanishes { .. } | Trouble::Stalls { .. }) => 4,
             _other => 1,
         };
         let offer = self.offer(run);
@@ -79,7 +82,10 @@ impl Life {
             && let [BeginResult::Begun { token, .. }] = results[..]
         {
             self.executors.running.push(Attempt { run: id, token, trouble, ends_at: self.now + takes });
-            self.witness.begin(offer)?;
+            match &self.ordinary {
+                Some(ordinary) => ordinary.effects.begin(self.now, &offer)?,
+                None => self.witness.begin(offer)?,
+            }
         }
         Ok(())
     }
@@ -102,10 +108,29 @@ impl Life {
             && !(is_closed || is_full || is_frozen || is_retired)
     }
 
-    fn end(&mut self, attempt: &Attempt) {
+    fn end(&mut self, attempt: &Attempt) -> Checked {
+        let effect = match attempt.trouble {
+            None | Some(Trouble::Slow) => Some(Told::Success),
+            Some(Trouble::FailsAfterEffect) => Some(Told::Failure),
+            Some(Trouble::Proxied { has_worked: true }) => Some(Told::Doubt),
+            Some(Trouble::Vanishes { has_worked: true }) => Some(Told::Nothing),
+            Some(_without_effect) => None,
+        };
+        if let Some(told) = effect {
+            self.take_effect(attempt.run, told)?;
+        }
         match attempt.trouble {
+            Some(Trouble::Proxied { .. }) if self.state().has(Feature::Doubts) => {
+                self.complete(attempt, "doubtful exit=504")
+            }
+            Some(Trouble::Proxied { .. }) => self.complete(attempt, "failed exit=504"),
+            Some(Trouble::Stalls { succeeds }) => {
+                self.apply(&format!("lose #{} t{}", attempt.run, attempt.token));
+                self.executors.lost.insert(attempt.run, (attempt.token, succeeds));
+                self.stall(attempt.run, attempt.token, succeeds);
+            }
             None | Some(Trouble::Slow) => self.complete(attempt, "succeeded"),
-            Some(Trouble::Fails) => self.complete(attempt, "failed exit=1"),
+            Some(Trouble::Fails | Trouble::FailsAfterEffect) => self.complete(attempt, "failed exit=1"),
             Some(Trouble::TimesOut | Trouble::Hangs) => self.complete(attempt, "timed-out"),
             Some(Trouble::HandsBack | Trouble::NoExecutor) => self.complete(attempt, "not-started"),
             Some(Trouble::Vanishes { has_worked }) => {
@@ -120,6 +145,7 @@ impl Life {
                 self.witness.lose(attempt.run, self.state().unknown().contains(&attempt.run));
             }
         }
+        Ok(())
     }
 
     fn complete(&mut self, attempt: &Attempt, result: &str) {

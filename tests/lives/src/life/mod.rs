@@ -4,6 +4,7 @@ mod channel;
 mod executors;
 mod leader;
 mod operator;
+mod ordinary;
 mod people;
 mod repairs;
 mod service;
@@ -50,6 +51,8 @@ fn world_for(level: u32) -> World {
 struct Life {
     world: World,
     witness: Witness,
+    /// Present if the jobs are ordinary ones. The other witness then judges nothing.
+    ordinary: Option<ordinary::Ordinary>,
     executors: executors::Executors,
     service: service::Service,
     /// The channel that watches the night.
@@ -193,6 +196,10 @@ impl Life {
         let Some(outcome) = self.apply(line) else { return Ok(false) };
         let made: Vec<_> = self.state().runs_from(first_new).map(|run| self.offer(run)).collect();
         self.witness.hear(self.now, &action, named.as_ref(), &made);
+        if self.ordinary.is_some() {
+            self.hear_ordinary(&action, named.as_ref(), &made);
+            return Ok(true);
+        }
         // A roster that waits for chores changes nothing, and gives no rejection.
         if let Action::ChangeRoster(change) = &action
             && !matches!(outcome, Outcome::Amended(0))

@@ -25,14 +25,22 @@ impl Life {
     pub(super) fn morning(&mut self, number: usize) -> Checked {
         self.heal()?;
         let dawn = self.now;
-        if !number.is_multiple_of(3) && self.state().has(Feature::Repairs) {
+        if self.ordinary.is_some() {
+            self.check_plan()?;
+        } else if !number.is_multiple_of(3) && self.state().has(Feature::Repairs) {
             self.repair_at_once(dawn, number % 3 == 1)?;
         }
         for _ in 0..ROUNDS_MAX {
             self.pass(ROUND_FOR)?;
             let attention = self.attention();
-            if attention.all_clear && self.is_calm(dawn) {
-                return self.witness.close(dawn);
+            // Stale work can wait under `latest`, and the report prints its steps all the same.
+            let has_steps = self.state().has(Feature::StaleByPeriod)
+                && attention.concerns.iter().any(|it| it.cause() == pb::concern::Cause::StaleRuns);
+            if attention.all_clear && !has_steps && self.is_calm(dawn) {
+                return match &self.ordinary {
+                    Some(ordinary) => ordinary.effects.close(dawn),
+                    None => self.witness.close(dawn),
+                };
             }
             for concern in attention.concerns.iter().chain(&attention.past_concerns) {
                 self.follow(&concern.steps)?;
@@ -218,6 +226,10 @@ impl Life {
             }
             ["run", "resolve", ..] => format!("resolve #{} {} reason=printed", run()?, self.verdict(run()?)),
             ["schedule", verb @ ("resume" | "trigger"), name, ..] => format!("{verb} {name}{options}"),
+            // The operator has checked the work, as the step says, and answers the question of the plan.
+            ["repair", name, ..] if step.text.contains("asks before") => {
+                format!("repair {name}{options} possibly-done=yes")
+            }
             ["repair", name, ..] => format!("repair {name}{options}"),
             // The operator checks blurred time by hand.
             ["backfill", "create", name, ..] if step.text.contains("cannot tell") => {
@@ -225,7 +237,7 @@ impl Life {
             }
             ["backfill", "create", name, ..] => format!("backfill {name}{options}"),
 
-            ["schedule", "dismiss", name, ..] if self.cannot_run(name) => {
+            ["schedule", "dismiss", name, ..] if step.text.starts_with("Then ") || self.cannot_run(name) => {
                 format!("dismiss {name}{options}")
             }
             _ => return None,

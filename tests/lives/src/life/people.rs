@@ -14,7 +14,15 @@ const OF_TIMING: [&str; 5] = ["every", "delay", "end", "freeze", "spread"];
 impl Life {
     pub(super) fn act(&mut self, act: &Act) -> Checked {
         match act.verb {
-            Verb::Create => self.declare("create", act.schedule, act.options.clone())?,
+            Verb::Ordinary => self.ordinary = Some(Default::default()),
+            Verb::TakeBack => self.take_back(act)?,
+            Verb::Create => {
+                let mut file = act.options.clone();
+                if self.ordinary.is_some() {
+                    file.extend(self.author(act.schedule, &act.options));
+                }
+                self.declare("create", act.schedule, file)?
+            }
             Verb::Edit => self.edit(act.schedule, &act.options)?,
             Verb::Release(release) => self.release(release, act)?,
             Verb::Resolve => self.settle_one(act.pick)?,
@@ -163,7 +171,7 @@ impl Life {
     /// Settles an UNKNOWN run: its executor comes back, or a person finds out the truth.
     fn settle_one(&mut self, number: usize) -> Checked {
         let Some(run) = pick(self.state().unknown().iter(), number / 2) else { return Ok(()) };
-        if number.is_multiple_of(2) {
+        if number.is_multiple_of(2) || self.is_stalled(run) {
             return self.say(&format!("resolve #{run} {} reason=seen", self.verdict(run))).map(drop);
         }
         let (token, has_worked) = self.executors.lost[&run];
@@ -172,8 +180,11 @@ impl Life {
         Ok(())
     }
 
-    /// The true verdict on an UNKNOWN run.
+    /// The verdict on an UNKNOWN run. It is true, unless its attempt is still under way.
     pub(super) fn verdict(&self, run: RunId) -> &'static str {
+        if let Some(verdict) = self.verdict_by_looking(run) {
+            return verdict;
+        }
         match self.executors.lost[&run] {
             (_, true) => "succeeded",
             (token, false) if token.0.is_multiple_of(2) => "failed",
@@ -188,7 +199,7 @@ impl Life {
     }
 
     /// One of the newest fitting runs of the subject of an act.
-    fn pick_run(&self, act: &Act, fits: impl Fn(&Run) -> bool) -> Option<RunId> {
+    pub(super) fn pick_run(&self, act: &Act, fits: impl Fn(&Run) -> bool) -> Option<RunId> {
         let runs: Vec<_> = self.state().rows(self.subject(act)?.id).filter(|run| fits(run)).collect();
         pick(runs.iter().rev().take(4), act.pick).map(|run| run.id)
     }

@@ -6,6 +6,7 @@
 //! - Checks COVER-3: no second is worked on twice, unless a person or a policy has asked for that.
 //! - Checks EXCUSE-1: in the end each second is done, or a person has excused it.
 
+pub(crate) mod effects;
 mod links;
 mod repairs;
 mod service;
@@ -115,6 +116,8 @@ struct Book {
 
 #[derive(Clone, Copy, Default)]
 struct Second {
+    /// A rerun has failed since it was done.
+    is_broken: bool,
     /// The instant that has made its work due.
     due_at: Option<u64>,
     /// The event of that instant.
@@ -276,10 +279,13 @@ impl Witness {
                 second.done = Some((*begun, event));
                 second.first_done.get_or_insert(event);
                 second.done_for = done_for;
+                second.is_broken = false;
+            } else if second.done.is_some() && offer.run.rare.keys.is_some() {
+                // A second try that fails may have destroyed the former result.
+                second.is_broken |= !attempt.is_lost;
             } else if (offer.run.is_remedy() && !attempt.is_lost)
                 || second.done.is_none_or(|(_, ended)| ended < *begun)
             {
-                // A second try that fails may have destroyed the former result.
                 second.done = None;
                 second.failed = Some(event);
                 second.is_waived |= is_waived;
@@ -305,7 +311,9 @@ impl Witness {
         let book = self.books.entry(attempt.offer.name.clone()).or_default();
         book.within(seconds_of(attempt.offer.run.window())).iter_mut().for_each(|second| {
             second.was_lost = true;
-            second.done.take_if(|(_, ended)| *ended < attempt.begun || attempt.offer.run.is_remedy());
+            if attempt.offer.run.rare.keys.is_none() {
+                second.done.take_if(|(_, ended)| *ended < attempt.begun || attempt.offer.run.is_remedy());
+            }
         });
         let policy = attempt.offer.definition.policies.unknown_outcome;
         if !is_in_doubt && matches!(policy, UnknownOutcomePolicy::Fail | UnknownOutcomePolicy::Retry) {
@@ -316,6 +324,13 @@ impl Witness {
     /// Judges the night, once the report is clean.
     pub(crate) fn close(&self, dawn: u64) -> Checked {
         for (name, book) in &self.books {
+            let is_left = |at: &u64| book.at(*at).is_broken && !book.at(*at).is_waived;
+            if let Some(at) = (0..=dawn).filter(|_| book.since.is_some()).find(is_left) {
+                return breach(
+                    "STALE-1: a rerun that broke off is dropped",
+                    format!("second {at} of {name}"),
+                );
+            }
             if let Some(at) = self.first_gap(name, 0..dawn + 1) {
                 let kind = if book.at(at).failed.is_some() {
                     "EXCUSE-1: failed work is dropped"

@@ -71,6 +71,7 @@ impl Witness {
         for second in seconds_of(run.window()).map(|at| book.at(at)) {
             match second.done {
                 _ if second.is_skipped => return breach("REPAIR-1: excused work runs", details),
+                Some(_) if second.is_broken || second.was_lost => {}
                 Some((begun, _)) if newest_input < Some(begun) && book.linked < begun && !follows_rerun => {
                     return breach("REPAIR-1: fresh work runs again", details);
                 }
@@ -87,6 +88,8 @@ impl Witness {
         if book.repaired_until == Some(run.window_start_at)
             && !book.at(seconds.start).may_refresh
             && self.shares_runs(name)
+            // DOUBT-2
+            && !(book.at(seconds.start).was_lost || book.at(seconds.start - 1).was_lost)
         {
             return breach("REPAIR-4: adjoining periods get several runs", details);
         }

@@ -195,7 +195,7 @@ impl Witness {
     }
 
     /// Reports whether the cancel of a begun run excuses it. In a chain or under `--owes each` it is a failure.
-    pub(super) fn cancel_excuses(&self, name: &str) -> bool {
+    pub(crate) fn cancel_excuses(&self, name: &str) -> bool {
         let name = declared_name(name);
         let mut links = self.schedules.values().flat_map(|other| other.definition.links());
         let is_alone = |own: &Declared| !own.owes_each() && own.definition.chain.is_none();

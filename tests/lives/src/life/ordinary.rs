@@ -1,0 +1,230 @@
+//! Lives of ordinary jobs: schedules have default settings, results lie, and people take steps back.
+//!
+//! The witness of [effects](crate::witness::effects) judges them, in the place of the witness of ideal jobs.
+//!
+//! - Checks REPAIR-5: a plan takes or names each owed period of the schedules that it is about.
+
+use belfry_core::Feature;
+use belfry_core::coverage::Window;
+use belfry_core::repair::{Mode, Plan, Planner, Request};
+use belfry_core::run::Resolution;
+use belfry_core::{Action, FencingToken, Run, RunId};
+use belfry_diagnosis::names;
+
+use super::Life;
+use crate::draw::{Act, Options};
+use crate::witness::effects::{Authored, Effects, Job, Told};
+use crate::witness::{Checked, Offer, breach, second};
+
+/// Seconds after its loss at which a stalled attempt ends.
+const STALLED_FOR: u64 = 14;
+
+/// The policies that the API gives a schedule under `--owes each`, as options of a script.
+const OF_EACH: [(&str, &str); 2] = [("overlap", "buffer-all"), ("misfire", "fire-all")];
+
+#[derive(Default)]
+pub(super) struct Ordinary {
+    pub(super) effects: Effects,
+    /// The attempts whose executors are silent, and will come back.
+    stalled: Vec<Stalled>,
+}
+
+struct Stalled {
+    offer: Offer,
+    key: String,
+    token: FencingToken,
+    succeeds: bool,
+    ends_at: u64,
+}
+
+impl Life {
+    /// Tells the witness of the job behind a new schedule, and gives the options that the API would add.
+    pub(super) fn author(&mut self, name: &str, file: &Options) -> Options {
+        let owes_each = file.contains_key("owes-each");
+        let job = match file.get("job").map(String::as_str) {
+            // The manual tells the author of such a job to say `--owes each`.
+            Some("period") if owes_each => Job::Period,
+            Some("current") if !owes_each => Job::Current,
+            _other => Job::Window,
+        };
+        let has_key = owes_each && file.contains_key("keyed");
+        let upstream = file.get("after").cloned();
+        if let Some(ordinary) = &mut self.ordinary {
+            ordinary.effects.create(name, Authored { job, owes_each, has_key, upstream });
+        }
+        let mut added = Options::new();
+        if owes_each && self.state().has(Feature::OwnRuns) {
+            added.extend(OF_EACH.map(|(option, value)| (option, value.to_owned())));
+        }
+        added
+    }
+
+    /// Notes the instant of a timing for its schedule or item, and for all that follow it.
+    pub(super) fn note_instant(&mut self, at: u64) {
+        let has_it = |it: &&belfry_core::Schedule| {
+            !it.is_group() && second(it.watermark) == at && second(it.created_at) < at
+        };
+        let all = self.schedules().filter(has_it).map(|it| {
+            let is_paused = it.pause.as_ref().is_some_and(|pause| pause.covers(it.watermark));
+            (it.key.name.clone(), is_paused)
+        });
+        let all: Vec<_> = all.collect();
+        if let Some(ordinary) = &mut self.ordinary {
+            all.into_iter().for_each(|(name, is_paused)| ordinary.effects.instant(&name, at, is_paused));
+        }
+    }
+
+    /// Lets the attempt of a run have its effect.
+    pub(super) fn take_effect(&mut self, id: RunId, told: Told) -> Checked {
+        let Some(run) = self.state().run(id).filter(|_| self.ordinary.is_some()) else { return Ok(()) };
+        let (offer, key) = (self.offer(run), self.key_of(run));
+        self.effects().act(&offer, &key, told)
+    }
+
+    /// The key that the manual tells a job to guard its effect with.
+    fn key_of(&self, run: &Run) -> String {
+        names::period_key(self.schedule(run.schedule), run)
+    }
+
+    /// Lets an attempt go on although the cluster has lost its executor.
+    pub(super) fn stall(&mut self, id: RunId, token: FencingToken, succeeds: bool) {
+        let run = self.state().run(id).expect("it has just been lost");
+        let stalled = Stalled {
+            offer: self.offer(run),
+            key: self.key_of(run),
+            token,
+            succeeds,
+            ends_at: self.now + STALLED_FOR,
+        };
+        self.ordinary.iter_mut().for_each(|it| it.stalled.retain(|it| it.offer.run.id != id));
+        self.ordinary.as_mut().expect("only ordinary jobs stall").stalled.push(stalled);
+    }
+
+    /// Ends the stalled attempts whose time is up. Their executors report the truth, whatever a person has said meanwhile.
+    pub(super) fn end_stalled(&mut self) -> Checked {
+        let now = self.now;
+        let Some(ordinary) = &mut self.ordinary else { return Ok(()) };
+        for stalled in ordinary.stalled.extract_if(.., |it| it.ends_at <= now).collect::<Vec<_>>() {
+            let Stalled { offer, key, token, succeeds, .. } = stalled;
+            let id = offer.run.id;
+            if succeeds {
+                self.effects().act(&offer, &key, Told::Nothing)?;
+            }
+            self.apply(&format!("complete #{id} t{token} {}", if succeeds { "succeeded" } else { "failed" }));
+            if self.effects().is_doubled(id) && !self.reports_doubled_work() {
+                return breach("EFFECT-3: work is doubled unsaid", format!("#{id} of {}", offer.name));
+            }
+        }
+        Ok(())
+    }
+
+    fn reports_doubled_work(&self) -> bool {
+        self.attention().concerns.iter().any(|concern| concern.text.contains("twice") && !concern.can_wait)
+    }
+
+    pub(super) fn is_stalled(&self, run: RunId) -> bool {
+        self.ordinary.iter().flat_map(|it| &it.stalled).any(|it| it.offer.run.id == run)
+    }
+
+    /// The verdict of a person who looks at the effects. It is wrong if a stalled attempt has yet to end.
+    pub(super) fn verdict_by_looking(&self, run: RunId) -> Option<&'static str> {
+        let ordinary = self.ordinary.as_ref()?;
+        let stalled = ordinary.stalled.iter().find(|it| it.offer.run.id == run)?;
+        // A half-written file looks like a result.
+        Some(if stalled.succeeds || ordinary.effects.has_effect(run) { "did-not-run" } else { "succeeded" })
+    }
+
+    /// Repeats a run by mistake, and cancels the repeat as soon as it has begun.
+    pub(super) fn take_back(&mut self, act: &Act) -> Checked {
+        let Some(run) = self.pick_run(act, |run| run.state.ending().is_some()) else { return Ok(()) };
+        let repeat = self.next_run();
+        if self.say(&format!("repeat #{run} reason=mistake"))? {
+            self.work()?;
+            self.say(&format!("cancel #{repeat} reason=mistake"))?;
+            self.work()?;
+        }
+        Ok(())
+    }
+
+    /// Tells the witness of effects what a person has excused or asked for.
+    pub(super) fn hear_ordinary(&mut self, action: &Action, named: Option<&Offer>, made: &[Offer]) {
+        let is_advised = self.witness.is_advised;
+        match (action, named) {
+            (Action::CancelRun { .. }, Some(Offer { name, run, .. })) if !run.is_remedy() && !is_advised => {
+                let is_excused = self
+                    .state()
+                    .periods(run.schedule)
+                    .state_at(run.nominal_at)
+                    .is_some_and(|it| it.is_excused());
+                if run.attempt.0 == 0 || is_excused || self.witness.cancel_excuses(name) {
+                    self.effects().excuse(name, run.window());
+                }
+            }
+            (Action::RepeatRun { unless_served: false, .. }, _) => {
+                for Offer { name, run, .. } in made {
+                    self.effects().force(run.id);
+                    self.effects().permit_double(name, run.window());
+                }
+            }
+            (Action::DismissDebt { key, within, .. }, _) => {
+                let names: Vec<_> = self
+                    .schedules()
+                    .filter(|it| it.key.is_within(key))
+                    .map(|it| it.key.name.clone())
+                    .collect();
+                let within = within.within(Window::new(Window::ALL.start, self.clock()));
+                names.iter().for_each(|name| self.effects().excuse(name, within));
+            }
+            (Action::ResolveRun { resolution, .. }, Some(Offer { name, run, .. }))
+                if *resolution != Resolution::Succeeded =>
+            {
+                self.effects().permit_double(name, run.window());
+            }
+            (Action::Repair { plan, .. }, _) => self.hear_plan(plan),
+            _other => {}
+        }
+    }
+
+    fn hear_plan(&mut self, plan: &Plan) {
+        for target in &plan.targets {
+            if plan.request.takes_doubtful {
+                let name = self.schedule(target.schedule).key.name.clone();
+                target.windows.owed.iter().for_each(|window| self.effects().permit_double(&name, *window));
+            }
+            let name = self.schedule(target.schedule).key.name.clone();
+            if plan.request.mode == Mode::Stale {
+                target.windows.stale.iter().for_each(|window| self.effects().permit_redo(&name, *window));
+            }
+        }
+        // A person who says that a run has not done its work takes the risk, unless its executor is heard again.
+        for (run, _) in plan.request.verdicts.iter().filter(|(_, verdict)| **verdict != Resolution::Succeeded)
+        {
+            if let Some(offer) = self.state().run(*run).map(|run| self.offer(run)) {
+                self.effects().permit_double(&offer.name, offer.run.window());
+            }
+        }
+    }
+
+    /// Checks REPAIR-5 for a repair of the namespace without a range, as an alert prints it.
+    pub(super) fn check_plan(&self) -> Checked {
+        let state = self.state();
+        let mut planner = Planner::new(Request::default());
+        self.schedules().filter(|it| state.may_need_repair(it)).for_each(|it| planner.select(state, it));
+        while let Some((_, entry)) = planner.step(state, &mut 0) {
+            let owed = state.periods(entry.target.schedule).parts(Window::ALL, |kind| kind.is_owed());
+            let is_taken =
+                |window: &Window| entry.target.windows.owed.iter().any(|it| it.within(*window) == *window);
+            if entry.hindrances.is_empty() && !owed.iter().all(is_taken) {
+                return breach(
+                    "REPAIR-5: a plan leaves owed periods out unsaid",
+                    &self.schedule(entry.target.schedule).key.name,
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn effects(&mut self) -> &mut Effects {
+        &mut self.ordinary.as_mut().expect("the life has ordinary jobs").effects
+    }
+}

@@ -1,0 +1,248 @@
+//! The witness of ordinary jobs. It counts their effects for each period, whatever they report.
+//!
+//! A period is named by the second of its instant. All schedules of such a life have one instant every [`PERIOD`].
+//!
+//! - EFFECT-1: under `--owes each`, each period has its effect, or the report is not clean, or a person has excused it.
+//! - EFFECT-2: a job that guards its effect with the period key has it twice only if a person asks to redo done work.
+//! - EFFECT-3: no job has an effect twice, unless Belfry said before that it might, or says afterwards that it did.
+//! - EFFECT-4: a job that reads the clock starts once after an outage, and for no past period unless a person asks.
+//! - EFFECT-5: after the printed steps, each period has reached each window job of a chain, after its input.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use belfry_core::RunId;
+use belfry_core::coverage::Window;
+
+use super::{Checked, Offer, breach, declared_name, is_within, second};
+
+/// Seconds between two instants.
+pub(crate) const PERIOD: u64 = 10;
+
+/// The way in which a job finds its work.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) enum Job {
+    /// It reads the clock, as a backup does.
+    Current,
+    /// It reads the nominal time, as the payout of a month does.
+    Period,
+    /// It reads both ends of its window.
+    Window,
+}
+
+/// A schedule as its author knows it.
+pub(crate) struct Authored {
+    pub(crate) job: Job,
+    pub(crate) owes_each: bool,
+    /// The job skips its effect if it has had it under the same key.
+    pub(crate) has_key: bool,
+    pub(crate) upstream: Option<String>,
+}
+
+/// The result that the cluster has heard for an attempt with an effect.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) enum Told {
+    Success,
+    Failure,
+    /// A proxy has answered in its place.
+    Doubt,
+    /// Its executor is lost.
+    Nothing,
+}
+
+#[derive(Default)]
+pub(crate) struct Effects {
+    schedules: BTreeMap<String, Authored>,
+    /// The periods of each schedule and item.
+    periods: BTreeMap<(String, u64), Period>,
+    /// The keys under which each schedule and item has had an effect.
+    keys: BTreeSet<(String, String)>,
+    /// The runs that a person has asked for by name, done or not.
+    forced: BTreeSet<RunId>,
+    /// Number of effects so far. It orders them.
+    count: u32,
+}
+
+#[derive(Default)]
+struct Period {
+    effects: Vec<Effect>,
+    /// The place of the last attempt that had its effect, or found by its key that it was done.
+    last_order: u32,
+    is_due: bool,
+    is_excused: bool,
+    /// A person has agreed to run it again although it is done.
+    may_redo: bool,
+    /// A person has agreed to run it although it may be done.
+    may_double: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Effect {
+    run: RunId,
+    told: Told,
+    order: u32,
+}
+
+impl Effects {
+    pub(crate) fn create(&mut self, name: &str, authored: Authored) {
+        self.schedules.insert(name.to_owned(), authored);
+    }
+
+    /// Notes that the work of a period is due, unless a person has paused its schedule or item.
+    pub(crate) fn instant(&mut self, name: &str, at: u64, is_paused: bool) {
+        let period = self.period(name, at);
+        period.is_due = true;
+        period.is_excused |= is_paused;
+    }
+
+    pub(crate) fn excuse(&mut self, name: &str, window: Window) {
+        instants_in(window).for_each(|at| self.period(name, at).is_excused = true);
+    }
+
+    pub(crate) fn force(&mut self, run: RunId) {
+        self.forced.insert(run);
+    }
+
+    pub(crate) fn permit_redo(&mut self, name: &str, window: Window) {
+        instants_in(window).for_each(|at| self.period(name, at).may_redo = true);
+    }
+
+    pub(crate) fn permit_double(&mut self, name: &str, window: Window) {
+        instants_in(window).for_each(|at| self.period(name, at).may_double = true);
+    }
+
+    /// Judges the begin of an attempt.
+    pub(crate) fn begin(&self, now: u64, Offer { name, run, .. }: &Offer) -> Checked {
+        let own = &self.schedules[declared_name(name)];
+        let is_unasked = !run.is_remedy() && !run.window().is_empty() && run.attempt.0 == 0;
+        let has_newer =
+            self.periods.get(&(name.clone(), now / PERIOD * PERIOD)).is_some_and(|it| !it.is_excused)
+                && second(run.nominal_at) + PERIOD <= now;
+        // A row cannot merge over the instants of a pause.
+        let is_apart = self
+            .periods
+            .get(&(name.clone(), second(run.nominal_at) + PERIOD))
+            .is_some_and(|it| it.is_excused);
+        if own.job == Job::Current && own.upstream.is_none() && is_unasked && has_newer && !is_apart {
+            return breach(
+                "EFFECT-4: a job that reads the clock starts for a past period",
+                format!("#{} of {name}", run.id),
+            );
+        }
+        Ok(())
+    }
+
+    /// Lets an attempt have its effect. `key` is the one that the manual tells a job to guard its effect with.
+    pub(crate) fn act(&mut self, offer: &Offer, key: &str, told: Told) -> Checked {
+        let Offer { name, run, .. } = offer;
+        let own = &self.schedules[declared_name(name)];
+        let has_key = own.has_key;
+        let instants: Vec<_> = match own.job {
+            Job::Current => Vec::new(),
+            Job::Period => instants_in(run.window()).last().into_iter().collect(),
+            Job::Window => instants_in(run.window()).collect(),
+        };
+        self.count += 1;
+        for at in &instants {
+            self.period(name, *at).last_order = self.count;
+        }
+        if has_key && !self.keys.insert((name.clone(), key.to_owned())) {
+            return Ok(());
+        }
+        let (effect, is_forced) =
+            (Effect { run: run.id, told, order: self.count }, self.forced.contains(&run.id));
+        for at in instants {
+            let period = self.period(name, at);
+            let details = format!("#{} of {name} has period {at}", run.id);
+            let is_asked_for = is_forced || (period.may_redo && run.is_remedy());
+            for former in period.effects.iter().filter(|_| !is_asked_for) {
+                let is_retry = former.run == run.id;
+                match former.told {
+                    // The effect of a stalled attempt may come after that of a redo.
+                    _ if has_key && told != Told::Nothing => {
+                        return breach("EFFECT-2: a key does not guard the effect", details);
+                    }
+                    // The report must say so once the lost executor is back.
+                    _ if told == Told::Nothing && !run.is_remedy() => {}
+                    Told::Success if told != Told::Nothing => {
+                        return breach("EFFECT-3: done work runs again unasked", details);
+                    }
+                    Told::Doubt if !is_retry && !period.may_double => {
+                        return breach("EFFECT-3: work that may be done runs again unasked", details);
+                    }
+                    // A plan says that a failed run may have done a part of its work.
+                    Told::Success | Told::Doubt | Told::Failure | Told::Nothing => {}
+                }
+            }
+            period.effects.push(effect);
+        }
+        Ok(())
+    }
+
+    /// Reports whether an attempt of a run has had an effect, as a person finds by looking.
+    pub(crate) fn has_effect(&self, run: RunId) -> bool {
+        self.periods.values().any(|period| period.effects.iter().any(|effect| effect.run == run))
+    }
+
+    /// Reports whether a newer run that no person has forced has had an effect of this run, too.
+    pub(crate) fn is_doubled(&self, run: RunId) -> bool {
+        let has =
+            |period: &Period, fits: &dyn Fn(RunId) -> bool| period.effects.iter().any(|it| fits(it.run));
+        self.periods.values().any(|period| {
+            !period.may_redo
+                && has(period, &|it| it == run)
+                && has(period, &|it| it > run && !self.forced.contains(&it))
+        })
+    }
+
+    /// Judges the night, once the report is clean.
+    pub(crate) fn close(&self, dawn: u64) -> Checked {
+        for ((name, at), period) in self.periods.iter().filter(|((_, at), it)| it.is_due && *at <= dawn) {
+            let own = &self.schedules[declared_name(name)];
+            if own.job == Job::Current || self.is_excused(name, *at) {
+                continue;
+            }
+            if period.effects.is_empty() {
+                let kind = match own.owes_each {
+                    true => "EFFECT-1: a period has no effect behind a clean report",
+                    false => "EFFECT-5: a period never reaches a window job",
+                };
+                return breach(kind, format!("period {at} of {name}"));
+            }
+            for (upstream, input) in self.inputs(name, *at) {
+                if own.job == Job::Window
+                    && input.effects.first().is_some_and(|first| first.order > period.last_order)
+                {
+                    return breach(
+                        "EFFECT-5: a period has passed a link before its input",
+                        format!("period {at} of {name}, after {upstream}"),
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports whether a person has excused a period, or all of its input.
+    fn is_excused(&self, name: &str, at: u64) -> bool {
+        let mut inputs = self.inputs(name, at).peekable();
+        self.periods[&(name.to_owned(), at)].is_excused
+            || (inputs.peek().is_some() && inputs.all(|(upstream, _)| self.is_excused(upstream, at)))
+    }
+
+    /// The same period of the upstream schedule, or of each of its items.
+    fn inputs<'a>(&'a self, name: &str, at: u64) -> impl Iterator<Item = (&'a str, &'a Period)> + use<'a> {
+        let upstream = self.schedules[declared_name(name)].upstream.as_deref();
+        let all = self.periods.iter().filter(move |((other, other_at), period)| {
+            *other_at == at && period.is_due && upstream.is_some_and(|upstream| is_within(other, upstream))
+        });
+        all.map(|((name, _), period)| (name.as_str(), period))
+    }
+
+    fn period(&mut self, name: &str, at: u64) -> &mut Period {
+        self.periods.entry((name.to_owned(), at)).or_default()
+    }
+}
+
+fn instants_in(window: Window) -> impl Iterator<Item = u64> {
+    (second(window.start) / PERIOD + 1..=second(window.end) / PERIOD).map(|number| number * PERIOD)
+}
