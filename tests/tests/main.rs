@@ -15,6 +15,7 @@ mod faults;
 mod items;
 mod jobs;
 mod membership;
+mod ordinary_jobs;
 mod owner_commands;
 mod recovery;
 mod releases;
