@@ -157,7 +157,7 @@ class Client:
         start: datetime | None,
         end: datetime | None,
         mode: str,
-        verdicts: dict[str, str],
+        verdicts: Mapping[str, str],
         possibly_done: bool,
         dry_run: bool,
     ) -> Call: ...

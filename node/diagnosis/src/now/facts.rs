@@ -469,7 +469,7 @@ pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     let may_wait = !schedule.rare().retired.is_empty()
         || (definition.liveness.disabled && state.active_counts(schedule.id).0 > 0);
     if schedule.is_deleted() {
-        // Nobody can dismiss the mark of a one-off that has deleted itself, so it ends after a day.
+        // The mark of a one-off that has deleted itself cannot be dismissed, so it ends after a day.
         let succeeded_at = counters.last_success.get().map(|(_, at)| at);
         return schedule.has_marks() && succeeded_at.is_some_and(|at| last_day(now).has(at));
     }

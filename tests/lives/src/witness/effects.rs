@@ -229,7 +229,7 @@ impl Effects {
             || (inputs.peek().is_some() && inputs.all(|(upstream, _)| self.is_excused(upstream, at)))
     }
 
-    /// The same period of the upstream schedule, or of each of its items.
+    /// Finds that period in the upstream schedule, or in each of its items.
     fn inputs<'a>(&'a self, name: &str, at: u64) -> impl Iterator<Item = (&'a str, &'a Period)> + use<'a> {
         let upstream = self.schedules[declared_name(name)].upstream.as_deref();
         let all = self.periods.iter().filter(move |((other, other_at), period)| {
