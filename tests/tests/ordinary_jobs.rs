@@ -4,8 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
+use axum::http::{HeaderMap, StatusCode};
+use belfry_sdk::Schedule;
 use belfry_tests::cluster::{Cluster, Ended, Setup};
 use belfry_tests::commands::{PATIENCE, cli, lines, until};
 
@@ -237,4 +239,25 @@ async fn owes_each_needs_no_second_flag_and_a_resume_prints_the_way_back() {
     for line in ["report", "why old", "schedule describe old"] {
         until(&cluster, line, "--overlap buffer-all --misfire fire-all").await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reminder_that_a_proxy_has_answered_runs_with_again_and_keeps_its_key() {
+    let cluster = start().await;
+    let (heard, mut keys) = tokio::sync::mpsc::unbounded_channel();
+    let proxy = axum::Router::new().fallback(async move |headers: HeaderMap| {
+        heard.send(headers["idempotency-key"].clone()).unwrap();
+        StatusCode::GATEWAY_TIMEOUT
+    });
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/", listener.local_addr().unwrap());
+    tokio::spawn(async { axum::serve(listener, proxy).await });
+
+    let reminder = Schedule::at(SystemTime::now()).allow_past().named("order").http_post(url, &());
+    let client = cluster.client().unwrap();
+    client.ensure(reminder.clone()).await.unwrap();
+    wait_for_runs(&cluster, "order --state failed", 1).await;
+    client.ensure(reminder.again()).await.unwrap();
+    wait_for_runs(&cluster, "order --state failed", 2).await;
+    assert_eq!(keys.try_recv().unwrap(), keys.try_recv().unwrap());
 }

@@ -2,7 +2,7 @@
 
 use belfry_core::coverage::Window;
 use belfry_core::repair::Request;
-use belfry_core::{Action, Definition, ScheduleKey, UnixMillis};
+use belfry_core::{Action, Definition, Feature, ScheduleKey, UnixMillis};
 use belfry_diagnosis::reminder::Work;
 
 use super::Api;
@@ -38,11 +38,12 @@ impl Api {
         key: &ScheduleKey,
         at: UnixMillis,
     ) -> Result<(), ApiError> {
-        let request = Request { range: Some(Window::of_range(at, at.next())), ..Request::default() };
-        let plan = self
-            .0
-            .replica
-            .read(|state| state.plan_repair(&request, state.schedule_named(key).map(|it| it.id)));
+        let range = Some(Window::of_range(at, at.next()));
+        let plan = self.0.replica.read(|state| {
+            // `again` answers the question about work that may be done.
+            let request = Request { range, takes_doubtful: state.has(Feature::Doubts), ..Request::default() };
+            state.plan_repair(&request, state.schedule_named(key).map(|it| it.id))
+        });
         if plan.has_work() {
             let action = Action::Repair {
                 namespace: key.namespace.clone(),
