@@ -720,3 +720,32 @@ fn a_person_is_asked_before_work_is_redone_and_a_script_is_told() {
     assert!(script.code == Some(0) && script.stderr.starts_with(told), "{}", script.stderr);
     assert!(!script.stdout.contains("consequences"), "{}", script.stdout);
 }
+
+#[belfry_limit::test]
+fn a_resume_makes_up_for_the_instants_that_pass_during_its_question() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    dev.json(&["schedule", "create", "pay", "--every", "1s", "--owes", "each", "--command", "true"]);
+    dev.json(&["schedule", "pause", "pay", "--reason", "the bank is closed"]);
+    let skipped =
+        || dev.run(&["run", "list", "pay", "--state", "skipped", "-o", "name"]).stdout.lines().count();
+    while skipped() == 0 {}
+
+    let terminal = nix::pty::openpty(None, None).unwrap();
+    let side = || terminal.slave.try_clone().unwrap();
+    let mut resume = Command::new("setsid");
+    resume.args(["--ctty", "--wait", env!("CARGO_BIN_EXE_belfry"), "schedule", "resume", "pay"]);
+    resume.env_clear().env("BELFRY_ENDPOINT", &dev.endpoint).env("BELFRY_TIMEOUT", "60s");
+    let mut child = resume.stdin(side()).stdout(side()).stderr(side()).spawn().unwrap();
+    let mut screen = BufReader::new(std::fs::File::from(terminal.master));
+    screen.read_until(b'?', &mut Vec::new()).unwrap();
+    let asked_about = skipped();
+    while skipped() == asked_about {}
+    screen.get_mut().write_all(b"y\n").unwrap();
+
+    let lines: Vec<_> =
+        screen.by_ref().lines().map(Result::unwrap).take_while(|line| !line.contains("NEXT")).collect();
+    assert!(child.wait().unwrap().success());
+    let printed = lines.join(" ").split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(printed.contains(&format!("{} periods of its pause stay", skipped())), "{printed}");
+}

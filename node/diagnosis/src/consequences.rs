@@ -5,7 +5,7 @@ use belfry_core::Definition;
 use belfry_core::consequences::{Consequences, Fate, Work};
 use belfry_core::coverage::{self, Window};
 use belfry_core::repair::{Mode, Plan, Tally, Target};
-use belfry_core::{Action, Feature, Schedule, ScheduleKey, State};
+use belfry_core::{Action, Feature, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::consequence::Kind;
 
@@ -49,13 +49,17 @@ pub fn of_pause(state: &State, schedule: &Schedule) -> Option<String> {
     Some(note)
 }
 
-/// The note about the periods that a resume leaves excused under `--owes each`, with the command that makes up for them.
-pub fn of_resume(before: &State, after: &State, key: &ScheduleKey) -> Option<String> {
-    let schedule = after.schedule_named(key).filter(|it| owes_each(it))?;
-    let skipped =
-        after.items_under(schedule).chain([schedule]).filter(|it| it.pause.is_none() && !it.is_group());
-    let skipped = skipped.filter_map(|it| Some((it.id, before.schedule(it.id)?.pause.as_ref()?.paused_at)));
-    let spans = skipped.flat_map(|(id, since)| {
+/// The starts of the pauses of a schedule that owes each period, or of its items.
+pub fn pauses_of(state: &State, key: &ScheduleKey) -> Vec<(ScheduleId, UnixMillis)> {
+    let schedule = state.schedule_named(key).filter(|it| owes_each(it));
+    let all = schedule.into_iter().flat_map(|it| state.items_under(it).chain([it]));
+    all.filter(|it| !it.is_group()).filter_map(|it| Some((it.id, it.pause.as_ref()?.paused_at))).collect()
+}
+
+/// The note about the periods that stay excused once some of [`pauses_of`] have ended, with the command that makes up for them.
+pub fn of_resume(pauses: &[(ScheduleId, UnixMillis)], after: &State, key: &ScheduleKey) -> Option<String> {
+    let ended = pauses.iter().filter(|(id, _)| after.schedule(*id).is_some_and(|it| it.pause.is_none()));
+    let spans = ended.flat_map(|&(id, since)| {
         let periods = after.periods_alone(id);
         let spans = periods.ending_in(Window::new(since, Window::ALL.end));
         spans.filter(|span| span.kind == coverage::Kind::Paused).collect::<Vec<_>>()

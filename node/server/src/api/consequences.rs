@@ -10,7 +10,7 @@ use belfry_core::backfill::Backfill;
 use belfry_core::command::RequestKey;
 use belfry_core::consequences::{Consequences, Excerpt, Forecast, Timetable};
 use belfry_core::{Action, Run, State, UnixMillis};
-use belfry_diagnosis::consequences::{of_pause, of_repair, of_resume, of_trigger, told};
+use belfry_diagnosis::consequences::{of_pause, of_repair, of_trigger, told};
 use belfry_proto::v1 as pb;
 use belfry_timing::Budget;
 use tokio::time::Instant;
@@ -81,12 +81,6 @@ impl Api {
         if let Action::PauseSchedule { key, .. } = action {
             let state = &forecast.state;
             consequences.notes.extend(state.schedule_named(key).and_then(|paused| of_pause(state, paused)));
-        }
-        if let Action::ResumeSchedule { key, .. } = action
-            && let Some(note) = self.0.replica.read(|state| of_resume(state, &forecast.state, key))
-        {
-            consequences.notes.push(note);
-            consequences.needs_confirmation = true;
         }
         if let Action::Repair { plan, .. } = action
             && let Some(note) =

@@ -10,6 +10,7 @@ use belfry_core::schedule::Pause;
 use belfry_core::{
     Action, Feature, Outcome, Rejection, Run, RunId, Schedule, ScheduleKey, State, UnixMillis,
 };
+use belfry_diagnosis::consequences::{of_resume, pauses_of};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_schedule::defaults::FIRE_ALL;
@@ -295,17 +296,25 @@ impl Api {
         request_key: Option<RequestKey>,
         action: Action,
     ) -> Result<pb::Schedule, ApiError> {
-        let Foreseen { checked, consequences } =
+        let Foreseen { checked, mut consequences } =
             self.look_ahead(permit, flags, request_key.as_ref(), &action).await?;
-        let schedule = if let Some(checked) = checked {
+        let pauses = consequences.is_some().then(|| self.0.replica.read(|state| pauses_of(state, key)));
+        let excused = |after: &State| of_resume(pauses.as_ref()?, after, key);
+        let (schedule, note) = if let Some(checked) = checked {
+            let note = excused(&checked.state);
             let Outcome::Schedule(changed) = checked.outcome else { return Err(ApiError::WrongOutcome) };
             let mut view = self.view(key)?;
             view.schedule.pause = changed.pause;
-            encode::schedule(&view, self.0.clock.now(), NEXT_TIMES)
+            (encode::schedule(&view, self.0.clock.now(), NEXT_TIMES), note)
         } else {
             let outcome = self.propose_patiently(permit, request_key, || action.clone()).await?;
-            self.encode_outcome(outcome, NEXT_TIMES)?
+            // An instant can be skipped between the forecast and the resume.
+            (self.encode_outcome(outcome, NEXT_TIMES)?, self.0.replica.read(excused))
         };
+        if let (Some(consequences), Some(note)) = (&mut consequences, note) {
+            consequences.notes.push(note);
+            consequences.needs_confirmation = true;
+        }
         Ok(with_consequences(schedule, consequences))
     }
 }

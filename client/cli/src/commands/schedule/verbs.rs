@@ -276,13 +276,16 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
         let stays = !holds_of(&before).iter().all(|hold| is_lifted(&hold));
         // A selection goes on past the schedules that stay held.
         let missed = if stays && matched.is_selection { MissedArg::Skip } else { args.missed };
+        // A pause goes on during the question, so the command that makes up for it must come with the resume itself.
+        let drops_periods = matches!(missed, MissedArg::Skip)
+            && before.liveness.as_ref().is_some_and(|it| it.owes() == pb::Owes::Each);
         let request = pb::ResumeScheduleRequest {
             name: name.to_owned(),
             actor: args.actor.name(),
             etag: args.etag.clone(),
             request_id: args.request.id(),
             validate_only: flags.validate_only,
-            explain: flags.explain,
+            explain: flags.explain || drops_periods,
             missed: pb::resume_schedule_request::Missed::from(missed).into(),
             reason: reason.clone().unwrap_or_default(),
         };
