@@ -87,7 +87,7 @@ def test_a_repair_does_failed_work_again_and_done_work_not(payment: Payment, url
     payment.start_executor()
     until(lambda: payment.belfry("run", "list", "pay", "--state=unknown")["runs"])
     lost = payment.belfry("run", "list", "pay", "--state=unknown")["runs"][0]["name"]
-    payment.belfry("run", "resolve", lost, "--failed", "--reason=a wrong verdict", "--yes")
+    payment.belfry("run", "resolve", lost, "--failed", "--reason=a wrong verdict")
     payment.belfry("repair", "pay", "--reason=test", "--yes", "--wait")
     assert payment.witness() == "began began paid"
 
