@@ -26,6 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use doubts::{DOUBTS_MAX, Doubt};
 pub use periods::{Debts, Owed, Periods};
 pub use stale::STALE_MAX;
+pub(crate) use stale::cut_out;
 pub use stretch::{Kind, Stretch, Window};
 
 use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};

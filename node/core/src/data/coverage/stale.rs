@@ -37,7 +37,7 @@ impl Coverage {
 }
 
 /// Takes some time out of windows that are in order.
-pub(super) fn cut_out(windows: &mut Vec<Window>, time: Window) {
+pub(crate) fn cut_out(windows: &mut Vec<Window>, time: Window) {
     let from = windows.partition_point(|window| window.end <= time.start);
     let until = windows.partition_point(|window| window.start < time.end);
     if from < until && !time.is_empty() {

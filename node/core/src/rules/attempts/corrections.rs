@@ -4,10 +4,11 @@
 //! the stalled executor reports its success.
 //!
 //! - VERDICT-1: such a result replaces the verdict. A success stops the reruns that have not begun, and marks the work as
-//!   doubled if one has. A failure leaves the period owed and in doubt, because the person has seen some work.
+//!   doubled if one has. A failure leaves the period owed and in doubt, because the person has seen some work. Time that
+//!   another run has done stays done.
 
 use crate::data::command::{Completion, CompletionResult};
-use crate::data::coverage::Kind;
+use crate::data::coverage::{Kind, cut_out};
 use crate::data::feature::Feature;
 use crate::data::ids::RunId;
 use crate::data::run::{AttemptResult, Ending, Run, RunEvent, RunState};
@@ -30,12 +31,14 @@ impl Step<'_> {
         let has_succeeded = completion.result == AttemptResult::Succeeded;
         if has_succeeded {
             self.stop_reruns(id);
-        } else if !run.redoes_work()
-            && self.state.reruns_of(run).all(|it| it.state.ending() != Some(Ending::Succeeded))
-        {
+        } else if !run.redoes_work() {
+            let mut undone = vec![window];
+            let done = self.state.sharing_work(run).filter(|it| it.state.ending() == Some(Ending::Succeeded));
+            done.for_each(|it| cut_out(&mut undone, it.window()));
             // A deleted schedule has no remedy any more.
             let is_deleted = self.state.slots[&schedule].schedule.is_deleted();
-            self.book(schedule, window, if is_deleted { Kind::Dismissed } else { Kind::Failed });
+            let kind = if is_deleted { Kind::Dismissed } else { Kind::Failed };
+            undone.into_iter().for_each(|part| self.book(schedule, part, kind));
         }
         self.state.annotate(id, |run| run.rare.change(|rare| rare.resolution = None));
         self.transition_at(id, &RunEvent::Reopen(completion.token), at).expect("the row has this lease");
@@ -96,9 +99,14 @@ impl State {
 
     /// The newer runs for some of the work of a run.
     fn reruns_of<'a>(&'a self, run: &'a Run) -> impl Iterator<Item = &'a Run> {
+        self.sharing_work(run).filter(|it| it.id > run.id)
+    }
+
+    /// The other runs for some of the work of a run.
+    fn sharing_work<'a>(&'a self, run: &'a Run) -> impl Iterator<Item = &'a Run> {
         let rows = self.rows_from(run.schedule, run.window_start_at).take(LOOKED_AT_MAX);
         rows.filter(|it| {
-            it.id > run.id
+            it.id != run.id
                 && it.window().shares_work(run.window())
                 && it.has_own_values() == run.has_own_values()
         })

@@ -121,7 +121,8 @@ impl State {
 
     /// The marks that some work leaves on a schedule, the rest of the work if there are too many rows, and the number of rows read.
     fn overtaken_by(&self, id: ScheduleId, work: LateWork) -> (Coverage, Option<LateWork>, usize) {
-        let is_beyond = |run: &Run| has_served(run) && !work.is_needed_by(run);
+        // A redo may lie within the window of a later row.
+        let is_beyond = |run: &Run| has_served(run) && !work.is_needed_by(run) && !run.redoes_work();
         let from = work.first_at.max(self.stale_from(id));
         let mut all = self.rows_from(id, from).take_while(|run| !is_beyond(run));
         let mut rows: Vec<_> = all.by_ref().take(READ_MAX).collect();
