@@ -111,7 +111,7 @@ impl Life {
                 self.effects().act(&offer, &key, Told::Nothing)?;
             }
             self.apply(&format!("complete #{id} t{token} {}", if succeeds { "succeeded" } else { "failed" }));
-            if self.effects().is_doubled(id) && !self.reports_doubled_work() {
+            if succeeds && self.effects().is_doubled(id) && !self.reports_doubled_work() {
                 return breach("EFFECT-3: work is doubled unsaid", format!("#{id} of {}", offer.name));
             }
         }
@@ -175,11 +175,7 @@ impl Life {
                 let within = within.within(Window::new(Window::ALL.start, self.clock()));
                 names.iter().for_each(|name| self.effects().excuse(name, within));
             }
-            (Action::ResolveRun { resolution, .. }, Some(Offer { name, run, .. }))
-                if *resolution != Resolution::Succeeded =>
-            {
-                self.effects().permit_double(name, run.window());
-            }
+            (Action::ResolveRun { run, resolution, .. }, _) => self.hear_verdict(*run, *resolution),
             (Action::Repair { plan, .. }, _) => self.hear_plan(plan),
             _other => {}
         }
@@ -196,12 +192,15 @@ impl Life {
                 target.windows.stale.iter().for_each(|window| self.effects().permit_redo(&name, *window));
             }
         }
-        // A person who says that a run has not done its work takes the risk, unless its executor is heard again.
-        for (run, _) in plan.request.verdicts.iter().filter(|(_, verdict)| **verdict != Resolution::Succeeded)
+        plan.request.verdicts.iter().for_each(|(run, verdict)| self.hear_verdict(*run, *verdict));
+    }
+
+    /// A person who says that a run has not done its work takes the risk, unless its executor is heard again.
+    fn hear_verdict(&mut self, run: RunId, verdict: Resolution) {
+        if verdict != Resolution::Succeeded
+            && let Some(offer) = self.state().run(run).map(|run| self.offer(run))
         {
-            if let Some(offer) = self.state().run(*run).map(|run| self.offer(run)) {
-                self.effects().permit_double(&offer.name, offer.run.window());
-            }
+            self.effects().permit_double(&offer.name, offer.run.window());
         }
     }
 

@@ -228,6 +228,12 @@ impl Witness {
         self.books[name].linked > 0
     }
 
+    /// Reports whether a link refuses the rerun of a second that a person has asked for.
+    pub(super) fn refuses_rerun(&self, name: &str, at: u64) -> bool {
+        let book = &self.books[name];
+        book.at(at).may_refresh && self.is_needless(name, book.period_at(at))
+    }
+
     /// If `close` began at 18:05 and Lyon's 18:00 was first done at 21:00, `close` must have run again or be dismissed.
     pub(super) fn check_fresh(&self, name: &str, dawn: u64) -> Checked {
         let own = self.declared(name);
@@ -241,13 +247,11 @@ impl Witness {
                     let result = book.at(*at);
                     let input = input.at(*at);
                     let is_older = |(begun, _)| begun > book.linked && input.first_done > Some(begun);
-                    // Another link may refuse the rerun that a person has asked for.
-                    let is_refused = || result.may_refresh && self.is_needless(name, book.period_at(*at));
                     !result.is_waived
                         && input.due_at.is_some()
                         && input.due_at <= result.done_for
                         && result.done.is_some_and(is_older)
-                        && !is_refused()
+                        && !self.refuses_rerun(name, *at)
                 };
                 if let Some(at) = (0..=dawn).find(is_stale) {
                     return breach(

@@ -277,7 +277,8 @@ impl Witness {
         for second in book.within(seconds_of(offer.run.window())) {
             if is_done {
                 second.done = Some((*begun, event));
-                second.first_done.get_or_insert(event);
+                // A verdict comes long after the work.
+                second.first_done.get_or_insert(if attempt.is_lost { *begun } else { event });
                 second.done_for = done_for;
                 second.is_broken = false;
             } else if second.done.is_some() && offer.run.rare.keys.is_some() {
@@ -324,7 +325,9 @@ impl Witness {
     /// Judges the night, once the report is clean.
     pub(crate) fn close(&self, dawn: u64) -> Checked {
         for (name, book) in &self.books {
-            let is_left = |at: &u64| book.at(*at).is_broken && !book.at(*at).is_waived;
+            let is_left = |at: &u64| {
+                book.at(*at).is_broken && !book.at(*at).is_waived && !self.refuses_rerun(name, *at)
+            };
             if let Some(at) = (0..=dawn).filter(|_| book.since.is_some()).find(is_left) {
                 return breach(
                     "STALE-1: a rerun that broke off is dropped",
