@@ -151,14 +151,15 @@ impl Effects {
         let (effect, is_forced) =
             (Effect { run: run.id, told, order: self.count }, self.forced.contains(&run.id));
         for at in instants {
-            let period = self.period(name, at);
+            let period = self.periods.entry((name.clone(), at)).or_default();
             let details = format!("#{} of {name} has period {at}", run.id);
             let is_asked_for = is_forced || (period.may_redo && run.is_remedy());
             for former in period.effects.iter().filter(|_| !is_asked_for) {
                 let is_retry = former.run == run.id;
+                let is_guarded = has_key && !self.forced.contains(&former.run);
                 match former.told {
                     // The effect of a stalled attempt may come after that of a redo.
-                    _ if has_key && told != Told::Nothing => {
+                    _ if is_guarded && told != Told::Nothing => {
                         return breach("EFFECT-2: a key does not guard the effect", details);
                     }
                     // The report must say so once the lost executor is back.

@@ -35,21 +35,18 @@ impl State {
 
     fn period_series(&self, run: &Run) -> Series {
         let at = run.nominal_at;
-        // A rerun that broke off may have had its effect, so the next one goes on with its key.
-        let rows = self.rows_from(run.schedule, at).take_while(|it| it.nominal_at == at);
-        let begun = rows.filter(|it| it.attempt.0 > 0 && it.window() == run.window());
-        if let Some(last) = begun.max_by_key(|it| it.id)
-            && last.redoes_work()
-            && last.state.ending().is_some_and(|ending| ending != Ending::Succeeded)
-        {
-            return last.keys().period;
-        }
         let is_done = match run.window().is_empty() {
             true => self.served_by(run).is_some(),
             false => self.stored_periods(run.schedule).state_at(at) == Some(Kind::Served),
         };
         if is_done {
-            return run.series();
+            // A rerun that broke off may have had its effect, so the next one goes on with its key.
+            let rows = self.rows_from(run.schedule, at).take_while(|it| it.nominal_at == at);
+            let begun = rows.filter(|it| it.attempt.0 > 0 && it.window() == run.window());
+            let last = begun.max_by_key(|it| it.id).filter(|it| it.redoes_work());
+            let broken =
+                last.filter(|it| it.state.ending().is_some_and(|ending| ending != Ending::Succeeded));
+            return broken.map_or(run.series(), |it| it.keys().period);
         }
         // Under `since-success`, a trigger has a window.
         let trigger = self.run_at(run.schedule, at, Series::Manual);
