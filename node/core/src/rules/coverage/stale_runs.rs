@@ -83,13 +83,16 @@ impl Step<'_> {
     }
 
     /// Clears the marks of stale and of doubled work whose nominal times lie in a window. Gives their number.
+    ///
+    /// Work that has both marks stays stale: the person who has undone its double has not decided about its input.
     pub(super) fn dismiss_marks(&mut self, id: ScheduleId, within: Window) -> u64 {
         let schedule = &self.state.slots[&id].schedule;
-        let marked = schedule.stale_windows().iter().map(|window| window.end).chain(schedule.doubled());
-        let count = marked.filter(|at| within.has(*at)).count();
+        let doubled: Vec<_> = schedule.doubled().filter(|at| within.has(*at)).collect();
+        let is_dismissed = |stale: &Window| within.has(stale.end) && !doubled.contains(&stale.end);
+        let count = doubled.len() + schedule.stale_windows().iter().filter(|it| is_dismissed(it)).count();
         if count > 0 {
             self.state.change_coverage(id, |coverage| {
-                coverage.stale.retain(|window| !within.has(window.end));
+                coverage.stale.retain(|window| !is_dismissed(window));
                 coverage.doubled.retain(|at| !within.has(*at));
             });
         }
