@@ -142,6 +142,15 @@ pub fn parse_backfill(text: &str, max: usize) -> Result<(ScheduleKey, BackfillId
     Ok((schedule_key(namespace, name, max)?, BackfillId(id)))
 }
 
+/// Reads `namespaces/{namespace}/repairs/{time}`.
+pub fn parse_repair(text: &str, max: usize) -> Result<(&str, UnixMillis), NameError> {
+    let form = "namespaces/{namespace}/repairs/{time of its start, as in 20261123T080301.250Z}";
+    let [namespace, id] = parts(text, ["namespaces", "repairs"], form)?;
+    check_segment("namespace", namespace, max)?;
+    let key = parse_run_id(id).filter(|key| key.series == Series::Timing);
+    Ok((namespace, key.ok_or_else(|| NameError::Form { text: cut(text), form })?.nominal_at))
+}
+
 /// Reads `namespaces/{namespace}/schedules/{schedule}`, where `-` stands for all schedules of the namespace,
 /// or of all namespaces in `namespaces/-/schedules/-`.
 pub fn parse_schedules(text: &str, max: usize) -> Result<(Option<&str>, Option<&str>), NameError> {
@@ -194,6 +203,11 @@ pub fn account_name(account: &str) -> String {
 /// The name of a backfill.
 pub fn backfill_name(key: &ScheduleKey, id: BackfillId) -> String {
     format!("{}/backfills/{id}", schedule_name(key))
+}
+
+/// The name of the repair that began at `at`.
+pub fn repair_name(namespace: &str, at: UnixMillis) -> String {
+    format!("namespaces/{namespace}/repairs/{}", RunIdText(RunKey { nominal_at: at, series: Series::Timing }))
 }
 
 /// The name of a run.
