@@ -36,10 +36,19 @@ impl Coverage {
         self.doubts.keys().any(|doubted| doubted.has(at))
     }
 
-    /// Notes that a person has agreed to run a window again.
+    /// Notes that a person has agreed to run a window again. The rest of a longer window in doubt stays open.
     pub(crate) fn answer_doubts(&mut self, window: Window) {
-        let answered = self.doubts.iter_mut().filter(|(doubted, _)| doubted.shares_work(window));
-        answered.for_each(|(_, doubt)| doubt.is_open = false);
+        let mut rests = Vec::new();
+        for (doubted, doubt) in self.doubts.iter_mut().filter(|(doubted, _)| doubted.shares_work(window)) {
+            let sides =
+                [Window::new(Window::ALL.start, window.start), Window::new(window.end, Window::ALL.end)];
+            let beside = sides.map(|side| doubted.within(side)).into_iter();
+            rests.extend(beside.filter(|rest| doubt.is_open && !rest.is_empty()).map(|rest| (rest, *doubt)));
+            doubt.is_open = false;
+        }
+        for (rest, doubt) in rests {
+            self.doubts.entry(rest).or_insert(doubt).is_open = true;
+        }
     }
 
     /// Forgets the doubts that lie inside a window, because its result is known.
@@ -118,6 +127,13 @@ mod tests {
         assert_eq!(Vec::from_iter(coverage.doubts.keys().copied()), [window(15, 15), window(20, 40)]);
         coverage.end_doubts(window(15, 15));
         assert_eq!(coverage.doubts.len(), 1);
+    }
+
+    #[test]
+    fn an_answer_about_one_period_of_a_merged_run_leaves_the_others_in_doubt() {
+        let mut coverage = doubting([(window(10, 40), true)]);
+        coverage.answer_doubts(window(20, 30));
+        assert_eq!(Vec::from_iter(coverage.open_doubts(Window::ALL)), [window(10, 20), window(30, 40)]);
     }
 
     #[test]
