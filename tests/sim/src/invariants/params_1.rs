@@ -31,7 +31,7 @@ pub fn given(chance: &mut Chance) -> BTreeMap<String, String> {
 
 /// Notes the answer to a trigger.
 pub fn triggered(record: &Record, run: &str, given: &BTreeMap<String, String>) {
-    same(record, run, NOTE.0, given.get(NOTE.0).map_or(NOTE.1, String::as_str));
+    same(record, instant_of(run), NOTE.0, given.get(NOTE.0).map_or(NOTE.1, String::as_str));
 }
 
 /// Checks the values with which user code starts.
@@ -45,15 +45,21 @@ pub fn starts(record: &Record, run: &RunContext) {
         if note != NOTE.1 {
             record.count(if run.manual { "own_values" } else { "own_values_repeated" });
         }
-        same(record, run.run.as_str(), NOTE.0, note);
+        same(record, instant_of(run.run.as_str()), NOTE.0, note);
+        // A repair gives a repeat the parameters of the current definition, so only attempts agree on all of them.
         same(record, run.run.as_str(), "all", &format!("{:?}", run.params));
     }
 }
 
-/// Compares a value with the first one that was seen for a trigger or for one of its repeats. They share an instant.
+/// The part of its name that a trigger shares with its repeats.
+fn instant_of(run: &str) -> &str {
+    run.rsplit_once('-').map_or(run, |(instant, _)| instant)
+}
+
+/// Compares a value with the first one that was seen for a run or an instant.
 fn same(record: &Record, run: &str, what: &'static str, value: &str) {
-    let instant = run.rsplit_once('-').map_or(run, |(instant, _)| instant).to_owned();
-    let first = record.lock().values.entry((instant, what)).or_insert_with(|| value.to_owned()).clone();
+    let first =
+        record.lock().values.entry((run.to_owned(), what)).or_insert_with(|| value.to_owned()).clone();
     if first != value {
         record.violation("PARAMS-1", format!("{run} has {value} in place of {first}"));
     }

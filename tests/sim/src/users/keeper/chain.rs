@@ -6,7 +6,7 @@ use std::time::Duration;
 use belfry_core::coverage::Window;
 use belfry_sdk::{Owes, Schedule, pb};
 
-use super::{CLEAN_WITHIN, Keeper};
+use super::{CLEAN_WITHIN, Keeper, merging};
 use crate::executor::HANDLER;
 use crate::invariants::after::{self, CHAIN, PREFIX};
 use crate::invariants::params_1::NOTE;
@@ -91,7 +91,7 @@ impl Keeper {
             .lease(Duration::from_secs(4))
             .attempt_timeout(Duration::from_secs(8))
             .owes(if is_lenient { Owes::Latest } else { Owes::Each });
-        let request = schedule.into_request("chains").expect("it is valid");
+        let request = merging(schedule).into_request("chains").expect("it is valid");
         self.name = format!("{PREFIX}{link}");
         let stored = self.ask(Some("declare_link"), |client, request_id| {
             client.update_schedule(pb::UpdateScheduleRequest { request_id, ..request.clone() })

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use belfry_sdk::{Owes, Schedule, pb};
 
-use super::{Keeper, instant};
+use super::{Keeper, instant, merging};
 use crate::executor::HANDLER;
 use crate::invariants::each_4;
 use crate::invariants::params_1::NOTE;
@@ -104,6 +104,7 @@ impl Keeper {
             .lease(Duration::from_secs(4))
             .attempt_timeout(Duration::from_secs(8))
             .owes(Owes::Each);
+        let schedule = merging(schedule);
         let schedule = if items.is_empty() {
             schedule.each_executor()
         } else {
