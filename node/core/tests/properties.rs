@@ -235,9 +235,9 @@ fn action() -> impl Strategy<Value = Action> {
         4 => (1..9u64).prop_map(|id| Action::AdvanceBackfill {
             backfill: BackfillId(id), previous: None, instants: vec![], last: LastInstants::No,
         }),
-        1 => (1..9u64, 0..3usize).prop_map(|(id, verb)| Action::ControlBackfill {
+        1 => (1..9u64, 0..4usize).prop_map(|(id, verb)| Action::ControlBackfill {
             backfill: BackfillId(id),
-            verb: [BackfillVerb::Pause, BackfillVerb::Resume, BackfillVerb::Cancel][verb],
+            verb: [BackfillVerb::Pause, BackfillVerb::Resume, BackfillVerb::Cancel, BackfillVerb::StopRepair][verb],
             actor: "a".into(),
             reason: "r".into(),
         }),

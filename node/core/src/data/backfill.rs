@@ -112,15 +112,20 @@ impl BackfillState {
         match verb {
             BackfillVerb::Pause => BackfillState::Paused(verdict),
             BackfillVerb::Resume => BackfillState::Running,
-            BackfillVerb::Cancel => BackfillState::Cancelled(verdict),
+            BackfillVerb::Cancel | BackfillVerb::StopRepair => BackfillState::Cancelled(verdict),
         }
     }
 
     /// Reports whether it is over.
     pub fn has_ended(&self) -> bool {
+        self.ended_at().is_some()
+    }
+
+    /// The instant of its end, if it is over.
+    pub fn ended_at(&self) -> Option<UnixMillis> {
         match self {
-            BackfillState::Running | BackfillState::Paused(_) => false,
-            BackfillState::Cancelled(_) | BackfillState::Completed { .. } => true,
+            BackfillState::Running | BackfillState::Paused(_) => None,
+            BackfillState::Cancelled(Verdict { at, .. }) | BackfillState::Completed { at } => Some(*at),
         }
     }
 }
@@ -171,6 +176,8 @@ pub enum BackfillVerb {
     Resume = 2,
     /// End it. The row that is running goes on.
     Cancel = 3,
+    /// Cancel all parts of the repair that it belongs to. Feature level 9.
+    StopRepair = 4,
 }
 
 /// Position of proposed instants in the range of a backfill.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Request ──► Planner ──► Plan ──► a person ──► Action::Repair ──► one backfill for each schedule or item
-//!               (reads)                           (rules/remedies)           └──► Tracker (reads)
+//!               (reads)                           (rules/remedies)           └──► Tracker, Part (read)
 //! ```
 //!
 //! Such a backfill has a list of [`Windows`] in the place of a timing. The guard puts its runs into the order of their chain.

@@ -1,5 +1,6 @@
 //! The rule for each action.
 
+use crate::data::backfill::BackfillVerb;
 use crate::data::command::{Action, Outcome, Rejection};
 use crate::data::coverage::Window;
 use crate::data::feature::Feature;
@@ -67,6 +68,9 @@ impl Step<'_> {
             Action::CreateBackfill { key, request } => self.create_backfill(key, request),
             Action::AdvanceBackfill { backfill, previous, instants, last } => {
                 Ok(self.advance_backfill(backfill, previous, &instants, last))
+            }
+            Action::ControlBackfill { backfill, verb: BackfillVerb::StopRepair, actor, reason } => {
+                self.stop_whole_repair(backfill, &Verdict { actor, reason, at: now })
             }
             Action::ControlBackfill { backfill, verb, actor, reason } => {
                 self.control_backfill(backfill, verb, Verdict { actor, reason, at: now })

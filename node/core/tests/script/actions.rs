@@ -140,6 +140,7 @@ impl World {
                     "pause" => BackfillVerb::Pause,
                     "resume" => BackfillVerb::Resume,
                     "cancel" => BackfillVerb::Cancel,
+                    "stop-repair" => BackfillVerb::StopRepair,
                     other => panic!("unknown verb {other}"),
                 },
                 actor: "ops".into(),

@@ -1,4 +1,4 @@
-//! Plans of repairs: `plan NAME…` shows and keeps one, `T repair plan=kept` gives it, and `progress T` follows it.
+//! Plans of repairs: `plan NAME… [except=a,b]` shows and keeps one, `T repair plan=kept` gives it, and `progress T` follows it.
 
 use std::fmt::Write as _;
 
@@ -26,6 +26,9 @@ impl World {
         let mut planner = Planner::new(request(words));
         for id in self.selected(&words.words[1..]) {
             planner.select(&self.state, self.state.schedule(id).unwrap());
+        }
+        for name in words.options.get("except").into_iter().flat_map(|names| names.split(',')) {
+            planner.exclude(self.schedules[name]);
         }
         self.plan = Plan { request: request(words), targets: Vec::new() };
         let mut out = String::new();

@@ -470,6 +470,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
                 1 => BackfillVerb::Pause,
                 2 => BackfillVerb::Resume,
                 3 => BackfillVerb::Cancel,
+                4 => BackfillVerb::StopRepair,
                 other => return Err(unknown("verb", other)),
             },
             actor: control.actor.into(),

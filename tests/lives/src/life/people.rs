@@ -88,11 +88,10 @@ impl Life {
                     .schedules()
                     .flat_map(|it| self.state().backfills_of(it.id))
                     .filter(|it| !it.state.has_ended());
-                format!(
-                    "control {} {}",
-                    pick(open, act.pick / 3)?.id,
-                    ["pause", "resume", "cancel"][act.pick % 3]
-                )
+                let backfill = pick(open, act.pick / 3)?;
+                let is_whole = backfill.repair.is_some() && self.state().has(Feature::RepairStops);
+                let cancel = if is_whole && act.pick % 2 == 0 { "stop-repair" } else { "cancel" };
+                format!("control {} {}", backfill.id, ["pause", "resume", cancel][act.pick % 3])
             }
             Verb::Roster if subject.definition.has_roster() => {
                 format!("roster {}", subject.key.declared().name)

@@ -90,10 +90,10 @@ pub enum Rejection {
     },
     /// A remedy would do work again, or beside another run.
     #[error("{key} does not owe this period: it {}", match state {
-        Some(Kind::Served) => "is served",
+        Some(Kind::Served) => "is done",
         Some(Kind::Open) => "has a run that is not over, so wait for its end or cancel it",
         Some(Kind::Unknown) => "has an UNKNOWN run, so settle that first",
-        Some(Kind::Blurred | Kind::BlurredOwing) => "may have been served",
+        Some(Kind::Blurred | Kind::BlurredOwing) => "is possibly done",
         Some(kind) if kind.is_excused() => "is excused",
         Some(_) | None => "does not end at this time",
     })]

@@ -1,5 +1,6 @@
 //! The plan of a repair, and its progress. The invariants are those of [`crate::repair`].
 
+mod parts;
 mod planner;
 mod tracker;
 mod walk;
@@ -8,6 +9,7 @@ use crate::data::repair::Plan;
 use crate::data::schedule::Schedule;
 use crate::rules::State;
 
+pub use parts::{Part, PartState};
 pub use planner::{Entry, Hindrance, Omission, Planner, Tally};
 pub use tracker::{Progress, Tracker};
 pub use walk::Position;

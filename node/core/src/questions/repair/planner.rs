@@ -24,6 +24,7 @@ pub struct Planner {
     request: Request,
     walk: Walk<Scope>,
     visited: BTreeSet<ScheduleId>,
+    excluded: BTreeSet<ScheduleId>,
     /// The time that each schedule has passed downstream. All items of a schedule pass the same, as a rule.
     passed: BTreeSet<(ScheduleId, Window, Passed)>,
     /// Number of the items of each group that the plan names.
@@ -172,6 +173,7 @@ impl Planner {
             request,
             walk: Walk::default(),
             visited: BTreeSet::new(),
+            excluded: BTreeSet::new(),
             passed: BTreeSet::new(),
             item_counts: BTreeMap::new(),
         }
@@ -182,10 +184,16 @@ impl Planner {
         self.walk.add(state, schedule).is_selected = true;
     }
 
+    /// Leaves the work of a schedule and its items out. The plan still names its runs that the repair releases.
+    pub fn exclude(&mut self, schedule: ScheduleId) {
+        self.excluded.insert(schedule);
+    }
+
     /// Plans the next schedule. Adds the number of records that it reads to `read`.
     pub fn step(&mut self, state: &State, read: &mut usize) -> Option<(Position, Entry)> {
         let (position, schedule, scope) = self.walk.pop(state)?;
-        self.visited.insert(schedule.id);
+        let is_excluded =
+            [schedule.id, state.declared(schedule.id)].iter().any(|id| self.excluded.contains(id));
         for item in state.items_under(schedule) {
             *read += 1;
             if !scope.reruns.is_empty() || state.may_need_repair(item) {
@@ -200,23 +208,21 @@ impl Planner {
             schedule,
             request: &self.request,
             periods: state.periods(schedule.id),
-            is_selected: scope.is_selected,
+            is_selected: scope.is_selected && !is_excluded,
             upstream: joined(scope.upstream),
             reruns: scope.reruns,
         };
         let target = Target { schedule: schedule.id, generation: schedule.generation, ..Target::default() };
         let mut entry = Entry { target, ..Entry::default() };
-        let mut doubted = look.add_debts(&mut entry, read);
-        look.add_triggers(&mut entry, &mut doubted);
-        entry.leave_out(Omission::PossiblyDone, doubted);
-        if self.request.mode == Mode::Done {
-            look.add_leftovers(&mut entry);
-        } else {
-            look.add_replacements(&mut entry);
-            look.add_stale(&mut entry);
-            look.add_pause(&mut entry);
+        if !is_excluded {
+            look.add_work(&mut entry, read);
+        }
+        if self.request.mode != Mode::Done {
             look.add_waits(&mut entry, &self.visited, read);
-            let passed = look.passed_on(&entry);
+        }
+        if !is_excluded || entry.follows.is_some() {
+            self.visited.insert(schedule.id);
+            let passed = if self.request.mode == Mode::Done { Vec::new() } else { look.passed_on(&entry) };
             self.pass_on(state, schedule.id, passed, read);
         }
         if schedule.item().is_some() && entry.is_notable() {
@@ -287,6 +293,19 @@ impl Look<'_> {
     fn concerns(&self, window: Window) -> bool {
         (self.is_selected && self.request.range.is_none_or(|range| range.has(window.end)))
             || touches(&self.upstream, window)
+    }
+
+    fn add_work(&self, entry: &mut Entry, read: &mut usize) {
+        let mut doubted = self.add_debts(entry, read);
+        self.add_triggers(entry, &mut doubted);
+        entry.leave_out(Omission::PossiblyDone, doubted);
+        if self.request.mode == Mode::Done {
+            self.add_leftovers(entry);
+        } else {
+            self.add_replacements(entry);
+            self.add_stale(entry);
+            self.add_pause(entry);
+        }
     }
 
     /// Reports whether a verdict says that a run has not done its work.
@@ -513,7 +532,13 @@ impl Look<'_> {
             return;
         }
         let runs = self.state.active_runs(self.schedule.id).filter(|run| self.concerns(run.window()));
-        for run in runs.take(WAITS_READ_MAX) {
+        for (place, run) in runs.enumerate() {
+            if place >= WAITS_READ_MAX {
+                if entry.follows.is_some() && touches(&self.upstream, run.window()) {
+                    entry.reach(run.nominal_at);
+                }
+                continue;
+            }
             for wait in self.state.waits_of(run) {
                 let needs_person = match wait.obstacle {
                     Obstacle::Debt { .. } | Obstacle::Unknown => true,

@@ -8,7 +8,7 @@ use super::walk::Walk;
 use crate::data::chain::Obstacle;
 use crate::data::coverage::{Kind, Window};
 use crate::data::definition::Owes;
-use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::{Mode, Plan, Windows, touches};
 use crate::data::run::{Ending, Run, Series};
 use crate::data::schedule::Schedule;
@@ -43,6 +43,8 @@ pub struct Progress {
     pub unsuccessful: u64,
     /// Number of runs that are not over.
     pub open: u64,
+    /// One of those: the first that is running, or else the first that waits.
+    pub foremost: Option<RunId>,
     /// The schedules whose work is not done, upstream first.
     pub left: Vec<ScheduleId>,
     /// The other schedules with work that the plan has left out, which needs no person.
@@ -89,6 +91,9 @@ impl Tracker {
         self.count_ended(state, schedule, read);
         let open: Vec<_> = state.active_runs(schedule.id).filter(|run| self.is_part(schedule, run)).collect();
         self.progress.open += open.len() as u64;
+        let is_ahead = |id: &RunId| state.is_running(*id);
+        let known = self.progress.foremost.into_iter().chain(open.iter().map(|run| run.id));
+        self.progress.foremost = known.clone().find(is_ahead).or(known.clone().next());
         // Such a run keeps its place, and the others wait behind it.
         let is_blocked =
             state.open_runs(schedule.id).any(|run| state.is_stranded(run) && state.may_have_run(run));

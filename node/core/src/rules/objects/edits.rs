@@ -161,7 +161,7 @@ impl State {
         let id = object.id;
         let twice = RestoreError::Twice { what: "object", id: id.0 };
         if let ObjectKind::Backfill(backfill) = &object.kind {
-            self.restore_backfill(backfill);
+            self.index_backfill(backfill);
         }
         if let ObjectKind::Token(token) = &object.kind {
             self.catalog.tokens.insert(token.hash, id);

@@ -83,10 +83,10 @@ impl Step<'_> {
             state: BackfillState::Running,
             counts: BackfillCounts::default(),
         };
+        self.state.index_backfill(&backfill);
         let kind = ObjectKind::Backfill(Box::new(backfill));
         let object = Object { id, revision: self.revision(), updated_at: self.now, closed: None, kind };
         self.state.touch(BlockId::of_object(id));
-        self.state.remedies.backfills.insert((schedule, BackfillId(id.0)));
         self.state.objects.insert(id, object);
         self.state.ask_for_more(BackfillId(id.0));
         self.state.weigh_backfill(Sign::Plus, BackfillId(id.0));
@@ -396,6 +396,9 @@ impl State {
 
     fn forget_backfill(&mut self, schedule: ScheduleId, id: BackfillId) {
         self.remedies.backfills.remove(&(schedule, id));
+        if let Some(at) = self.backfill(id).map(|it| it.created.at) {
+            self.remedies.started.remove(&(at, id));
+        }
         self.remedies.advancing.remove(&id);
         self.weigh_backfill(Sign::Minus, id);
         self.objects.remove(&ObjectId(id.0));
@@ -465,7 +468,8 @@ impl State {
         self.remedies.backfills.iter().copied()
     }
 
-    pub(crate) fn restore_backfill(&mut self, backfill: &Backfill) {
+    pub(crate) fn index_backfill(&mut self, backfill: &Backfill) {
         self.remedies.backfills.insert((backfill.schedule, backfill.id));
+        self.remedies.started.extend(backfill.repair.as_ref().map(|_| (backfill.created.at, backfill.id)));
     }
 }

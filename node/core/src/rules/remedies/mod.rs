@@ -9,7 +9,7 @@ mod repeats;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::data::ids::{BackfillId, ScheduleId};
+use crate::data::ids::{BackfillId, ScheduleId, UnixMillis};
 
 pub use repeats::Repeats;
 
@@ -21,4 +21,6 @@ pub(crate) struct Remedies {
     advancing: BTreeSet<BackfillId>,
     /// The backfills that are repairs, and not over.
     repairs: BTreeMap<ScheduleId, BackfillId>,
+    /// All backfills that are repairs, by their start.
+    started: BTreeSet<(UnixMillis, BackfillId)>,
 }

@@ -1,8 +1,11 @@
 //! Carries out the plan of a repair, and makes its rows one after the other. The invariants are those of [`crate::repair`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
-use crate::data::backfill::{Backfill, BackfillMode, BackfillRequest, BackfillScope, BackfillState};
+use crate::data::backfill::{
+    Backfill, BackfillMode, BackfillRequest, BackfillScope, BackfillState, BackfillVerb,
+};
 use crate::data::chain::When;
 use crate::data::chores::Duty;
 use crate::data::command::{Outcome, Rejection};
@@ -293,6 +296,26 @@ impl Step<'_> {
         true
     }
 
+    /// Cancels all open parts of the repair that `part` belongs to. Downstream ones go first, so that none is released on the way.
+    pub(crate) fn stop_whole_repair(
+        &mut self,
+        part: BackfillId,
+        asked: &Verdict,
+    ) -> Result<Outcome, Rejection> {
+        let state = &*self.state;
+        let given = state.backfill(part).filter(|it| it.repair.is_some() && state.has(Feature::RepairStops));
+        let given = given.ok_or(Rejection::BackfillNotFound { backfill: part })?;
+        let (at, namespace) = (given.created.at, &state.slots[&given.schedule].schedule.key.namespace);
+        let all = state.repair_parts(at..=at).filter(|(schedule, _)| schedule.key.namespace == *namespace);
+        let open: Vec<_> = all.filter(|(_, it)| !it.state.has_ended()).map(|(_, it)| it.id).collect();
+        // The audit keeps a command whose answer is a record that it has changed.
+        let answer = open.last().copied().unwrap_or(part);
+        for id in open.into_iter().rev() {
+            self.control_backfill(id, BackfillVerb::Cancel, asked.clone())?;
+        }
+        Ok(self.state.backfill_outcome(answer))
+    }
+
     pub(super) fn stop_repair(&mut self, id: BackfillId, reason: &str) {
         let verdict = Verdict { actor: BELFRY.into(), reason: reason.into(), at: self.now };
         self.end_repair(id, BackfillState::Cancelled(verdict));
@@ -484,6 +507,21 @@ impl State {
     #[inline]
     pub fn open_repair(&self, schedule: ScheduleId) -> Option<BackfillId> {
         self.remedies.repairs.get(&schedule).copied()
+    }
+
+    /// The parts of the repairs that began in a range, each with its schedule. Those of one repair come upstream first.
+    pub(crate) fn repair_parts(
+        &self,
+        starts: RangeInclusive<UnixMillis>,
+    ) -> impl DoubleEndedIterator<Item = (&Schedule, &Backfill)> {
+        let range = (*starts.start(), BackfillId(0))..=(*starts.end(), BackfillId(u64::MAX));
+        let parts = self.remedies.started.range(range).filter_map(|(_, id)| self.backfill(*id));
+        parts.filter_map(|part| Some((self.schedule(part.schedule)?, part)))
+    }
+
+    /// The parts of all repairs that are not over.
+    pub(crate) fn open_repair_parts(&self) -> impl Iterator<Item = &Backfill> {
+        self.remedies.repairs.values().filter_map(|id| self.backfill(*id))
     }
 
     /// The repair of a schedule, if a person has paused it. Another repair ends only the pause after a restore.
