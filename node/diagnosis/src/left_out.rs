@@ -22,7 +22,7 @@ pub struct Selection<'a> {
     pub names: &'a [String],
     /// The conditions on labels.
     pub selector: &'a str,
-    /// The request has search words, which no command takes.
+    /// The request has search words or exclusions, which no command takes.
     pub has_filter: bool,
 }
 
@@ -93,6 +93,16 @@ pub fn not_permitted(selection: Selection<'_>, request: &Request, schedules: u64
     );
     let step = Some(steps::advice(text, selection.command(request)));
     LeftOut { kind: Kind::NotPermitted.into(), count: schedules, step, ..LeftOut::default() }
+}
+
+/// The sentence about the schedules that a request excludes. Empty if there are none.
+pub fn excluded<'a>(names: impl Iterator<Item = &'a str>) -> String {
+    let names: BTreeSet<_> = names.collect();
+    if names.is_empty() {
+        String::new()
+    } else {
+        format!(" Left out as asked: {}.", items::listed(names.into_iter()))
+    }
 }
 
 /// The sentences that follow the summary of a plan.

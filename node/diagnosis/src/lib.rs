@@ -35,6 +35,7 @@ pub mod report;
 pub mod run;
 pub mod schedule;
 mod stale;
+pub mod started;
 mod steps;
 pub mod timeline;
 mod wire;

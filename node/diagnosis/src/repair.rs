@@ -28,13 +28,15 @@ pub struct Sums {
     resumed: u64,
     under_way: u64,
     hindered: u64,
+    frozen: u64,
     continues_chain: bool,
 }
 
 impl Sums {
     /// Adds an entry.
-    pub fn add(&mut self, state: &State, entry: &Entry) {
+    pub fn add(&mut self, state: &State, entry: &Entry, is_frozen: bool) {
         let target = &entry.target;
+        self.frozen += u64::from(is_frozen);
         self.runs += entry.runs + (target.triggers.len() + target.replaced.len()) as u64;
         self.reruns += target.windows.stale.len() as u64;
         self.periods += entry.periods;
@@ -74,7 +76,7 @@ impl Sums {
         if self.continues_chain && !is_done {
             parts.push(CHAIN_CONTINUES.to_owned());
         }
-        let plan = if !parts.is_empty() {
+        let mut plan = if !parts.is_empty() {
             format!("Plan: {}.", parts.join(", "))
         } else if self.under_way > 0 {
             "A repair is already under way.".to_owned()
@@ -87,6 +89,10 @@ impl Sums {
         } else {
             "Nothing needs a repair.".to_owned()
         };
+        if self.frozen > 0 {
+            plan +=
+                &format!(" A freeze holds the runs of {}.", counted(self.frozen, "schedule", "schedules"));
+        }
         match self.hindered {
             0 => plan,
             count => format!("{plan} {} a person.", counted(count, "schedule needs", "schedules need")),
@@ -281,10 +287,7 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
                 "If you have done its work too, cancel this run and give --done again",
             ),
         ),
-        Hindrance::PausedRepair(id) => {
-            let command = format!("belfry backfill resume {}/{id}", schedule.key);
-            ("its repair is paused", steps::advice("Resume the repair once the reason is gone", command))
-        }
+        Hindrance::PausedRepair(id) => ("its repair is paused", steps::resume_repair(&schedule.key, id)),
         Hindrance::Blurred(window) => {
             let clause = format!("the time up to {} has no details, and is left out", time(window.end));
             return Some((clause, Some(steps::check_blurred(name, (window.start.next(), window.end)))));

@@ -98,6 +98,10 @@ pub(crate) fn resume(schedule: &str) -> Step {
     act(Action::Resume, schedule, text, format!("belfry schedule resume {}", short(schedule)))
 }
 
+pub(crate) fn resume_repair(schedule: &belfry_core::ScheduleKey, part: belfry_core::BackfillId) -> Step {
+    advice("Resume the repair once the reason is gone", format!("belfry backfill resume {schedule}/{part}"))
+}
+
 pub(crate) fn trigger(schedule: &str, text: &str) -> Step {
     act(Action::Trigger, schedule, text, format!("belfry schedule trigger {}", short(schedule)))
 }

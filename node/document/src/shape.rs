@@ -122,7 +122,7 @@ macro_rules! documented {
 
 documented!(Account Backfill Calendar Change ClusterStatus Concern Discrepancy ExecutorStatus Member Namespace);
 documented!(Coverage DismissDebtResponse NodeStatus Period Pool Run Schedule ScheduleReport Step Timing);
-documented!(Channel Declaration Owner RepairResponse Session);
+documented!(Channel Declaration Owner RepairResponse RepairStatus Session);
 
 /// The fields of a message, in the order of its documents.
 #[derive(Debug)]

@@ -90,6 +90,7 @@ pub enum Noun {
     Schedule,
     Run,
     Backfill,
+    Repair,
 }
 
 impl Noun {
@@ -105,6 +106,7 @@ impl Noun {
             Self::Schedule => &["namespaces", "schedules"],
             Self::Run => &["namespaces", "schedules", "runs"],
             Self::Backfill => &["namespaces", "schedules", "backfills"],
+            Self::Repair => &["namespaces", "repairs"],
         }
     }
 
@@ -120,6 +122,9 @@ impl Noun {
             Self::Schedule => "a schedule: write NAME, NAMESPACE/NAME or namespaces/NAMESPACE/schedules/NAME",
             Self::Run => {
                 "a run: write SCHEDULE/RUN or NAMESPACE/SCHEDULE/RUN as `belfry run list` shows it, or its resource name"
+            }
+            Self::Repair => {
+                "a repair: write ID or NAMESPACE/ID as `belfry repairs list` shows it, or its resource name"
             }
             Self::Backfill => {
                 "a backfill: write SCHEDULE/NUMBER or NAMESPACE/SCHEDULE/NUMBER as `belfry backfill list` shows it, or its resource name"
@@ -141,6 +146,7 @@ impl Noun {
             // SCHEDULE/RUN looks like NAMESPACE/SCHEDULE.
             Self::Schedule => usual.is_none() && is_run_id(last),
             Self::Backfill => last.parse::<u64>().is_err(),
+            Self::Repair => !is_run_id(last),
             Self::Account
             | Self::Calendar
             | Self::Channel

@@ -46,13 +46,24 @@ impl Freeze {
 
     /// Returns the freeze that keeps a waiting run from beginning at `now` (FREEZE-2).
     pub(crate) fn holding(state: &State, timings: &Timings, run: &Run, now: UnixMillis) -> Option<Self> {
-        if !holds(state, timings, run, now) {
+        Self::of(state, timings, state.freezer_of(run)?, now)
+    }
+
+    /// Returns the freeze that a schedule is in at `now`.
+    pub(crate) fn of(state: &State, timings: &Timings, schedule: &Schedule, now: UnixMillis) -> Option<Self> {
+        let schedule = state.timed_by(schedule);
+        if is_frozen(state, timings, schedule, &[now], &mut 0) != Some(true) {
             return None;
         }
-        let schedule = state.freezer_of(run)?;
         let timing = &schedule.definition.timing;
         let calendars = timings.calendars(state, &schedule.key.namespace, timing).ok()?;
         Self::around(&timings.compile(timing, &calendars).ok()?, now)
+    }
+
+    /// The wait for it, as a clause.
+    pub(crate) fn wait(&self) -> String {
+        let end = belfry_timing::format_time(self.ends_at.0);
+        format!("waits until {end}, when the freeze by calendar {} ends", self.calendar)
     }
 
     pub(crate) fn encoded(self) -> pb::schedule_status::Freeze {

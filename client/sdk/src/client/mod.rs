@@ -379,6 +379,12 @@ calls! {
         mutation repair(RepairRequest) -> pb::RepairResponse;
         /// Reads the progress of a repair.
         read check_repair(CheckRepairRequest) -> pb::RepairProgress;
+        /// Reads one page of the repairs, newest first.
+        read list_repairs(ListRepairsRequest) -> pb::ListRepairsResponse;
+        /// Reads one repair, with the reason for each wait.
+        read get_repair(GetRepairRequest) -> pb::RepairStatus;
+        /// Ends a repair. The rest of its work stays owed.
+        mutation stop_repair(StopRepairRequest) -> pb::RepairStatus;
     }
     AccountService {
         /// Makes an account or replaces it. [`ClientError::Conflict`] when the etag is not the current one.

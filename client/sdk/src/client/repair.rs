@@ -54,7 +54,7 @@ impl Client {
         Ok(pages)
     }
 
-    /// Starts a page that was planned with `validate_only`, and sets its `start_time`.
+    /// Starts a page that was planned with `validate_only`, and sets its `start_time` and its `repairs`.
     ///
     /// # Errors
     /// [`ClientError::FailedPrecondition`] with the reason PLAN_CHANGED if one of its schedules was edited meanwhile.
@@ -74,7 +74,8 @@ impl Client {
             actor: actor.to_owned(),
             ..Default::default()
         };
-        page.start_time = self.repair(request).await?.start_time;
+        let started = self.repair(request).await?;
+        (page.start_time, page.repairs) = (started.start_time, started.repairs);
         Ok(())
     }
 

@@ -264,7 +264,7 @@ fn on_debt(answer: &pb::RunExplanation) -> Vec<pb::Step> {
 }
 
 /// The steps for a run that waits. Empty if only time helps.
-fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<pb::Step> {
+pub(crate) fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<pb::Step> {
     let holders = facts.iter().filter(|fact| fact.kind() == Kind::Holder);
     let mut all: Vec<_> = holders.flat_map(|holder| steps::running(&holder.run)).collect();
     let Some(waits) = wait(facts) else { return all };

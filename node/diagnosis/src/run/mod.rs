@@ -10,6 +10,7 @@ mod repairs;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use advice::on_waiting;
 pub use advice::{bears_on, complete, complete_by, wait};
 pub use chain::{left_out, passed};
 pub use period::{covering, period};

@@ -192,12 +192,19 @@ impl Api {
             Action::ControlBackfill { backfill, verb, .. } => {
                 let name = |state: &State| {
                     let found = state.backfill(*backfill)?;
-                    Some(backfill_name(&state.schedule(found.schedule)?.key, *backfill))
+                    let key = &state.schedule(found.schedule)?.key;
+                    Some(match verb {
+                        BackfillVerb::StopRepair => names::repair_name(&key.namespace, found.created.at),
+                        BackfillVerb::Pause | BackfillVerb::Resume | BackfillVerb::Cancel => {
+                            backfill_name(key, *backfill)
+                        }
+                    })
                 };
                 let method = match verb {
                     BackfillVerb::Pause => "PauseBackfill",
                     BackfillVerb::Resume => "ResumeBackfill",
                     BackfillVerb::Cancel => "CancelBackfill",
+                    BackfillVerb::StopRepair => "StopRepair",
                 };
                 (method, self.0.replica.read(name).unwrap_or_default())
             }

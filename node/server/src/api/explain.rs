@@ -190,7 +190,8 @@ impl Api {
         let mut pause = reading.pause;
         match reading.found {
             Some(found) => {
-                let waits = self.waits_for(caller, &found).await;
+                let row = &found.stands_for.as_ref().unwrap_or(&found.run).run;
+                let waits = self.waits_for(caller, row, &found.facts).await;
                 let extended = self.extended(&found.run.run);
                 // A pause has nothing to do with runs by hand, and may be told already.
                 let is_paused = found.facts.iter().any(|fact| fact.kind() == Kind::Paused);
@@ -309,9 +310,8 @@ impl Api {
 
     /// The reason why a run that may begin waits, and the holders of what it waits for. Only the leader's
     /// dispatcher knows.
-    async fn waits_for(&self, caller: &Caller, found: &Found) -> Vec<pb::Fact> {
-        let run = &found.stands_for.as_ref().unwrap_or(&found.run).run;
-        if !matches!(run.state, RunState::Due { .. }) || facts::is_kept(&found.facts) {
+    pub(super) async fn waits_for(&self, caller: &Caller, run: &Run, known: &[pb::Fact]) -> Vec<pb::Fact> {
+        if !matches!(run.state, RunState::Due { .. }) || facts::is_kept(known) {
             return Vec::new();
         }
         let Some(mut told) = self.0.leader.why_waiting(run.id).await else { return Vec::new() };

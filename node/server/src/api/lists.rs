@@ -65,7 +65,8 @@ impl Api {
                 | Place::Object(_)
                 | Place::Report { .. }
                 | Place::Change(_)
-                | Place::Repair(..),
+                | Place::Repair(..)
+                | Place::Started(..),
             )
             | None => ScheduleKey::new(namespace.unwrap_or_default(), ""),
         };

@@ -34,6 +34,8 @@ pub(super) enum Place {
     Object(ObjectName),
     /// In the plan of a repair: after this schedule of a namespace, or after all of it.
     Repair(String, Option<Position>),
+    /// At the repair of this start and namespace, or the one before it.
+    Started(UnixMillis, String),
     /// In a report of this range: at this schedule, before this row of it.
     Report {
         range: (UnixMillis, UnixMillis),
@@ -81,6 +83,7 @@ pub(super) fn token(list: &str, place: &Place) -> String {
         Place::Row(schedule, at, series) => format!("r/{schedule}/{}/{}", at.0, series_text(*series)),
         Place::Repair(namespace, None) => format!("f/{namespace}"),
         Place::Repair(namespace, Some(at)) => format!("f/{namespace}/{}/{}", at.depth, at.schedule),
+        Place::Started(at, namespace) => format!("b/{}/{namespace}", at.0),
         Place::Run(run) => format!("c/{run}"),
         Place::Change(sequence) => format!("h/{sequence}"),
         Place::Object(ObjectName::Calendar(key)) => format!("k/{}/{}", key.namespace, key.name),
@@ -149,6 +152,7 @@ fn read(list: &str, token: &str) -> Option<Place> {
                 Position { depth: depth.parse().ok()?, schedule: ScheduleId(schedule.parse().ok()?) };
             Some(Place::Repair((*namespace).into(), Some(position)))
         }
+        ["b", at, namespace] => Some(Place::Started(instant(at)?, (*namespace).into())),
         ["c", run] => Some(Place::Run(RunId(run.parse().ok()?))),
         ["h", sequence] => Some(Place::Change(sequence.parse().ok()?)),
         ["e", from, to, schedule, rest @ ..] => {

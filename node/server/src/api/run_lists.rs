@@ -171,7 +171,8 @@ fn read_slice(state: &State, question: &Question, place: Option<Place>, room: us
                     | Place::Object(_)
                     | Place::Report { .. }
                     | Place::Change(_)
-                    | Place::Repair(..),
+                    | Place::Repair(..)
+                    | Place::Started(..),
                 )
                 | None => (listed(state, key)?, end),
             };
@@ -189,7 +190,8 @@ fn read_slice(state: &State, question: &Question, place: Option<Place>, room: us
                     | Place::Object(_)
                     | Place::Report { .. }
                     | Place::Change(_)
-                    | Place::Repair(..),
+                    | Place::Repair(..)
+                    | Place::Started(..),
                 )
                 | None => RunId(u64::MAX),
             };

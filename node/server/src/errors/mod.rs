@@ -66,6 +66,12 @@ pub enum ApiError {
         /// Its name.
         name: String,
     },
+    /// The repair does not exist, or its schedules have forgotten it.
+    #[error("no repair named {name}: `belfry repairs list` shows those that are known")]
+    RepairNotFound {
+        /// Its name.
+        name: String,
+    },
     /// The parent of a list names no schedule.
     #[error("no schedule named {name}")]
     ScheduleNotFound {
@@ -336,6 +342,9 @@ impl ApiError {
             ApiError::Rejected(rejection) => rejection_row(rejection),
             ApiError::Propose(error) => propose_row(error),
             ApiError::RunNotFound { name } => Row::new(Code::NotFound, "RUN_NOT_FOUND").with("name", name),
+            ApiError::RepairNotFound { name } => {
+                Row::new(Code::NotFound, "REPAIR_NOT_FOUND").with("name", name)
+            }
             ApiError::ScheduleNotFound { name } => {
                 Row::new(Code::NotFound, "SCHEDULE_NOT_FOUND").with("name", name)
             }

@@ -70,6 +70,7 @@ fn errors() -> Vec<ApiError> {
         ApiError::RunNotFound { name: "r".into() },
         ApiError::ExecutorAway { executor: "e".into() },
         ApiError::ExecutorTooOld { executor: "e".into() },
+        ApiError::RepairNotFound { name: "r".into() },
         ApiError::ScheduleNotFound { name: "s".into() },
         ApiError::Membership(MembershipError::QuorumAtRisk { voters: 2, answering: 1, needed: 2 }),
         ApiError::Membership(MembershipError::Busy),

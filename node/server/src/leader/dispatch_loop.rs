@@ -233,9 +233,7 @@ impl DispatchLoop {
             ))
         });
         if let Some((freeze, need)) = frozen {
-            let (calendar, end) = (freeze.calendar, belfry_timing::format_time(freeze.ends_at.0));
-            let text = format!("waits until {end}, when the freeze by calendar {calendar} ends");
-            return Some(Told { text, wait: pb::fact::Wait::EndOfFreeze, need });
+            return Some(Told { text: freeze.wait(), wait: pb::fact::Wait::EndOfFreeze, need });
         }
         if self.rolling.borrow().is_parked(run) {
             let need = self.shared.replica.read(|state| ready_run(state, clock, run, &mut self.needs))?.need;

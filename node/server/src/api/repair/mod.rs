@@ -1,10 +1,14 @@
 //! `RepairService`: plans a repair, proposes it, and follows it.
 
 mod planning;
+mod started;
+
+use std::collections::BTreeSet;
 
 use belfry_core::account::Right;
-use belfry_core::repair::{PAGE_SIZE, Plan, Target, Tracker};
-use belfry_core::{Action, Feature, Outcome, UnixMillis};
+use belfry_core::repair::{Mode, PAGE_SIZE, Plan, Target, Tracker};
+use belfry_core::{Action, Feature, Outcome, ScheduleId, State, UnixMillis};
+use belfry_diagnosis::started::Waiting;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::repair_service_server::RepairService;
 use belfry_schedule::Violations;
@@ -32,6 +36,9 @@ impl RepairService for Api {
     delegate! {
         call repair(RepairRequest) -> pb::RepairResponse = start_repair;
         call check_repair(CheckRepairRequest) -> pb::RepairProgress = track_repair;
+        call list_repairs(ListRepairsRequest) -> pb::ListRepairsResponse = find_repairs;
+        call get_repair(GetRepairRequest) -> pb::RepairStatus = show_repair;
+        call stop_repair(StopRepairRequest) -> pb::RepairStatus = end_repair;
     }
 }
 
@@ -68,6 +75,8 @@ impl Api {
         };
         answer.plan = repairs::write_plan(&plan).into();
         answer.has_work = plan.has_work();
+        let has_runs = |target: &&Target| target.has_work() && plan.request.mode != Mode::Done;
+        let repaired: Vec<_> = plan.targets.iter().filter(has_runs).map(|target| target.schedule).collect();
         let action = Action::Repair {
             namespace: names::namespace_of(&answer.parent).into(),
             plan: Box::new(plan),
@@ -89,6 +98,7 @@ impl Api {
                 return Err(ApiError::WrongOutcome);
             };
             started_at = at;
+            answer.repairs = self.0.replica.read(|state| repairs_of(state, &repaired, at));
         }
         Ok(pb::RepairResponse { start_time: Some(timestamp(started_at)), ..answer })
     }
@@ -110,7 +120,16 @@ impl Api {
         self.check_namespace(&plan, namespace)?;
         let mut tracker = self.0.replica.read(|state| Tracker::new(state, plan, started_at));
         self.take_steps(|state, read| tracker.step(state, read)).await;
-        Ok(self.0.replica.read(|state| belfry_diagnosis::repair::progress(state, &tracker.progress)))
+        let now = self.0.clock.now();
+        let (mut progress, waiting) = self.0.replica.read(|state| {
+            let foremost = tracker.progress.foremost.and_then(|id| Waiting::of(state, state.run(id)?, now));
+            (belfry_diagnosis::repair::progress(state, &tracker.progress), foremost)
+        });
+        if let Some(mut waiting) = waiting.filter(|_| !progress.is_over) {
+            self.complete_wait(caller, &mut waiting).await;
+            progress.summary.extend(waiting.sentence().map(|sentence| format!(" {sentence}")));
+        }
+        Ok(progress)
     }
 
     /// Refuses the plan of another namespace, which the caller may not be allowed to see.
@@ -127,7 +146,7 @@ impl Api {
     }
 
     /// Repeats a step until it returns false, and lets go of the state in between. The step counts the records that it reads.
-    async fn take_steps(&self, mut step: impl FnMut(&belfry_core::State, &mut usize) -> bool) {
+    async fn take_steps(&self, mut step: impl FnMut(&State, &mut usize) -> bool) {
         let mut goes_on = true;
         while goes_on {
             self.0.replica.read(|state| {
@@ -139,6 +158,17 @@ impl Api {
             breathe().await;
         }
     }
+}
+
+/// The names of the repairs that have taken the work of some schedules at `at`, newest first.
+fn repairs_of(state: &State, schedules: &[ScheduleId], at: UnixMillis) -> Vec<String> {
+    let mut all = BTreeSet::new();
+    for schedule in schedules.iter().filter_map(|id| state.schedule(*id)) {
+        let parts = state.backfills_of(schedule.id).filter(|it| it.repair.is_some() && it.created.at <= at);
+        let part = parts.last().filter(|it| it.state.ended_at().is_none_or(|ended_at| ended_at >= at));
+        all.extend(part.map(|it| (it.created.at, &schedule.key.namespace)));
+    }
+    all.into_iter().rev().map(|(at, namespace)| names::repair_name(namespace, at)).collect()
 }
 
 fn read_plan(bytes: &[u8], found: &mut Violations) -> Option<Plan> {

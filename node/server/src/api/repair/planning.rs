@@ -20,6 +20,7 @@ use crate::api::coverage::read_range;
 use crate::api::pages::{self, PAGE_BYTES_MAX, Place};
 use crate::api::{Api, lists, runs};
 use crate::errors::ApiError;
+use crate::freeze::Freeze;
 use crate::names::{self, RunKey};
 use crate::shares::pace::breathe;
 
@@ -31,6 +32,7 @@ pub(super) struct Question {
     /// `None` stands for all in which the caller may run.
     pub(super) namespace: Option<String>,
     named: Vec<ScheduleKey>,
+    excluded: Vec<ScheduleKey>,
     selector: Selector,
     filter: Filter,
     mode: Mode,
@@ -69,6 +71,12 @@ impl Question {
             let key = names::parse_schedule(&format!("{}/schedules/{name}", request.parent), name_max);
             named.extend(found.take(format_args!("schedules[{place}]"), key));
         }
+        found.limit("excluded", request.excluded.len(), LISTED_MAX, "names");
+        let mut excluded = Vec::new();
+        for (place, name) in request.excluded.iter().take(LISTED_MAX).enumerate() {
+            excluded
+                .extend(found.take(format_args!("excluded[{place}]"), names::parse_schedule(name, name_max)));
+        }
         let mut verdicts = Vec::new();
         for (place, verdict) in request.verdicts.iter().take(LISTED_MAX).enumerate() {
             let resolution =
@@ -105,10 +113,11 @@ impl Question {
         let has_range = request.from_time.is_some() || request.to_time.is_some();
         let range = has_range.then(|| read_range(request.from_time, request.to_time, found));
         let list = format!(
-            "Repair {} {:?} {selector} {filter:?} {mode:?} {range:?}{}",
+            "Repair {} {:?} {selector} {filter:?} {mode:?} {range:?}{}{}",
             request.parent,
             request.schedules,
-            if request.possibly_done { " possibly done" } else { "" }
+            if request.possibly_done { " possibly done" } else { "" },
+            request.excluded.concat(),
         );
         let after = match pages::place(&list, &request.page_token, found) {
             Some(Place::Repair(namespace, position)) => Some((namespace, position)),
@@ -117,6 +126,7 @@ impl Question {
         Some(Self {
             namespace: namespace.map(str::to_owned),
             named,
+            excluded,
             selector,
             filter,
             mode,
@@ -154,7 +164,8 @@ impl Question {
     fn in_words<T>(&self, namespace: &str, tell: impl FnOnce(Selection<'_>) -> T) -> T {
         let names: Vec<_> = self.named.iter().map(|key| key.name.to_string()).collect();
         let selector = self.selector.to_string();
-        tell(Selection { namespace, names: &names, selector: &selector, has_filter: !self.filter.is_empty() })
+        let has_filter = !self.filter.is_empty() || !self.excluded.is_empty();
+        tell(Selection { namespace, names: &names, selector: &selector, has_filter })
     }
 
     fn token(&self, namespace: &str, position: Option<Position>) -> String {
@@ -230,6 +241,7 @@ impl Api {
         let mut last = after;
         let mut size = 0;
         let mut bytes = 0;
+        let now = self.0.clock.now();
         self.take_steps(|state, read| {
             let Some((position, entry)) = planner.step(state, read) else { return false };
             if !entry.is_notable() {
@@ -253,11 +265,16 @@ impl Api {
                     page.unknown_runs.extend(name);
                 }
             }
-            let told = words::entry(state, schedule, &entry, question.mode, stage);
+            let mut told = words::entry(state, schedule, &entry, question.mode, stage);
+            let has_runs = entry.target.windows.all().next().is_some() || entry.is_under_way;
+            let freeze = (has_runs && question.mode != Mode::Done)
+                .then(|| Freeze::of(state, &self.0.timings, schedule, now))
+                .flatten();
+            told.text.extend(freeze.iter().map(|freeze| format!("; {}", freeze.wait())));
             last = Some(position);
             size += entry.target.size();
             bytes += told.encoded_len();
-            sums.add(state, &entry);
+            sums.add(state, &entry, freeze.is_some());
             omissions.add(schedule, &entry);
             page.entries.push(told);
             plan.targets.push(entry.target);
@@ -266,6 +283,8 @@ impl Api {
         .await;
         page.left_out = question.in_words(namespace, |selection| omissions.told(selection, &plan.request));
         page.summary = sums.summary(&plan.request, &page.left_out);
+        let excluded = question.excluded.iter().filter(|key| key.namespace == namespace);
+        page.summary += &left_out::excluded(excluded.map(|key| &*key.name));
         Ok((plan, page))
     }
 
@@ -276,6 +295,13 @@ impl Api {
         question: &Question,
         namespace: &str,
     ) -> Result<(), Rejection> {
+        self.0.replica.read(|state| {
+            for key in question.excluded.iter().filter(|key| key.namespace == namespace) {
+                let schedule = state.schedule_named(key);
+                planner.exclude(schedule.ok_or_else(|| Rejection::ScheduleNotFound { key: key.clone() })?.id);
+            }
+            Ok::<_, Rejection>(())
+        })?;
         if !question.named.is_empty() {
             return self.0.replica.read(|state| {
                 for key in &question.named {

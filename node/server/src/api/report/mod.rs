@@ -124,7 +124,8 @@ impl Api {
                 | Place::Run(_)
                 | Place::Object(_)
                 | Place::Change(_)
-                | Place::Repair(..),
+                | Place::Repair(..)
+                | Place::Started(..),
             )
             | None => (read_range(&request, now, &mut found), Cursor::default()),
         };

@@ -276,7 +276,7 @@ impl Api {
             belfry_core::command::RequestKey { fingerprint, ..key }
         });
         match verb {
-            BackfillVerb::Pause | BackfillVerb::Cancel => {
+            BackfillVerb::Pause | BackfillVerb::Cancel | BackfillVerb::StopRepair => {
                 self.check_words("", &request.reason, &request.actor, &mut found);
             }
             BackfillVerb::Resume => {}
@@ -378,6 +378,10 @@ fn encode(key: &ScheduleKey, backfill: &Backfill) -> pb::Backfill {
         }
         .into(),
         repair: backfill.repair.is_some(),
+        repair_name: match backfill.repair {
+            Some(_) => names::repair_name(&key.namespace, backfill.created.at),
+            None => String::new(),
+        },
         include_failed: backfill.scope.failed,
         include_partial: backfill.scope.partial,
         left_out: Vec::new(),

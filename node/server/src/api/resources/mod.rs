@@ -210,7 +210,8 @@ impl Api {
                 | Place::Run(_)
                 | Place::Report { .. }
                 | Place::Change(_)
-                | Place::Repair(..),
+                | Place::Repair(..)
+                | Place::Started(..),
             )
             | None => listing.first,
         };

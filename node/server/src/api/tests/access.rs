@@ -181,6 +181,14 @@ fn sample(method: &str) -> Vec<u8> {
             pb::MakeUpRequest { name, nominal_time: time(1), reason, ..Default::default() }.encode_to_vec()
         }
         "Repair" => pb::RepairRequest { parent, reason, ..Default::default() }.encode_to_vec(),
+        "ListRepairs" => pb::ListRepairsRequest { parent, ..Default::default() }.encode_to_vec(),
+        "GetRepair" => {
+            pb::GetRepairRequest { name: format!("{parent}/repairs/20261123T020000Z") }.encode_to_vec()
+        }
+        "StopRepair" => {
+            let name = format!("{parent}/repairs/20261123T020000Z");
+            pb::StopRepairRequest { name, reason, ..Default::default() }.encode_to_vec()
+        }
         "CheckRepair" => {
             let plan = crate::codec::repairs::write_plan(&Default::default()).into();
             pb::CheckRepairRequest { parent, plan, start_time: time(1) }.encode_to_vec()

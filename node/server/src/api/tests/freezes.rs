@@ -14,7 +14,7 @@ const NAME: &str = "namespaces/team/schedules/invoices";
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// Stores the freeze calendar with one period, in seconds from now.
-async fn freeze(alone: &Alone, from: i64, until: i64) {
+pub(super) async fn freeze(alone: &Alone, from: i64, until: i64) {
     let at = |seconds: i64| belfry_timing::format_time((alone.clock.now().0 / 1000 + seconds) * 1000);
     let periods = vec![pb::calendar::Period { start: at(from), end: at(until) }];
     let name = "namespaces/team/calendars/release".into();

@@ -35,6 +35,7 @@ mod owners;
 mod params;
 mod previews;
 mod reminders;
+mod repairs;
 mod repeats;
 mod report;
 mod resources;

@@ -1,0 +1,211 @@
+//! A repair that has started, in words: its progress, and the reason for each wait.
+
+use std::collections::BTreeMap;
+
+use belfry_core::backfill::BackfillState;
+use belfry_core::repair::{Part, PartState};
+use belfry_core::run::RunState;
+use belfry_core::{Run, State, UnixMillis};
+use belfry_proto::v1 as pb;
+use pb::fact::{Kind, Wait};
+use pb::repair_status::State as Status;
+
+use crate::run::{self, facts};
+use crate::words::{self, counted};
+use crate::{items, names, steps, wire};
+
+/// A repair as the state has it. The caller completes its waits, because only the leader knows why a ready run has not begun.
+#[derive(Debug)]
+pub struct Draft {
+    status: pb::RepairStatus,
+    /// The shown parts, each with its run if that waits.
+    parts: Vec<(pb::repair_status::Part, Option<Waiting>)>,
+    /// Number of the parts in each state.
+    counts: BTreeMap<PartState, u64>,
+}
+
+/// A run that has not begun.
+#[derive(Debug)]
+pub struct Waiting {
+    /// The run.
+    pub run: Run,
+    /// All that is known about it.
+    pub facts: Vec<pb::Fact>,
+    schedule: String,
+    /// The schedule whose resume ends a pause of this one.
+    paused_with: String,
+}
+
+impl Waiting {
+    /// The facts that the state has. `None` unless the run waits.
+    pub fn of(state: &State, run: &Run, now: UnixMillis) -> Option<Self> {
+        let schedule = state.schedule(run.schedule).filter(|_| matches!(run.state, RunState::Due { .. }))?;
+        Some(Self {
+            run: run.clone(),
+            facts: facts::of(state, schedule, run, now),
+            schedule: names::schedule_name(&schedule.key),
+            paused_with: items::paused_with(state, &schedule.key),
+        })
+    }
+
+    /// The reason as a sentence that names the schedule. `None` if the run is about to begin.
+    pub fn sentence(&self) -> Option<String> {
+        self.reason().map(|fact| about(&self.schedule, &words::fact::sentence(fact)))
+    }
+
+    fn reason(&self) -> Option<&pb::Fact> {
+        let pause = self.facts.iter().find(|fact| fact.kind() == Kind::Paused);
+        pause.or_else(|| run::wait(&self.facts)).filter(|fact| fact.kind() != Kind::Offered)
+    }
+
+    fn steps(&self) -> Vec<pb::Step> {
+        match self.reason() {
+            Some(fact) if fact.kind() == Kind::Paused => vec![steps::resume(&self.paused_with)],
+            // The part upstream has the steps.
+            Some(fact) if matches!(fact.wait(), Wait::After | Wait::Run) => Vec::new(),
+            Some(_) | None => run::on_waiting(&self.schedule, &self.facts),
+        }
+    }
+}
+
+impl Draft {
+    /// Reads the repair that began at `at`, and shows at most `parts_max` of its parts.
+    pub fn read(
+        state: &State,
+        (at, namespace): (UnixMillis, &str),
+        parts_max: usize,
+        now: UnixMillis,
+    ) -> Option<Self> {
+        let mut parts = state.parts_of_repair(namespace, at);
+        let created = &parts.first()?.backfill.created;
+        let mut status = pb::RepairStatus {
+            name: names::repair_name(namespace, at),
+            actor: created.actor.to_string(),
+            reason: created.reason.to_string(),
+            start_time: Some(wire::timestamp(at)),
+            part_count: parts.len() as u64,
+            ..Default::default()
+        };
+        let mut counts = BTreeMap::new();
+        let mut ended_at = Some(at);
+        for part in &parts {
+            let ends = part.backfill.counts;
+            *counts.entry(part.state()).or_default() += 1;
+            status.run_count += part.backfill.expected;
+            status.succeeded_count += ends.succeeded;
+            status.ended_count += ends.succeeded + ends.unsuccessful + ends.not_started;
+            ended_at = ended_at.zip(part.backfill.state.ended_at()).map(|(all, own)| all.max(own));
+        }
+        status.end_time = ended_at.map(wire::timestamp);
+        parts.sort_by_key(Part::state);
+        let shown =
+            |part: &Part<'_>| (shown(state, part), part.run.and_then(|run| Waiting::of(state, run, now)));
+        Some(Self { status, parts: parts.iter().take(parts_max).map(shown).collect(), counts })
+    }
+
+    /// The runs that wait.
+    pub fn waiting(&mut self) -> impl Iterator<Item = &mut Waiting> {
+        self.parts.iter_mut().filter_map(|(_, waiting)| waiting.as_mut())
+    }
+
+    /// The answer.
+    pub fn finish(mut self) -> pb::RepairStatus {
+        // Some part waits for something else than a part upstream.
+        let mut has_own_wait = false;
+        for (part, waiting) in &mut self.parts {
+            match waiting.as_ref().map(|it| (it, it.reason())) {
+                Some((_, None)) => part.set_state(Status::Running),
+                Some((waiting, Some(fact))) => {
+                    (part.text, part.steps) = (words::fact::sentence(fact), waiting.steps());
+                    has_own_wait |= fact.wait() != Wait::After;
+                }
+                None => has_own_wait |= part.state() == Status::Waiting,
+            }
+        }
+        let mut status = self.status;
+        status.parts = self.parts.into_iter().map(|(part, _)| part).collect();
+        let has = |state| self.counts.contains_key(&state);
+        let first = |state| status.parts.iter().find(|part| part.state() == state);
+        let state = if has(PartState::Running) || first(Status::Running).is_some() {
+            Status::Running
+        } else if has(PartState::Waiting) && (has_own_wait || !has(PartState::Failed)) {
+            Status::Waiting
+        } else if has(PartState::Stopped) {
+            Status::Stopped
+        } else if has(PartState::Failed) {
+            Status::Failed
+        } else {
+            Status::Completed
+        };
+        let mut summary =
+            format!("{} of {} succeeded.", status.succeeded_count, counted(status.run_count, "run", "runs"));
+        let wait = first(Status::Waiting).filter(|_| state == Status::Waiting);
+        for part in [first(Status::Failed), first(Status::Stopped), wait].into_iter().flatten() {
+            summary = format!("{summary} {}", about(&part.schedule, &part.text));
+        }
+        match state {
+            Status::Completed if status.succeeded_count < status.run_count => {
+                summary += " The others were not needed.";
+            }
+            Status::Failed | Status::Stopped => summary += " The rest is not done.",
+            Status::Completed | Status::Running | Status::Waiting | Status::Unspecified => {}
+        }
+        pb::RepairStatus { state: state.into(), summary, ..status }
+    }
+}
+
+/// A part, without the reason why its run waits.
+fn shown(state: &State, part: &Part<'_>) -> pb::repair_status::Part {
+    let (key, backfill) = (&part.schedule.key, part.backfill);
+    let schedule = names::schedule_name(key);
+    let run = part.run.map(|run| names::run_name(key, run));
+    let see_why = || vec![steps::inspect(&schedule, "See what is left", "why")];
+    let is_open = part.run.is_some_and(|run| run.state.ending().is_none());
+    let (text, steps) = match (&backfill.state, part.state()) {
+        (BackfillState::Cancelled(by), PartState::Failed) => {
+            let error = part.run.and_then(|run| state.report(run.id)).filter(|it| !it.message.is_empty());
+            let error = error.map_or_else(String::new, |it| format!(" ({})", words::clipped(&it.message)));
+            (format!("Its repair has stopped, because {}{error}.", by.reason), see_why())
+        }
+        (BackfillState::Cancelled(by), _) => {
+            let goes_on = if is_open { " Its last run goes on to its end." } else { "" };
+            (format!("{} stopped its repair ({}).{goes_on}", by.actor, words::clipped(&by.reason)), see_why())
+        }
+        (BackfillState::Paused(by), _) => (
+            format!("{} paused its repair ({}).", by.actor, words::clipped(&by.reason)),
+            vec![steps::resume_repair(key, backfill.id)],
+        ),
+        (BackfillState::Running, _) if !is_open => match &part.schedule.pause {
+            Some(pause) => (
+                words::fact::sentence(&facts::paused(pause)),
+                vec![steps::resume(&items::paused_with(state, key))],
+            ),
+            None => ("It waits for the run that handles its failure.".to_owned(), Vec::new()),
+        },
+        (BackfillState::Running | BackfillState::Completed { .. }, _) => Default::default(),
+    };
+    let state = match part.state() {
+        PartState::Failed => Status::Failed,
+        PartState::Waiting => Status::Waiting,
+        PartState::Running => Status::Running,
+        PartState::Stopped => Status::Stopped,
+        PartState::Completed => Status::Completed,
+    };
+    pb::repair_status::Part {
+        schedule,
+        state: state.into(),
+        run_count: backfill.expected,
+        succeeded_count: backfill.counts.succeeded,
+        run: run.filter(|_| state != Status::Completed).unwrap_or_default(),
+        text,
+        steps,
+    }
+}
+
+/// A sentence about a schedule, behind its name.
+fn about(schedule: &str, sentence: &str) -> String {
+    let name = names::last_segment(schedule);
+    sentence
+        .strip_prefix("It ")
+        .map_or_else(|| format!("{name}: {sentence}"), |rest| format!("{name} {rest}"))
+}
