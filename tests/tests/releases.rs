@@ -149,5 +149,5 @@ async fn a_restore_names_the_key_of_channels_and_gives_no_exact_count_of_blurred
     cluster.start_node(1).unwrap();
     until_at(&cluster, &[1], "report publish", "has at least 1 owed period").await;
     let coverage = cluster.cli(&[1], &["schedule", "coverage", "publish", "--since", "1h"]).await.unwrap();
-    assert!(coverage.stderr.contains("owes at least 1 period: BLURRED"), "{coverage:?}");
+    assert!(coverage.stderr.contains("owes at least 1 period: possibly done"), "{coverage:?}");
 }

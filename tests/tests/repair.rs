@@ -48,8 +48,12 @@ async fn one_command_repairs_a_chain_with_items_although_it_is_given_twice_and_t
         let ended = cli(&cluster, line).await;
         assert!(ended.code == Some(code) && ended.stderr.contains(text), "{line}: {ended:?}");
     }
+    let name = cli(&cluster, "repairs list --open -o name").await.ok().unwrap().trim().to_owned();
+    assert!(cli(&cluster, "report").await.stdout.contains("is not over: 0 of 2 runs succeeded."));
     kill_the_leader(&mut cluster).await;
     std::fs::write(cluster.folder().join("go"), "").unwrap();
+    let followed = cli(&cluster, &format!("repairs follow {name}")).await.ok().unwrap();
+    assert!(followed.contains("1 of 2 runs succeeded. The others were not needed."), "{followed}");
     cli(&cluster, "repair -N - --reason back --yes --wait").await.ok().unwrap();
     until(&cluster, "run list close", "SUCCEEDED").await;
     until(&cluster, "report", "Clean").await;

@@ -12,8 +12,8 @@ use clap::{Arg, ArgAction, ArgMatches, Args, CommandFactory as _, FromArgMatches
 
 use crate::commands::{
     account, apply, audit, backfill, bench, calendar, channel, cluster, completion, dev, executor, import,
-    key, kubernetes, login, manual, namespace, node, owner, pool, repair, report, run, schedule, session,
-    simulate, why,
+    key, kubernetes, login, manual, namespace, node, owner, pool, repair, repairs, report, run, schedule,
+    session, simulate, why,
 };
 use crate::exit::{EXIT_CODES, Failure};
 use crate::login::Login;
@@ -127,6 +127,9 @@ pub(crate) enum Command {
     Why(why::WhyArgs),
     /// Run the work that schedules owe, in chain order. Shows its plan first.
     Repair(repair::RepairArgs),
+    /// List, follow and stop the repairs that have started.
+    #[command(subcommand)]
+    Repairs(repairs::RepairsCommand),
     /// Manage the cluster.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),

@@ -652,8 +652,8 @@ fn remedies_given_twice_do_each_period_once() {
     assert!(worked.starts_with("2021-01-01T00:00:00Z\n2022-01-01T00:00:00Z\n"), "{worked}");
     assert_eq!(dev.run(&["report", "pay"]).code, Some(0));
     let failed = dev.run(&["run", "list", "pay", "--state", "failed", "--limit", "1", "-o", "name"]).stdout;
-    let stale = dev.run(&["run", "repeat", failed.trim(), "--unless-served", "--reason", "an old step"]);
-    assert!(stale.code == Some(1) && stale.stderr.contains("it is served"), "{}", stale.stderr);
+    let stale = dev.run(&["run", "repeat", failed.trim(), "--unless-done", "--reason", "an old step"]);
+    assert!(stale.code == Some(1) && stale.stderr.contains("it is done"), "{}", stale.stderr);
 }
 
 #[belfry_limit::test]

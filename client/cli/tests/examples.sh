@@ -12,7 +12,8 @@ exec 3>&1 >/dev/null
 
 text_of() {
     belfry "$@" -h | sed -n '/^Examples:/,/^$/s/^  //p' |
-        sed "s/node-1.example:7400/$api/; s/node-1.example:7402/$admin/; s/node-2.example:7401/$peer_2/" | grep .
+        sed "s/node-1.example:7400/$api/; s/node-1.example:7402/$admin/; s/node-2.example:7401/$peer_2/" |
+        sed "s/20260301T080301.250Z/${repair:-}/" | grep .
 }
 
 # example COMMAND…: it ends with 0, or with $code.
@@ -106,6 +107,7 @@ runs() {
     started UNKNOWN run watch
     examples run resolve cancel
     BELFRY_YES=1 example repair
+    repair=$(belfry repairs list -o name | sed -n '1s,.*/,,p') examples repairs list get follow stop
     examples run list get logs repeat
     example schedule dismiss
 

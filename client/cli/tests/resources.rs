@@ -447,7 +447,7 @@ fn an_older_node_gets_no_repeat_unless_served() {
     node.raise_feature_level(6);
     let ended = run(&node, &["run", "repeat", "pay/20270101T000000Z", "--unless-served", "--reason", "x"]);
     assert!(
-        ended.stderr.contains("has 6: upgrade all nodes, or leave out --unless-served"),
+        ended.stderr.contains("has 6: upgrade all nodes, or leave out --unless-done"),
         "{}",
         ended.stderr
     );

@@ -25,6 +25,7 @@ pub(crate) mod node;
 pub(crate) mod owner;
 pub(crate) mod pool;
 pub(crate) mod repair;
+pub(crate) mod repairs;
 pub(crate) mod report;
 pub(crate) mod run;
 pub(crate) mod schedule;
@@ -161,6 +162,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Kubernetes(command) => kubernetes::run(&context, command),
         Command::Report(args) => report::run(&context, &args),
         Command::Repair(args) => repair::run(&context, &args),
+        Command::Repairs(command) => repairs::run(&context, command),
         Command::Why(args) => why::run(&context, &args),
         Command::Cluster(command) => cluster::run(&context, command),
         Command::Bench(args) => bench::run(&context, &args),

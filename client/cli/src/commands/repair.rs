@@ -92,6 +92,9 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
             }
             started?;
         }
+        for name in pages.iter().flat_map(|page| &page.repairs).map(|name| names::shown(name)) {
+            prose(&format!("The repair has started. Follow it: `belfry repairs follow {name}`"));
+        }
         if args.wait {
             let waited =
                 tokio::time::timeout(args.wait_timeout.unwrap_or(Duration::MAX), wait(&client, &pages)).await;
@@ -102,7 +105,7 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
                 )
             })?;
         }
-        if has_work {
+        if has_work && pages.iter().all(|page| page.repairs.is_empty()) {
             prose(if args.done {
                 "Recorded."
             } else {

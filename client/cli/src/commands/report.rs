@@ -162,6 +162,9 @@ struct Report {
     /// Every schedule that missed a deadline, with its lateness.
     #[serde(skip)]
     ended_late: Vec<String>,
+    /// The repairs that are not over. The work that they hold is no discrepancy, however long it waits.
+    #[serde(skip)]
+    repairs: Vec<pb::RepairStatus>,
 }
 
 pub(crate) fn run(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
@@ -176,6 +179,12 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
     while !report.incomplete.is_empty() && tokio::time::Instant::now() < give_up_at {
         tokio::time::sleep(ASK_AGAIN_AFTER).await;
         report = read(&client, args, request.clone()).await?;
+    }
+    if !context.printer.is_document() {
+        let parent = format!("namespaces/{}", text::namespace_of(&request.parent));
+        let open = pb::ListRepairsRequest { parent, only_open: true, ..Default::default() };
+        // An older node has no such list.
+        report.repairs = client.list_repairs(open).await.unwrap_or_default().repairs;
     }
     let names: Vec<_> =
         report.schedules.iter().filter(|one| !one.is_clean()).map(|one| one.schedule.as_str()).collect();
@@ -368,6 +377,10 @@ fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
     let missed = report.schedules.iter().filter(|one| one.success_missed_time.is_some());
     text.push_str(&named("Success missed", &missed.map(ScheduleReportView::shown).collect::<Vec<_>>()));
     text.push_str(&named("Deadline missed", &report.ended_late));
+    for repair in report.repairs.iter().take(ADVISED_MAX) {
+        let (name, summary) = (crate::names::shown(&repair.name), text::printable(&repair.summary));
+        text.push_str(&format!("Repair {name} is not over: {summary}\n\n"));
+    }
     text.push_str(&named("Paused", &report.paused));
     text.push_str(&summary(report));
     text
@@ -594,6 +607,7 @@ mod tests {
             schedules: Vec::new(),
             paused: Vec::new(),
             ended_late: Vec::new(),
+            repairs: Vec::new(),
         };
         report.take(Some(backup()), &args);
         let clean = pb::ScheduleReport { schedule: "namespaces/x/schedules/y".into(), ..Default::default() };

@@ -18,7 +18,7 @@ const FIRST_DAY: [&str; 7] = ["dev", "schedule", "run", "logs", "report", "why",
 const GROUPS: [(&str, &str); 7] = [
     ("Definitions", "apply, diff, export, import, owner"),
     ("Time", "calendar, backfill, simulate"),
-    ("Alerts", "channel"),
+    ("On call", "channel, repairs"),
     ("Limits", "pool, namespace"),
     ("Access", "login, logout, whoami, account, session, key, audit"),
     ("Servers", "node, executor, cluster, bench"),

@@ -29,7 +29,7 @@ pub(crate) struct RepeatArgs {
     #[command(flatten)]
     selection: SelectionArgs,
     /// Refuse a named run whose work is done, or may be.
-    #[arg(long)]
+    #[arg(long = "unless-done", alias = "unless-served")]
     unless_served: bool,
     /// Reason, recorded with the new run.
     #[arg(long, value_name = "TEXT", value_parser = common::reason)]
@@ -77,7 +77,7 @@ impl RepeatArgs {
                     explain,
                 };
                 if self.unless_served && !self.runs.is_empty() {
-                    request = client.unless_done(request, "leave out --unless-served").await?;
+                    request = client.unless_done(request, "leave out --unless-done").await?;
                 }
                 client.repeat_at_any_level(request).await
             }
@@ -140,7 +140,7 @@ pub(super) async fn repeat(context: &Context, args: &RepeatArgs) -> Result<(), F
     for name in names {
         // One UNKNOWN run stops the command before any other run is repeated.
         if args.unless_served {
-            client.check_repeat(&name, "leave out --unless-served").await?;
+            client.check_repeat(&name, "leave out --unless-done").await?;
         }
         named.push(args.named(name));
     }

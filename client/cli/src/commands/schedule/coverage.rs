@@ -58,7 +58,7 @@ pub(super) async fn show(context: &Context, args: &CoverageArgs) -> Result<(), F
         let is_blurred =
             coverage.periods.iter().any(|it| it.owing && it.state() == pb::period::State::Blurred);
         let periods = if is_blurred {
-            format!("at least {periods}: BLURRED time counts as one, and may have more")
+            format!("at least {periods}: possibly done time counts as one, and may have more")
         } else {
             periods
         };
@@ -78,7 +78,14 @@ fn cells(period: &pb::Period) -> Vec<Cell> {
         State::Open | State::Unknown => Tone::Open,
         State::Owed | State::Excused | State::Blurred | State::Unspecified => Tone::Faint,
     };
-    let state = Cell::new(enum_name(period.state, State::as_str_name), tone);
+    let state = match period.state() {
+        State::Served => "DONE".to_owned(),
+        State::Blurred => "POSSIBLY DONE".to_owned(),
+        State::Owed | State::Excused | State::Open | State::Unknown | State::Unspecified => {
+            enum_name(period.state, State::as_str_name).to_string()
+        }
+    };
+    let state = Cell::new(state, tone);
     let count = if period.count == 0 { "-".to_owned() } else { period.count.to_string() };
     vec![time(&period.start_time), time(&period.end_time), state, count.into(), period.text.as_str().into()]
 }

@@ -114,6 +114,9 @@ impl BackfillView {
             facts.push(("Backfill", self.short_name().into()));
             facts.push(("State", self.state_cell()));
         }
+        if !self.repair_name.is_empty() {
+            facts.push(("Part of repair", names::shown(&self.repair_name).into()));
+        }
         facts.push((
             "Range",
             format!("from {} to before {}", time(&self.start_time), time(&self.end_time)).into(),

@@ -13,6 +13,7 @@ mod member;
 mod namespace;
 mod owner;
 mod pool;
+mod repair;
 mod report;
 mod run;
 mod schedule;
@@ -49,6 +50,7 @@ pub(crate) type NamespaceView = View<pb::Namespace>;
 pub(crate) type OwnerView = View<pb::Owner>;
 pub(crate) type PeriodView = View<pb::Period>;
 pub(crate) type PoolView = View<pb::Pool>;
+pub(crate) type RepairView = View<pb::RepairStatus>;
 pub(crate) type ScheduleView = View<pb::Schedule>;
 pub(crate) type SessionView = View<pb::Session>;
 pub(crate) type StepView = View<pb::Step>;
@@ -63,6 +65,7 @@ pub(crate) trait Shown: Documented {
 impl Shown for pb::Concern {}
 impl Shown for pb::Discrepancy {}
 impl Shown for pb::Period {}
+impl Shown for pb::RepairStatus {}
 impl Shown for pb::Step {}
 
 impl<T: Shown> From<T> for View<T> {
