@@ -12,7 +12,7 @@ use pb::repair_status::State as Status;
 
 use crate::run::{self, facts};
 use crate::words::{self, counted};
-use crate::{items, names, steps, wire};
+use crate::{account, items, names, steps, wire};
 
 /// A repair as the state has it. The caller completes its waits, because only the leader knows why a ready run has not begun.
 #[derive(Debug)]
@@ -113,7 +113,8 @@ impl Draft {
         // Some part waits for something else than a part upstream.
         let mut has_own_wait = false;
         for (part, waiting) in &mut self.parts {
-            match waiting.as_ref().map(|it| (it, it.reason())) {
+            // A paused part has its text already. The run that it has made is the lesser obstacle.
+            match waiting.as_ref().filter(|_| part.text.is_empty()).map(|it| (it, it.reason())) {
                 Some((_, None)) => part.set_state(Status::Running),
                 Some((waiting, Some(fact))) => {
                     (part.text, part.steps) = (words::fact::sentence(fact), waiting.steps());
@@ -164,7 +165,7 @@ fn shown(state: &State, part: &Part<'_>) -> pb::repair_status::Part {
     let (text, steps) = match (&backfill.state, part.state()) {
         (BackfillState::Cancelled(by), PartState::Failed) => {
             let error = part.run.and_then(|run| state.report(run.id)).filter(|it| !it.message.is_empty());
-            let error = error.map_or_else(String::new, |it| format!(" ({})", words::clipped(&it.message)));
+            let error = error.map_or_else(String::new, |it| format!(" ({})", account::told(it)));
             (format!("Its repair has stopped, because {}{error}.", by.reason), see_why())
         }
         (BackfillState::Cancelled(by), _) => {

@@ -302,8 +302,11 @@ impl Step<'_> {
         part: BackfillId,
         asked: &Verdict,
     ) -> Result<Outcome, Rejection> {
+        if !self.state.has(Feature::RepairStops) {
+            return Err(Rejection::Malformed { why: "the stop of a whole repair needs feature level 9" });
+        }
         let state = &*self.state;
-        let given = state.backfill(part).filter(|it| it.repair.is_some() && state.has(Feature::RepairStops));
+        let given = state.backfill(part).filter(|it| it.repair.is_some());
         let given = given.ok_or(Rejection::BackfillNotFound { backfill: part })?;
         let (at, namespace) = (given.created.at, &state.slots[&given.schedule].schedule.key.namespace);
         let all = state.repair_parts(at..=at).filter(|(schedule, _)| schedule.key.namespace == *namespace);

@@ -137,6 +137,13 @@ async fn a_failed_and_a_stopped_repair_say_so_and_leave_their_work_owed() {
     let second = night.repair(pb::RepairRequest::default()).await.repairs.remove(0);
     let only_open = pb::ListRepairsRequest { only_open: true, ..Default::default() };
     assert_eq!(night.list(only_open.clone()).await.0, [second.as_str()]);
+    let mut backfills = pb::backfill_service_client::BackfillServiceClient::new(night.alone.channel.clone());
+    let list = pb::ListBackfillsRequest { parent: format!("{TEAM}/schedules/berlin") };
+    let part = backfills.list_backfills(list).await.unwrap().into_inner().backfills.remove(0);
+    assert_eq!(part.repair_name, second);
+    let pause = pb::ControlBackfillRequest { name: part.name, reason: "busy".into(), ..Default::default() };
+    backfills.pause_backfill(pause).await.unwrap();
+    night.until(&second, State::Waiting, "paused its repair (busy)").await;
     let stop = pb::StopRepairRequest {
         name: second.clone(),
         reason: "too slow".into(),

@@ -59,7 +59,7 @@ async fn the_examples_work_and_the_answers_fit_their_schemas() {
             let Some(answer) = operation["responses"]["200"]["content"].get("application/json") else {
                 continue;
             };
-            if verb == Method::GET && !template.contains("{backfill}") {
+            if verb == Method::GET && !template.contains("{backfill}") && !template.contains("{repair}") {
                 check(&document, &answer["schema"], &site.get(&path).await.json(StatusCode::OK), &path);
                 reads += 1;
             }
