@@ -194,7 +194,7 @@ fn check_widths(dev: &Dev) {
         ("schedule describe fin/close", "post@lyon"),
         ("run list data/load-orders", "FAILED"),
         ("report -N -", "post@lyon"),
-        ("why billing/payout", "--did-run"),
+        ("why billing/payout", "repair"),
         ("repair fin/post --dry-run", "fin/statements"),
         ("schedule get nothing", "error:"),
         ("run resolve --help", "--request-id"),

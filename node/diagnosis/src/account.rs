@@ -2,13 +2,13 @@
 
 use belfry_core::coverage::{Kind, Periods, Stretch, Window};
 use belfry_core::definition::Owes;
-use belfry_core::run::Report;
+use belfry_core::run::{Ending, Reason, Report};
 use belfry_core::{Feature, Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
-use crate::names;
 use crate::words::clipped;
+use crate::{likeness, names};
 
 /// The beginning of the message of a command that failed.
 pub(crate) const EXIT_CODE: &str = "exit code ";
@@ -73,6 +73,10 @@ pub(crate) struct Ended {
     pub(crate) state: pb::run::State,
     pub(crate) reason: pb::run::Reason,
     pub(crate) message: String,
+    /// The [pattern](likeness) of its error. Empty if that says nothing of the cause.
+    pub(crate) pattern: String,
+    /// The person who has cancelled or settled it. The name is empty if the caller is not known.
+    pub(crate) ended_by: Option<String>,
     /// True if its schedule has another definition by now.
     pub(crate) is_edited: bool,
 }
@@ -98,6 +102,11 @@ impl Unserved {
             may_be_done: false,
             since: at,
         }
+    }
+
+    /// The person who has cancelled the run that stands for the others.
+    pub(crate) fn canceller(&self) -> Option<&str> {
+        self.run.as_ref().filter(|run| run.state == pb::run::State::Cancelled)?.ended_by.as_deref()
     }
 
     /// The work for which a schedule needs a person.
@@ -217,7 +226,16 @@ impl Ended {
     fn of(state: &State, schedule: &Schedule, run: &Run) -> Self {
         // The reason of a run that began is that of its late start.
         let reason = run.reason().filter(|_| run.state.lease().is_none() || run.rare.resolution.is_some());
+        let is_cancelled = matches!(
+            run.state.ending(),
+            Some(Ending::Cancelled(Reason::CancelRequested | Reason::BackfillCancelled))
+        );
+        let cancel = run.rare.cancel.as_ref().filter(|_| is_cancelled).map(|it| &it.verdict);
+        let ended_by = run.rare.resolution.as_deref().or(cancel).map(|it| clipped(&it.actor));
+        let error = state.report(run.id).filter(|_| ended_by.is_none());
         Self {
+            pattern: error.map(|it| pattern_of_run(schedule, run, it)).unwrap_or_default(),
+            ended_by,
             is_edited: run.generation != schedule.generation,
             name: names::run_name(&schedule.key, run),
             state: names::run_state(&run.state),
@@ -228,7 +246,7 @@ impl Ended {
 }
 
 /// The reason that an attempt gave for its failure. An exit code says little, so the last line of the output follows it.
-fn told(report: &Report) -> String {
+pub(crate) fn told(report: &Report) -> String {
     let message = clipped(&report.message);
     let output = String::from_utf8_lossy(&report.output_tail);
     let last = output.lines().rev().map(without_colours).find(|line| !line.trim().is_empty());
@@ -236,6 +254,29 @@ fn told(report: &Report) -> String {
         Some(line) => format!("{message}: {}", clipped(&line)),
         None => message,
     }
+}
+
+/// The pattern of the error of a run. The answer `status 503` does not name its host, so the definition adds that.
+fn pattern_of_run(schedule: &Schedule, run: &Run, report: &Report) -> String {
+    let target = &schedule.definition_of(run.generation).target;
+    // Runs with different timeouts seldom have one cause.
+    let is_timeout = run.state.ending() == Some(Ending::TimedOut);
+    let pattern = if is_timeout { clipped(&report.message) } else { pattern(report) };
+    match belfry_schedule::requested_host(&target.handler, &target.payload) {
+        Some(host) if !pattern.is_empty() => format!("{host} {pattern}"),
+        Some(_) | None => pattern,
+    }
+}
+
+/// The pattern of that reason. It is made from whole lines, because two errors may differ only at their ends.
+fn pattern(report: &Report) -> String {
+    if !report.message.starts_with(EXIT_CODE) {
+        return likeness::pattern(&report.message);
+    }
+    let (exit, said) = report.message.split_once(": ").unwrap_or((&report.message, ""));
+    let output = String::from_utf8_lossy(&report.output_tail);
+    let lines = said.lines().take(1).chain(output.lines().rev());
+    likeness::of_command(&clipped(exit), lines.map(|line| without_colours(&line.replace('\t', " "))))
 }
 
 /// Leaves out the control sequences of terminals.
@@ -265,6 +306,8 @@ mod tests {
         let output = "sending\n\u{1b}[31mno route to mail\u{1b}[0m\r\n\n";
         assert_eq!(told(&report("exit code 75", output)), "exit code 75: no route to mail");
         assert_eq!(told(&report("exit code 75", "")), "exit code 75");
+        assert_eq!(pattern(&report("exit code 75", output)), "exit code 75: no route to mail");
+        assert_eq!(pattern(&report("exit code 75", "")), "");
         assert_eq!(told(&report("the host is away", output)), "the host is away");
     }
 }

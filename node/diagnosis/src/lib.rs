@@ -22,6 +22,7 @@ pub mod incidents;
 pub mod items;
 pub mod late_notices;
 pub mod left_out;
+mod likeness;
 pub mod names;
 pub mod now;
 pub mod output;

@@ -549,7 +549,7 @@ fn discrepancy(
         Some(verdict) => format!("{}: {}", verdict.actor, verdict.reason),
         None => said.filter(|said| !said.is_empty()).or_else(|| place(standing)).unwrap_or_default(),
     };
-    pb::Discrepancy {
+    let mut one = pb::Discrepancy {
         kind: kind.into(),
         nominal_time: Some(wire::timestamp(run.nominal_at)),
         run: names::run_name(&schedule.key, standing),
@@ -558,7 +558,12 @@ fn discrepancy(
         message: message.chars().take(MESSAGE_CHARS_MAX).collect(),
         lateness: late.map(wire::duration),
         ..Default::default()
+    };
+    if standing.state.is_unknown() && matches!(kind, Kind::NotSucceeded | Kind::MergedIntoUnsuccessful) {
+        one.set_cause(Cause::UnknownOutcome);
+        one.steps = vec![steps::for_unknown(&one.run, "", steps::can_repair(state, schedule))];
     }
+    one
 }
 
 /// Names the executor of an UNKNOWN run, which is the place to look.

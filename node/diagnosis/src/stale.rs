@@ -9,7 +9,7 @@ use crate::names::{self, short};
 use crate::steps;
 use crate::words::time;
 
-/// The stale runs of one schedule that no rerun has taken.
+/// The stale runs of one schedule that no rerun and no repair has taken.
 #[derive(Clone, Debug)]
 pub(crate) struct Stale {
     /// The resource name of the schedule.
@@ -27,7 +27,9 @@ pub(crate) struct Stale {
 
 impl Stale {
     pub(crate) fn of(state: &State, schedule: &Schedule) -> Option<Self> {
-        let windows: Vec<Window> = state.stale_left(schedule.id).collect();
+        let planned = state.repair_ahead(schedule.id).map_or(&[][..], |ahead| &ahead.stale);
+        let is_planned = |window: &Window| planned.iter().any(|it| it.has(window.end));
+        let windows: Vec<Window> = state.stale_left(schedule.id).filter(|it| !is_planned(it)).collect();
         let unbroken = windows.chunk_by(|older, newer| older.end == newer.start).next()?;
         let first = unbroken.first()?.end;
         let rows = state.rows_from(schedule.id, first).take_while(|run| run.nominal_at == first);

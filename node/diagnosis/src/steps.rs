@@ -3,11 +3,13 @@
 //! - STEP-1: each command names the namespace of its schedule, so it acts on the right one in any shell.
 //! - STEP-2: no step runs time that is served unless it is stale, and a trigger is never the remedy for a period.
 //! - STEP-3: free text in a command is quoted. Names need no quotes, because they have no character that a shell reads.
+//! - STEP-4: no command has a verdict in it. Only a person who has checked the work knows the right one.
 
 use std::collections::BTreeMap;
 
 use belfry_core::{Feature, Run, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
+use belfry_schedule::each::declared;
 use belfry_schedule::text::quoted;
 use pb::Step;
 use pb::step::Action;
@@ -77,16 +79,39 @@ pub(crate) fn cancel(run: &str, text: &str) -> Step {
 
 /// Looks at a running run, or ends it.
 pub(crate) fn running(run: &str) -> Vec<Step> {
-    vec![inspect(run, format!("Look at {}", short(run)), "run get"), cancel(run, "If it hangs, cancel it")]
+    let text = format!("If {} hangs, cancel its run", short(schedule_of(run)));
+    vec![inspect(run, format!("Look at {}", short(run)), "run get"), cancel(run, &text)]
 }
 
-/// Records the result of a run that may have done its work.
+fn schedule_of(run: &str) -> &str {
+    run.rsplit_once("/runs/").map_or(run, |(schedule, _)| schedule)
+}
+
+/// Reports whether a repair can take the UNKNOWN runs of a schedule.
+pub(crate) fn can_repair(state: &State, schedule: &Schedule) -> bool {
+    state.has(Feature::Repairs) && !schedule.is_deleted()
+}
+
+/// The remedy for an UNKNOWN run. A repair asks for the verdict, and then runs the work that is missing.
+pub(crate) fn for_unknown(run: &str, executor: &str, can_repair: bool) -> Step {
+    if can_repair { repair(schedule_of(run), &ask_for_verdicts(executor)) } else { settle(run, executor) }
+}
+
+/// The text of a repair of UNKNOWN runs.
+pub(crate) fn ask_for_verdicts(executor: &str) -> String {
+    format!("{}. The repair asks for each result, and runs what is missing", check_work(executor))
+}
+
+/// Records the result of a run that may have done its work (STEP-4).
 pub(crate) fn settle(run: &str, executor: &str) -> Step {
+    let text =
+        format!("{}, then record the result with --did-run, --failed or --did-not-run", check_work(executor));
+    act(Action::Settle, run, text, format!("belfry run resolve {} … --reason …", short(run)))
+}
+
+fn check_work(executor: &str) -> String {
     let on = if executor.is_empty() { String::new() } else { format!(" on {executor}") };
-    let text = format!(
-        "Check whether the work was done{on} or is still running, then record the result (or --failed, --did-not-run)"
-    );
-    act(Action::Settle, run, text, format!("belfry run resolve {} --did-run --reason …", short(run)))
+    format!("Check whether the work was done{on} or is still running")
 }
 
 pub(crate) fn repeat(run: &str, text: &str) -> Step {
@@ -106,7 +131,9 @@ pub(crate) fn trigger(schedule: &str, text: &str) -> Step {
     act(Action::Trigger, schedule, text, format!("belfry schedule trigger {}", short(schedule)))
 }
 
+/// Runs the stale work of a schedule again. For an item it takes all items, so that a run behind them is redone once.
 pub(crate) fn repair_stale(schedule: &str) -> Step {
+    let schedule = declared(schedule);
     let text = "Run the stale work again, with the runs downstream of it";
     act(Action::RepairStale, schedule, text, format!("belfry repair {} --stale --reason …", short(schedule)))
 }

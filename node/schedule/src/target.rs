@@ -80,6 +80,16 @@ pub fn handler_with_secrets(target: &Kind) -> Option<&'static str> {
     }
 }
 
+/// The host that a plain or a signed request goes to. `None` for other handlers.
+pub fn requested_host(handler: &str, payload: &[u8]) -> Option<String> {
+    let url = match handler {
+        HTTP | "http+secrets" => pb::HttpTarget::decode(payload).ok()?.url,
+        crate::SIGNED_HTTP => SignedTarget::read(payload).ok()?.url,
+        _other => return None,
+    };
+    url.parse::<http::Uri>().ok()?.host().map(str::to_ascii_lowercase)
+}
+
 /// Parts of names that tell a secret.
 const TELLING: [&str; 6] = ["PASSWORD", "PASSWD", "SECRET", "TOKEN", "API_KEY", "PRIVATE_KEY"];
 

@@ -150,7 +150,7 @@ impl Inquiry {
 
     /// Adds the schedules outside a question that its runs wait for (OUTSIDE-1). A whole namespace has none.
     pub(crate) fn add_upstream(&self, question: &Question<'_>, facts: &mut Facts) {
-        let mut upstream = Upstream::of(self.held_up(question, &facts.suspects));
+        let mut upstream = Upstream::of(self.held_up(question, facts));
         if upstream.is_done() {
             return;
         }
@@ -173,19 +173,22 @@ impl Inquiry {
 
         let needs_verdict = |it: &Schedule| is_outside(it) && upstream.needs_verdict(it.id);
         let (unsettled, _) = self.unsettled(&Question { is_about: &needs_verdict, ..outside });
-        facts.unsettled.extend(unsettled);
+        facts.unsettled.extend(unsettled.into_iter().map(Unsettled::outside));
     }
 
-    /// The schedules in question with runs that wait in a chain.
-    fn held_up(&self, question: &Question<'_>, suspects: &[Suspect]) -> BTreeSet<ScheduleId> {
+    /// The schedules in question with runs that wait in a chain. Adds their names to the facts.
+    fn held_up(&self, question: &Question<'_>, facts: &mut Facts) -> BTreeSet<ScheduleId> {
         let mut ids = self.board.held_up(question.namespaces.as_ref(), OWN_SCHEDULES_MAX);
-        ids.extend(suspects.iter().map(Suspect::id));
+        ids.extend(facts.suspects.iter().map(Suspect::id));
         let mut found = BTreeSet::new();
         for slice in ids.chunks(STEPS_PER_SLICE) {
             self.replica.read(|state| {
                 let schedules = slice.iter().filter_map(|id| state.schedule(*id));
                 let waiting = schedules.filter(|it| (question.is_about)(it) && now::is_held_up(state, it));
-                found.extend(waiting.map(|it| it.id));
+                for schedule in waiting {
+                    found.insert(schedule.id);
+                    facts.waiting.insert(state.declared(schedule.id), schedule.key.declared().to_string());
+                }
             });
         }
         found

@@ -262,7 +262,7 @@ impl Schedule {
 }
 
 /// The actor recorded for automatic changes.
-pub(crate) const BELFRY: &str = "belfry";
+pub const BELFRY: &str = "belfry";
 
 /// Number of holds that callers may put on one schedule.
 pub const HOLDS_MAX: usize = 8;

@@ -4,16 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use belfry_core::change::Change;
+use belfry_core::coverage::Kind;
 use belfry_core::run::{Ending as RunEnding, Series};
-use belfry_core::{RunId, Schedule, ScheduleId, State, UnixMillis};
+use belfry_core::{Run, RunId, Schedule, ScheduleId, State, UnixMillis};
 use belfry_internal::{Incident, Notice};
 use belfry_proto::v1::concern::Cause;
 use belfry_schedule::each::declared;
 
 use super::{QUIET_FOR, ended_unix_ms, unpack};
 use crate::names::{self, short};
-use crate::now::{cause_of, family, has_excused};
-use crate::words::{clipped, counted};
+use crate::now::{StoppedRepair, cause_of, family, has_excused};
+use crate::words::{by, clipped, counted};
 
 /// Periods for which a schedule that recovers by itself must stay well.
 ///
@@ -46,12 +47,50 @@ enum Fate {
     Dismissed,
     Cancelled,
     Paused,
-    Settled(&'static str),
-    Reported(&'static str),
+    PartlyRepaired,
+    Settled(Work, &'static str),
+    Reported(Work, &'static str),
     Repaired,
     Succeeded,
     /// The cause is gone, and the state says no more.
     Well,
+}
+
+/// The state of the work of a run that was UNKNOWN.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Work {
+    Owed,
+    NotDone,
+    PossiblyDone,
+    Excused,
+    /// Another run has done it.
+    MadeUp,
+    /// The run itself has done it.
+    Done,
+}
+
+impl Work {
+    fn of(state: &State, run: &Run) -> Self {
+        match state.state_of_window(run) {
+            _ if run.state.ending() == Some(RunEnding::Succeeded) => Self::Done,
+            Some(Kind::Served) => Self::MadeUp,
+            Some(Kind::Unknown | Kind::Blurred | Kind::BlurredOwing) => Self::PossiblyDone,
+            Some(kind) if kind.is_owed() => Self::Owed,
+            Some(kind) if kind.is_excused() => Self::Excused,
+            Some(_) | None => Self::NotDone,
+        }
+    }
+
+    fn clause(self) -> &'static str {
+        match self {
+            Self::Owed => ", and the work is still owed",
+            Self::NotDone => ", and the work is not done",
+            Self::PossiblyDone => ", and it is not known whether the work is done by now",
+            Self::Excused => ", and the work was excused and is not done",
+            Self::MadeUp => ", and the work has been done since",
+            Self::Done => "",
+        }
+    }
 }
 
 struct Reader<'a> {
@@ -139,14 +178,15 @@ impl Reader<'_> {
     fn run(&self, id: RunId) -> Option<(String, (Fate, String))> {
         let run = self.state.run(id)?;
         let schedule = self.state.schedule(run.schedule)?;
+        let work = Work::of(self.state, run);
         let fate = match (&run.rare.resolution, run.state.ending()) {
             _ if run.state.is_unknown() => {
                 self.absence(schedule).unwrap_or((Fate::NotAwaited, String::new()))
             }
-            (Some(by), Some(RunEnding::Succeeded)) => (Fate::Settled("done"), by.actor.to_string()),
-            (Some(by), Some(RunEnding::Failed(_))) => (Fate::Settled("failed"), by.actor.to_string()),
-            (Some(by), _) => (Fate::Settled("not run"), by.actor.to_string()),
-            (None, Some(ending)) => (Fate::Reported(ending.name()), String::new()),
+            (Some(by), Some(RunEnding::Succeeded)) => (Fate::Settled(work, "done"), by.actor.to_string()),
+            (Some(by), Some(RunEnding::Failed(_))) => (Fate::Settled(work, "failed"), by.actor.to_string()),
+            (Some(by), _) => (Fate::Settled(work, "not run"), by.actor.to_string()),
+            (None, Some(ending)) => (Fate::Reported(work, ending.name()), String::new()),
             (None, None) => (Fate::Well, String::new()),
         };
         Some((short(&names::run_name(&schedule.key, run)), fate))
@@ -168,7 +208,9 @@ impl Reader<'_> {
         if is_about_work && let Some(actor) = self.actor("DismissDebt", &name, from) {
             (Fate::Dismissed, actor)
         } else if is_about_work && let Some(actor) = self.repairer(schedule, &name, from) {
-            (Fate::Repaired, actor)
+            let is_stopped = StoppedRepair::of(self.state, schedule).is_some_and(|it| it.stopped_at >= from);
+            let is_partial = is_stopped && self.state.has_debts(schedule.id);
+            (if is_partial { Fate::PartlyRepaired } else { Fate::Repaired }, actor)
         } else if let Some(actor) = self.actor("CancelRun", &name, from) {
             (Fate::Cancelled, actor)
         } else if has_succeeded {
@@ -264,16 +306,17 @@ fn sentence(fates: &Fates, cause: Cause, plural: &str) -> String {
             [only] => (only.clone(), "is", "was"),
             several => (format!("{} {plural}", several.len()), "are", "were"),
         };
-        let by = if actor.is_empty() { String::new() } else { format!(" by {}", clipped(actor)) };
+        let by = by(&clipped(actor));
         clauses.push(match fate {
             Fate::Unwatched => format!("this channel no longer watches {it}, so the problem may remain"),
             Fate::NotAwaited => format!("no schedule of this channel waits for {it} any more"),
             Fate::Deleted => format!("{it} {was} deleted{by}"),
             Fate::Dismissed => format!("the work of {it} was dismissed{by} and did not run"),
-            Fate::Cancelled => format!("the work of {it} was cancelled{by}"),
+            Fate::Cancelled => format!("the work of {it} was cancelled{by} and is not done"),
             Fate::Paused => format!("{it} {was} paused{by}"),
-            Fate::Settled(result) => format!("{it} {was} settled as {result}{by}"),
-            Fate::Reported(state) => format!("the executor reported {it} as {state}"),
+            Fate::PartlyRepaired => format!("the repair of {it}{by} did not finish"),
+            Fate::Settled(work, result) => format!("{it} {was} settled as {result}{by}{}", work.clause()),
+            Fate::Reported(work, state) => format!("the executor reported {it} as {state}{}", work.clause()),
             Fate::Repaired => format!("{it} {was} repaired{by}"),
             Fate::Succeeded => format!("{it} succeeded"),
             Fate::Well => match family(cause) {

@@ -7,6 +7,7 @@
 //! - INCIDENT-2: an incident is over only when none of its members may still have its cause. It takes over the new
 //!   causes that follow its own.
 //! - INCIDENT-3: many causes of one kind are one incident, so no cause is left out and no receiver is flooded.
+//! - INCIDENT-6: an incident takes later schedules with a like error, and the work that a person leaves owed by its advice.
 //!
 //! An incident follows its schedules, not its sentence. A judgement names only the greatest cause of a schedule, so a
 //! cause that vanishes may only be hidden, or wait for a repeat. An incident *rests* while it only stays open in case
@@ -14,6 +15,7 @@
 
 mod deadlines;
 mod ending;
+mod repairs;
 mod unknown;
 
 use std::cmp::Reverse;
@@ -135,6 +137,11 @@ pub fn resolve(
     is_watched: &dyn Fn(&Schedule) -> bool,
     now: UnixMillis,
 ) {
+    for incident in &mut memory.incidents {
+        if incident.quiet_unix_ms.is_some() && unknown::is_being_repaired(state, incident) {
+            incident.quiet_unix_ms = None;
+        }
+    }
     resolve_by(memory, |incident, last| ending::of(state, is_watched, incident, last), now);
 }
 
@@ -224,6 +231,17 @@ fn assign<'a>(
             None => rest.push(finding),
         }
     }
+    rest.retain(|finding| {
+        let Some(open) =
+            all.iter_mut().find(|open| open.has_error_of(finding) && open.may_take(finding, now))
+        else {
+            return true;
+        };
+        // The key of an error changes when a second schedule gets it, and when only one is left.
+        open.incident.key.clone_from(&finding.key);
+        open.found.push(finding);
+        false
+    });
     for open in all.iter_mut().filter(|open| open.found.is_empty() && open.is_told()) {
         // A dead pool does not follow from the failure of one of its schedules.
         let follows = |finding: &&Finding| {
@@ -237,6 +255,15 @@ fn assign<'a>(
         open.found = following;
         open.has_changed = !open.found.is_empty();
     }
+    rest.retain(|finding| {
+        let Some(open) = all.iter_mut().find(|open| open.has_led_to(finding) && open.may_take(finding, now))
+        else {
+            return true;
+        };
+        open.has_changed |= open.found.is_empty();
+        open.found.push(finding);
+        false
+    });
     rest.into_iter().filter(move |finding| !wishes.tolerates(finding))
 }
 
@@ -310,6 +337,27 @@ impl Open<'_> {
         self.incident.told_count > 0
     }
 
+    /// Reports whether a finding has the error of an incident that has no other cause now (INCIDENT-6).
+    fn has_error_of(&self, finding: &Finding) -> bool {
+        self.found.is_empty()
+            && !finding.pattern.is_empty()
+            && self.incident.pattern == finding.pattern
+            && cause_of(&self.incident.key) == finding.concern.cause()
+    }
+
+    /// Reports whether a finding is owed work that a person has left while dealing with this incident (INCIDENT-6).
+    ///
+    /// `load` hangs, so `publish` will be late, and the message advises a cancel. The cancel leaves the period of `load` owed.
+    fn has_led_to(&self, finding: &Finding) -> bool {
+        let is_advised = |last: &Notice| finding.concern.runs.contains(&last.run);
+        let is_awaited = |own: &&Finding| !own.work.subjects.is_disjoint(&finding.work.subjects);
+        finding.work.is_left_by_person
+            && self.is_told()
+            && (!self.members.is_disjoint(&finding.members)
+                || self.incident.last.as_ref().is_some_and(is_advised)
+                || self.found.iter().any(is_awaited))
+    }
+
     /// An incident that could wait hides no urgent cause, and one that rests takes only its own trouble back.
     ///
     /// `sync` has no slot at 02:00 and runs at 02:10. The death of its pool at 03:00 opens another incident.
@@ -352,7 +400,8 @@ impl Open<'_> {
             && now.since(UnixMillis(incident.pruned_unix_ms)) >= PRUNE_EVERY
         {
             let before = self.members.len();
-            self.members.retain(|member| seen.is_unwell(&incident.key, *member));
+            let is_found = |member: &u64| self.found.iter().any(|finding| finding.members.contains(member));
+            self.members.retain(|member| seen.is_unwell(&incident.key, *member) || is_found(member));
             if self.members.len() < before {
                 incident.pruned_unix_ms = now.0;
             }
@@ -380,6 +429,9 @@ impl Open<'_> {
             self.has_changed = false;
         }
         incident.changed_unix_ms = None;
+        if let Some(own) = self.found.first() {
+            incident.pattern = if own.key == incident.key { own.pattern.clone() } else { String::new() };
+        }
         for member in self.found.iter().flat_map(|finding| &finding.members) {
             incident.has_news |= self.members.len() < MEMBERS_MAX && self.members.insert(*member);
         }
@@ -402,7 +454,7 @@ impl Open<'_> {
     /// The silence after which it needs an update. `None` if it has no news.
     fn update_after(&self) -> Option<Duration> {
         let incident = &self.incident;
-        if incident.has_news {
+        if incident.has_news || repairs::untold(self).is_some() {
             return Some(UPDATE_EVERY);
         }
         let told_at = UnixMillis(incident.last.as_ref()?.unix_ms);
@@ -430,13 +482,21 @@ impl Open<'_> {
                 Reverse((finding.work.newest_at, finding.concern.since.map(|since| since.seconds)))
             });
         }
+        if self.found.iter().any(|finding| finding.work.is_left_by_person) {
+            // The incident has opened for a deadline, which now waits for this work.
+            self.deadlines.extend(self.found.extract_if(.., |finding| deadlines::is_deadline(finding)));
+        }
+        let of_repair = repairs::tell(self);
         let (last, count) = (self.last().clone(), self.incident.told_count);
         let id = if count == 0 { last.thread.clone() } else { format!("{}-{count}", last.thread) };
         let causes = if self.found.is_empty() { &self.deadlines } else { &self.found };
         let mut notice = worded(causes, Notice { kind: kind.into(), id, unix_ms: now.0, ..last });
         let unserved: u64 = self.found.iter().map(|finding| finding.work.unserved_count).sum();
         let periods = format!(" {unserved} owed periods");
-        if kind != Kind::Opened && unserved > 1 && !notice.text.contains(&periods) {
+        if let Some((text, failed_run)) = of_repair {
+            notice.text = text;
+            notice.run = failed_run.unwrap_or(notice.run);
+        } else if kind != Kind::Opened && unserved > 1 && !notice.text.contains(&periods) {
             notice.text += &format!(";{periods} so far");
         }
         if !self.found.is_empty() {

@@ -457,6 +457,14 @@ fn incident_4_a_schedule_that_loses_each_run_wakes_ever_more_rarely_and_delays_n
 }
 
 #[test]
+fn incident_6_an_error_that_an_older_leader_has_keyed_by_its_text_opens_no_second_incident() {
+    let alike =
+        |key: &str, pattern: &str| Finding { pattern: pattern.into(), ..cause(Cause::Failing, key, 1..3) };
+    let phases = [(10, sees([alike("db:5432", "")])), (200, sees([alike("db:#", "db:#")]))];
+    assert_eq!(told(phases), ["4 Opened 2 db:5432"]);
+}
+
+#[test]
 fn one_repair_is_advised_only_within_a_namespace() {
     let owing = |namespace| {
         let scope = crate::repairable::Scope { namespace: Some(namespace), schedule: None, selector: "" };

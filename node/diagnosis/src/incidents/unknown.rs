@@ -9,7 +9,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use belfry_core::UnixMillis;
+use belfry_core::coverage::Kind;
+use belfry_core::{Run, RunId, State, UnixMillis};
 use belfry_internal::{ChannelMemory, Incident};
 use belfry_proto::v1::concern::Cause;
 
@@ -31,6 +32,16 @@ const GAPS: [Duration; 5] =
 /// Reports whether an incident is about UNKNOWN runs.
 pub(super) fn is_about(incident: &Incident) -> bool {
     cause_of(&incident.key) == Cause::UnknownOutcome
+}
+
+/// Reports whether the work of one of its settled runs is being done again. The resolution waits for that, so that it
+/// can say whether the work is done.
+pub(super) fn is_being_repaired(state: &State, incident: &Incident) -> bool {
+    let is_under_way = |run: &Run| match state.state_of_window(run) {
+        Some(kind) if kind.is_owed() => state.repair_ahead(run.schedule).is_some(),
+        kind => kind == Some(Kind::Open),
+    };
+    unpack(&incident.runs).filter_map(|id| state.run(RunId(id))).any(is_under_way)
 }
 
 /// Gives the runs that no message has covered to one incident that is not told yet.

@@ -2,6 +2,7 @@
 //!
 //! - CARD-1: the message of a run, and the reason that a person gave, stand only in `quote`. So a client can put every
 //!   time in `text` into its reader's zone, and "no rates for 2027-01-15T00:00:00Z" stays as the run wrote it.
+//! - CARD-2: one cause has one card. A deadline that is in danger only by other causes is a sentence on their cards.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +15,7 @@ use super::facts::{Facts, Limit, Suspect};
 use super::held_up::NAMED_MAX;
 use super::judge::{Affected, Why};
 use super::words;
+use super::work::Work;
 use crate::account::EXIT_CODE;
 use crate::names::short;
 use crate::words::{NOTHING_FIRES, reason_in_words, time};
@@ -37,23 +39,13 @@ pub(super) fn of(why: &Why, affected: &Affected<'_>, steps: &[pb::Step], facts: 
         if let Some(summary) = facts.groups.get(group) {
             card.text += &format!(" Items: {summary}.");
         }
-        // A repair asks for the verdict, and then runs the work that is missing.
-        if let Some(step) = &mut card.primary_step
-            && step.action() == Action::Settle
-            && step.subject.starts_with(&format!("{first}/runs/"))
-        {
-            *step = steps::repair(name, "Check whether the work was done. The repair asks for the result");
-        }
         // One repair of the group takes all its items, also those that the concern does not name.
         if let Some(step) = &mut card.primary_step
             && name != first
             && step.subject == first
+            && step.action() == Action::Repair
         {
-            match step.action() {
-                Action::Repair => *step = steps::repair(group, &step.text),
-                Action::RepairStale => *step = steps::repair_stale(group),
-                _of_one_item => {}
-            }
+            *step = steps::repair(group, &step.text);
         }
     }
 
@@ -61,6 +53,37 @@ pub(super) fn of(why: &Why, affected: &Affected<'_>, steps: &[pb::Step], facts: 
     card.held_up = names.into_iter().take(NAMED_MAX).cloned().collect();
     (card.held_up_count, card.held_up_partial) = affected.held_up_count();
     card
+}
+
+/// For each cause, the places of the others that explain it. Only a deadline has any (CARD-2).
+pub(super) fn explanations(found: &[(Why, Affected<'_>)]) -> Vec<BTreeSet<usize>> {
+    let is_deadline = |why: &Why| matches!(why.cause(), Cause::AtRisk | Cause::NotDone);
+    if !found.iter().any(|(why, _)| is_deadline(why)) {
+        return vec![BTreeSet::new(); found.len()];
+    }
+    let urgent = |(why, affected): &(Why, Affected<'_>)| {
+        if why.can_wait() { BTreeSet::new() } else { Work::of(why.cause(), affected).subjects }
+    };
+    let subjects: Vec<_> = found.iter().map(urgent).collect();
+    let causes = || (0..found.len()).filter(|place| !is_deadline(&found[*place].0));
+    let heads = |place: usize| -> Option<BTreeSet<usize>> {
+        let awaited = is_deadline(&found[place].0).then_some(&subjects[place])?;
+        awaited.iter().map(|subject| causes().find(|cause| subjects[*cause].contains(subject))).collect()
+    };
+    (0..found.len()).map(|place| heads(place).unwrap_or_default()).collect()
+}
+
+/// The sentence about a deadline on the card of its cause.
+pub(super) fn deadline(affected: &Affected<'_>) -> Option<String> {
+    let (name, suspect) = affected.named().next()?;
+    let late = suspect?.late.as_ref()?;
+    let due = late.predicate.split(": ").next()?;
+    let state = if late.cause == Cause::NotDone { "missed" } else { "at risk" };
+    let others = match affected.schedules.len() - 1 {
+        0 => String::new(),
+        more => format!(", for {} schedules", more + 1),
+    };
+    Some(format!(" Deadline {state}{others}: {} {due}.", short(name)))
 }
 
 /// The card of periods that need nobody any more.
@@ -151,7 +174,7 @@ fn wording(why: &Why, affected: &Affected<'_>) -> Card {
         }
         Why::Alike { cause, .. } => {
             let card = if *cause == Cause::Failing {
-                plain("Failed", "They fail with the same message")
+                plain("Failed", "They fail with the same error")
             } else {
                 plain("Not done", "They owe work for the same reason")
             };
@@ -232,6 +255,7 @@ fn late(cause: Cause, example: &Suspect, affected: &Affected<'_>) -> Card {
 fn owed(unserved: &Unserved, failures_in_a_row: u32) -> Card {
     let ending = unserved.run.as_ref().map(|run| run.state);
     let state = match (unserved.cause, ending) {
+        _ if unserved.canceller().is_some() => "Cancelled".to_owned(),
         (Cause::Failing, _) if failures_in_a_row > 1 => format!("Failed {failures_in_a_row} times"),
         (_, Some(pb::run::State::TimedOut)) => "Timed out".to_owned(),
         (Cause::Failing, _) | (_, Some(pb::run::State::Failed)) => "Failed".to_owned(),

@@ -319,8 +319,10 @@ impl Reader<'_> {
         } else if span.kind == Kind::Unknown {
             let why = format!("the result of {} is unknown", names::short(&name));
             let run = state.unknown_runs(schedule.id).find(|run| run.window().has(at));
-            let settle = run.map(|run| steps::settle(&names::run_name(&schedule.key, run), ""));
-            (Stand::Stuck(why, settle.into_iter().collect()), NEVER)
+            let can_repair = steps::can_repair(state, schedule);
+            let step =
+                run.map(|run| steps::for_unknown(&names::run_name(&schedule.key, run), "", can_repair));
+            (Stand::Stuck(why, step.into_iter().collect()), NEVER)
         } else if !is_owed || wanted.is_lenient && !span.is_latest {
             return None;
         } else if let Some(later) = state.active_runs(schedule.id).find(|run| !run.has_own_values())

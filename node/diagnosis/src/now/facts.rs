@@ -15,6 +15,7 @@ use belfry_proto::v1 as pb;
 
 use super::done::Late;
 use super::held_up::{ChainSearch, HeldUp};
+use super::stopped_repair::StoppedRepair;
 use super::undone::{self, Undone};
 use crate::dropped::Dropped;
 use crate::range::{USUAL_RANGE, is_overdue};
@@ -46,6 +47,8 @@ pub struct Facts {
     pub is_behind: bool,
     /// The selector of the channel that asks, for a step that repairs several schedules.
     pub selector: String,
+    /// The schedules of a narrowed view that wait in a chain, with their short names. Items count as their schedule.
+    pub waiting: BTreeMap<ScheduleId, String>,
     /// The members of the cluster.
     pub nodes: Vec<Node>,
     /// The connected and the refused executors, if they are known here.
@@ -175,6 +178,8 @@ pub struct Suspect {
     pub(super) owes_each: bool,
     /// True if a run that is not over makes up for the past.
     pub(super) is_making_up: bool,
+    /// Its newest repair, if that has ended early and work is left.
+    pub(super) stopped_repair: Option<Box<StoppedRepair>>,
     pub(super) failures_in_a_row: u32,
     /// True if a later run makes up for a failure: it has a next instant and no deadline, and nobody needs each period.
     pub(super) may_recover: bool,
@@ -287,6 +292,9 @@ pub struct Unsettled {
     pub(super) schedule: String,
     pub(super) run: NamedRun,
     pub(super) executor: String,
+    pub(super) can_repair: bool,
+    /// True if it is judged only because a run in the view waits for it.
+    pub(super) is_outside: bool,
     pub(super) holds_up: Arc<HeldUp>,
     pub(crate) since: UnixMillis,
 }
@@ -382,6 +390,7 @@ impl Suspect {
             unserved: Unserved::pressing(state, schedule, &periods),
             reported: Unserved::of(state, schedule, &reported),
             owes_each: account::owes_each(schedule),
+            stopped_repair: None,
             is_making_up: state.active_runs(schedule.id).take(ROWS_MAX).any(Run::is_remedy),
             failures_in_a_row: schedule.counters.consecutive_failures,
             may_recover: !account::owes_each(schedule)
@@ -407,6 +416,9 @@ impl Suspect {
             doubts,
             holds_up: Arc::default(),
         };
+        if suspect.unserved.is_some() || suspect.stale.is_some() {
+            suspect.stopped_repair = StoppedRepair::of(state, schedule).map(Box::new);
+        }
         // A link that only waits for its chain has no cause of its own, and would use up the search.
         if suspect.may_have_cause() || state.open_runs(schedule.id).next().is_some() {
             suspect.holds_up = chains.behind(state, schedule.id);
@@ -492,9 +504,17 @@ impl Unsettled {
             schedule: names::schedule_name(&schedule.key),
             run: named(schedule, run),
             executor: name.map_or_else(String::new, ToString::to_string),
+            can_repair: crate::steps::can_repair(state, schedule),
+            is_outside: false,
             since: run.state.ended_at()?,
             holds_up: chains.behind(state, schedule.id),
         })
+    }
+
+    /// Marks it as a run outside the view.
+    #[must_use]
+    pub fn outside(self) -> Self {
+        Self { is_outside: true, ..self }
     }
 }
 

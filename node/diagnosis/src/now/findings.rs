@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use belfry_core::ScheduleId;
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 use pb::step::Action;
@@ -13,6 +14,7 @@ use super::work::Work;
 use crate::causes::traits;
 use crate::names::namespace_of;
 use crate::repairable::Scope;
+use crate::{items, steps};
 
 /// Sets the members that are nodes apart from those that are schedules.
 const NODE: u64 = 1 << 63;
@@ -26,6 +28,29 @@ pub struct Findings {
     pub(crate) unsettled: Vec<Unsettled>,
     /// The members that have a cause of a family, or have yet to show that it is over.
     unwell: BTreeSet<(Cause, u64)>,
+    view: View,
+}
+
+/// The part of its namespace that a channel watches.
+#[derive(Clone, Debug, Default)]
+struct View {
+    selector: String,
+    /// The short names of its schedules that wait in a chain. Empty without a selector.
+    waiting: BTreeMap<ScheduleId, String>,
+}
+
+impl View {
+    /// The end of a sentence that has counted the schedules that wait for a cause: the names of the channel's own.
+    fn own_waiting(&self, affected: &Affected<'_>) -> String {
+        let waits = |id: &ScheduleId| affected.waiting.iter().any(|it| it.schedules.contains(id));
+        let names: Vec<_> =
+            self.waiting.iter().filter(|(id, _)| waits(id)).map(|(_, name)| &**name).collect();
+        if names.is_empty() {
+            return String::new();
+        }
+        let lead = if names.len() as u64 == affected.held_up_count().0 { ":" } else { ", among them" };
+        format!("{lead} {}", items::listed(names.into_iter()))
+    }
 }
 
 impl Findings {
@@ -38,7 +63,7 @@ impl Findings {
         // The clock of a node that is away cannot be read.
         let away = found.iter().filter(|finding| finding.concern.cause() == Cause::NodeAway);
         unwell.extend(away.flat_map(|finding| &finding.members).map(|node| (Cause::ClockOff, *node)));
-        Self { found, unsettled: Vec::new(), unwell }
+        Self { found, unsettled: Vec::new(), unwell, view: View::default() }
     }
 
     /// The causes of some runs, as far as their outcome is unknown: one for each executor.
@@ -49,7 +74,7 @@ impl Findings {
         }
         let mut found = Vec::new();
         for (why, affected) in &causes {
-            let mut finding = Finding::of(why, affected, "");
+            let mut finding = Finding::of(why, affected, &self.view);
             if affected.unsettled.len() > affected.declared().len() {
                 finding.concern.text += &format!(" ({} runs)", affected.unsettled.len());
             }
@@ -86,6 +111,8 @@ pub(crate) fn family(cause: Cause) -> Cause {
 pub struct Finding {
     /// A key that does not change while the cause lasts. Its first word is the name of the cause.
     pub key: String,
+    /// The pattern of the error that all its schedules have. Empty if they have none, or different ones.
+    pub(crate) pattern: String,
     /// Its words, and the steps for the schedule that they name.
     pub concern: pb::Concern,
     /// The resource name of the run that these are about. Empty if there is none.
@@ -113,13 +140,15 @@ pub fn findings(facts: &Facts) -> Option<Findings> {
         all.into_iter().filter(|(holds, _)| *holds).map(|(_, cause)| (cause, suspect.id.0))
     });
     let causes = judge::judge(facts);
-    let found = causes.iter().map(|(why, affected)| Finding::of(why, affected, &facts.selector));
-    Some(Findings { unsettled: facts.unsettled.clone(), ..Findings::new(found.collect(), doubts) })
+    let view = View { selector: facts.selector.clone(), waiting: facts.waiting.clone() };
+    let found = causes.iter().map(|(why, affected)| Finding::of(why, affected, &view)).collect();
+    Some(Findings { unsettled: facts.unsettled.clone(), view, ..Findings::new(found, doubts) })
 }
 
 impl Finding {
-    fn of(why: &Why, affected: &Affected<'_>, selector: &str) -> Self {
+    fn of(why: &Why, affected: &Affected<'_>, view: &View) -> Self {
         let mut concern = judge::concern(why, affected);
+        concern.text += &view.own_waiting(affected);
         if affected.schedules.len() > 1 {
             // Upholds ATTENTION-3: a message has one sentence, so it gets the steps of that schedule only.
             concern.steps = words::steps(why, affected).into_iter().next().unwrap_or_default();
@@ -147,12 +176,19 @@ impl Finding {
             _named_by_its_subject => "",
         };
         let next = concern.steps.iter().map(pb::Step::action).find(|action| *action != Action::Inspect);
-        let is_inside = suspects().all(|suspect| !suspect.is_outside);
+        let is_inside = suspects().all(|suspect| !suspect.is_outside)
+            && affected.unsettled.iter().all(|run| !run.is_outside);
         let namespaces: BTreeSet<_> = affected.schedules.keys().map(|name| namespace_of(name)).collect();
         let is_one_repair = is_inside && next == Some(Action::Repair) && namespaces.len() == 1;
-        let scope = Scope { namespace: namespaces.first().copied(), schedule: None, selector };
+        let scope =
+            Scope { namespace: namespaces.first().copied(), schedule: None, selector: &view.selector };
+        let mut repair_all = is_one_repair.then(|| scope.repair());
+        if let (Why::Vanished { .. }, Some(step)) = (why, &mut repair_all) {
+            step.text = steps::ask_for_verdicts("");
+        }
         Self {
-            repair_all: is_one_repair.then(|| scope.repair()),
+            repair_all,
+            pattern: pattern(why, affected).unwrap_or_default(),
             key: format!("{} {} {detail}", concern.cause().as_str_name(), concern.subject),
             work: Work::of(concern.cause(), affected),
             run: shown_run(&concern, affected).unwrap_or_default(),
@@ -160,6 +196,19 @@ impl Finding {
             members,
         }
     }
+}
+
+fn pattern(why: &Why, affected: &Affected<'_>) -> Option<String> {
+    if !matches!(why.cause(), Cause::Failing | Cause::CannotStart) {
+        return None;
+    }
+    let mut each = affected.schedules.values().flatten().map(|suspect| judge::alike(why, suspect));
+    let shared = match why {
+        Why::Alike { .. } => why.clone(),
+        _of_one_schedule => each.next()?.filter(|first| each.all(|other| other.as_ref() == Some(first)))?,
+    };
+    let Why::Alike { message, .. } = shared else { return None };
+    Some(message)
 }
 
 /// The run that the sentence and the steps of a concern are about.

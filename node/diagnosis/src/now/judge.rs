@@ -19,10 +19,9 @@ use super::executors::{can_run, fits, refusal};
 use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Unsettled, Waits, needs_slow_disks};
 use super::held_up::HeldUp;
 use super::{card, words};
-use crate::account::EXIT_CODE;
 use crate::causes::traits;
 use crate::dropped::Dropped;
-use crate::{Owing, Unserved, names, steps, wire};
+use crate::{Owing, Unserved, likeness, names, steps, wire};
 
 /// Schedules and runs that a concern names.
 const NAMED_MAX: usize = 5;
@@ -74,7 +73,7 @@ pub(super) enum Why {
         schedule: String,
         reason: String,
     },
-    /// Several schedules have this cause with the same message.
+    /// Several schedules have this cause with the same message. For an error, that is its [pattern](likeness).
     Alike {
         cause: Cause,
         message: String,
@@ -276,6 +275,7 @@ impl<'a> Affected<'a> {
             | Why::CannotStart { .. }
             | Why::Overdue { .. }
             | Why::After { .. }
+            | Why::Vanished { .. }
             | Why::Skipped { .. } => {
                 let newest = self.runs.first().and_then(|Reverse((_, run))| run.rsplit_once("/runs/"));
                 newest.map(|(schedule, _)| schedule.to_owned())
@@ -706,20 +706,17 @@ fn no_executor(suspect: &Suspect, executors: Executors<'_>) -> Option<Why> {
     })
 }
 
-/// The cause that a schedule shares with others that have the same message (ATTENTION-2).
-fn alike(why: &Why, suspect: &Suspect) -> Option<Why> {
+/// The cause that a schedule shares with others that have a like message (ATTENTION-2).
+pub(super) fn alike(why: &Why, suspect: &Suspect) -> Option<Why> {
     let message = match why {
         Why::Unserved { cause: Cause::Failing, can_wait: false, .. } => {
-            let message = &suspect.unserved.as_ref()?.run.as_ref()?.message;
-            // A bare exit code says nothing of the cause.
-            let is_telling = message.strip_prefix(EXIT_CODE).is_none_or(|code| code.contains(": "));
-            is_telling.then(|| message.clone())?
+            suspect.unserved.as_ref()?.run.as_ref()?.pattern.clone()
         }
         Why::Unserved { can_wait: false, .. } => {
             format!("their runs are {}", words::fate(suspect.unserved.as_ref()?)?)
         }
         Why::Late { cause, .. } => words::are_late(*cause).to_owned(),
-        Why::CannotStart { .. } => suspect.not_started.as_ref()?.message.clone(),
+        Why::CannotStart { .. } => likeness::pattern(&suspect.not_started.as_ref()?.message),
         _other => return None,
     };
     (!message.is_empty()).then(|| Why::Alike { cause: why.cause(), message })

@@ -14,6 +14,7 @@ mod held_up;
 mod irregular;
 mod judge;
 mod next_deadline;
+mod stopped_repair;
 mod undone;
 mod upstream;
 mod words;
@@ -42,6 +43,7 @@ pub use self::held_up::ChainSearch;
 pub(crate) use self::judge::greatest_concern;
 pub use self::judge::{GRACE, concerns};
 pub use self::next_deadline::NextDeadline;
+pub(crate) use self::stopped_repair::StoppedRepair;
 pub(crate) use self::undone::has_excused;
 pub use self::upstream::{Upstream, is_held_up};
 use crate::words::counted;
@@ -68,7 +70,9 @@ pub fn attention(facts: &Facts) -> pb::Attention {
 
     let mut past: Vec<_> = reported().filter(|(suspect, _)| suspect.unserved.is_none()).collect();
     past.sort_by_key(|(_, unserved)| Reverse(unserved.last));
-    let headline = match urgent {
+    let shown = &found[..found.len().min(CONCERNS_MAX)];
+    let explanations = card::explanations(shown);
+    let headline = match urgent - explanations.iter().filter(|heads| !heads.is_empty()).count() {
         0 if unjudged.is_empty() => "Nothing needs attention now".to_owned(),
         0 => "This answer is incomplete".to_owned(),
         urgent => format!("{} you", counted(urgent as u64, "thing needs", "things need")),
@@ -89,13 +93,16 @@ pub fn attention(facts: &Facts) -> pb::Attention {
         String::new()
     };
     let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-    let with_card = |(why, affected): &(judge::Why, judge::Affected<'_>)| {
+    let with_card = |(place, (why, affected)): (usize, &(judge::Why, judge::Affected<'_>))| {
         let concern = judge::concern(why, affected);
-        let card = card::of(why, affected, &concern.steps, facts);
+        let mut card = card::of(why, affected, &concern.steps, facts);
+        card.redundant = !explanations[place].is_empty();
+        let deadlines = shown.iter().zip(&explanations).filter(|(_, heads)| heads.contains(&place));
+        card.text.extend(deadlines.filter_map(|((_, late), _)| card::deadline(late)));
         pb::Concern { card: Some(Box::new(card)), ..concern }
     };
     pb::Attention {
-        concerns: found.iter().take(CONCERNS_MAX).map(with_card).collect(),
+        concerns: shown.iter().enumerate().map(with_card).collect(),
         further_count: count(found.len().saturating_sub(CONCERNS_MAX)),
         urgent_count: count(urgent),
         past_concerns: past.into_iter().take(PAST_MAX).map(|(_, unserved)| judge::past(unserved)).collect(),

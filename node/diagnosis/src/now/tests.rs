@@ -37,6 +37,7 @@ fn suspect(name: &str) -> Suspect {
         reported: None,
         owes_each: false,
         is_making_up: false,
+        stopped_repair: None,
         failures_in_a_row: 0,
         may_recover: true,
         owed_at: None,
@@ -84,7 +85,9 @@ fn owing(name: &str, owing: Owing, ended: Ended) -> Suspect {
 }
 
 fn failing(name: &str, message: &str) -> Suspect {
-    let ended = Ended { state: pb::run::State::Failed, message: message.into(), ..Ended::default() };
+    let is_bare = message.starts_with("exit code") && !message.contains(':');
+    let pattern = if is_bare { String::new() } else { crate::likeness::pattern(message) };
+    let ended = Ended { state: pb::run::State::Failed, message: message.into(), pattern, ..Ended::default() };
     Suspect { failures_in_a_row: 3, ..owing(name, Owing::Failed, ended) }
 }
 
@@ -257,7 +260,7 @@ fn schedules_that_fail_with_one_message_have_one_cause() {
     assert_eq!(
         told(&facts(failing)),
         [
-            "FAILING \"\" 2: 2 schedules fail with the same message: connection refused: db-1",
+            "FAILING \"\" 2: 2 schedules fail with the same error: connection refused: db-1",
             "FAILING \"namespaces/ops/schedules/c\" 1: ops/c FAILED, 3 runs in a row: exit code 1",
             "FAILING \"namespaces/ops/schedules/d\" 1: ops/d FAILED, 3 runs in a row: exit code 1",
             "FAILING \"namespaces/ops/schedules/e\" 1: ops/e FAILED, 3 runs in a row: no space left",
@@ -301,6 +304,8 @@ fn runs_with_an_unknown_outcome_are_told_by_executor() {
         schedule: format!("namespaces/ops/schedules/{schedule}"),
         run: (UnixMillis(at), format!("namespaces/ops/schedules/{schedule}/runs/{at}")),
         executor: executor.into(),
+        can_repair: schedule != "c",
+        is_outside: false,
         since: ago(at),
     };
     let mut facts = facts(Vec::new());
@@ -314,7 +319,17 @@ fn runs_with_an_unknown_outcome_are_told_by_executor() {
     );
     assert_eq!(second.text, "ops/c may or may not have done the work on db: the result is unknown");
     assert_eq!(first.runs[0], "namespaces/ops/schedules/b/runs/3", "the newest comes first");
-    assert!(second.remedy.contains("`belfry run resolve ops/c/4 --did-run --reason …`"), "{}", second.remedy);
+    assert!(second.remedy.contains("`belfry run resolve ops/c/4 … --reason …`"), "{}", second.remedy);
+    let commands: Vec<_> = first.steps.iter().map(|step| step.command.as_str()).collect();
+    assert_eq!(
+        commands,
+        [
+            "belfry why ops/b/3",
+            "belfry repair ops/b --reason …",
+            "belfry why ops/a/2",
+            "belfry repair ops/a --reason …"
+        ]
+    );
 }
 
 #[test]
@@ -618,6 +633,8 @@ pub(crate) fn lost(runs: impl IntoIterator<Item = u32>) -> Option<super::Finding
         schedule: "namespaces/ops/schedules/pay".into(),
         run: (UnixMillis(number.into()), format!("namespaces/ops/schedules/pay/runs/{number}")),
         executor: String::new(),
+        can_repair: true,
+        is_outside: false,
         since: UnixMillis(i64::from(number) * 1000),
     };
     findings(&Facts { unsettled: runs.into_iter().map(unsettled).collect(), ..facts(Vec::new()) })

@@ -10,7 +10,7 @@ use pb::concern::Cause;
 use super::facts::{Limit, Need, Suspect};
 use super::judge::{Affected, Why};
 use crate::names::short;
-use crate::words::{NOTHING_FIRES, counted, reason_in_words, time};
+use crate::words::{NOTHING_FIRES, by, counted, reason_in_words, time};
 use crate::{Owing, Unserved, items, steps};
 
 /// Kinds of executors that a concern asks to start: as many as a person reads.
@@ -61,11 +61,16 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             format!("{runs} may or may not have done the work{on}: the result is unknown")
         }
         Why::PausedByFailures { schedule, reason } => format!("{} paused itself: {reason}", short(schedule)),
-        Why::Alike { cause: Cause::Failing, message } => {
-            format!("{count} schedules fail with the same message: {message}")
+        Why::Alike { cause: Cause::Failing, .. } => {
+            let run = suspect.and_then(|it| it.unserved.as_ref()?.run.as_ref());
+            format!(
+                "{count} schedules fail with the same error{}",
+                after_colon(run.map_or("", |it| &it.message))
+            )
         }
-        Why::Alike { cause: Cause::CannotStart, message } => {
-            format!("{count} schedules cannot start: {message}")
+        Why::Alike { cause: Cause::CannotStart, .. } => {
+            let wait = suspect.and_then(|it| it.not_started.as_ref());
+            format!("{count} schedules cannot start{}", after_colon(wait.map_or("", |it| &it.message)))
         }
         Why::Late { cause, .. } => {
             let items = || affected.schedules.keys().filter_map(|name| Some(name.split_once(SEPARATOR)?.1));
@@ -195,6 +200,12 @@ pub(super) fn waiting(affected: &Affected<'_>) -> String {
 /// The sentence about the unserved periods of one schedule.
 pub(super) fn unserved(unserved: &Unserved, failures_in_a_row: u32) -> String {
     let (schedule, at) = (short(&unserved.schedule), time(unserved.at));
+    if let Some(person) = unserved.canceller() {
+        return format!(
+            "The run of {schedule} for {at} was cancelled{}, and its work is still owed",
+            by(person)
+        );
+    }
     if let Some(run) = unserved.run.as_ref().filter(|_| unserved.cause == Cause::Failing) {
         let often = if failures_in_a_row > 1 {
             format!(", {failures_in_a_row} runs in a row")
@@ -233,7 +244,7 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
         suspect.and_then(|suspect| suspect.unserved.as_ref()).map(steps::serve).unwrap_or_default()
     };
     let all = match why {
-        Why::Vanished { executor } => return runs().map(|run| vec![steps::settle(run, executor)]).collect(),
+        Why::Vanished { .. } => return for_unknown(affected),
         Why::PausedByFailures { .. } => {
             return each(&|name, suspect| {
                 let mut all = serve(suspect);
@@ -263,9 +274,14 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
         Why::SuccessMissed { .. } => return each(&|name, _| vec![steps::see_runs(name)]),
         Why::Ahead => return each(&|name, _| steps::create_again(name)),
         Why::Stale { .. } => {
-            return each(&|_, suspect| {
+            let mut groups: Vec<Vec<_>> = each(&|_, suspect| {
                 suspect.and_then(|it| Some(it.stale.as_ref()?.steps())).unwrap_or_default()
             });
+            // The repair in the first group takes all items.
+            for further in groups.iter_mut().skip(1) {
+                further.retain(|step| step.action() != pb::step::Action::RepairStale);
+            }
+            return groups;
         }
         Why::DoneTwice { .. } => {
             return each(&|_, suspect| {
@@ -358,6 +374,20 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
     vec![all.into_iter().chain(replacements).collect()]
 }
 
+/// The steps for the newest UNKNOWN runs: one repair for each schedule, or else one verdict for each run.
+fn for_unknown(affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
+    let mut groups: Vec<Vec<pb::Step>> = Vec::new();
+    for run in affected.runs.iter().filter_map(|run| affected.unsettled.iter().find(|it| it.run == run.0)) {
+        let step = steps::for_unknown(&run.run.1, &run.executor, run.can_repair);
+        if !groups.iter().any(|group| group.contains(&step)) {
+            let look =
+                run.can_repair.then(|| steps::inspect(&run.run.1, "See what is known of the run", "why"));
+            groups.push(look.into_iter().chain([step]).collect());
+        }
+    }
+    groups
+}
+
 /// Widens the repair of one item to all, if several hold up the view. The repair of the view does not reach them.
 fn repair_upstream_items(why: &Why, affected: &Affected<'_>, first: &mut [pb::Step]) {
     let Why::Unserved { schedule, .. } = why else { return };
@@ -387,10 +417,6 @@ fn start(affected: &Affected<'_>, namespace: Option<&str>) -> Vec<pb::Step> {
     let refused = affected.needs.first().filter(|_| affected.refusal.is_some());
     ways.splice(..0, refused.map(|need| steps::admit_executor(&need.pool)));
     ways
-}
-
-fn by(actor: &str) -> String {
-    if actor.is_empty() { String::new() } else { format!(" by {actor}") }
 }
 
 fn after_colon(text: &str) -> String {

@@ -8,6 +8,7 @@ use belfry_proto::v1::concern::Cause;
 use super::facts::Suspect;
 use super::findings::family;
 use super::judge::Affected;
+use super::stopped_repair::StoppedRepair;
 
 /// The work behind one cause.
 #[derive(Clone, Debug, Default)]
@@ -20,18 +21,32 @@ pub(crate) struct Work {
     pub(crate) tolerable_failures: Option<u32>,
     /// The resource names of its runs, and of its schedules that owe work. A deadline has those that it waits for.
     pub(crate) subjects: BTreeSet<String>,
+    /// True if a person has cancelled or settled the run behind the debt of each of its schedules.
+    pub(crate) is_left_by_person: bool,
+    /// The repairs that have ended before this work was done, one entry for each.
+    pub(crate) stopped_repairs: Vec<StoppedRepair>,
 }
 
 impl Work {
     pub(super) fn of(cause: Cause, affected: &Affected<'_>) -> Self {
         let mut work = Self::default();
-        work.subjects.extend(affected.unsettled.iter().map(|it| it.run.1.clone()));
+        work.subjects
+            .extend(affected.unsettled.iter().flat_map(|it| [it.run.1.clone(), it.schedule.clone()]));
         let suspects = || affected.schedules.values().flatten();
         for suspect in suspects() {
             work.add(cause, suspect);
         }
         if cause == Cause::Failing && suspects().all(|suspect| is_tolerable(suspect)) {
             work.tolerable_failures = suspects().map(|suspect| suspect.failures_in_a_row.max(1)).max();
+        }
+        if family(cause) == Cause::Failing {
+            let mut runs = suspects().map(|it| it.unserved.as_ref().and_then(|it| it.run.as_ref()));
+            work.is_left_by_person = runs.all(|run| run.is_some_and(|run| run.ended_by.is_some()));
+        }
+        if matches!(family(cause), Cause::Failing | Cause::StaleRuns) {
+            let mut starts = BTreeSet::new();
+            let repairs = suspects().filter_map(|it| it.stopped_repair.as_deref());
+            work.stopped_repairs.extend(repairs.filter(|it| starts.insert(it.started_at)).cloned());
         }
         work
     }

@@ -49,8 +49,10 @@ fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>
         (None, _) => on_finding(answer),
     };
     if let Some(repairs) = repairs {
+        let has_repair = repairs.iter().any(|step| step.action() == pb::step::Action::Repair);
         let is_former = |step: &pb::Step| {
             matches!(step.action(), pb::step::Action::RepeatRun | pb::step::Action::MakeUp)
+                || (has_repair && step.action() == pb::step::Action::Settle)
                 || step.text == REPAIR_UPSTREAM
         };
         let place = own.iter().position(is_former).unwrap_or(0);

@@ -12,7 +12,7 @@ use crate::{Unserved, names, steps, wire};
 /// Number of runs that are followed upstream.
 const FOLLOWED_MAX: usize = 32;
 
-/// The steps that take the place of a repeat. `None` if no repair applies. `standing` is the run that stands for the instant.
+/// The steps that take the place of a repeat or a verdict. `None` if no repair applies. `standing` is the run that stands for the instant.
 pub(super) fn steps(
     state: &State,
     answer: &pb::RunExplanation,
@@ -28,6 +28,7 @@ pub(super) fn steps(
     });
     let unserved = match (run, &answer.period) {
         (Some(run), _) if run.state.ending().is_none() => return Some(for_waiting(state, run)),
+        (Some(run), _) if run.state.is_unknown() => return Some(vec![for_unknown(state, schedule, run)]),
         (Some(run), _) if state.failed_trigger(schedule) == Some(run) => {
             Unserved::of_trigger(state, schedule)
         }
@@ -39,6 +40,11 @@ pub(super) fn steps(
         _owes_nothing => None,
     };
     Some(vec![steps::remedy(&unserved?)])
+}
+
+fn for_unknown(state: &State, schedule: &Schedule, run: &Run) -> pb::Step {
+    let executor = run.state.lease().map_or("", |lease| &lease.executor_name);
+    steps::for_unknown(&names::run_name(&schedule.key, run), executor, steps::can_repair(state, schedule))
 }
 
 /// The repairs of the failed triggers behind which a run of their chain was skipped.
@@ -62,7 +68,7 @@ fn for_skipped(state: &State, schedule: &Schedule, at: UnixMillis) -> Vec<pb::St
     all
 }
 
-/// The repairs of the debts that a run waits for, and of the runs on the way that wait for former executors.
+/// The repairs of the debts and UNKNOWN runs that a run waits for, and of the runs on the way that wait for former executors.
 fn for_waiting(state: &State, run: &Run) -> Vec<pb::Step> {
     let mut all = Vec::new();
     let mut seen = BTreeSet::new();
@@ -82,7 +88,12 @@ fn for_waiting(state: &State, run: &Run) -> Vec<pb::Step> {
                         state.schedule(wait.schedule).and_then(|it| Unserved::at(state, it, wait.at));
                     all.extend(unserved.as_ref().map(steps::remedy));
                 }
-                Obstacle::NoRow | Obstacle::Backfill | Obstacle::Unknown => {}
+                Obstacle::Unknown => {
+                    let lost =
+                        state.schedule(wait.schedule).zip(state.unknown_runs(wait.schedule).next_back());
+                    all.extend(lost.map(|(schedule, run)| for_unknown(state, schedule, run)));
+                }
+                Obstacle::NoRow | Obstacle::Backfill => {}
             }
         }
     }

@@ -60,10 +60,7 @@ fn commands(mut answer: pb::RunExplanation) -> Vec<String> {
 
 #[test]
 fn an_unknown_run_is_settled_before_anything_runs_again() {
-    assert_eq!(
-        commands(of_run(run(State::Unknown, Reason::LeaseLost), vec![])),
-        ["run resolve RUN --did-run"]
-    );
+    assert_eq!(commands(of_run(run(State::Unknown, Reason::LeaseLost), vec![])), ["run resolve RUN …"]);
 }
 
 #[test]

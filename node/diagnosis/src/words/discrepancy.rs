@@ -21,7 +21,7 @@ pub fn what(discrepancy: &pb::Discrepancy) -> String {
         Kind::SuccessMissed => "SUCCESS MISSED".to_owned(),
         Kind::Ahead => "AHEAD of the clock".to_owned(),
         Kind::Owed => "OWED".to_owned(),
-        Kind::Blurred => "BLURRED".to_owned(),
+        Kind::Blurred => "POSSIBLY DONE".to_owned(),
         Kind::Unspecified => format!("kind {}", discrepancy.kind),
     }
 }

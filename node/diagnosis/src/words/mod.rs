@@ -34,6 +34,11 @@ pub fn counted(count: u64, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
 }
 
+/// ` by ann`, or nothing if the actor is not known.
+pub(crate) fn by(actor: &str) -> String {
+    if actor.is_empty() { String::new() } else { format!(" by {actor}") }
+}
+
 pub(crate) fn time(at: UnixMillis) -> String {
     belfry_timing::format_time(at.0)
 }

@@ -37,6 +37,7 @@ pub(super) struct ScheduleView {
     pub(super) timing: Uncompiled,
     pub(super) due: usize,
     pub(super) running: usize,
+    pub(super) unknown: usize,
     pub(super) owed: Option<Owed>,
     pub(super) dependents: Vec<String>,
     /// The zone of its leader, if that stands in for its own.
@@ -78,6 +79,7 @@ impl ScheduleView {
         let has_account = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
         let owed = has_account.then(|| state.periods_alone(schedule.id).debts().all).flatten();
         let mut view = Self {
+            unknown: state.unknown_run_ids(schedule.id).count(),
             by_hand: state.runs_by_hand(&schedule),
             ownership: state.ownership(&schedule).map(ownership).map(Box::new),
             dropped: Dropped::of(state, &schedule).map(Box::new),
@@ -108,6 +110,7 @@ impl ScheduleView {
     fn add_item(&mut self, state: &State, item: &Schedule) {
         let (due, running) = state.active_counts(item.id);
         (self.due, self.running) = (self.due + due, self.running + running);
+        self.unknown += state.unknown_run_ids(item.id).count();
         if let Some(more) = item.coverage().and_then(|_| state.periods_alone(item.id).debts().all) {
             let oldest = self.owed.filter(|owed| owed.oldest.end < more.oldest.end).unwrap_or(more);
             self.owed = Some(Owed { count: self.owed.map_or(0, |owed| owed.count) + more.count, ..oldest });
@@ -354,6 +357,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         timing,
         due,
         running,
+        unknown,
         owed,
         dependents,
         leader_zone,
@@ -432,6 +436,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         items: items.clone(),
         recent: recent.clone(),
         failing: *failing,
+        unknown_count: u32::try_from(*unknown).unwrap_or(u32::MAX),
         owed_count: owed.map_or(0, |owed| owed.count),
         oldest_owed_time: owed.map(|owed| timestamp(owed.oldest.end)),
         holds: schedule

@@ -230,6 +230,9 @@ impl Life {
             ["repair", name, ..] if step.text.contains("asks before") => {
                 format!("repair {name}{options} possibly-done=yes")
             }
+            ["repair", name, ..] if step.text.contains("asks for each result") => {
+                format!("repair {name}{options}{}", self.verdicts())
+            }
             ["repair", name, ..] => format!("repair {name}{options}"),
             // The operator checks blurred time by hand.
             ["backfill", "create", name, ..] if step.text.contains("cannot tell") => {

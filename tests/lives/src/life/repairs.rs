@@ -155,7 +155,7 @@ impl Life {
     }
 
     /// The option with the true verdicts on all UNKNOWN runs.
-    fn verdicts(&self) -> String {
+    pub(super) fn verdicts(&self) -> String {
         let all: Vec<_> =
             self.state().unknown().iter().map(|run| format!("#{run}:{}", self.verdict(run))).collect();
         if all.is_empty() { String::new() } else { format!(" verdicts={}", all.join(",")) }

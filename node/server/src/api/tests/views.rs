@@ -111,7 +111,7 @@ async fn a_team_hears_of_an_upstream_failure_and_that_the_work_was_given_up() {
     let (hook, url) = listener().await;
     site.fail().await;
     put(&site.alone, pb::Channel { selector: "owner=ann".into(), ..webhook("own", &url) }).await.unwrap();
-    let text = "team/extract FAILED: disk full; 2 schedules wait for it";
+    let text = "team/extract FAILED: disk full; 2 schedules wait for it, among them team/publish";
     assert_eq!(site.heard(&hook).await["text"], text);
     site.dismiss_extract().await;
     assert_eq!(

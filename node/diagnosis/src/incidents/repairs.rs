@@ -1,0 +1,54 @@
+//! Tells an incident that the repair of its work has failed or was stopped.
+//!
+//! - INCIDENT-7: an incident reports the early end of a repair once, in place of its cause.
+//!
+//! `pay` fails at 02:00, and Ann repairs it at 08:00. The first run of the repair fails, too. The update of 08:00 names
+//! the repair and counts the work that is still owed.
+
+use std::collections::BTreeSet;
+
+use belfry_core::UnixMillis;
+use belfry_proto::v1::concern::Cause;
+use belfry_schedule::each::declared;
+
+use super::{Open, UPDATE_EVERY};
+use crate::names::short;
+use crate::now::StoppedRepair;
+
+/// Repairs that an incident remembers: more than people try for one cause.
+const REMEMBERED_MAX: usize = 32;
+
+/// The place of a cause whose repair has ended early, and that repair, if no message has told it.
+pub(super) fn untold<'a>(open: &Open<'a>) -> Option<(usize, &'a StoppedRepair)> {
+    // The failure of a repair may be what has opened the incident.
+    let from = UnixMillis(open.incident.opened_unix_ms).minus(UPDATE_EVERY);
+    let told = &open.incident.stopped_repairs;
+    let is_news = |it: &&StoppedRepair| it.stopped_at >= from && !told.contains(&it.started_at.0);
+    if told.len() >= REMEMBERED_MAX {
+        return None;
+    }
+    let mut found = open.found.iter().copied().enumerate();
+    found.find_map(|(place, finding)| Some((place, finding.work.stopped_repairs.iter().find(is_news)?)))
+}
+
+/// The sentence about such a repair, and its failed run. It counts as told from now on, and its cause moves to the front.
+pub(super) fn tell(open: &mut Open<'_>) -> Option<(String, Option<String>)> {
+    let (place, repair) = untold(open)?;
+    open.incident.stopped_repairs.push(repair.started_at.0);
+    open.found[..=place].rotate_right(1);
+    let owing = open.found.iter().filter(|it| it.work.unserved_count > 0);
+    let count: u64 = owing.clone().map(|it| it.work.unserved_count).sum();
+    let schedules: BTreeSet<_> = owing.flat_map(|it| &it.work.subjects).map(|it| declared(it)).collect();
+    let of = match schedules.first() {
+        Some(only) if schedules.len() == 1 => short(only),
+        Some(_) => format!("{} schedules", schedules.len()),
+        None => short(declared(&repair.schedule)),
+    };
+    let left = match count {
+        0 if open.found[0].concern.cause() == Cause::StaleRuns => format!("work of {of} is still stale"),
+        0 => format!("work of {of} is still owed"),
+        1 => format!("1 period of {of} is still owed"),
+        count => format!("{count} periods of {of} are still owed"),
+    };
+    Some((repair.text(&left), repair.run.clone()))
+}

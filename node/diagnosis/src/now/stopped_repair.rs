@@ -1,0 +1,59 @@
+//! Repairs that ended before their work was done: a run failed, or a person stopped them.
+
+use belfry_core::backfill::BackfillState;
+use belfry_core::run::{Ending, Series};
+use belfry_core::schedule::BELFRY;
+use belfry_core::{Schedule, State, UnixMillis};
+
+use crate::account::told;
+use crate::names::{self, short};
+use crate::words::{by, clipped};
+
+/// The part of such a repair that was for one schedule.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct StoppedRepair {
+    /// The resource name of the schedule.
+    pub(crate) schedule: String,
+    /// The start, which all parts of a repair share.
+    pub(crate) started_at: UnixMillis,
+    pub(crate) actor: String,
+    pub(crate) stopped_at: UnixMillis,
+    /// The person who stopped it. `None` if it has failed.
+    pub(crate) stopper: Option<String>,
+    /// The resource name of the run that has failed, if that ended it.
+    pub(crate) run: Option<String>,
+    /// The error of that run, or else the reason for the stop.
+    pub(crate) reason: String,
+}
+
+impl StoppedRepair {
+    /// The newest repair of a schedule, if it has ended early.
+    pub(crate) fn of(state: &State, schedule: &Schedule) -> Option<Self> {
+        let newest = state.backfills_of(schedule.id).filter(|it| it.repair.is_some()).last()?;
+        let BackfillState::Cancelled(stop) = &newest.state else { return None };
+        let last = state.run_at(schedule.id, newest.cursor, Series::Backfill(newest.id));
+        let has_failed = |ending| matches!(ending, Ending::Failed(_) | Ending::TimedOut);
+        let failed = last.filter(|run| stop.actor == BELFRY && run.state.ending().is_some_and(has_failed));
+        let error = failed.and_then(|run| state.report(run.id)).map(told).filter(|it| !it.is_empty());
+        Some(Self {
+            schedule: names::schedule_name(&schedule.key),
+            started_at: newest.created.at,
+            actor: clipped(&newest.created.actor),
+            stopped_at: stop.at,
+            stopper: (stop.actor != BELFRY).then(|| clipped(&stop.actor)),
+            run: failed.map(|run| names::run_name(&schedule.key, run)),
+            reason: error.unwrap_or_else(|| clipped(&stop.reason)),
+        })
+    }
+
+    /// The sentence about its end. `left` is a clause on the work that is not done.
+    pub(crate) fn text(&self, left: &str) -> String {
+        let name = short(&names::repair_name(names::namespace_of(&self.schedule), self.started_at));
+        let end = match &self.stopper {
+            Some(person) => format!("was stopped{}", by(person)),
+            None => format!("has failed at {}", short(&self.schedule)),
+        };
+        let reason = if self.reason.is_empty() { String::new() } else { format!(": {}", self.reason) };
+        format!("The repair {name}{} {end}, and {left}{reason}", by(&self.actor))
+    }
+}
