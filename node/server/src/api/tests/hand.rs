@@ -219,7 +219,7 @@ impl Hand {
         self.complete(leases, pb::completion::Result::Failed, message).await;
     }
 
-    async fn complete(&mut self, leases: &[Lease], result: pb::completion::Result, message: &str) {
+    pub(super) async fn complete(&mut self, leases: &[Lease], result: pb::completion::Result, message: &str) {
         let completion = |lease: &Lease| pb::Completion {
             run_id: lease.run_id,
             fencing_token: lease.fencing_token,

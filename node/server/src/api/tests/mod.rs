@@ -19,6 +19,7 @@ mod flood;
 mod freezes;
 mod hand;
 mod holidays;
+mod incidents;
 mod items;
 mod late_ends;
 mod levels;

@@ -23,7 +23,7 @@ impl Alone {
         NamespaceServiceClient::new(self.channel.clone())
     }
 
-    fn backfills(&self) -> BackfillServiceClient<Channel> {
+    pub(super) fn backfills(&self) -> BackfillServiceClient<Channel> {
         BackfillServiceClient::new(self.channel.clone())
     }
 
