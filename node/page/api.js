@@ -106,6 +106,22 @@ export async function readSchedules(names, more) {
 }
 
 /**
+ * Reads one page of the schedules that the reader may view. Namespaces follow each other in order of name.
+ *
+ * @param {Record<string, any>} query
+ * @param {string} [place] - A namespace, a slash, and the node's token within it. Empty: the first page.
+ * @returns {Promise<{ schedules: Schedule[], next: string }>}
+ */
+export async function listSchedules(query, place = "") {
+  const all = viewable();
+  const [namespace, token] = place ? place.split(/\/(.*)/) : all;
+  if (!all.includes(namespace)) return { schedules: [], next: "" };
+  const { schedules = [], next_page_token: more } = await read(`v1/namespaces/${namespace}/schedules`, { ...query, page_token: place && token });
+  const following = all[all.indexOf(namespace) + 1];
+  return { schedules, next: more ? `${namespace}/${more}` : following ? `${following}/` : "" };
+}
+
+/**
  * Changes something.
  *
  * @param {string} method

@@ -95,6 +95,12 @@ export const SCHEDULE = [
       { at: "when", label: "Once it has", choices: { SUCCEEDED: "succeeded", ENDED: "ended with any result", FAILED: "failed" } },
     ], { when: "SUCCEEDED" }, "A schedule"] },
   ] },
+  { heading: "If a run fails or is missed", at: "liveness.owes", label: "Does each period have work of its own?", choices: {
+    OWES_LATEST: "No, as for a backup", OWES_EACH: "Yes, as for an export or a payout",
+  }, details: {
+    OWES_LATEST: "One run makes up for all missed periods. An alert lasts until a later run succeeds.",
+    OWES_EACH: "Each period gets its own run. An alert lasts until each period is repaired or dismissed.",
+  } },
   { heading: "What it runs", at: "target", label: "Runs", kinds: {
     command: ["A command", command("command")],
     container: ["A container", [
@@ -159,12 +165,11 @@ export const SCHEDULE = [
     { at: "start_deadline", label: "Start deadline", type: duration, hint: "A run that has not begun by then expires" },
     { at: "window_policy", label: "A run covers the time since", choices: { WINDOW_POLICY_SINCE_INSTANT: "the instant before", WINDOW_POLICY_SINCE_SUCCESS: "the last success" } },
   ] },
-  { at: "liveness", label: "Alerts", hint: "overdue, slow, owed", fold: [
+  { at: "liveness", label: "Alerts", hint: "overdue, slow, deadline", fold: [
     { at: "start_grace", label: "A run is overdue after", type: duration },
     { at: "warn_after", label: "A run is slow after", type: duration },
     { at: "done_within", label: "A run must be done within", type: duration, hint: "From its instant. The warning comes early" },
     { at: "success_within", label: "A success is expected within", type: duration },
-    { at: "owes", label: "A lost period needs attention", choices: { OWES_LATEST: "until a later run succeeds", OWES_EACH: "until it is done or dismissed" } },
     { at: "disabled", label: "Turn these alerts off", type: flag },
   ] },
   { at: "each", label: "One run for each", hint: "shards, tenants, hosts", when: (each) => each.items || each.executors, fold: [

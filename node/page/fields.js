@@ -3,6 +3,7 @@
 // - FORM-1: a control writes its own field, and only when it is used. The rest of the document stays as the node sent it.
 // - FORM-2: the node checks all values. A text that cannot be converted is sent as it is.
 
+import { choice } from "./dialogs.js";
 import { h } from "./dom.js";
 import { icon } from "./parts.js";
 import { exact } from "./words.js";
@@ -24,6 +25,7 @@ import { fromWall, wall } from "./zone.js";
  * @property {string} [hint]
  * @property {Record<string, any>} [attributes]
  * @property {Record<string, string>} [choices] - One of these values.
+ * @property {Record<string, string>} [details] - The meaning of each choice. All choices are then shown at once.
  * @property {Record<string, string>} [flags] - A list of any of these values.
  * @property {Record<string, [label: string, fields: Field[], initial?: any]>} [kinds] - A oneof. Members that share their
  *   fields share a key, with spaces between them.
@@ -140,7 +142,7 @@ const forPeople = (message) => message.replace(/[,;] (or pass --allow-never|to r
 
 /** @param {Field} field @param {string} path @param {Editor} editor @param {string} around */
 function single(field, path, editor, around) {
-  const { label, hint, choices, flags, clears = [], keepsEmpty } = field;
+  const { label, hint, choices, details, flags, clears = [], keepsEmpty } = field;
   /** @type {Type} */
   const type = field.type ?? TYPES.text;
   const value = get(editor.draft, path);
@@ -158,7 +160,14 @@ function single(field, path, editor, around) {
     const toggle = (/** @type {string} */ one) => () => write(has(one) ? value.filter((/** @type {string} */ other) => other !== one) : [...value ?? [], one]);
     return h("fieldset", {}, h("legend", {}, label), Object.entries(flags).map(([one, text]) => box(text, has(one), toggle(one))), notes);
   }
-  if (choices) return h("label", {}, label, select({ name: path }, choices, value, write), notes);
+  // A default may depend on another field, as the overlap policy does on `owes`.
+  const chosen = choices && (value ?? get(editor.checked, path) ?? Object.keys(choices)[0]);
+  if (choices && details) {
+    const tile = (/** @type {string} */ one) =>
+      choice([one, choices[one], details[one]], { name: path, checked: one === chosen, onchange: () => write(one) });
+    return h("fieldset", {}, h("legend", {}, label), h("div.choices", {}, Object.keys(choices).map(tile)), notes);
+  }
+  if (choices) return h("label", {}, label, select({ name: path }, choices, chosen, write), notes);
   const text = textOf(field, value);
   const attributes = {
     name: path, "data-bound": true, dir: "auto", spellcheck: "false", autocapitalize: "off", "aria-invalid": errors.length > 0 && "true",

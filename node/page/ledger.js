@@ -10,16 +10,16 @@ import { brief } from "./zone.js";
 /** @import { Child, Concern, Period, Run } from "./types" */
 
 /** @type {Record<string, string>} */
-const TRIGGERS = { MANUAL: "by hand", BACKFILL: "backfill", RESUME: "resume", REPEAT: "repeat" };
+const TRIGGERS = { MANUAL: "by hand", BACKFILL: "backfill or repair", RESUME: "resume", REPEAT: "repeat" };
 
 /** The answer for each state of a period, if the run has not succeeded. @type {Record<Period["state"], [string, string]>} */
 const ANSWERS = {
-  SERVED: ["b.ok", "Made up for"],
+  SERVED: ["b.ok", "Done"],
   OWED: ["b.bad", "Still owed"],
   OPEN: ["b.wait", "Under way"],
   UNKNOWN: ["b.unknown", "Not known"],
   EXCUSED: ["b", "Excused"],
-  BLURRED: ["b", "Not known"],
+  BLURRED: ["b", "Possibly done"],
 };
 
 /** @param {(Run | Period)[]} rows */
@@ -54,10 +54,10 @@ function runRow(run) {
 }
 
 /** @param {Period} period */
-const owedRow = ({ schedule = "", run, end_time: time, cause, text = "" }) => row({ schedule, run, time }, {
+const owedRow = ({ schedule = "", run, end_time: time, state, cause, text = "" }) => row({ schedule, run, time }, {
   state: stateInList("bad", capital(plain(cause ?? "OWED"))),
   details: text.replace(/^owed: /, ""),
-  work: h(ANSWERS.OWED[0], {}, ANSWERS.OWED[1]),
+  work: h(ANSWERS[state][0], {}, ANSWERS[state][1]),
 });
 
 /** @param {Run} run @returns {Child[]} */
@@ -75,7 +75,7 @@ function work({ name, state, period }) {
   if (!period) return [h("b", {}, "No"), ", but not owed"];
   const isRoutine = period.state === "SERVED" && !STATES[state].tone;
   const [tag, answer] = ANSWERS[period.state];
-  return [isRoutine ? "Done" : h(tag, {}, answer), " ", doneBy(period)];
+  return [isRoutine ? answer : h(tag, {}, answer), " ", doneBy(period)];
 }
 
 /** @param {Period} period @returns {Child} */

@@ -7,7 +7,7 @@ import { NAMED, about, ask, reason } from "./dialogs.js";
 import { h } from "./dom.js";
 import { isStopped, stops } from "./pauses.js";
 import { times } from "./plan.js";
-import { OUTCOMES, clues, planRerun, rangeOf, repairOne, start } from "./repair.js";
+import { OUTCOMES, clues, rangeOf, repairOne } from "./repair.js";
 import { away, count, link, plain, scheduleOf, short } from "./words.js";
 import { when } from "./zone.js";
 
@@ -100,24 +100,19 @@ export const dismiss = (name, first, last) => ask({
 /** @param {Run} run */
 const title = ({ name }) => short(scheduleOf(name));
 
-/** The verdict DID_NOT_RUN as a part of a repair. */
-const RUN_IT = "RUN_IT";
-
-/** @param {Run} run @returns {void} */
+/** Records a verdict. Unlike a repair, it runs no work that is missing. @param {Run} run @returns {void} */
 export const resolve = (run) => ask({
   title: `Did ${title(run)} run?`,
   lead: when(run.nominal_time),
-  isWide: true,
-  button: ({ tally }) => (tally ? `Settle with ${tally}` : "Settle"),
+  button: "Record the result",
   about: () => [h("p", {}, clues(run))],
   fields: [
-    { name: "outcome", label: "Its outcome", isOpen: true, choices: [...OUTCOMES, [RUN_IT, "Run it now", "It did not run before"]] },
+    { name: "outcome", label: "Its outcome", isOpen: true, choices: OUTCOMES },
     { ...reason("the bank has the transfer"), label: "How do you know?" },
   ],
-  look: ({ outcome, reason, actor }) => (outcome === RUN_IT ? planRerun(run) : foresee([`${run.name}:resolve`, { outcome, reason, actor }])),
+  look: ({ outcome, reason, actor }) => foresee([`${run.name}:resolve`, { outcome, reason, actor }]),
   again: () => about(run.name, resolve),
-  async send({ outcome, reason, actor }, request_id, report, plans) {
-    if (outcome === RUN_IT) return start(`Repair ${title(run)}`, plans, { reason, actor }, report);
+  async send({ outcome, reason, actor }, request_id) {
     await change("POST", `v1/${run.name}:resolve`, { outcome, reason, actor, request_id });
     return ["The result is recorded"];
   },
@@ -125,9 +120,9 @@ export const resolve = (run) => ask({
 
 /** @param {Run} run */
 export const cancel = (run) => ask({
-  title: `${run.state === "RUNNING" ? "End" : "Cancel"} ${title(run)}`,
+  title: `Cancel the run of ${title(run)}`,
   lead: when(run.nominal_time),
-  button: run.state === "RUNNING" ? "End it" : "Cancel it",
+  button: "Cancel the run",
   isGrave: run.state === "RUNNING",
   about: () => [run.state === "RUNNING" && h("p", {}, "It is asked to stop, and killed if it does not. Work that it has done is not undone.")],
   fields: [reason("it works on the wrong data")],

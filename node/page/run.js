@@ -93,9 +93,9 @@ function head(run) {
   const title = h("span.row", {}, scheduleLink(scheduleOf(name)), stateBadge(state));
   return pageHead(title, `Run ${name.split("/runs/")[1]}`, may("RUN", name) && [
     isOpen(run)
-      ? h("button", { onclick: () => cancel(run) }, state === "RUNNING" ? "End it…" : "Cancel it…")
+      ? h("button", { onclick: () => cancel(run) }, "Cancel the run…")
       : h("button", { onclick: () => about(name, repeat) }, "Run it again…"),
-    state === "UNKNOWN" && h("button.solid", { onclick: () => resolve(run) }, "Settle it…"),
+    state === "UNKNOWN" && h("button", { onclick: () => resolve(run) }, "Settle it…"),
   ]);
 }
 

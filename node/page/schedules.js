@@ -1,13 +1,13 @@
 // Schedules: finds some of up to a million, and shows how all of them do. The node filters, sorts and pages.
 
-import { Refused, may, read, viewable, withQuery } from "./api.js";
+import { Refused, listSchedules, may, withQuery } from "./api.js";
 import { say } from "./dialogs.js";
 import { h } from "./dom.js";
 import { segments, stateInList, timeInList, withCode } from "./listing.js";
 import { empty, icon, pageHead, scheduleLink } from "./parts.js";
 import { holdsOf, pauseMany, resume } from "./pauses.js";
 import { legend, strip } from "./strip.js";
-import { away, capital, coming, count, link, now, short, timingInWords } from "./words.js";
+import { away, capital, coming, count, link, now, short, timingInWords, troubles } from "./words.js";
 import { HOUR, otherZoneOf } from "./zone.js";
 
 /** @import { Child, Page, Schedule, Shell } from "./types" */
@@ -18,7 +18,7 @@ const PAGES = 20;
 /** Most schedules that one dialog changes. */
 const CHANGED_MAX = 1_000;
 /** The states to choose from, with the word of the filter. */
-const CHOICES = [["All", ""], ["Failing", "state:failing"], ["Paused", "state:paused"], ["Active", "state:active"], ["Completed", "state:completed"]];
+const CHOICES = [["All", ""], ["In trouble", "state:failing"], ["Paused", "state:paused"], ["Active", "state:active"], ["Completed", "state:completed"]];
 
 /** @param {Shell} shell @returns {Page} */
 export function schedulesPage({ query, redraw }) {
@@ -48,7 +48,7 @@ export function schedulesPage({ query, redraw }) {
     let token = "";
     try {
       do {
-        const page = await list({ filter, page_size: 500 }, token);
+        const page = await listSchedules({ filter, page_size: 500 }, token);
         for (const schedule of page.schedules) if (chosen.size < CHANGED_MAX) chosen.set(schedule.name, schedule);
         token = page.next;
       } while (token && chosen.size < CHANGED_MAX);
@@ -82,7 +82,7 @@ export function schedulesPage({ query, redraw }) {
       let token = query.get("from") ?? "";
       // The node looks at so many schedules for a page, and few of them may fit.
       for (let pages = 0; pages < PAGES && found.length < ROWS && (token || !pages); pages++) {
-        const page = await list({ filter, page_size: ROWS - found.length, recent_count: 60, with_words: true }, token).catch((error) => {
+        const page = await listSchedules({ filter, page_size: ROWS - found.length, recent_count: 60, with_words: true }, token).catch((error) => {
           wrong = (error instanceof Refused && error.fields.find(({ field }) => field === "filter")?.message) || "";
           return wrong ? { schedules: [], next: "" } : Promise.reject(error);
         });
@@ -111,22 +111,6 @@ export function schedulesPage({ query, redraw }) {
         h("button.quiet", { onclick: () => { chosen.clear(); redraw(); } }, "Select none")),
     ],
   };
-}
-
-/**
- * Reads one page of the schedules that the reader may view. Namespaces follow each other in order of name.
- *
- * @param {Record<string, any>} query
- * @param {string} place - A namespace, a slash, and the node's token within it. Empty: the first page.
- * @returns {Promise<{ schedules: Schedule[], next: string }>}
- */
-async function list(query, place) {
-  const all = viewable();
-  const [namespace, token] = place ? place.split(/\/(.*)/) : all;
-  if (!all.includes(namespace)) return { schedules: [], next: "" };
-  const { schedules = [], next_page_token: more } = await read(`v1/namespaces/${namespace}/schedules`, { ...query, page_token: place && token });
-  const following = all[all.indexOf(namespace) + 1];
-  return { schedules, next: more ? `${namespace}/${more}` : following ? `${following}/` : "" };
 }
 
 /** The place of an empty list. A pasted name leads to its page. @param {string} filter @param {string} wrong @param {string} next */
@@ -176,10 +160,9 @@ function zoneOf(schedule) {
 /** A failure and a pause are both shown. @param {Schedule} schedule @returns {Child} */
 function states(schedule) {
   const { state, status = {} } = schedule;
-  // A node of an older release does not send `failing`.
-  const isFailing = status.failing || Boolean(status.consecutive_failures);
+  const wrong = troubles(schedule).map(([tone, word]) => stateInList(tone, word));
   const stop = stopOf(schedule);
-  if (isFailing || stop) return [isFailing && stateInList("bad", "Failing"), stop];
+  if (wrong.length > 0 || stop) return [wrong, stop];
   if (status.running_count) return stateInList("run", "Running");
   if (status.due_count) return stateInList("wait", "Waiting");
   if (status.ownership?.retire_time) return stateInList("idle", "Retired", "ok");

@@ -29,8 +29,8 @@ const ACTIONS = {
   REPEAT_RUN: ({ subject, time }) => [`Run ${casual(time)} again…`, () => about(subject, repeat)],
   MAKE_UP: ({ subject, time }) => [`Run ${casual(time)} again…`, () => about(subject, (schedule) => makeUp(schedule, time))],
   DISMISS: ({ subject, first_time: first, time }) => ["Dismiss…", () => dismiss(subject, first, time)],
-  SETTLE: ({ subject, time }, isAlone) => [isAlone ? "Settle…" : `Settle ${casual(time)}…`, () => about(subject, resolve)],
-  CANCEL_RUN: ({ subject, time }) => [`End ${casual(time)}…`, () => about(subject, cancel)],
+  SETTLE: ({ subject, time }, isAlone) => [isAlone ? "Settle the run…" : `Settle the ${casual(time)} run…`, () => about(subject, resolve)],
+  CANCEL_RUN: ({ subject, time }) => [`Cancel the ${casual(time)} run…`, () => about(subject, cancel)],
   RESUME: ({ subject }) => ["Resume…", () => about(subject, (schedule) => resume([schedule]))],
   TRIGGER: ({ subject }) => ["Run now…", () => about(subject, trigger)],
   RESUME_POOL: ({ subject }) => [`Resume pool ${subject}…`, () => aboutPool(subject, resumePool)],
@@ -48,8 +48,9 @@ export function button(step, { look, isApart, isAlone }) {
     return h(`a.button${classes}`, { href: link(subject), title: text }, h("span", {}, look ? target(step) : text));
   }
   const [label, onclick] = ACTIONS[action](/** @type {Required<Step>} */ (step), isAlone);
-  const needsName = isApart && ["REPAIR", "DISMISS", "RESUME"].includes(action);
-  const words = needsName ? label.replace("…", ` ${short(subject)}…`) : label;
+  const name = `${action === "CANCEL_RUN" ? "of " : ""}${short(scheduleOf(subject))}`;
+  const needsName = isApart && ["REPAIR", "DISMISS", "RESUME", "CANCEL_RUN"].includes(action);
+  const words = needsName ? label.replace("…", ` ${name}…`) : label;
   return h(`button${classes}`, { onclick, title: text }, h("span", {}, words));
 }
 
@@ -78,7 +79,7 @@ export function isButton(step) {
 /** A short label for the page that a step opens. @param {Step} step */
 function target({ subject = "", command = "" }) {
   if (subject === scheduleOf(subject)) return "See its runs";
-  return command.startsWith("belfry why") ? "See why" : "Output";
+  return command.startsWith("belfry why") ? "See why" : "See the run";
 }
 
 /** The label and the dialog for advice that has a command and no action, if the reader may do it. @param {Step} step @returns {[string, () => void] | undefined} */

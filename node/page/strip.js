@@ -203,7 +203,7 @@ function inOneLine({ run, fire, isMissing }) {
 function inWords({ run, fire, isMissing }) {
   if (run) {
     const times = [
-      run.trigger === "BACKFILL" && "part of a backfill",
+      run.trigger === "BACKFILL" && "part of a backfill or a repair",
       lateness(run) >= LATE && `began ${span(lateness(run))} late`,
       run.begin_time && `${run.end_time ? "took" : "runs for"} ${span(length(run))}`,
       run.executor_name && `on ${run.executor_name}`,

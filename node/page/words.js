@@ -1,6 +1,6 @@
 // States, names and lengths of time in words. zone.js has the times of day.
 
-/** @import { Run, Schedule, State } from "./types" */
+/** @import { Attention, Run, Schedule, State } from "./types" */
 
 /** @type {Record<State, { letter: string, tone: "" | "bad" | "unknown" | "wait" | "run", means: string }>} */
 export const STATES = {
@@ -39,6 +39,31 @@ export function why({ state, reason_text: reason = "", message, cancel, missed_d
   if (missed?.lateness) return [`deadline missed by ${exact(missed.lateness)}`, message || reason].filter(Boolean).join("; ");
   return message || reason;
 }
+
+/**
+ * The troubles of a schedule that was read with `recent_count`. The node counts an UNKNOWN run among the failures, but
+ * that run may have done its work, so it has a word of its own.
+ *
+ * @param {Schedule} schedule
+ * @returns {[tone: string, word: string][]}
+ */
+export function troubles({ status = {} }) {
+  const { items, recent = "", owed_count: owed } = status;
+  const isCounted = status.failing || Boolean(status.consecutive_failures);
+  // A node of an older release does not send the count.
+  const isUnknown = Boolean(status.unknown_count) || recent.includes("U");
+  /** @type {[string, string][]} */
+  const all = [];
+  if (items?.owed_count && (owed || !isUnknown)) all.push(["bad", `${items.owed_count.toLocaleString("en")} of ${items.count?.toLocaleString("en")} owed`]);
+  else if (isCounted && /[FTE][^SU]*$/.test(recent)) all.push(["bad", "Failing"]);
+  else if (isCounted && owed) all.push(["bad", "Owed"]);
+  if (isUnknown) all.push(["unknown", "Unknown"]);
+  return isCounted && all.length === 0 ? [["bad", "Needs attention"]] : all;
+}
+
+/** The number of urgent cards, as the headline has it. @param {Attention} attention */
+export const urgentCount = ({ urgent_count: urgent = 0, concerns = [] }) =>
+  urgent - concerns.filter(({ card, can_wait: canWait }) => card?.redundant && !canWait).length;
 
 /** @param {string} base64 @returns {string} */
 const fromBase64 = (base64) => new TextDecoder().decode(Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0)));
