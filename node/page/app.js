@@ -43,6 +43,8 @@ const ROUTES = /** @type {[RegExp, () => Promise<View>][]} */ ([
   [/^$/, async () => (await import("./now.js")).nowPage],
   [/^schedules$/, async () => (await import("./schedules.js")).schedulesPage],
   [/^runs$/, async () => (await import("./runs.js")).runsPage],
+  [/^repairs$/, async () => (await import("./repairs.js")).repairsPage],
+  [/^namespaces\/[\w.-]+\/repairs\/[\w.-]+$/, async () => (await import("./repairs.js")).repairPage],
   [/^cluster$/, async () => (await import("./cluster.js")).clusterPage],
   [/^channels$/, async () => (await import("./channels.js")).channelsPage],
   [/^channels\/new$|^namespaces\/[\w.-]+\/channels\/[\w.-]+\/edit$/, async () => (await import("./channels.js")).channelPage],

@@ -39,6 +39,9 @@ export function card(concern, { here = "", deadline, isRow } = {}) {
     remedies(concern, parts, here));
 }
 
+/** The concerns that get a card. The node tells a deadline on the card of its cause. @param {Concern[]} concerns */
+export const withCards = (concerns) => concerns.filter((concern) => !concern.card?.redundant);
+
 /** A card as one line, without its quote. @param {Concern} concern */
 export function concernInWords({ card: parts, text = "" }) {
   if (!parts) return retimed(text);
@@ -54,7 +57,7 @@ export function doubts({ unjudged = [], is_stale: isStale }) {
 
 /** A leader of an older release sends no card. @param {Concern} concern @returns {Card} */
 function olderCard({ cause, subject = "", schedules = [], schedule_count: many = 0 }) {
-  const state = capital(plain(cause));
+  const state = cause === "NOT_SERVED" ? "Owed" : capital(plain(cause));
   if (many === 1) return { state, schedule: schedules[0] };
   if (many > 1) return { state, title: `${many} schedules` };
   return { state, title: subject.includes("/") ? short(subject) : "The cluster" };

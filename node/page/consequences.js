@@ -24,7 +24,7 @@ import { inZone } from "./zone.js";
  */
 
 /** Most calls whose consequences one dialog asks for. */
-const FORESEEN_MAX = 20;
+export const FORESEEN_MAX = 20;
 /** Most sentences in a list of consequences. */
 const LINES_MAX = 12;
 
@@ -41,7 +41,7 @@ const LOOKS = {
 };
 
 /** @param {string} why @returns {Consequences} */
-const unforeseen = (why) => ({ notes: [why], needs_confirmation: true, incomplete: true });
+export const unforeseen = (why) => ({ notes: [why], needs_confirmation: true, incomplete: true });
 
 /** The consequences in the answer to a dry run. @param {any} answer @returns {Consequences} */
 export const toldIn = (answer) => answer.consequences ?? answer.status?.consequences
@@ -102,12 +102,9 @@ export function total(all, ...kinds) {
   return effects.reduce((sum, effect) => sum + (effect.count ?? 0), 0);
 }
 
-/** @param {Consequences[]} all */
-export const runCount = (all) => total(all, "STARTS", "REDOES", "RELEASES");
-
 /** @param {Consequences[]} all @returns {string} As in `500 runs, 497 redone`. Empty if no work differs. */
 export function tally(all) {
-  const runs = runCount(all);
+  const runs = total(all, "STARTS", "REDOES", "RELEASES");
   const redone = total(all, "REDOES");
   const dropped = total(all, "EXCUSES");
   const cancelled = total(all, "SKIPS");

@@ -37,6 +37,8 @@ import { now } from "./words.js";
  * @property {boolean} [isBarred] - It cannot be done now, and `about` says why.
  * @property {boolean} [isUnsigned] - The call takes no name of its author.
  * @property {(values: Values) => Child[]} [about] - Facts for the decision, given the values so far.
+ * @property {() => Child[]} [below] - Stands below the forecast, and stays if that fails.
+ * @property {() => string[]} [chosen] - Choices that no field holds. {@link lookAgain} follows a change of them.
  * @property {boolean} [isRepeated] - The call takes no request id, so a second try is carried out again.
  * @property {(values: Values) => Promise<Sight>} [look] - Asks the node what will happen. The button waits for its answer.
  * @property {() => Promise<unknown>} [again] - Asks the question anew after a conflict.
@@ -59,6 +61,9 @@ export const beforeNextTry = () => new Promise((resolve) => { setTimeout(resolve
 const dialog = () => /** @type {HTMLDialogElement} */ (byId("dialog"));
 
 export const shownForm = () => /** @type {HTMLFormElement} */ (dialog().querySelector("form"));
+
+/** Asks for the forecast anew if the reader's choices have changed. */
+export const lookAgain = () => shownForm().dispatchEvent(new Event("input"));
 
 /** False once the dialog of a form is closed or replaced. @param {Element} form */
 export const isShown = (form) => form.isConnected && dialog().open;
@@ -119,6 +124,7 @@ class Asking {
 
   facts = h("div.about");
   forecast = h("div.about", { role: "status" });
+  below = h("div.about");
   summary = h("p", { role: "status" });
   wrong = h("p.wrong", { role: "alert" });
   go = h("button.solid", { onclick: once });
@@ -132,7 +138,7 @@ class Asking {
     if (!isBarred && !isUnsigned && !accountName()) signature.push(actorField());
     const leave = typeof button === "string" && button.startsWith("Cancel") ? "Keep it" : "Cancel";
     this.question = question;
-    this.form = show(question, [this.facts, h("div.options", {}, options.map(control)), this.forecast], [
+    this.form = show(question, [this.facts, h("div.options", {}, options.map(control)), this.forecast, this.below], [
       h("div.signature", {}, signature.map(control)),
       this.wrong,
       h("div.row", {}, this.summary, h("button.end", { type: "button", onclick: close }, leave), !isBarred && this.go),
@@ -153,9 +159,10 @@ class Asking {
   }
 
   draw() {
-    const { about, button } = this.question;
+    const { about, below, button } = this.question;
     const { sight, go } = this;
     patch(this.facts, about?.(this.values()) ?? []);
+    patch(this.below, below?.() ?? []);
     patch(this.summary, [this.isLooking ? "Checking…" : sight.summary]);
     go.textContent = typeof button === "string" ? counted(button, sight) : button(sight, this.values());
     go.classList.toggle("danger", this.isGrave());
@@ -165,7 +172,7 @@ class Asking {
 
   onInput() {
     const deciding = Object.entries(this.values()).filter(([name, value]) => value && name !== "reason" && name !== "actor");
-    const key = JSON.stringify(deciding);
+    const key = JSON.stringify([deciding, this.question.chosen?.()]);
     if (this.question.look && !this.question.isBarred && key !== this.looked) {
       const number = ++this.looks;
       setTimeout(() => this.look(number), this.looked ? TYPED : 0);

@@ -1,18 +1,20 @@
 // Now: for the person on call. It shows the node's verdict on all namespaces that the reader may view.
 //
 // - NOW-1: the page concludes nothing. It shows the all-clear only if the leader gave it, in an answer that is not old.
-// - NOW-2: the verdict takes one request. It does not wait for the timeline or for the timings.
+// - NOW-2: the verdict takes one request. It does not wait for the panels around it.
 
 import { may, read, readLatest, readSchedules, viewable } from "./api.js";
 import { aside } from "./chart.js";
-import { card, doubts } from "./concerns.js";
+import { card, doubts, withCards } from "./concerns.js";
 import { deferred } from "./dialogs.js";
 import { h } from "./dom.js";
 import { deadlinePanel, lastHours, upNextPanel } from "./outlook.js";
 import { empty, icon, pageHead, panel } from "./parts.js";
-import { FAILED, count } from "./words.js";
+import { pausesPanel, readPauses } from "./paused.js";
+import { repairsPanel } from "./repairs.js";
+import { FAILED, count, urgentCount } from "./words.js";
 
-/** @import { Attention, Cluster, Concern, Page, ScheduleTime, Shell } from "./types" */
+/** @import { Attention, Child, Cluster, Concern, Page, ScheduleTime, Shell } from "./types" */
 
 const repairAll = deferred(async () => (await import("./repair.js")).repairAll);
 
@@ -23,6 +25,10 @@ export function nowPage(shell) {
   const nextNames = () => upcoming(attention).map(({ schedule = "" }) => schedule);
   const timeline = aside(() => read("v1/namespaces/-:timeline"), 10_000, shell.redraw);
   const timings = aside(() => readSchedules(nextNames(), { with_words: true }), 0, shell.redraw);
+  const pauses = aside(readPauses, 0, shell.redraw);
+  const repairs = aside(() => readLatest("v1/namespaces/-/repairs?only_open=true"), 0, shell.redraw);
+  const open = () => repairsPanel(repairs.answer?.repairs ?? [], Boolean(repairs.answer?.next_page_token));
+  const paused = () => (pauses.trouble ? h("p.soft", {}, `Pauses cannot be shown: ${pauses.trouble}`) : pausesPanel(pauses.answer, attention));
 
   function panels() {
     const runs = h("a.link.end", { href: "#/runs?range=24h" }, "Runs");
@@ -36,14 +42,14 @@ export function nowPage(shell) {
   return {
     every: 5_000,
     get title() {
-      const urgent = shell.isOld ? "?" : attention.urgent_count;
+      const urgent = shell.isOld ? "?" : urgentCount(attention);
       return urgent ? `(${urgent}) Now` : "Now";
     },
     async load() {
       attention = await readLatest("v1/namespaces/-:attention");
       shell.showCount(attention);
       // NOW-2
-      if (viewable().length) for (const part of [timeline, timings]) part.poll();
+      if (viewable().length) for (const part of [repairs, pauses, timeline, timings]) part.poll();
     },
     draw() {
       if (viewable().length === 0) {
@@ -59,7 +65,10 @@ export function nowPage(shell) {
         pageHead((hasVerdict && attention.headline) || "Now", facts, headActions(attention)),
         doubts(attention),
         h("div.split", { "data-key": "now" },
-          h("div.stack", {}, isClear && empty("ok", attention.summary, activity(shell.cluster)), cards(attention)),
+          h("div.stack", {},
+            // A tick would say that the work is done.
+            isClear && empty(repairs.answer?.repairs ? "repair" : "ok", attention.summary, activity(shell.cluster)),
+            cards(attention, [open(), paused()])),
           h("div.stack.outlook", {}, panels())),
       ];
     },
@@ -74,8 +83,8 @@ const upcoming = ({ upcoming: all, next_schedule: schedule, next_time: time }) =
   all ?? (schedule ? [{ schedule, time }] : []);
 
 /** @param {Attention} attention */
-function headActions({ concerns = [] }) {
-  const steps = concerns.flatMap((concern) => concern.steps ?? []);
+function headActions({ concerns = [], past_concerns: past = [] }) {
+  const steps = [...concerns, ...past].flatMap((concern) => concern.steps ?? []);
   const repairs = steps.filter(({ action, subject }) => action === "REPAIR" && may("RUN", subject));
   const hasSeveral = new Set(repairs.map(({ subject }) => subject)).size > 1;
   const onclick = () => repairAll("namespaces/-/schedules/-");
@@ -85,12 +94,13 @@ function headActions({ concerns = [] }) {
   ];
 }
 
-/** @param {Attention} attention */
-function cards({ concerns = [], past_concerns: past = [], further_count: further = 0, next_deadline: deadline }) {
+/** @param {Attention} attention @param {Child} [between] - It follows the urgent cards. */
+function cards({ concerns = [], past_concerns: past = [], further_count: further = 0, next_deadline: deadline }, between) {
   const calm = (/** @type {string} */ title, /** @type {Concern[]} */ some) =>
     some.length > 0 && panel(title, {}, some.map((concern) => card(concern, { isRow: true })));
   return [
-    concerns.filter((concern) => !concern.can_wait).map((concern) => card(concern, { deadline })),
+    withCards(concerns).filter((concern) => !concern.can_wait).map((concern) => card(concern, { deadline })),
+    between,
     calm("Can wait until morning", concerns.filter((concern) => concern.can_wait)),
     further > 0 && h("p.soft", {}, `and ${further} more, less urgent ones`),
     calm("Not done in the last day", past),

@@ -3,20 +3,31 @@
 import { counted, sightOf, total } from "./consequences.js";
 import { h } from "./dom.js";
 import { icon, scheduleName } from "./parts.js";
-import { capital, count, link } from "./words.js";
+import { capital, count, link, short } from "./words.js";
 import { dateInWords, inZone, timeOfDay, when } from "./zone.js";
 
 /** @import { Sight } from "./consequences.js" */
-/** @import { Consequence, Consequences, RepairResponse, RepairResponse_Entry as Entry, Step } from "./types" */
+/** @import { Child, Consequence, Consequences, RepairResponse, RepairResponse_Entry as Entry, Step } from "./types" */
 
 /** Most rows of one stage. */
 const ROWS_MAX = 50;
 /** Most items that one row names. */
 const ITEMS_MAX = 5;
 
-/** @param {RepairResponse[]} plans @param {string} mode @returns {Sight} */
-export function sightOfPlans(plans, mode) {
+/** The button of a row, if it has one. @typedef {(alike: Entry[]) => Child} RowButton */
+
+/**
+ * @param {RepairResponse[]} plans
+ * @param {string} mode
+ * @param {(alike: Entry[], names: string[]) => void} [leaveOut] - Absent: no row can be left out.
+ * @returns {Sight}
+ */
+export function sightOfPlans(plans, mode, leaveOut) {
   const entries = plans.flatMap((plan) => plan.entries ?? []);
+  const hasChoice = folded(entries.filter(hasOwnWork)).length > 1;
+  /** @type {RowButton} */
+  const button = (alike) => leaveOut && hasChoice && hasOwnWork(alike[0]) &&
+    rowButton("Leave out", alike, () => leaveOut(alike, namesOf(alike, entries)));
   const told = plans.flatMap((plan) => plan.consequences ?? []);
   const staged = new Set(entries.filter((entry) => entry.stage).map((entry) => entry.schedule));
   const needsLine = (/** @type {Consequence} */ { kind, work = [] }) =>
@@ -27,10 +38,10 @@ export function sightOfPlans(plans, mode) {
   return {
     ...sight,
     text: [
-      !hasWork && h("p.note", {}, h("b", {}, "Nothing to repair. "), why),
+      !hasWork && h("p.note", {}, h("b", {}, plans.some((plan) => plan.unknown_runs) ? "The repair needs your answer. " : "Nothing to repair. "), why),
       sight.text,
-      stages(entries, mode),
-      leftOut(entries.filter((entry) => !entry.stage)),
+      stages(entries, mode, button),
+      leftOut("Left out or held", folded(entries.filter((entry) => !entry.stage)), button),
     ],
     summary: hasWork && (mode === "DONE" ? "Belfry will not run the recorded work." : summary(told)),
     // The forecast believes that the work was done, but a person can be wrong.
@@ -38,6 +49,28 @@ export function sightOfPlans(plans, mode) {
     isBarred: !hasWork,
     kept: plans,
   };
+}
+
+/** False for a schedule whose waiting run is only released: it follows its input, whatever the plan says. @param {Entry} entry */
+const hasOwnWork = (entry) => Boolean(entry.run_count || entry.period_count);
+
+/** The names that leave a row out. A row with all planned items of a schedule needs one. @param {Entry[]} alike @param {Entry[]} entries */
+export function namesOf(alike, entries) {
+  const names = alike.map(({ schedule = "" }) => schedule);
+  const [whole] = names[0].split("@");
+  const isWhole = names.length > 1 && names.length === entries.filter(({ schedule }) => schedule?.startsWith(`${whole}@`)).length;
+  return isWhole ? [whole] : names;
+}
+
+/** The rows that the reader has left out. @param {Entry[][]} rows @param {(alike: Entry[]) => void} takeBack */
+export const excludedRows = (rows, takeBack) =>
+  leftOut("Left out by you", rows, (alike) => rowButton("Take back", alike, () => takeBack(alike)), Infinity);
+
+/** The second click of a double click may hit another row. @param {string} verb @param {Entry[]} alike @param {() => void} act */
+function rowButton(verb, alike, act) {
+  const onclick = (/** @type {MouseEvent} */ event) => event.detail <= 1 && act();
+  const name = short(alike[0].schedule ?? "");
+  return h("button.quiet", { type: "button", "aria-label": `${verb} ${name}${alike.length > 1 ? ` and ${alike.length - 1} more` : ""}`, onclick }, verb);
 }
 
 /** The label of the button that starts a plan. @param {Sight} sight @param {string} mode */
@@ -55,8 +88,8 @@ function summary(told) {
   return redone ? `${starts} ${count(redone, "redoes", "redo")} work.` : starts;
 }
 
-/** @param {Entry[]} entries @param {string} mode */
-function stages(entries, mode) {
+/** @param {Entry[]} entries @param {string} mode @param {RowButton} button */
+function stages(entries, mode, button) {
   const numbers = [...new Set(entries.flatMap((entry) => entry.stage ?? []))].sort((one, other) => one - other);
   const heading = (/** @type {number} */ index) => {
     if (mode === "DONE") return "Recorded as done";
@@ -65,19 +98,17 @@ function stages(entries, mode) {
     return index === numbers.length - 1 ? "Runs last" : "Runs after that";
   };
   return numbers.length > 0 && h("ol.stages", {}, numbers.map((number, index) =>
-    h("li", {}, h("h3", {}, heading(index)), table(entries.filter((entry) => entry.stage === number)))));
+    h("li", {}, h("h3", {}, heading(index)), table(folded(entries.filter((entry) => entry.stage === number)), button))));
 }
 
-/** @param {Entry[]} entries */
-const leftOut = (entries) => entries.length > 0 &&
-  h("section.left-out", {}, icon("out", "idle"), h("h3", {}, "Left out or held"), table(entries));
+/** @param {string} title @param {Entry[][]} rows @param {RowButton} button @param {number} [most] */
+const leftOut = (title, rows, button, most) => rows.length > 0 &&
+  h("section.left-out", {}, icon("out", "idle"), h("h3", {}, title), table(rows, button, most));
 
-/** @param {Entry[]} entries */
-function table(entries) {
-  const rows = folded(entries);
-  return h("ul.plan", {}, rows.slice(0, ROWS_MAX).map(row),
-    rows.length > ROWS_MAX && h("li.soft", {}, `and ${rows.length - ROWS_MAX} more`));
-}
+/** @param {Entry[][]} rows @param {RowButton} button */
+const table = (rows, button, most = ROWS_MAX) =>
+  h("ul.plan", {}, rows.slice(0, most).map((alike) => row(alike, button(alike))),
+    rows.length > most && h("li.soft", {}, `and ${rows.length - most} more`));
 
 /** Puts the items of a schedule into one row if their plans are equal. @param {Entry[]} entries @returns {Entry[][]} */
 export function folded(entries) {
@@ -92,17 +123,18 @@ export function folded(entries) {
   return [...rows.values()];
 }
 
-/** @param {Entry[]} alike */
-function row(alike) {
+/** @param {Entry[]} alike @param {Child} button */
+function row(alike, button) {
   const [{ schedule = "", first_time: first, last_time: last = "", text = "", steps = [] }] = alike;
   const isMany = alike.length > 1;
-  return h("li", {},
+  return h("li", { "data-key": schedule },
     h("b", {}, scheduleName(isMany ? schedule.split("@")[0] : schedule)),
     h("span.soft", {}, first && times(first, last)),
     h("span", {}, isMany ? `${count(alike.length, "item")}, each: ${inZone(text)}` : capital(inZone(text))),
     isMany && h("small", {}, itemNames(alike)),
     // The dialog asks for verdicts itself.
-    steps.filter(({ action }) => action !== "SETTLE").map(advice));
+    steps.filter(({ action }) => action !== "SETTLE").map(advice),
+    button);
 }
 
 /** @param {string} first @param {string} last */

@@ -4,28 +4,29 @@
 // - PLAN-2: an UNKNOWN run gets no verdict unless the reader chooses one.
 
 import { Unanswered, change, hasLevel, isTransient, readLatest, requestId } from "./api.js";
-import { ask, beforeNextTry, choice, isShown, reason, shownForm } from "./dialogs.js";
+import { ask, beforeNextTry, choice, isShown, lookAgain, reason, shownForm } from "./dialogs.js";
 import { h } from "./dom.js";
 import { stateBadge } from "./parts.js";
-import { repairInWords, sightOfPlans } from "./plan.js";
-import { showProgress } from "./progress.js";
-import { capital, link, now, scheduleOf, short } from "./words.js";
+import { excludedRows, repairInWords, sightOfPlans } from "./plan.js";
+import { capital, link, scheduleOf, short } from "./words.js";
 import { inZone, when } from "./zone.js";
 
 /** @import { Sight } from "./consequences.js" */
 /** @import { Choice, Field, Values } from "./dialogs.js" */
-/** @import { Child, RepairResponse, RepairResponse_LeftOut as LeftOut, Run, Step } from "./types" */
+/** @import { Child, RepairResponse, RepairResponse_Entry as Entry, RepairResponse_LeftOut as LeftOut, Run, Step } from "./types" */
 
 /**
  * The fields of a request that select work in one namespace, or with `-` in all.
  *
  * @typedef {{ namespace: string, schedules?: string[], filter?: string, from_time?: string, to_time?: string,
- *   possibly_done?: boolean }} Selection
+ *   possibly_done?: boolean, excluded?: string[] }} Selection
  */
-/** A page of a plan, with the request that may have started it. @typedef {RepairResponse & { request?: object }} Plan */
+/** A page of a plan, with the request that may have started it, and its answer. @typedef {RepairResponse & { request?: object, started?: RepairResponse }} Plan */
 
 /** The feature level that has repairs. */
 const REPAIR_LEVEL = 8;
+/** The feature level at which rows can be left out. */
+const EXCLUDED_LEVEL = 9;
 /** Most pages of a plan. Each namespace with work has one. */
 const PAGES_MAX = 100;
 /** Most UNKNOWN runs that one dialog asks about. */
@@ -68,14 +69,13 @@ export function repairAll(parent, { filter, ...range } = {}) {
   open("Repair all", selection.schedules ? selection : { ...selection, filter }, "RUN");
 }
 
-/** The plan for one UNKNOWN run that did nothing. {@link start} takes its `kept`. @param {Run} run */
-export async function planRerun({ name, nominal_time: time }) {
-  const selection = { ...selecting(scheduleOf(name)), ...rangeOf(time, time) };
-  return withRisk(sightOfPlans(await plansFor(selection, "RUN", [{ run: name, outcome: "DID_NOT_RUN" }]), "RUN"));
-}
-
-/** @param {string} title @param {Selection} selection @param {string} mode */
-function open(title, selection, mode) {
+/**
+ * @param {string} title
+ * @param {Selection} selection
+ * @param {string} mode
+ * @param {Map<Entry[], string[]>} excluded - The rows that the reader has left out, each with its names for the request.
+ */
+function open(title, selection, mode, excluded = new Map()) {
   /** The runs of all plans so far: a verdict takes its run out of the next plan. @type {Map<string, Run>} */
   const unknown = new Map();
   /** The facts that the node gives about each of them. @type {Record<string, string>} */
@@ -83,38 +83,58 @@ function open(title, selection, mode) {
   /** The work that plans so far have left out, by kind: an answer takes it into the next plan. @type {Map<string, LeftOut[]>} */
   const offers = new Map();
   let hasMore = false;
+  const excludedNames = () => [...excluded.values()].flat();
+  /** A schedule that is left out gets no verdict. */
+  const asked = () => [...unknown].filter(([run]) => !excludedNames().some((name) => run.startsWith(`${name}/`) || run.startsWith(`${name}@`)));
+  const leaveOut = (/** @type {Entry[]} */ row, /** @type {string[]} */ names) => {
+    // The row stays on the screen until the next plan has come.
+    if (!excludedNames().includes(names[0])) excluded.set(row, names);
+    lookAgain();
+  };
+  const takeBack = (/** @type {Entry[]} */ row) => {
+    excluded.delete(row);
+    lookAgain();
+  };
   ask({
     title,
     lead: "The plan assumes that every run succeeds. A schedule stops at its first failure.",
     isWide: true,
     button: (sight, values) => repairInWords(sight, values.mode),
     about: (values) => [
-      [...unknown].map(([name, run]) => question(name, run, notes[name], values[name])),
+      asked().map(([name, run]) => question(name, run, notes[name], values[name])),
       [...offers].map(([kind, all]) => offer(kind, all, values[kind])),
       hasMore && h("p.note.wait", {}, "More runs are unknown. The next repair asks about them."),
     ],
+    below: () => [excludedRows([...excluded.keys()], takeBack)],
+    chosen: excludedNames,
     fields: [modeField(selection, mode), reason("the database is back")],
     async look(values) {
-      const verdicts = [...unknown.keys()].filter((run) => values[run]).map((run) => ({ run, outcome: values[run] }));
-      const plans = await plansFor(widened(selection, offers, values), values.mode, verdicts);
-      addOffers(offers, plans);
+      const verdicts = asked().filter(([run]) => values[run]).map(([run]) => ({ run, outcome: values[run] }));
+      const narrowed = excluded.size > 0 ? { ...selection, excluded: excludedNames() } : selection;
+      const plans = await plansFor(widened(narrowed, offers, values), values.mode, verdicts);
+      noteOffers(offers, plans, values);
       Object.assign(notes, ...plans.map((plan) => plan.unknown_notes));
       hasMore = await addUnknown(unknown, plans);
-      const sight = sightOfPlans(plans, values.mode);
-      if (isUnderWay(plans)) return { ...sight, summary: followButton(title, plans) };
+      const sight = sightOfPlans(plans, values.mode, await hasLevel(EXCLUDED_LEVEL) ? leaveOut : undefined);
+      if (isUnderWay(plans)) return { ...sight, summary: h("a.button.primary", { href: "#/repairs" }, "See the repairs") };
       const runsAgain = values.mode !== "DONE" && verdicts.some(({ outcome }) => outcome !== "SUCCEEDED");
       return runsAgain ? withRisk(sight) : sight;
     },
-    again: async () => open(title, selection, mode),
-    send: (values, _, report, plans) => start(title, plans, values, report),
+    again: async () => open(title, selection, mode, excluded),
+    send: (values, _, report, plans) => start(plans, values, report),
   });
 }
 
-/** Notes the work that plans leave out. The field for the mode offers stale work. @param {Map<string, LeftOut[]>} offers @param {Plan[]} plans */
-function addOffers(offers, plans) {
+/**
+ * Notes the work that plans leave out. The field for the mode offers stale work.
+ *
+ * @param {Map<string, LeftOut[]>} offers @param {Plan[]} plans @param {Values} values
+ */
+function noteOffers(offers, plans, values) {
   for (const kind of ["OVERTAKEN", "POSSIBLY_DONE"]) {
     const all = plans.flatMap((plan) => plan.left_out ?? []).filter((one) => one.kind === kind);
     if (all.length > 0) offers.set(kind, all);
+    else if (!values[kind]) offers.delete(kind);
   }
 }
 
@@ -148,13 +168,6 @@ function offer(kind, all, answer = "") {
 /** True if an earlier repair has all the work of a plan. @param {Plan[]} plans */
 const isUnderWay = (plans) =>
   !plans.some((plan) => plan.has_work) && plans.some(({ entries = [] }) => entries.some((entry) => entry.stage));
-
-/** Follows an earlier repair from now on. @param {string} title @param {Plan[]} plans */
-function followButton(title, plans) {
-  const start_time = new Date(now()).toISOString();
-  const onclick = () => showProgress(title, plans.map((plan) => ({ ...plan, start_time })));
-  return h("button.primary", { type: "button", onclick }, "Show its progress");
-}
 
 /** @param {Selection} selection @param {string} mode @returns {Field} */
 function modeField(selection, mode) {
@@ -209,26 +222,27 @@ export const clues = ({ executor_name: executor, idempotency_key: key }) =>
   [`Check whether its work was done${executor ? ` on ${executor}` : ""} or is still running. It used this key: `, h("code", {}, key)];
 
 /**
- * Starts the pages of a plan, and shows their progress. A page without work is sent too, so that the end names the
- * work that it leaves.
+ * Starts the pages of a plan, and leads to their repairs.
  *
- * @param {string} title
  * @param {Plan[]} pages
  * @param {Values} values
  * @param {(text: string) => void} report
  * @returns {Promise<Child[]>}
  */
-export async function start(title, pages, { reason, actor }, report) {
+async function start(pages, { reason, actor, mode }, report) {
   const form = shownForm();
-  // The last page may only name namespaces that the reader may not run.
-  const plans = pages.filter((page) => page.has_work || page.entries);
+  const plans = pages.filter((page) => page.has_work);
   for (const page of plans) {
     // PLAN-1: a second try is the same request, even if the reason was edited in between.
     page.request ??= { plan: page.plan, plan_base64: page.plan_base64, reason, actor, request_id: requestId() };
-    page.start_time ??= await startPage(page, form, report);
+    page.started ??= await startPage(page, form, report);
   }
-  if (!isShown(form)) return ["The repair has begun. ", h("a", { href: "#/runs" }, "See how it goes")];
-  showProgress(title, plans);
+  const names = [...new Set(plans.flatMap(({ started }) => started?.repairs ?? []))];
+  // A plan may only record verdicts or release runs, and a cluster of level 8 names no repair.
+  if (names.length === 0) return [mode === "DONE" ? "The work is recorded as done. " : "The plan is applied. ", h("a", { href: "#/runs" }, "See the runs")];
+  const href = names.length === 1 ? link(names[0]) : "#/repairs";
+  if (!isShown(form)) return ["The repair has begun. ", h("a", { href }, "See how it goes")];
+  location.hash = href;
   return [];
 }
 
@@ -236,7 +250,7 @@ export async function start(title, pages, { reason, actor }, report) {
 async function startPage(page, form, report) {
   for (let tries = 0; tries < TRIES_MAX; tries++) {
     try {
-      return (await change("POST", `v1/${page.parent}:repair`, page.request)).start_time;
+      return await change("POST", `v1/${page.parent}:repair`, page.request);
     } catch (error) {
       if (!isTransient(error)) {
         page.request = undefined;

@@ -4,7 +4,7 @@ import { Refused, may, read, readLatest, readSchedules } from "./api.js";
 import { backfill, backfillNotice } from "./backfills.js";
 import { chainPanel, membersOf } from "./chain.js";
 import { changesOf } from "./changes.js";
-import { card, doubts } from "./concerns.js";
+import { card, doubts, withCards } from "./concerns.js";
 import { account } from "./coverage.js";
 import { about, deferred } from "./dialogs.js";
 import { h, withLinks } from "./dom.js";
@@ -16,13 +16,14 @@ import { overviewOf } from "./overview.js";
 import { badge, panel, stateBadge } from "./parts.js";
 import { pause, resume, stops } from "./pauses.js";
 import { FAILURES, recentPanel, rowsOfInstants, rowsOfRuns } from "./recent.js";
+import { repairsPanel } from "./repairs.js";
 import { settingsPanel } from "./settings.js";
 import { instants, largeStrip, legend } from "./strip.js";
 import { fireLine, preview as previewOf } from "./timing.js";
-import { away, capital, link, now, short, textIn, why } from "./words.js";
+import { away, capital, link, now, short, textIn, troubles, why } from "./words.js";
 import { timingWithZone, when } from "./zone.js";
 
-/** @import { Attention, Backfill, Coverage, Fire, Page, Preview, Run, Schedule, Shell } from "./types" */
+/** @import { Attention, Backfill, Coverage, Fire, Page, Preview, RepairStatus, Run, Schedule, Shell } from "./types" */
 
 const trigger = deferred(async () => (await import("./run-dialogs.js")).trigger);
 
@@ -43,6 +44,8 @@ export function schedulePage(shell) {
   let runs = [];
   /** @type {Backfill[]} */
   let backfills = [];
+  /** @type {RepairStatus[]} */
+  let repairs = [];
   /** @type {Attention} */
   let attention = {};
   /** @type {Coverage} */
@@ -121,7 +124,7 @@ export function schedulePage(shell) {
       // The page does not wait for it: it may have to read thousands of items.
       if (!overview.isLoading()) overview.load();
       const [[one], rows, open, judged] = await Promise.all([
-        readSchedules([name], { with_words: true }),
+        readSchedules([name], { with_words: true, recent_count: RUNS }),
         read(`v1/${name}/runs`, { page_size: RUNS }),
         read(`v1/${name}/backfills`).catch(() => ({})),
         readLatest(`v1/${name}:attention`).catch(unlessDeleted),
@@ -134,7 +137,8 @@ export function schedulePage(shell) {
       coverage = await read(`v1/${name}:coverage`, { from_time: from }).catch((error) => (error.code === 400 ? {} : unlessDeleted(error)));
       [schedule, runs, attention] = [one, rows.runs ?? [], judged];
       revision ||= rows.revision ?? 0;
-      backfills = (open.backfills ?? []).filter((/** @type {Backfill} */ { state }) => state === "RUNNING" || state === "PAUSED");
+      const own = (open.backfills ?? []).filter((/** @type {Backfill} */ { state }) => state === "RUNNING" || state === "PAUSED");
+      [repairs, backfills] = [one ? await repairsOf(one, own) : [], own];
       await Promise.all([changes.load(one), one && describe(one), one && findFailure(one)]);
     },
     stream: () => ({ path: `v1/${name}/runs:watch`, revision, receive }),
@@ -150,9 +154,9 @@ export function schedulePage(shell) {
         head(schedule),
         h("div.stack.opening", { "data-key": "opening" },
           figures(schedule, overview.answer),
-          notices(schedule, backfills),
+          notices(schedule, backfills, repairs),
           doubts(attention),
-          attention.concerns?.map((concern) => card(concern, { here: name, deadline: overview.answer?.next_deadline }))),
+          withCards(attention.concerns ?? []).map((concern) => card(concern, { here: name, deadline: overview.answer?.next_deadline }))),
         hasChain && chain(members),
         h("div.split", { "data-key": "columns" },
           h("div.stack", {}, work(schedule, hasChain), failure && lastFailure(failure, attention), edits),
@@ -178,15 +182,11 @@ const head = (schedule) => h("div.head", {},
   may("RUN", schedule.name) && buttons(schedule));
 
 /** @param {Schedule} schedule */
-function badges({ state, status: { items, running_count: running, consecutive_failures: failures } = {} }) {
-  const [owed, all] = [items?.owed_count, items?.count].map((number) => number?.toLocaleString("en"));
-  return [
-    owed && badge("bad", `${owed} of ${all} owed`),
-    !items && failures && badge("bad", "Failing"),
-    running && badge("run", "Running"),
-    state === "PAUSED" && badge("idle", "Paused"),
-  ];
-}
+const badges = (schedule) => [
+  troubles(schedule).map(([tone, word]) => badge(tone, word)),
+  schedule.status?.running_count && badge("run", "Running"),
+  schedule.state === "PAUSED" && badge("idle", "Paused"),
+];
 
 const isToCome = (/** @type {Fire} */ { time }) => Date.parse(time) > now();
 
@@ -217,10 +217,23 @@ function lastFailure(run, { concerns = [] }) {
   const lines = plainText(textIn(run, "output_tail")).trimEnd().split("\n").slice(-LINES).map((line) => (line.length > 300 ? `${line.slice(0, 300)} […]` : line)).join("\n");
   const isOpen = concerns.some(({ runs = [], cause }) => runs.includes(run.name) || cause === "FAILING" || cause === "PAUSED_BY_FAILURES");
   return h("details.card.failure", { open: isOpen, "data-key": `failure ${isOpen}` },
-    h("summary", {}, h("b", {}, "Last failure"), h("span", {}, when(run.nominal_time), run.item && `, ${run.item}`),
+    h("summary", {}, h("b", {}, run.state === "UNKNOWN" ? "Run without a result" : "Last failure"), h("span", {}, when(run.nominal_time), run.item && `, ${run.item}`),
       stateBadge(run.state), h("bdi.soft", {}, why(run))),
     lines ? h("pre", { tabindex: 0 }, lines) : h("p.soft", {}, run.output_note ?? "It printed nothing."),
     h("p", {}, h("a.link", { href: link(run.name) }, "Open this run")));
+}
+
+/**
+ * The open repairs that have work of a schedule or of its items. Without an answer their backfills stand in for them.
+ *
+ * @param {Schedule} schedule @param {Backfill[]} backfills - Its open ones. @returns {Promise<RepairStatus[]>}
+ */
+async function repairsOf({ name, status }, backfills) {
+  if (!status?.items && !backfills.some((one) => one.repair_name)) return [];
+  /** @type {{ repairs?: RepairStatus[] }} */
+  const { repairs = [] } = await readLatest(`v1/${name.split("/schedules/")[0]}/repairs?only_open=true`).catch(() => ({}));
+  return repairs.filter((repair) => backfills.some((one) => one.repair_name === repair.name) ||
+    repair.parts?.some(({ schedule }) => schedule?.startsWith(`${name}@`)));
 }
 
 /** @param {Refused} error */
@@ -230,13 +243,12 @@ const unlessDeleted = (error) => (error.code === 404 ? {} : Promise.reject(error
 const buttons = (schedule) => h("div.row", {},
   may("EDIT", schedule.name) && h("a.button", { href: `${link(schedule.name.split("@")[0])}/edit` }, "Change"),
   h("button", { onclick: () => about(schedule.name, trigger) }, "Run now…"),
-  !schedule.status?.items &&
   h("button", { onclick: () => about(schedule.name, backfill) }, "Backfill…"),
   h("button", { onclick: () => pause(schedule) }, "Pause…"),
   schedule.state === "PAUSED" && h("button", { onclick: () => resume([schedule]) }, "Resume…"));
 
-/** The reasons for which it does not fire, or fires more. @param {Schedule} schedule @param {Backfill[]} backfills */
-function notices(schedule, backfills) {
+/** The reasons for which it does not fire, or fires more. @param {Schedule} schedule @param {Backfill[]} backfills @param {RepairStatus[]} repairs */
+function notices(schedule, backfills, repairs) {
   const { owner, retire_time: retired } = schedule.status?.ownership ?? {};
   return [
     stops(schedule),
@@ -244,6 +256,8 @@ function notices(schedule, backfills) {
     retired && h("p.notice", {}, h("b", {}, "Retired. "), `${owner} no longer declares it. It is deleted after seven days, once nothing is open or owed.`),
     schedule.state === "COMPLETED" && !retired && !schedule.status?.by_hand &&
       h("p.notice", {}, h("b", {}, "Completed. "), "No instant is left, so it runs only by hand."),
-    backfills.map(backfillNotice),
+    repairsPanel(repairs),
+    // Only the notice of a backfill can resume it.
+    backfills.filter(({ state, repair_name: name }) => state === "PAUSED" || !repairs.some((one) => one.name === name)).map(backfillNotice),
   ];
 }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { overCount } from "./backfills.js";
 import { withResults } from "./changes.js";
 import { byDay } from "./coverage.js";
 import { scale } from "./durations.js";
@@ -35,4 +36,9 @@ test("an edit is compared with the definition that it left, also across a deleti
   const changes = [["PauseSchedule"], ["UpdateSchedule", "c"], ["CreateSchedule"], ["DeleteSchedule", "b"], ["UpdateSchedule", "a"]];
   const results = withResults(changes.map(([method, former]) => ({ method, former })), "d").filter(({ one }) => one.method === "UpdateSchedule");
   assert.deepEqual(results.map(({ one, after, isLast }) => [one.former, after, isLast]), [["c", "d", true], ["a", "b", false]]);
+});
+
+test("the bar of a backfill leaves out the run that waits", () => {
+  assert.equal(overCount({ instant_count: 1, created_count: 1 }), 0);
+  assert.equal(overCount({ created_count: 4, present_count: 2, succeeded_count: 1, unsuccessful_count: 1, not_started_count: 1 }), 5);
 });

@@ -3,7 +3,7 @@
 import { readLatest } from "./api.js";
 import { byId, h, patch } from "./dom.js";
 import { icon } from "./parts.js";
-import { count, now } from "./words.js";
+import { count, now, urgentCount } from "./words.js";
 import { clock, day, zoneName } from "./zone.js";
 
 /** @import { Attention, Cluster } from "./types" */
@@ -26,7 +26,8 @@ export function showPlace(path, query) {
 }
 
 /** @param {Attention} attention */
-export function showCount({ urgent_count: urgent = 0 }) {
+export function showCount(attention) {
+  const urgent = urgentCount(attention);
   countedAt = Date.now();
   patch(byId("count"), urgent ? [urgent > 99 ? "99+" : urgent] : []);
 }
