@@ -169,7 +169,9 @@ async fn every_reader_names_the_same_cause() {
     cluster.kill_node(third).await.unwrap();
     let browser = Browser::start(&browser::programs().unwrap()).await.unwrap();
     browser.open(&format!("http://{web}/")).await.unwrap();
-    for concern in attention["concerns"].as_array().unwrap() {
+    for concern in
+        attention["concerns"].as_array().unwrap().iter().filter(|it| it["card"]["redundant"] != true)
+    {
         let cards = format!("[...document.querySelectorAll('[data-cause={}]')]", concern["cause"]);
         for part in ["title", "state"] {
             let text = &concern["card"][part];

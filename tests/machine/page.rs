@@ -10,6 +10,7 @@ mod edits;
 mod items;
 mod lists;
 mod month_end;
+mod repairs;
 mod tour;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -143,10 +144,15 @@ impl Site {
     async fn confirm(&self, reason: &str) {
         self.fill("reason", reason).await;
         self.submit().await;
-        // A repair goes on to show its progress.
-        let is_over = "!document.querySelector('dialog[open] button.solid')";
-        self.browser.wait(is_over).await.unwrap();
-        self.run("document.querySelector('dialog').close()").await;
+        self.browser.wait("!document.querySelector('dialog').open").await.unwrap();
+    }
+
+    /// Starts the repair in the dialog, follows it to its end on its page, and goes back.
+    async fn confirm_repair(&self, reason: &str) {
+        self.confirm(reason).await;
+        self.see_in("h1 .badge", "Completed").await;
+        self.run("history.back()").await;
+        self.browser.wait("!document.querySelector('.repair-state')").await.unwrap();
     }
 
     async fn is_dialog_red(&self) -> bool {
@@ -355,7 +361,7 @@ async fn people_end_repeat_and_settle_runs() {
     site.submit().await;
     site.press("See how it goes").await;
     site.see("worker-1 began attempt 1").await;
-    site.press("End it…").await;
+    site.press("Cancel the run…").await;
     site.fill("reason", "it works on the wrong data").await;
     site.submit().await;
     site.see_in("h1", "Cancelled").await;
@@ -467,7 +473,7 @@ async fn the_first_page_says_what_needs_a_person() {
     site.schedule("close", &["--cron", "@yearly", "--done-within", "6h", "--command", "true"]).await;
     site.see_in(".next-deadline", "default/close").await;
     site.see_in(".up-next", "default/close").await;
-    site.press("Output").await;
+    site.press("See the run").await;
     site.see("It ended FAILED with exit code 75").await;
     site.has_no_complaints().await;
 }
@@ -506,18 +512,21 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
     site.open(1, "#/").await;
     site.hurry().await;
     site.see("3 things need").await;
-    site.run_in("payout", "unknown").await;
+    let lost = site.run_in("payout", "unknown").await;
     let failing = site.cli(&["schedule", "list", "state:failing", "-o", "name"]).await.ok().unwrap();
     assert_eq!(failing.lines().count(), 3, "{failing}");
 
     // A run that did nothing is still to be done.
-    site.press_on_card("payout", "Settle").await;
+    let id = lost.rsplit('/').next().unwrap();
+    site.run(&format!("location.hash = '#/namespaces/default/schedules/payout/runs/{id}'")).await;
+    site.press("Settle it…").await;
     site.see("It used this key").await;
     site.run("document.querySelector('dialog [value=DID_NOT_RUN]').click()").await;
     site.confirm("the bank has no transfer").await;
+    site.press("Belfry").await;
+    site.see("3 things need").await;
     site.press_on_card("payout", "Repair").await;
-    assert!(site.shows("3 things need").await);
-    site.confirm("the executor is back").await;
+    site.confirm_repair("the executor is back").await;
     site.see("2 things need").await;
 
     site.press_on_card("report", "Dismiss").await;
@@ -530,7 +539,7 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
     site.see("Not done in the last day").await;
     assert!(!site.shows("was excused").await);
     site.press_on_card("backup", "Repair").await;
-    site.confirm("the disk has space again").await;
+    site.confirm_repair("the disk has space again").await;
     site.see("No work of the last day is owed. 1 period was excused and did not run").await;
     site.run_in("payout", "succeeded").await;
     site.open(1, "#/namespaces/default/schedules/backup").await;
@@ -622,7 +631,7 @@ async fn only_the_red_button_does_served_work_twice() {
     site.mend();
     site.open(1, "#/namespaces/default/schedules/payout").await;
     site.see("1 period is owed").await;
-    site.press("Output").await;
+    site.press("See the run").await;
     site.press("Run it again…").await;
     site.fill("reason", "the bank is back").await;
     assert!(!site.is_dialog_red().await);

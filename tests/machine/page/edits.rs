@@ -147,8 +147,11 @@ async fn a_new_schedule_fires_as_its_preview_says_and_the_form_has_every_field()
     site.press("+ A schedule").await;
     site.write("after[0].schedule", "report").await;
     site.see("+ A rule of its own").await;
+    // The question about periods is in no fold.
+    site.run("document.querySelector('.pad > fieldset [value=OWES_EACH]').click()").await;
     site.press("Create").await;
     site.see("shop/mail is saved").await;
+    assert_eq!(site.get("shop/mail").await["liveness"]["owes"], "OWES_EACH");
     site.has_no_complaints().await;
 }
 
@@ -183,13 +186,39 @@ async fn a_backfill_is_counted_and_steered_and_waits_for_its_paused_pool() {
     site.cli(&["schedule", "set", "dump", "--owes", "each"]).await.ok().unwrap();
     site.press_on_card("dump", "Repair").await;
     site.see_in("dialog .plan", "3 runs").await;
-    site.confirm("the disk has space again").await;
+    site.confirm_repair("the disk has space again").await;
     site.browser.wait("document.querySelectorAll('.durations .SUCCEEDED').length === 3").await.unwrap();
     site.see("median").await;
     assert_eq!(site.periods_done("dumps"), 3);
     assert_eq!(site.run("return document.querySelector('.strip .late').getAttribute('d')").await, "");
     let pool = site.cli(&["pool", "get", "default", "-o", "json"]).await.ok().unwrap();
     assert_eq!(serde_json::from_str::<Value>(&pool).unwrap()["slots"], 3);
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backfill_goes_downstream_and_over_items() {
+    let site = Site::start(1).await;
+    site.mend();
+    let [extract, load, vacuum] = ["extract", "load", "vacuum"].map(|file| site.witnessed(file));
+    site.schedule("extract", &["--cron", "@yearly", "--command", &extract]).await;
+    site.schedule("load", &["--after", "extract", "--command", &load]).await;
+    site.schedule("vacuum", &["--cron", "@yearly", "--each", "a,b", "--command", &vacuum]).await;
+    for name in ["extract", "vacuum"] {
+        site.open(1, &format!("#/namespaces/default/schedules/{name}")).await;
+        site.press("Backfill…").await;
+        site.fill("from", "2022-06-01T00:00").await;
+        site.fill("to", "2023-06-01T00:00").await;
+        if name == "extract" {
+            site.fill("downstream", "yes").await;
+        }
+        site.see_in("dialog button.solid", "Backfill: 2 runs").await;
+        site.confirm("the archive was lost").await;
+    }
+    for name in ["load", "vacuum@a", "vacuum@b"] {
+        site.run_in(name, "succeeded").await;
+    }
+    assert_eq!(["extract", "load", "vacuum"].map(|file| site.periods_done(file)), [1, 1, 2]);
     site.has_no_complaints().await;
 }
 
@@ -204,13 +233,19 @@ async fn a_run_that_did_nothing_is_run_with_its_verdict() {
     site.open(1, "#/namespaces/default/schedules/payout").await;
     site.hurry().await;
     site.browser.wait("Boolean(document.querySelector('.month a.UNKNOWN'))").await.unwrap();
+    site.see_in("h1 + .badge", "Unknown").await;
+    site.press("Schedules").await;
+    site.see_in("td.status", "Unknown").await;
+    assert!(!site.shows("Failing").await);
+    site.press("default/payout").await;
+
+    // The card has one remedy.
     site.press_on_card("payout", "Repair…").await;
     site.see_in("dialog .question", "Decide later").await;
-    site.press("Cancel").await;
-    site.press_on_card("payout", "Settle…").await;
+    assert!(!site.shows("Settle").await && !site.shows("Failing").await);
     site.see("It used this key").await;
-    site.run("document.querySelector('dialog [value=RUN_IT]').click()").await;
-    site.confirm("the bank has no transfer").await;
+    site.run("document.querySelector('dialog [value=DID_NOT_RUN]').click()").await;
+    site.confirm_repair("the bank has no transfer").await;
     site.browser.wait("Boolean(document.querySelector('.month a.SERVED'))").await.unwrap();
     assert_eq!(site.periods_done("paid"), 1);
     site.has_no_complaints().await;

@@ -52,7 +52,7 @@ async fn a_double_click_and_a_killed_leader_repair_each_period_once() {
     site.cluster.kill_node(2).await.unwrap();
     std::fs::write(site.cluster.folder().join("killed"), "").unwrap();
     site.run("loseAnswer()").await;
-    site.see("The repair is complete").await;
+    site.see_in("h1 .badge", "Completed").await;
     assert_eq!(site.run("return [sent.length > 1, new Set(sent).size]").await, json!([true, 1]));
 
     // No run is left that could still write to the file.
@@ -60,7 +60,8 @@ async fn a_double_click_and_a_killed_leader_repair_each_period_once() {
         await_backfills(&site, schedule).await;
     }
     check_witness(&witness(&site));
-    site.press("Close").await;
+    site.press("Belfry").await;
+    site.see("Last 12 hours").await;
     site.hurry().await;
     site.browser.wait("!document.querySelector('.concern a[href*=schedules]')").await.unwrap();
     site.has_no_complaints().await;

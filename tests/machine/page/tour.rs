@@ -12,6 +12,7 @@ type Stop<'a> = (&'a str, &'a str, &'a [&'a str]);
 const EMPTY_STOPS: &[Stop<'_>] = &[
     ("#/channels", "There is no channel yet", &[]),
     ("#/", "There is no schedule yet", &[]),
+    ("#/repairs", "There is no repair", &[]),
     ("#/nowhere", "There is no such page", &[]),
 ];
 
@@ -165,7 +166,7 @@ async fn failed_work_of_two_namespaces_is_repaired_once() {
     site.press("What failed last night?").await;
     site.see("18:00 until today, 08:00").await;
     site.press("24 h").await;
-    site.see("Made up for").await;
+    site.see_in(".ledger", "Done by").await;
     assert!(!site.shows("foreign").await);
 
     // PLAN-2
@@ -180,12 +181,14 @@ async fn failed_work_of_two_namespaces_is_repaired_once() {
     site.submit().await;
     site.see("No response").await;
     site.run("window.fetch = real; const form = document.querySelector('dialog form'); form.requestSubmit(); form.requestSubmit()").await;
-    site.see_in("dialog [data-progress=left]", "billing/payout").await;
-    site.press("Close").await;
+    // Each namespace has a repair of its own.
+    site.see("Repair of billing/owed").await;
+    site.see("Repair of shop/also-owed").await;
+    site.run("history.back()").await;
     site.hurry().await;
     site.see("1 unknown, 3 made up for").await;
     site.press("Repair all…").await;
-    site.see("Nothing to repair").await;
+    site.see("The repair needs your answer").await;
     let done = ["owed", "also-owed", "served", "foreign", "payout"].map(|file| site.periods_done(file));
     assert_eq!(done, [1, 1, 1, 0, 0]);
 
