@@ -162,7 +162,10 @@ fn is_variable_number(before: &str, number: &str, after: &str) -> bool {
     // `ERROR [4711]` has the id of a process.
     let has_brackets = before.ends_with(" [");
     let previous = previous.rsplit(|it: char| !it.is_alphabetic()).next().unwrap_or_default();
-    let next = leading(after.strip_prefix(' ').unwrap_or_default(), char::is_alphabetic);
+    let following = after.strip_prefix(' ').unwrap_or_default();
+    // In `status=401 attempts=3`, the next word is a key and no unit.
+    let is_key = following[leading(following, is_of_word).len()..].starts_with('=');
+    let next = if is_key { "" } else { leading(following, char::is_alphabetic) };
     let is_plural = next.ends_with('s')
         && !next.ends_with("ss")
         && next.starts_with(char::is_lowercase)

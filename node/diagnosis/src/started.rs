@@ -1,6 +1,6 @@
 //! A repair that has started, in words: its progress, and the reason for each wait.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use belfry_core::backfill::BackfillState;
 use belfry_core::repair::{Part, PartState};
@@ -20,8 +20,10 @@ pub struct Draft {
     status: pb::RepairStatus,
     /// The shown parts, each with its run if that waits.
     parts: Vec<(pb::repair_status::Part, Option<Waiting>)>,
-    /// Number of the parts in each state.
-    counts: BTreeMap<PartState, u64>,
+    /// The states of all parts.
+    states: BTreeSet<PartState>,
+    /// A part has ended early, and no later remedy has taken its work.
+    has_work_left: bool,
 }
 
 /// A run that has not begun.
@@ -76,7 +78,7 @@ impl Draft {
         parts_max: usize,
         now: UnixMillis,
     ) -> Option<Self> {
-        let mut parts = state.parts_of_repair(namespace, at);
+        let parts = state.parts_of_repair(namespace, at);
         let created = &parts.first()?.backfill.created;
         let mut status = pb::RepairStatus {
             name: names::repair_name(namespace, at),
@@ -86,21 +88,27 @@ impl Draft {
             part_count: parts.len() as u64,
             ..Default::default()
         };
-        let mut counts = BTreeMap::new();
         let mut ended_at = Some(at);
         for part in &parts {
             let ends = part.backfill.counts;
-            *counts.entry(part.state()).or_default() += 1;
             status.run_count += part.backfill.expected;
             status.succeeded_count += ends.succeeded;
             status.ended_count += ends.succeeded + ends.unsuccessful + ends.not_started;
             ended_at = ended_at.zip(part.backfill.state.ended_at()).map(|(all, own)| all.max(own));
         }
         status.end_time = ended_at.map(wire::timestamp);
-        parts.sort_by_key(Part::state);
-        let shown =
-            |part: &Part<'_>| (shown(state, part), part.run.and_then(|run| Waiting::of(state, run, now)));
-        Some(Self { status, parts: parts.iter().take(parts_max).map(shown).collect(), counts })
+        let has_ended_early = |part: &&Part<'_>| matches!(part.state, PartState::Failed | PartState::Stopped);
+        let has_work_left = parts.iter().filter(has_ended_early).any(|part| part.has_work_left(state));
+        // The first part in each state has a place, so that many failed ones hide no wait.
+        let mut seen = BTreeSet::new();
+        let mut ranked: Vec<_> = parts.into_iter().map(|part| (!seen.insert(part.state), part)).collect();
+        ranked.sort_by_key(|(is_further, part)| (*is_further, part.state));
+        ranked.truncate(parts_max);
+        ranked.sort_by_key(|(_, part)| part.state);
+        let shown = |(_, part): (_, Part<'_>)| {
+            (shown(state, &part), part.run.and_then(|run| Waiting::of(state, run, now)))
+        };
+        Some(Self { status, parts: ranked.into_iter().map(shown).collect(), states: seen, has_work_left })
     }
 
     /// The runs that wait.
@@ -110,26 +118,25 @@ impl Draft {
 
     /// The answer.
     pub fn finish(mut self) -> pb::RepairStatus {
-        // Some part waits for something else than a part upstream.
-        let mut has_own_wait = false;
         for (part, waiting) in &mut self.parts {
             // A paused part has its text already. The run that it has made is the lesser obstacle.
             match waiting.as_ref().filter(|_| part.text.is_empty()).map(|it| (it, it.reason())) {
                 Some((_, None)) => part.set_state(Status::Running),
                 Some((waiting, Some(fact))) => {
                     (part.text, part.steps) = (words::fact::sentence(fact), waiting.steps());
-                    has_own_wait |= fact.wait() != Wait::After;
                 }
-                None => has_own_wait |= part.state() == Status::Waiting,
+                None => {}
             }
         }
         let mut status = self.status;
         status.parts = self.parts.into_iter().map(|(part, _)| part).collect();
-        let has = |state| self.counts.contains_key(&state);
+        let has = |state| self.states.contains(&state);
         let first = |state| status.parts.iter().find(|part| part.state() == state);
         let state = if has(PartState::Running) || first(Status::Running).is_some() {
             Status::Running
-        } else if has(PartState::Waiting) && (has_own_wait || !has(PartState::Failed)) {
+        } else if has(PartState::Waiting)
+            || (has(PartState::Behind) && !(has(PartState::Failed) && self.has_work_left))
+        {
             Status::Waiting
         } else if has(PartState::Stopped) {
             Status::Stopped
@@ -148,7 +155,8 @@ impl Draft {
             Status::Completed if status.succeeded_count < status.run_count => {
                 summary += " The others were not needed.";
             }
-            Status::Failed | Status::Stopped => summary += " The rest is not done.",
+            Status::Failed | Status::Stopped if self.has_work_left => summary += " The rest is not done.",
+            Status::Failed | Status::Stopped => summary += " None of its work is owed any more.",
             Status::Completed | Status::Running | Status::Waiting | Status::Unspecified => {}
         }
         pb::RepairStatus { state: state.into(), summary, ..status }
@@ -160,9 +168,13 @@ fn shown(state: &State, part: &Part<'_>) -> pb::repair_status::Part {
     let (key, backfill) = (&part.schedule.key, part.backfill);
     let schedule = names::schedule_name(key);
     let run = part.run.map(|run| names::run_name(key, run));
-    let see_why = || vec![steps::inspect(&schedule, "See what is left", "why")];
+    let see_why = || {
+        Vec::from_iter(
+            part.has_work_left(state).then(|| steps::inspect(&schedule, "See what is left", "why")),
+        )
+    };
     let is_open = part.run.is_some_and(|run| run.state.ending().is_none());
-    let (text, steps) = match (&backfill.state, part.state()) {
+    let (text, steps) = match (&backfill.state, part.state) {
         (BackfillState::Cancelled(by), PartState::Failed) => {
             let error = part.run.and_then(|run| state.report(run.id)).filter(|it| !it.message.is_empty());
             let error = error.map_or_else(String::new, |it| format!(" ({})", account::told(it)));
@@ -185,9 +197,9 @@ fn shown(state: &State, part: &Part<'_>) -> pb::repair_status::Part {
         },
         (BackfillState::Running | BackfillState::Completed { .. }, _) => Default::default(),
     };
-    let state = match part.state() {
+    let state = match part.state {
         PartState::Failed => Status::Failed,
-        PartState::Waiting => Status::Waiting,
+        PartState::Waiting | PartState::Behind => Status::Waiting,
         PartState::Running => Status::Running,
         PartState::Stopped => Status::Stopped,
         PartState::Completed => Status::Completed,

@@ -92,9 +92,7 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
             }
             started?;
         }
-        for name in pages.iter().flat_map(|page| &page.repairs).map(|name| names::shown(name)) {
-            prose(&format!("The repair has started. Follow it: `belfry repairs follow {name}`"));
-        }
+        pages.iter().for_each(name_repairs);
         if args.wait {
             let waited =
                 tokio::time::timeout(args.wait_timeout.unwrap_or(Duration::MAX), wait(&client, &pages)).await;
@@ -114,6 +112,20 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
         }
         Ok(())
     })
+}
+
+/// Says which repairs have the work of a started page.
+fn name_repairs(page: &pb::RepairResponse) {
+    let started_at = Instant::of(page.start_time.as_ref()).map(|at| belfry_core::UnixMillis(at.0));
+    let own = started_at.map(|at| belfry_diagnosis::names::repair_name(text::namespace_of(&page.parent), at));
+    for name in &page.repairs {
+        let said = if Some(name) == own.as_ref() {
+            "The repair has started"
+        } else {
+            "An earlier repair has taken some of the work"
+        };
+        prose(&format!("{said}. Follow it: `belfry repairs follow {}`", names::shown(name)));
+    }
 }
 
 /// One request for each namespace of the names.

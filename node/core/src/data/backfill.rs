@@ -27,6 +27,8 @@ pub struct Backfill {
     pub timing: Option<Timing>,
     /// The time that is left, if it is a [repair](crate::repair). A repair has no timing. Feature level 8.
     pub repair: Option<Windows>,
+    /// Number of all parts of that repair. 0 for another backfill, and below feature level 9.
+    pub part_count: u32,
     /// The request: its actor, reason and instant.
     pub created: Verdict,
     /// Number of instants in the range at the request, by the timing at that time.

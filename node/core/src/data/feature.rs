@@ -158,6 +158,6 @@ features! {
     Doubts = 9,
     /// The result of an executor corrects a verdict that it contradicts.
     CorrectedVerdicts = 9,
-    /// One command stops all parts of a repair.
-    RepairStops = 9,
+    /// The parts of a repair know their number, and one command stops them all.
+    WholeRepairs = 9,
 }

@@ -426,11 +426,17 @@ impl Open<'_> {
             }
             incident.key.clone_from(&first.key);
             incident.runs.clear();
+            incident.pattern.clear();
             self.has_changed = false;
         }
         incident.changed_unix_ms = None;
-        if let Some(own) = self.found.first() {
-            incident.pattern = if own.key == incident.key { own.pattern.clone() } else { String::new() };
+        match self.found.first() {
+            Some(own) if own.key != incident.key => incident.pattern.clear(),
+            // It keeps the error that people have been told. Another error of the same schedule may be a new outage.
+            Some(own) if incident.told_count == 0 || incident.pattern.is_empty() => {
+                incident.pattern.clone_from(&own.pattern);
+            }
+            Some(_) | None => {}
         }
         for member in self.found.iter().flat_map(|finding| &finding.members) {
             incident.has_news |= self.members.len() < MEMBERS_MAX && self.members.insert(*member);

@@ -292,12 +292,14 @@ impl Caller {
             Some(person) => arcstr::format!("{}:{}", person.issuer, person.name),
             None => self.account_name(),
         };
-        match (name.as_str(), actor) {
+        let signed = match (name.as_str(), actor) {
             ("", actor) => actor.to_owned(),
             (name, "") => name.to_owned(),
             (name, actor) if name == actor => name.to_owned(),
             (name, actor) => format!("{name} ({actor})"),
-        }
+        };
+        // The package's system user has the name that marks automatic changes.
+        if signed == belfry_core::schedule::BELFRY { format!("{signed} (user)") } else { signed }
     }
 
     /// The owner of the share that the caller spends.

@@ -89,8 +89,8 @@ impl Life {
                     .flat_map(|it| self.state().backfills_of(it.id))
                     .filter(|it| !it.state.has_ended());
                 let backfill = pick(open, act.pick / 3)?;
-                let is_whole = backfill.repair.is_some() && self.state().has(Feature::RepairStops);
-                let cancel = if is_whole && act.pick % 2 == 0 { "stop-repair" } else { "cancel" };
+                let is_whole = backfill.repair.is_some() && self.state().has(Feature::WholeRepairs);
+                let cancel = if is_whole && act.pick.is_multiple_of(2) { "stop-repair" } else { "cancel" };
                 format!("control {} {}", backfill.id, ["pause", "resume", cancel][act.pick % 3])
             }
             Verb::Roster if subject.definition.has_roster() => {

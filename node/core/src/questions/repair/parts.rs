@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::data::backfill::{Backfill, BackfillState};
+use crate::data::coverage::{Kind, Window};
 use crate::data::ids::UnixMillis;
-use crate::data::run::{Ending, Run, RunState, Series};
+use crate::data::repair::touches;
+use crate::data::run::{Ending, Run, Series};
 use crate::data::schedule::{BELFRY, Schedule};
 use crate::rules::State;
 
@@ -17,6 +19,8 @@ pub struct Part<'a> {
     pub backfill: &'a Backfill,
     /// Its newest run, unless that has succeeded.
     pub run: Option<&'a Run>,
+    /// Its state.
+    pub state: PartState,
 }
 
 /// The state of a part. Those that a person should see first come first.
@@ -24,56 +28,67 @@ pub struct Part<'a> {
 pub enum PartState {
     /// Belfry has ended it, as a rule because a run has not succeeded.
     Failed,
-    /// No run of it is running.
+    /// No run of it is running, and its chain is not the reason.
     Waiting,
-    /// A run of it is running.
-    Running,
     /// A person has ended it.
     Stopped,
+    /// Its run waits for work upstream.
+    Behind,
+    /// A run of it is running.
+    Running,
     /// It has no run left.
     Completed,
 }
 
 impl Part<'_> {
-    /// Its state.
-    pub fn state(&self) -> PartState {
-        match &self.backfill.state {
-            BackfillState::Completed { .. } => PartState::Completed,
-            BackfillState::Cancelled(by) if by.actor == BELFRY => PartState::Failed,
-            BackfillState::Cancelled(_) => PartState::Stopped,
-            BackfillState::Running | BackfillState::Paused(_) => match self.run.map(|run| &run.state) {
-                Some(RunState::Running(_)) => PartState::Running,
-                Some(RunState::Due { .. } | RunState::Ended { .. }) | None => PartState::Waiting,
-            },
-        }
+    /// Reports whether some of its time is still owed or stale. A later remedy may have taken it.
+    pub fn has_work_left(&self, state: &State) -> bool {
+        let range = Window::of_range(self.backfill.from_at, self.backfill.until_at);
+        let periods = state.periods_alone(self.schedule.id);
+        touches(self.schedule.stale_windows(), range)
+            || periods.spans(range).any(|span| span.kind.is_debt() || span.kind == Kind::Unknown)
     }
 }
 
 impl State {
     /// The parts of the repair that began at `at`, upstream first. Empty if there is no such repair.
+    ///
+    /// An ended repair is forgotten with the first of its parts: the others would not tell whether it has failed.
     pub fn parts_of_repair(&self, namespace: &str, at: UnixMillis) -> Vec<Part<'_>> {
-        let all = self.repair_parts(at..=at).filter(|(schedule, _)| schedule.key.namespace == namespace);
-        all.map(|(schedule, backfill)| {
-            let newest = self.run_at(schedule.id, backfill.cursor, Series::Backfill(backfill.id));
-            Part {
-                schedule,
-                backfill,
-                run: newest.filter(|run| run.state.ending() != Some(Ending::Succeeded)),
-            }
-        })
-        .collect()
+        let mut parts: Vec<_> =
+            self.parts_at(namespace, at).map(|(schedule, it)| self.part(schedule, it)).collect();
+        let count = parts.len();
+        if parts
+            .iter()
+            .all(|part| part.backfill.state.has_ended() && part.backfill.part_count as usize > count)
+        {
+            parts.clear();
+        }
+        parts
     }
 
-    /// The start and the namespace of each repair that began at `until` or before, newest first.
-    pub fn repairs_until(&self, until: UnixMillis) -> impl Iterator<Item = (UnixMillis, &str)> {
-        let mut until = Some(until);
-        let same_start = std::iter::from_fn(move || {
-            let at = self.repair_parts(UnixMillis(i64::MIN)..=until?).next_back()?.1.created.at;
-            until = at.0.checked_sub(1).map(UnixMillis);
-            let all = self.repair_parts(at..=at).map(|(schedule, _)| (at, schedule.key.namespace.as_str()));
-            Some(all.collect::<BTreeSet<_>>())
-        });
-        same_start.flat_map(|all| all.into_iter().rev())
+    fn part<'a>(&'a self, schedule: &'a Schedule, backfill: &'a Backfill) -> Part<'a> {
+        let newest = self.run_at(schedule.id, backfill.cursor, Series::Backfill(backfill.id));
+        let run = newest.filter(|run| run.state.ending() != Some(Ending::Succeeded));
+        let open = run.filter(|run| run.state.ending().is_none());
+        let state = match &backfill.state {
+            BackfillState::Completed { .. } => PartState::Completed,
+            BackfillState::Cancelled(by) if by.actor == BELFRY => PartState::Failed,
+            BackfillState::Cancelled(_) => PartState::Stopped,
+            _ if open.is_some_and(|run| self.is_running(run.id)) => PartState::Running,
+            BackfillState::Running if open.is_some_and(|run| !self.waits_of(run).is_empty()) => {
+                PartState::Behind
+            }
+            BackfillState::Running | BackfillState::Paused(_) => PartState::Waiting,
+        };
+        Part { schedule, backfill, run, state }
+    }
+
+    /// The newest start of a repair up to `until`, and the namespaces in which one began then. Adds the parts that it reads to `read`.
+    pub fn last_repairs(&self, until: UnixMillis, read: &mut usize) -> Option<(UnixMillis, BTreeSet<&str>)> {
+        let at = self.repair_parts(UnixMillis(i64::MIN)..=until).next_back()?.1.created.at;
+        let parts = self.repair_parts(at..=at).inspect(|_| *read += 1);
+        Some((at, parts.map(|(schedule, _)| schedule.key.namespace.as_str()).collect()))
     }
 
     /// The start and the namespace of each repair that has an open part.

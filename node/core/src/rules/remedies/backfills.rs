@@ -77,6 +77,7 @@ impl Step<'_> {
             scope: request.scope,
             timing,
             repair,
+            part_count: 0,
             created: Verdict { actor: request.actor, reason: request.reason, at: self.now },
             expected: request.expected,
             cursor: UnixMillis(request.from_at.0.saturating_sub(1)),

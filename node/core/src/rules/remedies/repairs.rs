@@ -60,8 +60,20 @@ impl Step<'_> {
                 Mode::Run | Mode::Stale => self.start_repair(target, until, asked),
             }
         }
+        self.count_parts(namespace);
         self.hold_handlers(repaired);
         Ok(Outcome::Repaired { first, at: self.now })
+    }
+
+    /// Notes in each part of a new repair how many there are, so that a forgotten one is missed.
+    fn count_parts(&mut self, namespace: &str) {
+        if !self.state.has(Feature::WholeRepairs) {
+            return;
+        }
+        let parts = self.state.parts_at(namespace, self.now).map(|(_, part)| part.id);
+        let parts: Vec<_> = parts.collect();
+        let count = u32::try_from(parts.len()).unwrap_or(u32::MAX);
+        parts.into_iter().for_each(|id| self.backfill_mut(id).part_count = count);
     }
 
     fn start_repair(&mut self, target: Target, until: UnixMillis, asked: &Verdict) {
@@ -302,14 +314,14 @@ impl Step<'_> {
         part: BackfillId,
         asked: &Verdict,
     ) -> Result<Outcome, Rejection> {
-        if !self.state.has(Feature::RepairStops) {
+        if !self.state.has(Feature::WholeRepairs) {
             return Err(Rejection::Malformed { why: "the stop of a whole repair needs feature level 9" });
         }
         let state = &*self.state;
         let given = state.backfill(part).filter(|it| it.repair.is_some());
         let given = given.ok_or(Rejection::BackfillNotFound { backfill: part })?;
         let (at, namespace) = (given.created.at, &state.slots[&given.schedule].schedule.key.namespace);
-        let all = state.repair_parts(at..=at).filter(|(schedule, _)| schedule.key.namespace == *namespace);
+        let all = state.parts_at(namespace, at);
         let open: Vec<_> = all.filter(|(_, it)| !it.state.has_ended()).map(|(_, it)| it.id).collect();
         // The audit keeps a command whose answer is a record that it has changed.
         let answer = open.last().copied().unwrap_or(part);
@@ -520,6 +532,15 @@ impl State {
         let range = (*starts.start(), BackfillId(0))..=(*starts.end(), BackfillId(u64::MAX));
         let parts = self.remedies.started.range(range).filter_map(|(_, id)| self.backfill(*id));
         parts.filter_map(|part| Some((self.schedule(part.schedule)?, part)))
+    }
+
+    /// The parts of one repair.
+    pub(crate) fn parts_at(
+        &self,
+        namespace: &str,
+        at: UnixMillis,
+    ) -> impl Iterator<Item = (&Schedule, &Backfill)> {
+        self.repair_parts(at..=at).filter(move |(schedule, _)| schedule.key.namespace == namespace)
     }
 
     /// The parts of all repairs that are not over.

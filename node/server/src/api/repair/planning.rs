@@ -74,8 +74,11 @@ impl Question {
         found.limit("excluded", request.excluded.len(), LISTED_MAX, "names");
         let mut excluded = Vec::new();
         for (place, name) in request.excluded.iter().take(LISTED_MAX).enumerate() {
-            excluded
-                .extend(found.take(format_args!("excluded[{place}]"), names::parse_schedule(name, name_max)));
+            let key = found.take(format_args!("excluded[{place}]"), names::parse_schedule(name, name_max));
+            if key.as_ref().zip(namespace).is_some_and(|(key, namespace)| key.namespace != namespace) {
+                found.add(format_args!("excluded[{place}]"), "belongs to another namespace than `parent`");
+            }
+            excluded.extend(key);
         }
         let mut verdicts = Vec::new();
         for (place, verdict) in request.verdicts.iter().take(LISTED_MAX).enumerate() {

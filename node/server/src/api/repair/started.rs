@@ -43,15 +43,24 @@ impl Api {
             only.map_or_else(|| caller.sees(namespace), |only| only == *namespace)
                 && from.as_ref().is_none_or(|from| (*at, *namespace) <= (from.0, &from.1))
         };
-        let mut keys: Vec<_> = self.0.replica.read(|state| {
-            let all: Box<dyn Iterator<Item = _>> = match request.only_open {
-                true => Box::new(state.open_repairs().into_iter().rev()),
-                false => Box::new(state.repairs_until(from.as_ref().map_or(UnixMillis(i64::MAX), |it| it.0))),
-            };
-            all.filter(is_wanted).take(size + 1).map(|(at, namespace)| (at, namespace.to_owned())).collect()
-        });
+        let owned = |(at, namespace): (UnixMillis, &str)| (at, namespace.to_owned());
+        let mut keys = Vec::new();
+        let mut until = from.as_ref().map_or(UnixMillis(i64::MAX), |from| from.0);
+        self.take_steps(|state, read| {
+            if request.only_open {
+                keys.extend(
+                    state.open_repairs().into_iter().rev().filter(is_wanted).take(size + 1).map(owned),
+                );
+                return false;
+            }
+            let Some((at, namespaces)) = state.last_repairs(until, read) else { return false };
+            keys.extend(namespaces.into_iter().rev().map(|it| (at, it)).filter(is_wanted).map(owned));
+            until = UnixMillis(at.0 - 1);
+            keys.len() <= size
+        })
+        .await;
         let mut page = pb::ListRepairsResponse::default();
-        if let Some((at, namespace)) = keys.split_off(size.min(keys.len())).pop() {
+        if let Some((at, namespace)) = keys.split_off(size.min(keys.len())).into_iter().next() {
             page.next_page_token = pages::token(&list, &Place::Started(at, namespace));
         }
         for (at, namespace) in keys {
@@ -87,7 +96,7 @@ impl Api {
         let (namespace, at) = found.or(name)?;
         let permit = caller.may(Right::Run, namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
-        self.needs(Feature::RepairStops, "stopping a whole repair")?;
+        self.needs(Feature::WholeRepairs, "stopping a whole repair")?;
         let missing = || ApiError::RepairNotFound { name: request.name.clone() };
         let first = |state: &State| Some(state.parts_of_repair(namespace, at).first()?.backfill.id);
         let backfill = self.0.replica.read(first).ok_or_else(missing)?;

@@ -123,6 +123,23 @@ async fn incident_6_the_first_incident_takes_later_schedules_with_a_like_error()
 }
 
 #[belfry_limit::test(paused)]
+async fn incident_6_a_new_outage_is_not_hidden_in_the_incident_of_the_schedule_that_it_hits_first() {
+    let schedules = vec![declared("a", "0 1,2 * * *", &[], None), declared("pay", "0 3 * * *", &[], None)];
+    let mut night = Night::with(schedules).await;
+    night.site.at(0, 1, 0).await;
+    night.fail("relation \"old_stats\" does not exist").await;
+    let first = night.hear_one(Kind::Opened).await;
+    night.site.at(0, 2, 0).await;
+    night.fail("could not connect to db-1:5432").await;
+    night.listen().await;
+    night.site.at(0, 3, 0).await;
+    night.fail("could not connect to db-1:5432").await;
+    let heard = night.listen().await;
+    assert!(heard.iter().any(|it| it.kind() == Kind::Opened && it.thread != first.thread), "{heard:#?}");
+    night.site.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn alike_2_one_status_from_two_hosts_is_two_causes() {
     let request = |(id, url): (&str, &str)| {
         let http = pb::target::Target::Http(pb::HttpTarget { url: url.into(), ..Default::default() });
@@ -247,7 +264,7 @@ async fn step_4_an_unknown_run_gets_a_repair_and_its_resolution_waits_for_the_wo
         first.next_step.ends_with("runs what is missing: `belfry repair team/pay --reason …`"),
         "{first:?}"
     );
-    let request = pb::GetScheduleRequest { name: first.schedules[0].clone(), ..Default::default() };
+    let request = pb::GetScheduleRequest { name: first.schedules[0].clone() };
     let pay = night.site.alone.schedules().get_schedule(request).await.unwrap().into_inner();
     assert_eq!(pay.status.unwrap().unknown_count, 1);
 

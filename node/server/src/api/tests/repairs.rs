@@ -31,8 +31,7 @@ impl Night {
         let timing = Some(pb::Timing { include, calendars: vec![used], ..Default::default() });
         let liveness = Some(pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() });
         for name in ["berlin", "lyon"] {
-            let schedule =
-                Some(pb::Schedule { timing: timing.clone(), liveness: liveness.clone(), ..schedule() });
+            let schedule = Some(pb::Schedule { timing: timing.clone(), liveness, ..schedule() });
             let request = pb::CreateScheduleRequest { schedule, ..creation("team", name) };
             alone.schedules().create_schedule(request).await.unwrap();
         }
@@ -147,7 +146,7 @@ async fn a_failed_and_a_stopped_repair_say_so_and_leave_their_work_owed() {
     let stop = pb::StopRepairRequest {
         name: second.clone(),
         reason: "too slow".into(),
-        actor: "bo".into(),
+        actor: "belfry".into(),
         ..Default::default()
     };
     let tried =
@@ -156,7 +155,7 @@ async fn a_failed_and_a_stopped_repair_say_so_and_leave_their_work_owed() {
     for _ in 0..2 {
         let status = night.client().stop_repair(stop.clone()).await.unwrap().into_inner();
         assert!(status.parts.iter().all(|part| part.state() == State::Stopped), "{status:?}");
-        assert!(status.summary.contains("bo stopped its repair (too slow)"), "{status:?}");
+        assert!(status.summary.contains("belfry (user) stopped its repair (too slow)"), "{status:?}");
     }
     assert!(night.list(only_open).await.0.is_empty());
     let plan = night.repair(pb::RepairRequest { validate_only: true, ..Default::default() }).await;
@@ -170,5 +169,35 @@ async fn a_failed_and_a_stopped_repair_say_so_and_leave_their_work_owed() {
         let request = pb::GetRepairRequest { name: format!("{TEAM}/repairs/{name}") };
         assert_eq!(night.client().get_repair(request).await.unwrap_err().code(), code);
     }
+    night.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_failed_repair_never_turns_into_a_completed_one() {
+    let mut night = Box::pin(Night::pass()).await;
+    let first = night.repair(pb::RepairRequest::default()).await.repairs.remove(0);
+    let mut grants = night.hand.take(2).await;
+    grants.sort_by(|one, other| one.run.cmp(&other.run));
+    let leases = night.hand.begin(&grants).await;
+    night.hand.fail(&leases[..1], "still down").await;
+    night.hand.succeed(&leases[1..]).await;
+    night.run(1, None).await;
+    night.until(&first, State::Failed, "The rest is not done.").await;
+    let mut last = String::new();
+    for _ in 0..20 {
+        last = night.repair(pb::RepairRequest::default()).await.repairs.remove(0);
+        night.run(1, Some("still down")).await;
+    }
+    night.repair(pb::RepairRequest::default()).await;
+    night.run(1, None).await;
+    night.run(1, None).await;
+    night.until(&last, State::Failed, "None of its work is owed any more.").await;
+    let forgotten = night.client().get_repair(pb::GetRepairRequest { name: first }).await;
+    assert_eq!(forgotten.unwrap_err().code(), Code::NotFound);
+
+    let excluded = vec!["namespaces/other/schedules/lyon".into()];
+    let request =
+        pb::RepairRequest { parent: TEAM.into(), excluded, validate_only: true, ..Default::default() };
+    assert!(night.client().repair(request).await.unwrap_err().message().contains("another namespace"));
     night.alone.stop().await;
 }
