@@ -38,6 +38,8 @@ fn flags(cause: Cause) -> Option<&'static str> {
         Cause::StaleRuns => return None,
         // The tests of ordinary jobs have these.
         Cause::DoneTwice | Cause::MergedPeriods => return None,
+        // It needs a calendar. The tests of the API have it.
+        Cause::FrozenPeriods => return None,
         // These lie with nodes, which the test kills at its end.
         Cause::NoLeader | Cause::NodeAway => return None,
         // The tests of channels, of business days and of full and slow disks have these.

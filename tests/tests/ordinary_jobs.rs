@@ -208,7 +208,7 @@ async fn a_success_that_contradicts_a_verdict_is_stored_and_reported() {
     let report = until(&cluster, "report", "twice").await;
     assert_eq!(Vec::from_iter(witness(&cluster, "paid").into_values()), [2], "both runs have one key");
     until(&cluster, &format!("run get {lost}"), "reported after the verdict").await;
-    follow(&cluster, &report, "Then dismiss the mark", "--yes").await.ok().unwrap();
+    follow(&cluster, &report, "dismiss the mark", "--yes").await.ok().unwrap();
     until(&cluster, "report", "Clean").await;
     cluster.settled_digests().await.unwrap();
 }

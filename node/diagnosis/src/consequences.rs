@@ -67,7 +67,7 @@ pub fn of_resume(pauses: &[(ScheduleId, UnixMillis)], after: &State, key: &Sched
     let tally = spans
         .map(|span| Tally { count: span.count.into(), first: span.first, last: span.end })
         .reduce(Tally::and)?;
-    let step = steps::make_up_excused(&names::schedule_name(key), (tally.first, tally.last));
+    let step = steps::make_up_excused(after, key, (tally.first, tally.last));
     let periods = counted(tally.count, "period of its pause stays", "periods of its pause stay");
     Some(format!(
         "{key} owes each period, and {periods} without a run. To make up for that: `{}`.",

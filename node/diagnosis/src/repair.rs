@@ -312,7 +312,7 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
                 Omission::PossiblyDone => Some(steps::repair_doubted(name, (first, last))),
                 Omission::Overtaken => None,
                 Omission::Stale => Some(steps::repair_stale(name)),
-                Omission::Excused => Some(steps::make_up_excused(name, (first, last))),
+                Omission::Excused => Some(steps::make_up_excused(state, &schedule.key, (first, last))),
             };
             return Some((format!("leaves out {}", left_out::in_words(omission, count)), step));
         }

@@ -146,8 +146,20 @@ pub(crate) fn repair_doubted(schedule: &str, (first, last): (UnixMillis, UnixMil
 }
 
 /// Runs periods that a pause or a freeze has excused.
-pub(crate) fn make_up_excused(schedule: &str, instants: (UnixMillis, UnixMillis)) -> Step {
-    advice("If their work is needed, make up for the excused periods", backfill(schedule, instants, ""))
+pub(crate) fn make_up_excused(
+    state: &State,
+    key: &belfry_core::ScheduleKey,
+    instants: (UnixMillis, UnixMillis),
+) -> Step {
+    // The schedules that take its instants were excused with it. Items cannot take them along.
+    let has_followers = state.schedule_named(key).is_some_and(|it| {
+        !it.is_group()
+            && it.item().is_none()
+            && state.dependents(it.id).any(|next| state.timed_by(next).id == state.timed_by(it).id)
+    });
+    let command =
+        backfill(&names::schedule_name(key), instants, if has_followers { " --downstream" } else { "" });
+    advice("If their work is needed, make up for the excused periods", command)
 }
 
 /// Gives up the debts and the marks from `first` to `last`.

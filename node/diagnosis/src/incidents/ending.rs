@@ -16,6 +16,9 @@ use crate::names::{self, short};
 use crate::now::{StoppedRepair, cause_of, family, has_excused};
 use crate::words::{by, clipped, counted};
 
+/// Number of the schedules that the command of a resolution names. More are selected by their namespace.
+const NAMED_MAX: usize = 8;
+
 /// Periods for which a schedule that recovers by itself must stay well.
 ///
 /// An hourly schedule fails at 02:00 and succeeds at 03:00. A failure at 05:00 belongs to the same incident. Without one,
@@ -155,12 +158,7 @@ pub(super) fn of(
     if !is_given_up && schedules().any(|it| has_excused(state, it, from)) {
         text += "; some work was excused and did not run";
     }
-    let stretches = schedules().filter_map(Schedule::coverage).flat_map(|coverage| &coverage.stretches);
-    let debts = stretches.filter(|stretch| stretch.kind.is_debt() && stretch.booked_at >= since);
-    let unserved: u64 = debts.map(|debt| u64::from(debt.count)).sum();
-    if unserved > 0 {
-        text += &format!("; {} owed", counted(unserved, "period remains", "periods remain"));
-    }
+    text += &still_owed(schedules(), since).unwrap_or_default();
     let has_recovered = fates.keys().all(|(fate, _)| matches!(fate, Fate::Succeeded | Fate::Well));
     let mut quiet_for = Duration::ZERO;
     if has_recovered && may_flap(cause) {
@@ -168,6 +166,28 @@ pub(super) fn of(
         quiet_for = QUIET_PERIODS * periods.max().unwrap_or_default();
     }
     Ending { text, quiet_for }
+}
+
+/// The clause about the debts that were booked since `since`, with the repair that offers them.
+fn still_owed<'a>(schedules: impl Iterator<Item = &'a Schedule>, since: UnixMillis) -> Option<String> {
+    let (mut count, mut owing) = (0, BTreeSet::new());
+    for schedule in schedules {
+        let stretches = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
+        for debt in stretches.filter(|stretch| stretch.kind.is_debt() && stretch.booked_at >= since) {
+            count += u64::from(debt.count);
+            owing.insert(schedule.key.declared());
+        }
+    }
+    let (first, last) = owing.first().zip(owing.last()).filter(|_| count > 0)?;
+    let selection = if owing.len() <= NAMED_MAX {
+        owing.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+    } else {
+        format!("-N {}", if first.namespace == last.namespace { &first.namespace } else { "-" })
+    };
+    Some(format!(
+        "; {} owed: `belfry repair {selection} --reason …`",
+        counted(count, "period remains", "periods remain")
+    ))
 }
 
 /// The short names of schedules or runs, by their fate and its actor.
@@ -311,6 +331,12 @@ fn sentence(fates: &Fates, cause: Cause, plural: &str) -> String {
             Fate::Unwatched => format!("this channel no longer watches {it}, so the problem may remain"),
             Fate::NotAwaited => format!("no schedule of this channel waits for {it} any more"),
             Fate::Deleted => format!("{it} {was} deleted{by}"),
+            Fate::Dismissed if cause == Cause::DoneTwice => {
+                format!("the doubled work of {it} was acknowledged{by}, and needs no further run")
+            }
+            Fate::Dismissed if cause == Cause::StaleRuns => {
+                format!("the stale runs of {it} were dismissed{by} and not done again")
+            }
             Fate::Dismissed => format!("the work of {it} was dismissed{by} and did not run"),
             Fate::Cancelled => format!("the work of {it} was cancelled{by} and is not done"),
             Fate::Paused => format!("{it} {was} paused{by}"),

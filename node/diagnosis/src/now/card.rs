@@ -191,6 +191,7 @@ fn wording(why: &Why, affected: &Affected<'_>) -> Card {
         Why::DoneTwice { .. } => {
             plain("Done twice", "A lost run reported its success after its rerun had begun")
         }
+        Why::Frozen { .. } => plain("Frozen", "It owes each period, and a freeze has skipped some"),
         Why::Merged { .. } => {
             plain("Merged", "It owes each period, and its policies merged some into later runs")
         }

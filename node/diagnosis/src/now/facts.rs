@@ -1,6 +1,6 @@
 //! The facts from which [`judge`](super::judge) finds what needs a person, and the way in which the ledger shows them.
 
-use super::irregular::{Doubled, Merged};
+use super::irregular::{Doubled, Frozen, Merged};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -191,6 +191,7 @@ pub struct Suspect {
     pub(super) stale: Option<Stale>,
     pub(super) doubled: Option<Doubled>,
     pub(super) merged: Option<Merged>,
+    pub(super) frozen: Option<Frozen>,
     pub(super) late: Option<Late>,
     /// A run that will not be done by its limit, because it was skipped.
     pub(super) skipped: Option<NamedRun>,
@@ -408,6 +409,7 @@ impl Suspect {
             stale: Stale::of(state, schedule),
             doubled: Doubled::of(state, schedule),
             merged: Merged::of(state, schedule, now),
+            frozen: Frozen::of(schedule, now),
             late: Late::of(state, schedule, (now, freeze), looked_at),
             skipped: undone::skipped(state, schedule, now),
             undone: Undone::of(state, schedule, &periods, now),
@@ -475,6 +477,7 @@ pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     let has_work = may_owe
         || schedule.has_marks()
         || Merged::of(state, schedule, now).is_some()
+        || Frozen::of(schedule, now).is_some()
         || is_awaited()
         || undone::skipped(state, schedule, now).is_some();
     // A run may wait for the executors of a former definition, or without alerts.

@@ -1,6 +1,8 @@
-//! Periods that did not get exactly one run of their own: they were done twice, or merged although each is owed.
+//! Periods that did not get exactly one run of their own: they were done twice, or merged or frozen although each is owed.
 
-use belfry_core::coverage::Window;
+use std::time::Duration;
+
+use belfry_core::coverage::{Kind, Window};
 use belfry_core::definition::{MisfirePolicy, OverlapPolicy, WindowPolicy};
 use belfry_core::run::Series;
 use belfry_core::{Schedule, State, UnixMillis};
@@ -47,9 +49,14 @@ impl Doubled {
     }
 
     pub(super) fn steps(&self) -> Vec<pb::Step> {
-        let look =
-            steps::inspect(&self.schedule, "Look at both runs, and undo what was done twice", "run list");
-        let dismiss = || steps::dismiss(&self.schedule, (self.at, self.at), "Then dismiss the mark");
+        let look = steps::inspect(&self.schedule, "Look at both runs", "run list");
+        let dismiss = || {
+            steps::dismiss(
+                &self.schedule,
+                (self.at, self.at),
+                "Once you have undone what was done twice, dismiss the mark",
+            )
+        };
         [look].into_iter().chain((!self.is_deleted).then(dismiss)).collect()
     }
 }
@@ -111,5 +118,46 @@ impl Merged {
                 "run list",
             ),
         ]
+    }
+}
+
+/// The recent periods that a freeze has skipped, although their schedule owes each.
+#[derive(Clone, Debug)]
+pub(super) struct Frozen {
+    /// The schedule, also for an item.
+    pub(super) schedule: String,
+    count: u64,
+    /// The oldest nominal time.
+    pub(super) first: UnixMillis,
+}
+
+impl Frozen {
+    /// Time for which a skipped period is a cause. Most freezes end sooner.
+    const TOLD_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
+
+    pub(super) fn of(schedule: &Schedule, now: UnixMillis) -> Option<Self> {
+        let stretches = &schedule.coverage().filter(|_| account::owes_each(schedule))?.stretches;
+        let recent = stretches.iter().rev().take_while(|it| now.since(it.end) < Self::TOLD_FOR);
+        let frozen = recent.filter(|it| it.kind == Kind::Frozen).map(|it| (u64::from(it.count), it.first));
+        let (count, first) = frozen.reduce(|newer, older| (newer.0 + older.0, older.1))?;
+        Some(Self { schedule: names::schedule_name(&schedule.key.declared()), count, first })
+    }
+
+    pub(super) fn text(&self) -> String {
+        let periods = counted(self.count, "period", "periods");
+        format!(
+            "{} owes each period, and a freeze has skipped {periods}: that work is excused, and does not run later",
+            short(&self.schedule)
+        )
+    }
+
+    /// The freeze may go on, so the step asks for the range when it is taken.
+    pub(super) fn steps(&self) -> Vec<pb::Step> {
+        let command =
+            format!("belfry repair {} --from {} --dry-run", short(&self.schedule), time(self.first));
+        vec![steps::advice(
+            "If that work is needed, get the backfill for it once the freeze has ended",
+            command,
+        )]
     }
 }

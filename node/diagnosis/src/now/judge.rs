@@ -1,7 +1,7 @@
 //! Judges what needs a person now. A pure function of the [`Facts`].
 //!
 //! - ATTENTION-1: a schedule is named under its greatest cause. If no executor takes its runs, it is not overdue as well.
-//!   Only a run that is slow, stale, doubled, merged, late for its limit, or of an unknown outcome, is a matter of its own.
+//!   Only a run that is slow, stale, doubled, merged, frozen, late for its limit, or of an unknown outcome, is a matter of its own.
 //! - ATTENTION-2: one cause is one concern, however many schedules it affects. The items of a schedule share its concerns.
 //! - ATTENTION-3: the sentence of a concern and its first steps are about one schedule.
 
@@ -92,6 +92,9 @@ pub(super) enum Why {
         schedule: String,
     },
     Merged {
+        schedule: String,
+    },
+    Frozen {
         schedule: String,
     },
     CannotStart {
@@ -293,6 +296,7 @@ impl Why {
         | Why::Stale { schedule, .. }
         | Why::DoneTwice { schedule }
         | Why::Merged { schedule }
+        | Why::Frozen { schedule }
         | Why::CannotStart { schedule }
         | Why::Overdue { schedule, .. }
         | Why::After { schedule, .. }
@@ -326,6 +330,7 @@ impl Why {
             Why::Stale { .. } => Cause::StaleRuns,
             Why::DoneTwice { .. } => Cause::DoneTwice,
             Why::Merged { .. } => Cause::MergedPeriods,
+            Why::Frozen { .. } => Cause::FrozenPeriods,
             Why::Skipped { .. } => Cause::NotDone,
             Why::Slow { .. } => Cause::Slow,
             Why::NodeAway { .. } => Cause::NodeAway,
@@ -379,6 +384,7 @@ impl Why {
             | Why::Stale { schedule, .. }
             | Why::DoneTwice { schedule }
             | Why::Merged { schedule }
+            | Why::Frozen { schedule }
             | Why::CannotStart { schedule }
             | Why::Overdue { schedule, .. }
             | Why::After { schedule, .. }
@@ -582,7 +588,9 @@ fn irregular(suspect: &Suspect) -> impl Iterator<Item = Found> {
         .merged
         .as_ref()
         .map(|it| (Why::Merged { schedule: schedule() }, Some(it.run.clone()), it.run.0));
-    doubled.into_iter().chain(merged)
+    let frozen =
+        suspect.frozen.as_ref().map(|it| (Why::Frozen { schedule: it.schedule.clone() }, None, it.first));
+    doubled.into_iter().chain(merged).chain(frozen)
 }
 
 /// Under `latest`, an old period wakes nobody.

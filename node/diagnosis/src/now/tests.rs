@@ -46,6 +46,7 @@ fn suspect(name: &str) -> Suspect {
         stale: None,
         doubled: None,
         merged: None,
+        frozen: None,
         late: None,
         skipped: None,
         undone: Default::default(),

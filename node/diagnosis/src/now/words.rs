@@ -161,6 +161,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         }
         Why::Dropped(dropped) => dropped.text(),
         Why::DoneTwice { .. } => suspect.and_then(|it| Some(it.doubled.as_ref()?.text())).unwrap_or_default(),
+        Why::Frozen { .. } => suspect.and_then(|it| Some(it.frozen.as_ref()?.text())).unwrap_or_default(),
         Why::Merged { .. } => suspect.and_then(|it| Some(it.merged.as_ref()?.text())).unwrap_or_default(),
         Why::Stale { .. } => suspect.and_then(|it| Some(it.stale.as_ref()?.text())).unwrap_or_default(),
         Why::CalendarEnding { calendar, last_day, has_ended } => {
@@ -287,6 +288,10 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             return each(&|_, suspect| {
                 suspect.and_then(|it| Some(it.doubled.as_ref()?.steps())).unwrap_or_default()
             });
+        }
+        Why::Frozen { .. } => {
+            let first = affected.named().find_map(|(_, suspect)| suspect?.frozen.as_ref());
+            first.map(super::irregular::Frozen::steps).unwrap_or_default()
         }
         Why::Merged { .. } => {
             let first = affected.named().find_map(|(_, suspect)| suspect?.merged.as_ref());

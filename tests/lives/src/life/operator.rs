@@ -220,6 +220,7 @@ impl Life {
         }
         let run = || self.run_named(&step.subject);
         Some(match words[1..] {
+            [.., "--dry-run"] => return None,
             ["run", "cancel", ..] if step.text.contains("hangs") && !self.hangs(run()?) => return None,
             ["run", verb @ ("cancel" | "repeat"), ..] => {
                 format!("{verb} #{} reason=printed{options}", run()?)
@@ -240,7 +241,9 @@ impl Life {
             }
             ["backfill", "create", name, ..] => format!("backfill {name}{options}"),
 
-            ["schedule", "dismiss", name, ..] if step.text.starts_with("Then ") || self.cannot_run(name) => {
+            ["schedule", "dismiss", name, ..]
+                if step.text.ends_with("dismiss the mark") || self.cannot_run(name) =>
+            {
                 format!("dismiss {name}{options}")
             }
             _ => return None,

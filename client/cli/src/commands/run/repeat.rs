@@ -29,7 +29,7 @@ pub(crate) struct RepeatArgs {
     #[command(flatten)]
     selection: SelectionArgs,
     /// Refuse a named run whose work is done, or may be.
-    #[arg(long = "unless-done", alias = "unless-served")]
+    #[arg(long = "unless-done", visible_alias = "unless-served")]
     unless_served: bool,
     /// Reason, recorded with the new run.
     #[arg(long, value_name = "TEXT", value_parser = common::reason)]

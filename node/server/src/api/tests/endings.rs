@@ -52,7 +52,10 @@ async fn a_resolution_says_how_and_by_whom_and_only_a_recovery_waits() {
         site.at(0, hour, 30).await;
         site.work(1, 1).await;
     }
-    assert_eq!(told(&site, memory, true), ["team/pay succeeded; 1 period remains owed"]);
+    assert_eq!(
+        told(&site, memory, true),
+        ["team/pay succeeded; 1 period remains owed: `belfry repair team/pay --reason …`"]
+    );
 
     fail_at(&mut site, memory, 5).await;
     let repair = pb::RepairRequest {

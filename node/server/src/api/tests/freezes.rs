@@ -149,3 +149,53 @@ async fn a_downstream_run_waits_for_the_freeze_in_which_its_upstream_run_ends() 
     assert_eq!(hand.take(1).await[0].run, run);
     alone.stop().await;
 }
+
+#[belfry_limit::test(paused)]
+async fn periods_that_a_freeze_skips_are_a_cause_if_each_is_owed_and_their_backfill_goes_downstream() {
+    let alone = start().await;
+    freeze(&alone, 0, 3600).await;
+    let at = pb::rule::Rule::AtTime(crate::codec::normal::timestamp(alone.clock.now().plus(MINUTE)));
+    let used = pb::CalendarUse { calendar: "release".into(), mode: pb::calendar_use::Mode::Freeze.into() };
+    let timing = pb::Timing {
+        include: vec![pb::Rule { rule: Some(at) }],
+        calendars: vec![used],
+        ..Default::default()
+    };
+    let liveness = Some(pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() });
+    let after = vec![belfry_schedule::after::parse("pay").unwrap()];
+    for (name, schedule) in [
+        ("pay", pb::Schedule { timing: Some(timing.clone()), liveness, ..schedule() }),
+        ("remit", pb::Schedule { timing: None, after, ..schedule() }),
+        ("deploy", pb::Schedule { timing: Some(timing), ..schedule() }),
+    ] {
+        let request = pb::CreateScheduleRequest { schedule: Some(schedule), ..creation("team", name) };
+        alone.schedules().create_schedule(request).await.unwrap();
+    }
+    pass(&alone, 2 * MINUTE).await;
+    let concerns = async || {
+        let attention = pb::GetAttentionRequest { parent: "namespaces/team".into(), ..Default::default() };
+        alone.runs().get_attention(attention).await.unwrap().into_inner().concerns
+    };
+    let [frozen] = &concerns().await[..] else { panic!("{:#?}", concerns().await) };
+    assert!(
+        frozen.can_wait
+            && frozen.text.starts_with("team/pay owes each period, and a freeze has skipped 1 period")
+    );
+    assert!(frozen.steps[0].command.starts_with("belfry repair team/pay --from "), "{frozen:?}");
+
+    let (parent, schedules) = ("namespaces/team".into(), vec!["pay".into()]);
+    let request = pb::RepairRequest {
+        parent,
+        schedules,
+        from_time: frozen.since,
+        validate_only: true,
+        ..Default::default()
+    };
+    let plan =
+        pb::repair_service_client::RepairServiceClient::new(alone.channel.clone()).repair(request).await;
+    let step = plan.unwrap().into_inner().entries.remove(0).steps.remove(0);
+    assert!(step.command.ends_with(" --downstream --reason …"), "{step:?}");
+    pass(&alone, 7 * 24 * 60 * MINUTE).await;
+    assert_eq!(concerns().await, []);
+    alone.stop().await;
+}

@@ -281,6 +281,32 @@ async fn step_4_an_unknown_run_gets_a_repair_and_its_resolution_waits_for_the_wo
 }
 
 #[belfry_limit::test(paused)]
+async fn doubled_work_is_undone_before_its_dismissal_and_never_said_not_to_have_run() {
+    let mut night = Night::with(vec![declared("pay", "0 1 * * *", &[], None)]).await;
+    night.site.at(0, 1, 0).await;
+    let lost = night.site.begin(1).await;
+    lose(&night.site.alone, &lost[0]).await;
+    let run = night.hear_one(Kind::Opened).await.run;
+    let verdicts = vec![pb::repair_request::Verdict { run, outcome: Verdict::DidNotRun.into() }];
+    night.repair("pay", pb::RepairRequest { verdicts, ..Default::default() }).await;
+    night.site.work(1, 0).await;
+    night.hear_one(Kind::Resolved).await;
+    night.site.hand.succeed(&lost).await;
+    let twice = night.hear_one(Kind::Opened).await;
+    assert!(twice.next_step.starts_with("Once you have undone what was done twice"), "{twice:?}");
+
+    let request = pb::DismissDebtRequest {
+        name: twice.schedules[0].clone(),
+        reason: "undone".into(),
+        ..Default::default()
+    };
+    night.site.alone.schedules().dismiss_debt(request).await.unwrap();
+    let text = night.hear_one(Kind::Resolved).await.text;
+    assert_eq!(text, "the doubled work of team/pay was acknowledged, and needs no further run");
+    night.site.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn a_resolution_says_that_the_work_of_a_settled_run_is_still_owed() {
     let mut night = Night::with(vec![declared("pay", "0 1,2 * * *", &[], None)]).await;
     night.site.at(0, 1, 0).await;
