@@ -242,7 +242,7 @@ impl Life {
             ["backfill", "create", name, ..] => format!("backfill {name}{options}"),
 
             ["schedule", "dismiss", name, ..]
-                if step.text.ends_with("dismiss the mark") || self.cannot_run(name) =>
+                if step.text.starts_with("Once you have undone") || self.cannot_run(name) =>
             {
                 format!("dismiss {name}{options}")
             }
