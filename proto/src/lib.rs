@@ -45,6 +45,7 @@ pub mod v1 {
 
     connect!(
         account_service_client::AccountServiceClient<tonic::transport::Channel>,
+        archive_service_client::ArchiveServiceClient<tonic::transport::Channel>,
         audit_service_client::AuditServiceClient<tonic::transport::Channel>,
         repair_service_client::RepairServiceClient<tonic::transport::Channel>,
         backfill_service_client::BackfillServiceClient<tonic::transport::Channel>,

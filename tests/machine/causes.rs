@@ -49,6 +49,8 @@ fn flags(cause: Cause) -> Option<&'static str> {
         | Cause::TokenExpiring
         | Cause::DiskSlow
         | Cause::DiskLow => return None,
+        // The tests of history have these.
+        Cause::ArchiveBehind | Cause::SettingsDiffer => return None,
         // These need another clock. The tests of the API move one.
         Cause::ClockOff | Cause::Ahead | Cause::LongPause | Cause::Unspecified => return None,
     })

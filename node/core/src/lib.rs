@@ -39,6 +39,12 @@ pub use data::{
 };
 pub use questions::{consequences, quota, retention};
 
+/// Archives, and their pages.
+pub mod archive {
+    pub use crate::data::archive::*;
+    pub use crate::questions::archive_pages as pages;
+}
+
 /// The deadlines of work, and the record of late ends.
 pub mod deadline {
     pub use crate::data::deadline::*;

@@ -98,6 +98,7 @@ fn note() -> Note {
 fn keep(changes_bytes_max: u64) -> Retention {
     Retention {
         rows_for: Duration::from_secs(3600),
+        rows_per_schedule_min: 0,
         rows_per_schedule_max: 10,
         rows_max: 10,
         reports_bytes_max: 0,

@@ -498,6 +498,7 @@ impl World {
     fn retain(&mut self, view: View) {
         let keep = Retention {
             rows_for: Duration::from_secs(90),
+            rows_per_schedule_min: 0,
             rows_per_schedule_max: 15,
             rows_max: 60,
             reports_bytes_max: 200,

@@ -121,6 +121,7 @@ impl World {
 fn keep() -> Retention {
     Retention {
         rows_for: Duration::from_secs(3600),
+        rows_per_schedule_min: 0,
         rows_per_schedule_max: u64::MAX,
         rows_max: usize::MAX,
         reports_bytes_max: u64::MAX,

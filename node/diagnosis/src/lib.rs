@@ -11,6 +11,7 @@
 //! messages of the contract, so the command line can word the answers of an older node.
 
 mod account;
+pub mod audit;
 pub mod calendar_change;
 mod causes;
 pub mod consequences;
@@ -18,6 +19,7 @@ pub mod deadline;
 pub mod dropped;
 pub mod edits;
 pub mod fit;
+pub mod history;
 pub mod incidents;
 pub mod items;
 pub mod late_notices;

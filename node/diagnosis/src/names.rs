@@ -109,6 +109,32 @@ pub fn parse_owner(text: &str, max: usize) -> Result<ScheduleKey, NameError> {
     Ok(ScheduleKey::new(namespace, name))
 }
 
+/// Reads `namespaces/{namespace}/archives/{archive}`. The namespace may be the wildcard.
+pub fn parse_archive(text: &str, max: usize) -> Result<ScheduleKey, NameError> {
+    let [namespace, name] =
+        parts(text, ["namespaces", "archives"], "namespaces/{namespace}/archives/{archive}")?;
+    segment_or_all("namespace", namespace, max)?;
+    check_segment("archive", name, max)?;
+    Ok(ScheduleKey::new(namespace, name))
+}
+
+/// Writes the name of an archive.
+pub fn archive_name(key: &ScheduleKey) -> String {
+    format!("namespaces/{}/archives/{}", key.namespace, key.name)
+}
+
+/// The name of an archive as commands take it. One of all namespaces has only its id.
+pub fn short_archive(name: &str) -> String {
+    if namespace_of(name) == WILDCARD { last_segment(name).to_owned() } else { short(name) }
+}
+
+/// The id of the schedule in the name of a schedule, a run or a backfill. The wildcard is none.
+pub fn schedule_in(name: &str) -> Option<&str> {
+    let mut segments = name.split('/').skip(2);
+    let is_of_schedule = segments.next() == Some("schedules");
+    segments.next().filter(|id| is_of_schedule && *id != WILDCARD)
+}
+
 /// Writes the name of an owner.
 pub fn owner_name(key: &ScheduleKey) -> String {
     format!("namespaces/{}/owners/{}", key.namespace, key.name)
@@ -213,6 +239,11 @@ pub fn repair_name(namespace: &str, at: UnixMillis) -> String {
 /// The name of a run.
 pub fn run_name(key: &ScheduleKey, run: &Run) -> String {
     RunIds::default().name(key, run)
+}
+
+/// The last part of the name of a run.
+pub(crate) fn run_id(key: RunKey) -> String {
+    RunIdText(key).to_string()
 }
 
 /// The name of the run that a run repeats. The ledger may have dropped it.

@@ -13,6 +13,9 @@ pub fn note(run: &pb::Run) -> Option<&'static str> {
             "Its output was dropped to make room for that of newer runs (retention.reports_bytes_max).",
         );
     }
+    if run.resolution.is_some() && run.attempt == 0 {
+        return Some("It has no output, because a person recorded its work as done by hand.");
+    }
     let was_given_up = run.state() == State::Unknown
         || run.resolution.is_some()
         || (run.state() == State::Failed
@@ -33,6 +36,7 @@ mod tests {
         let run = |state: State, reason: Reason| pb::Run {
             state: state.into(),
             reason: reason.into(),
+            attempt: 1,
             ..Default::default()
         };
         let is_lost = |run: &pb::Run| note(run).is_some_and(|note| note.contains("lost with its executor"));
@@ -48,6 +52,7 @@ mod tests {
         ] {
             assert_eq!(note(&silent), None, "{silent:?}");
         }
+        assert!(note(&pb::Run { attempt: 0, ..settled }).unwrap().contains("done by hand"));
         assert!(note(&pb::Run { output_dropped: true, ..unknown }).unwrap().contains("dropped"));
     }
 }

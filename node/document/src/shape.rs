@@ -20,7 +20,7 @@ pub const BASE64: &str = "_base64";
 ///
 /// Names that the contract does not have are values that the command line computes. REST uses nothing of this
 /// table.
-const SHAPES: [(&str, &str); 32] = [
+const SHAPES: [(&str, &str); 35] = [
     (
         "Schedule",
         "name uid etag- generation labels description? timing after? target params? policies pool priority \
@@ -70,8 +70,12 @@ const SHAPES: [(&str, &str); 32] = [
     ("Account", "name etag- description admin namespaces pools login? update_time tokens"),
     (
         "Change",
-        "id change_time caller subject? person? token_id? address? method resource request_id? former? warning?",
+        "id change_time caller subject? person? token_id? address? method resource request_id? former? warning? \
+         actor reason rights_before rights_after repair_mode? work? declaration? summary?",
     ),
+    ("Change.Run", "id nominal_time verdict?"),
+    ("Archive", "name export_time loss_time trouble?"),
+    ("ArchiveRecord", "kind sequence time schedules run change gap"),
     ("Verdict", "actor reason time"),
     (
         "Run",
@@ -122,7 +126,7 @@ macro_rules! documented {
 
 documented!(Account Backfill Calendar Change ClusterStatus Concern Discrepancy ExecutorStatus Member Namespace);
 documented!(Coverage DismissDebtResponse NodeStatus Period Pool Run Schedule ScheduleReport Step Timing);
-documented!(Channel Declaration Owner RepairResponse RepairStatus Session);
+documented!(Archive ArchiveRecord Channel Declaration Owner RepairResponse RepairStatus Session);
 
 /// The fields of a message, in the order of its documents.
 #[derive(Debug)]

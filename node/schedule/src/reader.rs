@@ -137,8 +137,10 @@ impl Reader<'_> {
             Ok(pb::Owes::Each) => {}
             Err(_) => found.add("schedule.liveness.owes", "must be LATEST or EACH"),
         }
+        if let Some(keep_for) = history.keep_for {
+            check_duration(format_args!("schedule.history.keep_for"), keep_for, (hour, 10 * year), found);
+        }
         for (field, value, min) in [
-            ("history.keep_for", history.keep_for, hour),
             ("liveness.start_grace", liveness.start_grace, second),
             ("liveness.success_within", liveness.success_within, second),
             ("liveness.warn_after", liveness.warn_after, second),

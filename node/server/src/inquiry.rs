@@ -12,12 +12,12 @@ use std::sync::Arc;
 
 use belfry_core::channel::Channel;
 use belfry_core::object::Object;
-use belfry_core::quota::Quota;
+use belfry_core::retention::Retention;
 use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_diagnosis::dropped::Dropped;
 use belfry_diagnosis::items;
 use belfry_diagnosis::now::{
-    self, EndingCalendar, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled, Upstream,
+    self, EndingCalendar, Facts, FailingChannel, LastToken, LateArchive, Node, Suspect, Unsettled, Upstream,
 };
 use belfry_diagnosis::range::ROW_GRACE;
 use belfry_internal::ChannelMemoryHead;
@@ -56,7 +56,7 @@ pub struct Inquiry {
     pub(crate) leader: Arc<Leader>,
     pub(crate) board: Board,
     pub(crate) guarded: Arc<GuardedClock>,
-    pub(crate) quota: Quota,
+    pub(crate) retention: Retention,
 }
 
 /// The schedules that a question is about.
@@ -216,6 +216,15 @@ impl Inquiry {
         })
     }
 
+    /// The archives that are behind, of the namespaces that `sees` accepts. One of all namespaces has the namespace `-`.
+    pub(crate) fn late_archives(&self, now: UnixMillis, sees: impl Fn(&str) -> bool) -> Vec<LateArchive> {
+        self.replica.read(|state| {
+            let seen =
+                state.archives_from(&ScheduleKey::new("", "")).filter(|(_, it)| sees(&it.key.namespace));
+            seen.filter_map(|archive| LateArchive::of(state, archive, self.retention.rows_max, now)).collect()
+        })
+    }
+
     /// The calendars in use that have an end, in the namespaces that `sees` accepts.
     pub(crate) fn ending_calendars(&self, sees: impl Fn(&str) -> bool) -> Vec<EndingCalendar> {
         let ending = |calendar: &belfry_core::object::Calendar| {
@@ -346,7 +355,7 @@ impl Inquiry {
         let mut rosters: Vec<_> =
             self.replica.read(|state| state.groups().filter(counts).map(|it| it.id).collect());
         let is_full = |state: &State, id| {
-            state.schedule(id).is_some_and(|it| state.places_on_roster(it, self.quota) == 0)
+            state.schedule(id).is_some_and(|it| state.places_on_roster(it, self.retention.quota) == 0)
         };
         rosters.retain(|id| self.replica.read(|state| is_full(state, *id)));
         rosters
@@ -360,7 +369,7 @@ impl Inquiry {
     ) -> BTreeMap<String, String> {
         let of_roster = |state: &State, id| {
             let group = state.schedule(id)?;
-            let names = items::kept_off(state, group, executors, self.quota)?;
+            let names = items::kept_off(state, group, executors, self.retention.quota)?;
             Some((names::schedule_name(&group.key), names))
         };
         rosters.into_iter().filter_map(|id| self.replica.read(|state| of_roster(state, id))).collect()
@@ -442,6 +451,7 @@ impl Inquiry {
                 clock_ahead_ms: ahead(member.id.0, is_away),
                 low_disk_bytes: disk.low_bytes,
                 slow_sync: disk.slow_sync,
+                settings: self.replica.settings(member.id),
             }
         };
         status.members.iter().map(node).collect()

@@ -301,6 +301,9 @@ impl Node {
     async fn assemble(config: &Config, environment: Environment) -> Result<Self, NodeError> {
         let Environment { clock, stores, dialer, api, peer, admin, web, callers, keyring } = environment;
         let webhooks = Webhooks::new(&config.webhooks)?;
+        for sentence in config.overruled() {
+            tracing::warn!("{sentence}");
+        }
         let raft_config = RaftConfig {
             clock: clock.clone(),
             dialer: Arc::new(dialer.clone()),
@@ -368,7 +371,7 @@ impl Node {
             leader: leader.clone(),
             board: board.clone(),
             guarded: clock.clone(),
-            quota: config.quota(),
+            retention: config.retention(),
         };
         let notifier = Notifier::new(config, inquiry.clone(), clock.clone(), keyring.clone());
         let parts = api::ApiParts {
@@ -548,6 +551,7 @@ fn raft_config(config: &Config) -> RaftConfig {
         election_timeout_max: Duration::from_millis(raft.election_max_ms),
         checkpoint_every: raft.checkpoint_interval.0,
         log_keep_bytes: raft.log_keep_mib << 20,
+        settings: Arc::new(config.shared()),
         ..RaftConfig::new(NodeId(config.node.id), members, snapshots)
     }
 }

@@ -1,5 +1,5 @@
-//! Works on snapshots and data folders without a running node: verifies a snapshot, saves one from the folder
-//! of a stopped node, and restores one.
+//! Works on snapshots and data folders without a running node: verifies a snapshot, reads its history, saves one from
+//! the folder of a stopped node, and restores one.
 //!
 //! ```text
 //!   a cluster that runs ── save ──► FILE ◄── save --data ── the folder of a stopped node
@@ -14,10 +14,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use belfry_core::archive::{Archive, Position};
 use belfry_core::object::{ObjectKind, token_id};
 use belfry_core::state::{Restoration, RestoreTally};
-use belfry_core::{LogPosition, State, UnixMillis};
+use belfry_core::{LogPosition, ScheduleKey, State, UnixMillis};
+use belfry_proto::v1::ArchivePage;
 
+use crate::api::ArchiveReader;
 use crate::clock::{Clock as _, SystemClock};
 use crate::raft::{Backup, BackupInfo, Member, NewCluster, NodeId, Stores};
 use crate::store::{
@@ -115,6 +118,26 @@ impl Summary {
 /// Reads and verifies a whole snapshot, and returns its content.
 pub fn verify(file: &Path) -> Result<Summary, OfflineError> {
     Ok(Summary::of(&read(file)?))
+}
+
+/// Reads the ended runs and the audit of a snapshot as the pages of an archive, of one namespace or of all.
+pub fn archive_pages(
+    file: &Path,
+    namespace: &str,
+) -> Result<impl Iterator<Item = ArchivePage> + use<>, OfflineError> {
+    let Backup { state, .. } = read(file)?;
+    // Without any entry, each row is read once by its handle.
+    let archive = Archive::new(ScheduleKey::new(namespace, "snapshot"), Default::default(), u64::MAX);
+    let reader = ArchiveReader {
+        sees_cluster: true,
+        now: SystemClock.now().max(state.dated_at().unwrap_or_default()),
+    };
+    let mut next = Some(Position::default());
+    Ok(std::iter::from_fn(move || {
+        let page = reader.page(&state, &archive, next?);
+        next = (!page.caught_up).then_some(Position { runs: page.next_run, changes: page.next_change });
+        Some(page)
+    }))
 }
 
 fn read(file: &Path) -> Result<Backup, OfflineError> {

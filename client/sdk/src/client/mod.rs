@@ -374,6 +374,18 @@ calls! {
         /// Forgets an owner with its versions. Its schedules stay.
         mutation delete_owner(DeleteOwnerRequest) -> ();
     }
+    ArchiveService {
+        /// Registers an archive, so that retention waits for it.
+        mutation register_archive(RegisterArchiveRequest) -> pb::Archive;
+        /// Reads the records of an archive from a position on.
+        read read_archive(ReadArchiveRequest) -> pb::ArchivePage;
+        /// Lets retention drop the records before a position.
+        mutation confirm_archive(ConfirmArchiveRequest) -> pb::Archive;
+        /// Reads one page of archives, in order of name.
+        read list_archives(ListArchivesRequest) -> pb::ListArchivesResponse;
+        /// Forgets an archive.
+        mutation delete_archive(DeleteArchiveRequest) -> ();
+    }
     RepairService {
         /// Plans or starts one page of a repair. [`Client::repair_all`] takes all pages.
         mutation repair(RepairRequest) -> pb::RepairResponse;

@@ -5,9 +5,12 @@ use std::sync::Arc;
 
 use arcstr::ArcStr;
 
+use crate::data::coverage::Window;
 use crate::data::definition::Definition;
 use crate::data::ids::{DrawnId, Generation, Revision, ScheduleId, UnixMillis};
 use crate::data::object::Object;
+use crate::data::repair::Mode;
+use crate::data::run::{Resolution, Series};
 
 /// The caller of a change, and the name of what it changed. The proposer writes it, and the state machine keeps it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -51,6 +54,78 @@ pub struct Change {
     pub before: Option<Box<Object>>,
     /// The account, token or namespace that it stored. Absent below feature level 7.
     pub after: Option<Box<Object>>,
+    /// Its schedule was a one-off before and after it. False below feature level 9.
+    pub is_of_one_off: bool,
+    /// The work or the version that it is about. Absent below feature level 9.
+    pub details: Option<Box<Details>>,
+}
+
+/// The part of a change that its method and its resource do not tell.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Details {
+    /// The mode of a repair.
+    pub mode: Option<Mode>,
+    /// The work that it took up, in order of schedule.
+    pub work: Vec<Work>,
+    /// The declaration that made it.
+    pub release: Option<Release>,
+}
+
+/// The periods and runs of one schedule or item that a change took up.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Work {
+    /// The schedule.
+    pub schedule: ScheduleId,
+    /// Its name at that time, without the namespace.
+    pub name: ArcStr,
+    /// The time that was run, recorded as done, or dismissed. The windows are in order, and share no moment.
+    pub periods: Vec<Window>,
+    /// The runs that the change named or made.
+    pub runs: Vec<NamedRun>,
+}
+
+/// A run whose row may be gone.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct NamedRun {
+    /// Its window, which ends at its nominal time.
+    pub window: Window,
+    /// Its part of the ledger.
+    pub series: Series,
+    /// The result that the change has set.
+    pub verdict: Option<Resolution>,
+}
+
+/// A version of an owner that was put in force.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Release {
+    /// The name of the owner, without the namespace.
+    pub owner: ArcStr,
+    /// The version.
+    pub version: u64,
+    /// The former and the new name of each renamed schedule.
+    pub renamed: Vec<(ArcStr, ArcStr)>,
+    /// The names of the retired schedules.
+    pub retired: Vec<ArcStr>,
+}
+
+impl NamedRun {
+    /// Reports whether it stands for an instant.
+    pub fn has(&self, at: UnixMillis) -> bool {
+        self.window.end == at || self.window.has(at)
+    }
+}
+
+impl Details {
+    fn weight_bytes(&self) -> usize {
+        let of_work = |work: &Work| {
+            size_of::<Work>() + work.name.len() + size_of_val(&*work.periods) + size_of_val(&*work.runs)
+        };
+        let renamed = self.release.iter().flat_map(|it| &it.renamed).flat_map(|(former, new)| [former, new]);
+        let names = renamed.chain(self.release.iter().flat_map(|it| &it.retired));
+        size_of::<Self>()
+            + self.work.iter().map(of_work).sum::<usize>()
+            + names.map(|name| size_of::<ArcStr>() + name.len()).sum::<usize>()
+    }
 }
 
 /// A definition of a schedule that is in force no more.
@@ -73,12 +148,18 @@ impl Change {
         let objects: u64 = self.before.iter().chain(&self.after).map(|it| it.kind.weight_bytes()).sum();
         let texts =
             self.note.resource.len() + self.note.subject.len() + self.note.person.len() + self.reason.len();
-        CHANGE_BYTES + (texts + self.note.dropped.len()) as u64 + self.former_bytes() + objects
+        let details = self.details.as_deref().map_or(0, Details::weight_bytes);
+        CHANGE_BYTES + (texts + self.note.dropped.len() + details) as u64 + self.former_bytes() + objects
     }
 
     /// The size of its former definition.
     pub fn former_bytes(&self) -> u64 {
         self.former.as_ref().map_or(0, |former| former.definition.declaration.bytes.len() as u64)
+    }
+
+    /// The work that it took up.
+    pub fn work(&self) -> &[Work] {
+        self.details.as_deref().map_or(&[], |details| &details.work)
     }
 
     /// The namespace of the changed schedule, run, backfill or calendar. `None` for changes of the cluster, which

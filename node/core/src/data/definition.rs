@@ -156,6 +156,8 @@ pub struct Timing {
     pub moves: bool,
     /// It may have no instant on purpose: the schedule then runs by hand.
     pub allows_never: bool,
+    /// It has one instant, as a reminder does.
+    pub is_one_off: bool,
     /// IANA name; `UTC` when the user gave none.
     pub time_zone: String,
     /// The earliest instant.
@@ -178,6 +180,7 @@ impl Timing {
             can_freeze: false,
             moves: false,
             allows_never: false,
+            is_one_off: false,
             time_zone: "UTC".to_owned(),
             start_at: None,
             end_at: None,

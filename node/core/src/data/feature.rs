@@ -160,4 +160,8 @@ features! {
     CorrectedVerdicts = 9,
     /// The parts of a repair know their number, and one command stops them all.
     WholeRepairs = 9,
+    /// Archives are registered, and ended rows get entries for them.
+    Archives = 9,
+    /// A change names the periods, runs and versions that it is about, and whether its schedule is a one-off.
+    AuditSubjects = 9,
 }

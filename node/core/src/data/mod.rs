@@ -4,6 +4,7 @@
 
 pub mod account;
 pub mod answer;
+pub(crate) mod archive;
 pub mod backfill;
 pub mod chain;
 pub mod change;

@@ -1,5 +1,5 @@
 //! Objects: calendars, pools and namespaces, which schedules name, backfills, which name schedules, accounts
-//! with their tokens, channels and owners.
+//! with their tokens, channels, owners and archives.
 //!
 //! An object is a small document that is written whole. It has a handle, so that it is stored in blocks like
 //! other records.
@@ -11,6 +11,7 @@ use std::time::Duration;
 use arcstr::ArcStr;
 
 use crate::data::account::{Account, Token, TokenHash};
+use crate::data::archive::Archive;
 use crate::data::backfill::Backfill;
 use crate::data::channel::Channel;
 use crate::data::coverage::Window;
@@ -38,6 +39,11 @@ impl Object {
     /// The channel, if it is one.
     pub fn channel(&self) -> Option<&Arc<Channel>> {
         if let ObjectKind::Channel(channel) = &self.kind { Some(channel) } else { None }
+    }
+
+    /// The archive, if it is one.
+    pub fn archive(&self) -> Option<&Archive> {
+        if let ObjectKind::Archive(archive) = &self.kind { Some(archive) } else { None }
     }
 
     /// The owner, if it is one.
@@ -74,6 +80,8 @@ pub enum ObjectKind {
     Channel(Arc<Channel>),
     /// A service that declares schedules.
     Owner(Arc<Owner>),
+    /// A reader of ended runs and of the audit.
+    Archive(Box<Archive>),
 }
 
 /// An object as a user declares it.
@@ -110,6 +118,8 @@ pub enum ObjectName {
     Channel(ScheduleKey),
     /// An owner belongs to a namespace.
     Owner(ScheduleKey),
+    /// An archive belongs to a namespace, or to all of them.
+    Archive(ScheduleKey),
 }
 
 impl std::fmt::Display for ObjectName {
@@ -118,6 +128,7 @@ impl std::fmt::Display for ObjectName {
             ObjectName::Calendar(key) => write!(f, "calendar {key}"),
             ObjectName::Channel(key) => write!(f, "channel {key}"),
             ObjectName::Owner(key) => write!(f, "owner {key}"),
+            ObjectName::Archive(key) => write!(f, "archive {key}"),
             ObjectName::Pool(name) => write!(f, "pool {name}"),
             ObjectName::Namespace(name) => write!(f, "namespace {name}"),
             ObjectName::Account(name) => write!(f, "account {name}"),
@@ -275,7 +286,7 @@ impl ObjectKind {
             ObjectKind::Account(account) => {
                 account.description.len() + of(account.namespaces.keys().chain(&account.pools))
             }
-            ObjectKind::Token(_) => 0,
+            ObjectKind::Token(_) | ObjectKind::Archive(_) => 0,
             ObjectKind::Owner(owner) => return weight::of_owner(owner),
             // The memory has a limit of its own, and no caller could be refused for it.
             ObjectKind::Channel(channel) => channel.declared.len() + channel.secrets.sealed.len(),
@@ -293,6 +304,7 @@ impl ObjectKind {
             ObjectKind::Token(token) => Some(ObjectName::Token(token.account.clone(), token.hash)),
             ObjectKind::Channel(channel) => Some(ObjectName::Channel(channel.key.clone())),
             ObjectKind::Owner(owner) => Some(ObjectName::Owner(owner.key.clone())),
+            ObjectKind::Archive(archive) => Some(ObjectName::Archive(archive.key.clone())),
             ObjectKind::Backfill(_) => None,
         }
     }

@@ -193,6 +193,8 @@ impl<'a> Choice<'a> {
             | Action::EndPauses(_)
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }
+            | Action::RegisterArchive { .. }
+            | Action::ConfirmArchive { .. }
             | Action::AmendChannels(_)
             | Action::ChangeRoster(_)
             | Action::DoChores { .. }

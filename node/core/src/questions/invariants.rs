@@ -8,7 +8,7 @@ use crate::data::coverage::STRETCHES_MAX;
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId};
 use crate::data::run::{Reason, RunState};
-use crate::data::tables::{Counts, Slot};
+use crate::data::tables::{Counts, RowCounts, Slot};
 use crate::rules::State;
 
 /// An invariant that does not hold.
@@ -173,11 +173,11 @@ impl State {
         if !counted(by_pool, &pools) || !counted(by_namespace, &namespaces) {
             say("RUN-2", "what runs in pools and namespaces is not what is counted".to_owned());
         }
-        let mut rows = BTreeMap::<&str, u64>::new();
-        for (_, slot) in self.slots.iter().filter(|(_, slot)| slot.rows > 0) {
-            *rows.entry(&slot.schedule.key.namespace).or_default() += u64::from(slot.rows);
+        let mut rows = RowCounts::default();
+        for (_, slot) in self.slots.iter() {
+            (0..slot.rows).for_each(|others| rows.add(&slot.schedule.key.namespace, others));
         }
-        if !counted(self.rows_by_namespace(), &rows) || self.usage != self.count_usage() {
+        if *self.rows_by_namespace() != rows || self.usage != self.count_usage() {
             say("USAGE-1", "the namespaces do not store what is counted".to_owned());
         }
         let mut answered = BTreeMap::<Subject, u32>::new();

@@ -2,6 +2,7 @@
 //!
 //! Their answers become commands or words. No rule depends on them, so nodes of two releases may answer differently.
 
+pub mod archive_pages;
 pub mod consequences;
 pub(crate) mod demand;
 pub(crate) mod excerpt;

@@ -39,6 +39,11 @@ impl Quota {
     pub(crate) fn is_crowded(self, state: &State, namespace: &str) -> bool {
         state.stored_bytes(namespace) >= self.of(state, namespace) / 4 * 3
     }
+
+    /// Reports whether a namespace is nine tenths full. Retention then waits for no archive.
+    pub(crate) fn is_nearly_full(self, state: &State, namespace: &str) -> bool {
+        state.stored_bytes(namespace) >= self.of(state, namespace) / 10 * 9
+    }
 }
 
 #[cfg(test)]

@@ -58,6 +58,8 @@ impl Step<'_> {
                 self.repair(&namespace, *plan, &Verdict { actor, reason, at: now })
             }
             Action::Declare(declare) => self.declare(&declare),
+            Action::RegisterArchive { key, folder } => self.register_archive(key, folder),
+            Action::ConfirmArchive { key, folder, position } => self.confirm_archive(&key, &folder, position),
             Action::PutObject { declared, expected } => self.put_object(declared, expected),
             Action::DeleteObject { name, expected } => self.delete_object(name, expected),
             Action::AmendChannels(amendments) => self.state.amend_channels(amendments),

@@ -8,6 +8,7 @@
 
 mod actions;
 
+mod archives;
 mod attempts;
 mod chains;
 mod coverage;

@@ -65,6 +65,7 @@ pub(super) fn definition(words: &Words<'_>) -> Definition {
     let timing = Timing {
         end_at: instant(words.options.get("end")),
         calendars: words.options.get("freeze").iter().map(ToString::to_string).collect(),
+        is_one_off: words.options.contains_key("one-off"),
         allows_never: words.options.contains_key("by-hand"),
         moves: words.options.contains_key("moves"),
         can_freeze: words.options.contains_key("freeze"),

@@ -366,6 +366,12 @@ fn without_schedules(key: &str) -> String {
         (Cause::ClockOff, false) => format!("the clock of node {subject} is no longer off"),
         (Cause::DiskLow, false) => format!("node {subject} no longer reports a nearly full disk"),
         (Cause::DiskSlow, false) => format!("node {subject} no longer reports a slow disk"),
+        (Cause::SettingsDiffer, false) => {
+            format!("node {subject} has the settings of the others, or has left the cluster")
+        }
+        (Cause::ArchiveBehind, false) => {
+            format!("archive {} is up to date, or was deleted", crate::names::short_archive(subject))
+        }
         (Cause::ChannelFailing, false) => format!("channel {name} no longer fails"),
         // Some warnings end by their age, so these words promise no fix.
         (_, false) => format!("the warning {} about {name} has ended", cause.as_str_name()),

@@ -134,6 +134,8 @@ fn title(why: &Why) -> Option<String> {
         | Why::DiskSlow { node, .. } => {
             format!("Node {node}")
         }
+        Why::SettingsDiffer(differences) => format!("Node {}", differences.node),
+        Why::ArchiveBehind(archive) => format!("Archive {}", crate::names::short_archive(&archive.name)),
         Why::ChannelFailing { channel, .. } => format!("Channel {}", short(channel)),
         Why::CalendarEnding { calendar, .. } => format!("Calendar {}", short(calendar)),
         Why::TokenExpiring { account, .. } => format!("Account {account}"),
@@ -222,6 +224,8 @@ fn wording(why: &Why, affected: &Affected<'_>) -> Card {
         Why::ChannelFailing { error, .. } => {
             quoting(plain("Failing", "It cannot deliver its messages"), "", error)
         }
+        Why::SettingsDiffer(_) => whole("Settings differ"),
+        Why::ArchiveBehind(_) => whole("Behind"),
         Why::Dropped(_) => whole("Settings lost"),
         Why::CalendarEnding { has_ended, .. } => whole(if *has_ended { "Ended" } else { "Ends soon" }),
         Why::TokenExpiring { has_expired, .. } => {

@@ -13,6 +13,7 @@ use belfry_core::run::{RunState, Series};
 use belfry_core::{Definition, Feature, Generation, Run, RunId, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
+use super::archives::LateArchive;
 use super::done::Late;
 use super::held_up::{ChainSearch, HeldUp};
 use super::stopped_repair::StoppedRepair;
@@ -67,6 +68,8 @@ pub struct Facts {
     pub unsettled: Vec<Unsettled>,
     /// The channels whose last message was not delivered.
     pub channels: Vec<FailingChannel>,
+    /// The archives that are behind.
+    pub archives: Vec<LateArchive>,
     /// The calendars in use that have an end.
     pub calendars: Vec<EndingCalendar>,
     /// The token of each account that lasts longest. Empty unless the reader may know of accounts.
@@ -127,6 +130,8 @@ pub struct Node {
     pub low_disk_bytes: Option<u64>,
     /// The time of a sync of its log, if its disk is slow.
     pub slow_sync: Option<Duration>,
+    /// Its settings that must be equal on all nodes, by dotted key. Empty if they are unknown.
+    pub settings: Arc<BTreeMap<String, String>>,
 }
 
 /// Reports whether enough voters answer to have a leader.
@@ -147,7 +152,7 @@ impl Facts {
         let are_needed = needs_slow_disks(&self.nodes);
         self.nodes.retain(|node| are_needed && node.votes && !node.is_away && node.slow_sync.is_some());
         for node in &mut self.nodes {
-            (node.clock_ahead_ms, node.low_disk_bytes) = (None, None);
+            (node.clock_ahead_ms, node.low_disk_bytes, node.settings) = Default::default();
         }
         self
     }

@@ -15,9 +15,11 @@ use belfry_proto::v1 as pb;
 use belfry_schedule::each::declared;
 use pb::concern::Cause;
 
+use super::archives::LateArchive;
 use super::executors::{can_run, fits, refusal};
 use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Unsettled, Waits, needs_slow_disks};
 use super::held_up::HeldUp;
+use super::settings::Differences;
 use super::{card, words};
 use crate::causes::traits;
 use crate::dropped::Dropped;
@@ -164,6 +166,8 @@ pub(super) enum Why {
         sync: Duration,
         is_needed: bool,
     },
+    SettingsDiffer(Differences),
+    ArchiveBehind(LateArchive),
     ChannelFailing {
         channel: String,
         error: String,
@@ -338,6 +342,8 @@ impl Why {
             Why::DiskLow { .. } => Cause::DiskLow,
             Why::DiskSlow { .. } => Cause::DiskSlow,
             Why::ChannelFailing { .. } => Cause::ChannelFailing,
+            Why::SettingsDiffer(_) => Cause::SettingsDiffer,
+            Why::ArchiveBehind(_) => Cause::ArchiveBehind,
             Why::Dropped(_) => Cause::SettingsDropped,
             Why::CalendarEnding { .. } => Cause::CalendarEnding,
             Why::TokenExpiring { .. } => Cause::TokenExpiring,
@@ -395,9 +401,11 @@ impl Why {
             | Why::Slow { schedule, .. } => schedule.clone(),
             Why::NodeAway { node, .. }
             | Why::ClockOff { node, .. }
+            | Why::SettingsDiffer(Differences { node, .. })
             | Why::DiskLow { node, .. }
             | Why::DiskSlow { node, .. } => node.to_string(),
             Why::ChannelFailing { channel, .. } => channel.clone(),
+            Why::ArchiveBehind(archive) => archive.name.clone(),
             Why::Dropped(dropped) => dropped.resource.clone(),
             Why::CalendarEnding { calendar, .. } => calendar.clone(),
             Why::TokenExpiring { account, .. } => names::account_name(account),
@@ -460,6 +468,12 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
     for (schedule, executors) in facts.kept_off.clone() {
         let why = Why::KeptOff { schedule: schedule.clone(), executors };
         all.entry(why).or_default().schedules.insert(schedule, None);
+    }
+    for differences in Differences::among(&facts.nodes) {
+        all.entry(Why::SettingsDiffer(differences)).or_default();
+    }
+    for archive in &facts.archives {
+        all.entry(Why::ArchiveBehind(archive.clone())).or_default().since = archive.since;
     }
     for dropped in &facts.dropped {
         all.entry(Why::Dropped(dropped.clone())).or_default().since = Some(dropped.at);

@@ -3,6 +3,7 @@
 //! - CLEAR-1: all is clear only if the leader judged everything in question, no concern is urgent, and the report of the
 //!   last day is clean.
 
+mod archives;
 mod card;
 mod counts;
 mod done;
@@ -14,6 +15,7 @@ mod held_up;
 mod irregular;
 mod judge;
 mod next_deadline;
+mod settings;
 mod stopped_repair;
 mod undone;
 mod upstream;
@@ -27,6 +29,7 @@ use std::cmp::Reverse;
 
 use belfry_proto::v1 as pb;
 
+pub use self::archives::LateArchive;
 pub use self::counts::{Counted, counts};
 pub use self::done::Late;
 pub(crate) use self::done::Outlook;
@@ -43,6 +46,7 @@ pub use self::held_up::ChainSearch;
 pub(crate) use self::judge::greatest_concern;
 pub use self::judge::{GRACE, concerns};
 pub use self::next_deadline::NextDeadline;
+pub use self::settings::DIGEST;
 pub(crate) use self::stopped_repair::StoppedRepair;
 pub(crate) use self::undone::has_excused;
 pub use self::upstream::{Upstream, is_held_up};

@@ -159,6 +159,8 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         Why::ChannelFailing { channel, error } => {
             format!("Channel {} cannot deliver its messages: {error}", short(channel))
         }
+        Why::SettingsDiffer(differences) => differences.text(),
+        Why::ArchiveBehind(archive) => archive.text(),
         Why::Dropped(dropped) => dropped.text(),
         Why::DoneTwice { .. } => suspect.and_then(|it| Some(it.doubled.as_ref()?.text())).unwrap_or_default(),
         Why::Frozen { .. } => suspect.and_then(|it| Some(it.frozen.as_ref()?.text())).unwrap_or_default(),
@@ -359,6 +361,11 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             let test = format!("belfry channel test {}", short(channel));
             vec![steps::advice("Fix the receiver or the channel, then test it", test)]
         }
+        Why::SettingsDiffer(_) => vec![steps::advice(
+            "Compare the values of the nodes, make them equal, and restart the nodes that you have changed",
+            "belfry node --config FILE --print-config",
+        )],
+        Why::ArchiveBehind(archive) => archive.steps(),
         Why::Dropped(dropped) => vec![dropped.remedy()],
         Why::CalendarEnding { calendar, .. } => vec![
             steps::advice(

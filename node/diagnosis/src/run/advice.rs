@@ -39,6 +39,13 @@ fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>
         fact.sentence = words::fact::sentence(fact);
     }
     answer.headline = headline(answer) + &of_period(answer).unwrap_or_default();
+    // Without its rows, a period that a person has settled would read like one that simply ran.
+    if answer.finding() == Finding::Dropped
+        && let Some(last) = answer.facts.iter().rfind(|fact| fact.kind() == Kind::Audited)
+    {
+        let sentence = format!(" {}", last.sentence);
+        answer.headline.push_str(&sentence);
+    }
     if let Some(missed) = fact(answer, Kind::DeadlineMissed) {
         let lateness = deadline::in_words(missed.duration);
         answer.headline.push_str(&format!(" The work ended {lateness} after its deadline."));

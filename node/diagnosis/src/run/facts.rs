@@ -60,6 +60,7 @@ pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
             | Kind::Nominal
             | Kind::Triggered
             | Kind::Passed
+            | Kind::Audited
             | Kind::Resumed
             | Kind::Backfilled
             | Kind::Repeated

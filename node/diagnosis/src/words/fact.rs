@@ -37,6 +37,7 @@ pub(crate) fn sentence(fact: &pb::Fact) -> String {
         Kind::Resumed => format!("{actor} resumed the schedule and asked for one run for the pause."),
         Kind::Repeated if run.is_empty() => format!("{actor} asked for this run{says}."),
         Kind::Repeated => format!("{actor} asked to repeat {run}{says}."),
+        Kind::Audited => format!("{actor} {}.", on_one_line(&fact.text)),
         Kind::Passed => format!("As a trigger, it does not wait for {}.", fact.text),
         Kind::Backfilled => format!("Backfill {} created the run.", fact.text),
         Kind::Spread => format!("Its spread moves its start to {late} after its nominal time."),

@@ -11,7 +11,7 @@ use prost::Message as _;
 
 use super::definition::{DefinitionDecoder, DefinitionEncoder, Stored};
 use super::fields::Fields;
-use super::{CodecError, objects, required};
+use super::{CodecError, details, objects, required};
 
 pub(super) fn encode_change(
     sequence: u64,
@@ -36,6 +36,8 @@ pub(super) fn encode_change(
         former_schedule: former.map_or(0, |former| former.schedule.0),
         before: change.before.as_deref().map(objects::encode),
         after: change.after.as_deref().map(objects::encode),
+        of_one_off: change.is_of_one_off,
+        details: change.details.as_deref().map(details::encode),
     }
 }
 
@@ -128,6 +130,8 @@ pub(super) struct StoredChange<'a> {
     reason: &'a str,
     before: Option<&'a [u8]>,
     after: Option<&'a [u8]>,
+    of_one_off: bool,
+    details: Option<&'a [u8]>,
 }
 
 impl<'a> StoredChange<'a> {
@@ -146,6 +150,8 @@ impl<'a> StoredChange<'a> {
                 9 => read.former_schedule = field.unsigned()?,
                 10 => read.actor = field.text()?,
                 11 => read.reason = field.text()?,
+                12 => read.of_one_off = field.unsigned()? != 0,
+                13 => read.details = Some(field.bytes()?),
                 140 => read.before = Some(field.bytes()?),
                 141 => read.after = Some(field.bytes()?),
                 _ => {}
@@ -169,6 +175,7 @@ impl<'a> StoredChange<'a> {
             }
         };
         let object = |message: &[u8]| objects::decode(pb::Object::decode(message)?).map(Box::new);
+        let details = |message: &[u8]| details::decode(pb::ChangeDetails::decode(message)?).map(Box::new);
         let change = Change {
             at: UnixMillis(self.at_unix_ms),
             revision: Revision(self.revision),
@@ -179,6 +186,8 @@ impl<'a> StoredChange<'a> {
             former,
             before: self.before.map(object).transpose()?,
             after: self.after.map(object).transpose()?,
+            is_of_one_off: self.of_one_off,
+            details: self.details.map(details).transpose()?,
         };
         Ok((self.sequence, change))
     }

@@ -21,7 +21,7 @@ use super::changes::{NoteDecoder, NoteEncoder};
 use super::definition::{DefinitionDecoder, DefinitionEncoder, Stored};
 use super::packed::{BeginBlob, FireBlob};
 use super::records::encode_pause;
-use super::{CodecError, creation, objects, owners, packed, repairs, required};
+use super::{CodecError, archives, creation, objects, owners, packed, repairs, required};
 
 /// Encodes a command as a log entry.
 pub fn encode_command(command: &Command) -> Bytes {
@@ -211,6 +211,12 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             items: amendments.iter().map(objects::encode_amendment).collect(),
         }),
         Action::Declare(declare) => Wire::Declare(owners::encode_declare(declare)),
+        Action::RegisterArchive { key, folder } => {
+            Wire::RegisterArchive(archives::encode_call(key, folder, Default::default()))
+        }
+        Action::ConfirmArchive { key, folder, position } => {
+            Wire::ConfirmArchive(archives::encode_call(key, folder, *position))
+        }
         Action::DoChores { batch } => Wire::DoChores(*batch),
         Action::ChangeRoster(change) => Wire::ChangeRoster(pb::ChangeRoster {
             schedule: change.group.0,
@@ -416,6 +422,8 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
             Action::AmendChannels(amend.items.iter().map(objects::decode_amendment).collect())
         }
         Wire::Declare(declare) => Action::Declare(Box::new(owners::decode_declare(declare, definitions)?)),
+        Wire::RegisterArchive(call) => archives::decode_registration(call),
+        Wire::ConfirmArchive(call) => archives::decode_confirmation(call),
         Wire::DoChores(batch) => Action::DoChores { batch },
         Wire::ChangeRoster(change) => Action::ChangeRoster(belfry_core::each::RosterChange {
             group: ScheduleId(change.schedule),
@@ -526,6 +534,10 @@ fn encode_name(name: &ObjectName) -> pb::delete_object::Name {
         ObjectName::Owner(key) => {
             Name::Owner(pb::ScheduleKey { namespace: key.namespace.to_string(), name: key.name.to_string() })
         }
+        ObjectName::Archive(key) => Name::Archive(pb::ScheduleKey {
+            namespace: key.namespace.to_string(),
+            name: key.name.to_string(),
+        }),
         ObjectName::Pool(name) => Name::Pool(name.to_string()),
         ObjectName::Namespace(name) => Name::Namespace(name.to_string()),
         ObjectName::Account(name) => Name::Account(name.to_string()),
@@ -541,6 +553,7 @@ fn decode_name(name: pb::delete_object::Name) -> Result<ObjectName, CodecError> 
         Name::Calendar(key) => ObjectName::Calendar(ScheduleKey::new(key.namespace, key.name)),
         Name::Channel(key) => ObjectName::Channel(ScheduleKey::new(key.namespace, key.name)),
         Name::Owner(key) => ObjectName::Owner(ScheduleKey::new(key.namespace, key.name)),
+        Name::Archive(key) => ObjectName::Archive(ScheduleKey::new(key.namespace, key.name)),
         Name::Pool(name) => ObjectName::Pool(name.into()),
         Name::Namespace(name) => ObjectName::Namespace(name.into()),
         Name::Account(name) => ObjectName::Account(name.into()),

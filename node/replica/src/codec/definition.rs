@@ -247,6 +247,7 @@ fn timing_of(timing: pb::Timing, declared: Bytes) -> Timing {
     Timing {
         declared,
         allows_never: belfry_schedule::allows_never(&timing),
+        is_one_off: belfry_schedule::is_one_off(&timing),
         moves: belfry_schedule::moves(&timing),
         can_freeze: timing.calendars.iter().any(|used| used.mode() == pb::calendar_use::Mode::Freeze),
         calendars: timing.calendars.into_iter().map(|used| used.calendar).collect(),

@@ -5,6 +5,7 @@
 //! - CODEC-2: decoding never panics, and checks every length in the input before it allocates memory.
 //! - CODEC-3: the output of an old build keeps its meaning for ever. An unknown kind is an error.
 
+mod archives;
 mod chains;
 mod changes;
 mod command;
@@ -13,6 +14,7 @@ mod compat;
 mod coverage;
 mod creation;
 pub mod definition;
+mod details;
 mod fields;
 mod level_5;
 pub mod normal;

@@ -13,7 +13,7 @@ use belfry_internal as pb;
 use pb::object::Object as Wire;
 
 use super::records::{decode_reason, decode_verdict, encode_verdict};
-use super::{CodecError, definition, owners, repairs, required};
+use super::{CodecError, archives, definition, owners, repairs, required};
 
 pub(super) fn encode(object: &Object) -> pb::Object {
     pb::Object {
@@ -24,7 +24,9 @@ pub(super) fn encode(object: &Object) -> pb::Object {
         closed_until_unix_ms: object.closed.map_or(0, |closed| closed.until.0),
         channel: object.channel().map(|channel| encode_channel(channel)),
         owner: object.owner().map(owners::encode),
+        archive: object.archive().map(archives::encode),
         object: Some(match &object.kind {
+            ObjectKind::Archive(archive) => Wire::Calendar(encode_calendar(&archive.disguise())),
             ObjectKind::Channel(channel) => Wire::Calendar(encode_calendar(&channel.disguise())),
             ObjectKind::Owner(owner) => Wire::Calendar(encode_calendar(&owner.disguise())),
             ObjectKind::Calendar(calendar) => Wire::Calendar(encode_calendar(calendar)),
@@ -41,10 +43,11 @@ pub(super) fn decode(object: pb::Object) -> Result<Object, CodecError> {
     let until = UnixMillis(object.closed_until_unix_ms);
     let closed = decode_reason(object.closed_reason)?.map(|reason| Closed { reason, until });
     let kind = match required(object.object, "Object", "object")? {
-        Wire::Calendar(calendar) => match (object.channel, object.owner) {
-            (Some(channel), _) => ObjectKind::Channel(decode_channel(channel)),
-            (None, Some(owner)) => ObjectKind::Owner(owners::decode(owner, Revision(object.revision))?),
-            (None, None) => ObjectKind::Calendar(decode_calendar(calendar)),
+        Wire::Calendar(calendar) => match (object.channel, object.owner, object.archive) {
+            (Some(channel), ..) => ObjectKind::Channel(decode_channel(channel)),
+            (None, Some(owner), _) => ObjectKind::Owner(owners::decode(owner, Revision(object.revision))?),
+            (None, None, Some(archive)) => ObjectKind::Archive(Box::new(archives::decode(archive))),
+            (None, None, None) => ObjectKind::Calendar(decode_calendar(calendar)),
         },
         Wire::Pool(pool) => ObjectKind::Pool(decode_pool(pool)),
         Wire::Namespace(namespace) => ObjectKind::Namespace(decode_namespace(namespace)),

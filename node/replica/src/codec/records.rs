@@ -251,6 +251,7 @@ fn encode_totals(totals: &Totals) -> pb::Totals {
         next_answer: totals.next_answer,
         next_object: totals.next_object,
         next_change: totals.next_change,
+        next_entry: totals.next_entry,
         tzdata_version: totals.zones.version.clone(),
         zone_change: totals.zones.change.as_ref().map(|change| pb::ZoneChange {
             from_version: change.from.clone(),
@@ -305,6 +306,7 @@ fn decode_totals(totals: &pb::Totals) -> Result<Totals, CodecError> {
         next_answer: totals.next_answer,
         next_object: totals.next_object,
         next_change: totals.next_change,
+        next_entry: totals.next_entry,
         zones: decode_zones(&totals.tzdata_version, totals.zone_change.as_ref()),
         restored_until: totals.restored_until_unix_ms.map(UnixMillis),
         restore: totals
@@ -601,6 +603,7 @@ fn encode_run(run: &Run) -> pb::Run {
         beside: run.rare.beside,
         params: run.rare.params.0.to_string(),
         repeats: run.rare.repeats.as_deref().map(encode_repeated),
+        entry: run.rare.entry,
         period_key: run.rare.keys.as_ref().map(|keys| encode_series(keys.period)),
         idempotency_key: run.rare.keys.as_ref().map(|keys| encode_series(keys.idempotency)),
     }
@@ -682,6 +685,7 @@ fn decode_run(run: pb::Run) -> Result<Run, CodecError> {
         cancel,
         resolution: run.resolution.map(decode_verdict).map(Box::new),
         repeats: run.repeats.map(decode_repeated).transpose()?.map(Box::new),
+        entry: run.entry,
         keys: run.period_key.zip(run.idempotency_key).map(decode_keys).transpose()?.map(Box::new),
     };
     Ok(Run {

@@ -49,17 +49,21 @@ pub(super) fn decode_plan(plan: pb::RepairPlan) -> Result<Plan, CodecError> {
     let verdicts =
         plan.verdicts.into_iter().map(|(run, verdict)| Ok((RunId(run), decode_resolution(verdict)?)));
     let request = Request {
-        mode: match plan.mode {
-            1 => Mode::Run,
-            2 => Mode::Done,
-            3 => Mode::Stale,
-            other => return Err(unknown("mode of a repair", other)),
-        },
+        mode: decode_mode(plan.mode)?,
         range: decode_list(&plan.range).pop(),
         takes_doubtful: plan.takes_doubtful,
         verdicts: verdicts.collect::<Result<_, CodecError>>()?,
     };
     Ok(Plan { request, targets: plan.targets.into_iter().map(target).collect() })
+}
+
+pub(super) fn decode_mode(mode: u32) -> Result<Mode, CodecError> {
+    match mode {
+        1 => Ok(Mode::Run),
+        2 => Ok(Mode::Done),
+        3 => Ok(Mode::Stale),
+        other => Err(unknown("mode of a repair", other)),
+    }
 }
 
 pub(super) fn encode_windows(windows: &Windows) -> pb::RepairWindows {
@@ -70,11 +74,11 @@ pub(super) fn decode_windows(windows: &pb::RepairWindows) -> Windows {
     Windows { owed: decode_list(&windows.owed), stale: decode_list(&windows.stale) }
 }
 
-fn encode_list(windows: &[Window]) -> Vec<i64> {
+pub(super) fn encode_list(windows: &[Window]) -> Vec<i64> {
     windows.iter().flat_map(|window| [window.start.0, window.end.0]).collect()
 }
 
-fn decode_list(ends: &[i64]) -> Vec<Window> {
+pub(super) fn decode_list(ends: &[i64]) -> Vec<Window> {
     let instant = |at: i64| UnixMillis(at).clamp(Window::ALL.start, Window::ALL.end);
     ends.as_chunks().0.iter().map(|[start, end]| Window::new(instant(*start), instant(*end))).collect()
 }

@@ -56,6 +56,8 @@ pub struct RaftConfig {
     pub api_overflows: Arc<AtomicU64>,
     /// The machine's clock. Other nodes compare it with theirs.
     pub clock: SharedClock,
+    /// The settings that must be equal on all nodes, by dotted key. Consensus only passes them on.
+    pub settings: Arc<BTreeMap<String, String>>,
 }
 
 /// The addresses of a node, as host:port.
@@ -113,6 +115,7 @@ impl RaftConfig {
             dialer: Arc::new(Tcp),
             api_overflows: Arc::default(),
             clock: Arc::new(SystemClock),
+            settings: Arc::default(),
         }
     }
 

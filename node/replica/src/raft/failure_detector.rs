@@ -134,6 +134,7 @@ struct Answer {
     slow: u32,
     disk: DiskTrouble,
     release: Release,
+    settings: Arc<BTreeMap<String, String>>,
 }
 
 /// The troubles of a node's disk.
@@ -170,6 +171,7 @@ impl Answers {
             slow: 0,
             disk: DiskTrouble::default(),
             release: Release::default(),
+            settings: Arc::default(),
         });
         answer.round_trip = round_trip;
         if round_trip.is_some() {
@@ -195,6 +197,16 @@ impl Answers {
     /// The release of the member at its last answer.
     pub(super) fn release(&self, node: u64) -> Release {
         self.lock().get(&node).map(|answer| answer.release.clone()).unwrap_or_default()
+    }
+
+    /// Records the settings that the member's last answer names.
+    pub(super) fn note_settings(&self, node: u64, settings: BTreeMap<String, String>) {
+        self.lock().entry(node).and_modify(|answer| answer.settings = Arc::new(settings));
+    }
+
+    /// The settings of the member at its last answer.
+    pub(super) fn settings(&self, node: u64) -> Arc<BTreeMap<String, String>> {
+        self.lock().get(&node).map(|answer| answer.settings.clone()).unwrap_or_default()
     }
 
     /// Counts the member's last answer if it took longer than `bound`. Returns true once for each series of such answers.

@@ -361,6 +361,17 @@ impl Replica {
         if node == self.node_id() { Release::own() } else { self.inner.answers.release(node.0) }
     }
 
+    /// The settings of a member that must be equal on all nodes. Empty if it has not told them since this node started.
+    pub fn settings(&self, node: NodeId) -> Arc<std::collections::BTreeMap<String, String>> {
+        let Inner { config, answers, .. } = &*self.inner;
+        if node == self.node_id() { config.settings.clone() } else { answers.settings(node.0) }
+    }
+
+    /// The [settings](Self::settings) of each other member.
+    pub fn other_settings(&self) -> Vec<Arc<std::collections::BTreeMap<String, String>>> {
+        self.inner.others().into_iter().map(|(node, _)| self.inner.answers.settings(node)).collect()
+    }
+
     /// The current status of this replica.
     pub fn status(&self) -> RaftStatus {
         let inner = &self.inner;
@@ -459,6 +470,7 @@ impl Replica {
             let slow_sync = answer.slow_sync_ms.map(Duration::from_millis);
             inner.answers.note_disk(node, DiskTrouble { low_bytes: answer.low_disk_bytes, slow_sync });
             inner.answers.note_release(node, Release { version: answer.version, commit: answer.commit });
+            inner.answers.note_settings(node, answer.settings.into_iter().collect());
             let uncertainty = round_trip / 2;
             let wall = UnixMillis(answer.clock_unix_ms);
             (answer.clock_unix_ms != 0).then_some(Reading {

@@ -269,6 +269,7 @@ impl RaftService for Peer {
             clock_unix_ms: self.parts.config.clock.now().0,
             low_disk_bytes: self.parts.config.low_disk_bytes(),
             slow_sync_ms: self.parts.log.slow_sync().and_then(|taken| taken.as_millis().try_into().ok()),
+            settings: (*self.parts.config.settings).clone().into_iter().collect(),
             api_reached: self.parts.ports.results_of(self.parts.identity.node),
             cluster_keys: self
                 .parts

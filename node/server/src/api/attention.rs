@@ -53,6 +53,11 @@ impl Api {
             facts.omits_healthy = inquiry.omits_healthy();
             if selector.is_empty() {
                 facts.channels = inquiry.failing_channels(namespace, |namespace| caller.sees(namespace));
+                // An archive of all namespaces holds the rows of each.
+                facts.archives = inquiry.late_archives(facts.now, |it| match it {
+                    belfry_core::archive::ALL_NAMESPACES => caller.may_on(Right::View, None).is_ok(),
+                    it => namespace.is_none_or(|asked| asked == it) && caller.sees(it),
+                });
                 facts.calendars = inquiry
                     .ending_calendars(|it| namespace.is_none_or(|asked| asked == it) && caller.sees(it));
             }

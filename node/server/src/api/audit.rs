@@ -14,6 +14,7 @@ use belfry_core::command::Prune;
 use belfry_core::ids::DrawnId;
 use belfry_core::object::{Declared, Object, ObjectKind, ObjectName, token_id};
 use belfry_core::{Action, Command, Revision, State};
+use belfry_diagnosis::audit::{ORDERED_WITHIN, add_details};
 use belfry_diagnosis::dropped::Dropped;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::audit_service_server::AuditService;
@@ -32,8 +33,6 @@ use crate::names;
 
 /// The target of log lines about callers: `log.level` can select it.
 pub(super) const AUDIT: &str = "audit";
-/// The times of two changes may differ by this much from their order: by the clocks of two leaders.
-const ORDERED_WITHIN: Duration = Duration::from_secs(3600);
 /// Changes that are read for one page. It keeps the time short for which log entries wait.
 const READ_PER_PAGE_MAX: usize = 10_000;
 /// Longest wait for the entry of a call that is no command (AUDIT-2). A healthy cluster takes milliseconds.
@@ -59,15 +58,25 @@ struct Selection {
 }
 
 impl Selection {
-    fn has(&self, Change { at, note, .. }: &Change) -> bool {
-        let (at, by) = (*at, self.request.caller.as_str());
+    fn has(&self, change: &Change) -> bool {
+        let (at, note, by) = (change.at, &change.note, self.request.caller.as_str());
         let is_end = |rest: &str| rest.is_empty() || rest.starts_with('/');
         let is_within =
             |parent: &str| parent.is_empty() || note.resource.strip_prefix(parent).is_some_and(is_end);
         self.start_at.is_none_or(|start_at| at >= start_at)
             && is_within(&self.parent)
-            && is_within(&self.request.resource)
+            && (is_within(&self.request.resource) || self.has_work_of(change))
             && (by.is_empty() || [&note.caller, &note.subject, &note.person].iter().any(|name| *name == by))
+    }
+
+    /// Reports whether a change has taken up work of the selected schedule, or of one of its items.
+    fn has_work_of(&self, change: &Change) -> bool {
+        if change.work().is_empty() {
+            return false;
+        }
+        let Ok(key) = names::parse_schedule(&self.request.resource, usize::MAX) else { return false };
+        let is_own = |name: &str| name == key.name || belfry_schedule::each::declared(name) == key.name;
+        change.namespace() == Some(&key.namespace) && change.work().iter().any(|work| is_own(&work.name))
     }
 }
 
@@ -144,6 +153,7 @@ impl Api {
                     if self.0.replica.read(is_kept) { "UseOwnerVersion" } else { "DeclareSchedules" };
                 (method, names::owner_name(&declare.owner))
             }
+            Action::RegisterArchive { key, .. } => ("RegisterArchive", names::archive_name(key)),
             Action::MakeUp { key, .. } => ("MakeUp", present_name(key)),
             Action::Repair { namespace, plan, .. } => {
                 // The backfills and rows of a repair have its actor and reason, too.
@@ -179,6 +189,7 @@ impl Api {
                 ObjectName::Calendar(key) => ("DeleteCalendar", calendar_name(key)),
                 ObjectName::Channel(key) => ("DeleteChannel", names::channel_name(key)),
                 ObjectName::Owner(key) => ("DeleteOwner", names::owner_name(key)),
+                ObjectName::Archive(key) => ("DeleteArchive", names::archive_name(key)),
                 ObjectName::Pool(name) => ("DeletePool", pool_name(name)),
                 ObjectName::Namespace(name) => ("DeleteNamespace", namespace_name(name)),
                 ObjectName::Account(name) => ("DeleteAccount", account_name(name)),
@@ -208,6 +219,8 @@ impl Api {
                 };
                 (method, self.0.replica.read(name).unwrap_or_default())
             }
+            // Each export confirms, and an entry would give the next export something to confirm.
+            Action::ConfirmArchive { .. } => return None,
             Action::EndPauses(_)
             | Action::AmendChannels(_)
             | Action::ChangeRoster(_)
@@ -296,6 +309,7 @@ fn rights_of(object: &Object) -> Vec<String> {
         | ObjectKind::Pool(_)
         | ObjectKind::Backfill(_)
         | ObjectKind::Channel(_)
+        | ObjectKind::Archive(_)
         | ObjectKind::Owner(_) => Vec::new(),
     }
 }
@@ -324,7 +338,7 @@ fn read_page(
     (page, None)
 }
 
-fn encode(id: u64, change: &Change, with_former: bool) -> pb::Change {
+pub(super) fn encode(id: u64, change: &Change, with_former: bool) -> pb::Change {
     let Change { at, request, note, former, .. } = change;
     let former = former.as_ref().filter(|_| with_former).map(|former| pb::Schedule {
         name: note.resource.to_string(),
@@ -332,7 +346,7 @@ fn encode(id: u64, change: &Change, with_former: bool) -> pb::Change {
         ..declared(&former.definition)
     });
     let [rights_before, rights_after] = rights(change);
-    pb::Change {
+    let mut message = pb::Change {
         id,
         change_time: Some(timestamp(*at)),
         caller: note.caller.to_string(),
@@ -349,7 +363,10 @@ fn encode(id: u64, change: &Change, with_former: bool) -> pb::Change {
         rights_before,
         rights_after,
         warning: Dropped::by(change).map(|it| it.warning()).unwrap_or_default(),
-    }
+        ..Default::default()
+    };
+    add_details(change, &mut message);
+    message
 }
 
 /// The request id as the caller chose it: the ids of a caller with a token have their owner before them.

@@ -118,7 +118,7 @@ impl Api {
     /// Reads a creation. Its parsed form takes less memory than the request.
     fn read_item(&self, caller: &Caller, request: Box<pb::CreateScheduleRequest>) -> NewItem {
         match self.read_creation(caller, request) {
-            Ok(creation) if !creation.validate_only => NewItem::Plain(self.creation_command(creation)),
+            Ok(creation) if creation.is_plain() => NewItem::Plain(self.creation_command(creation)),
             read => NewItem::Other(read),
         }
     }

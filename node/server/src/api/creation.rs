@@ -84,6 +84,14 @@ pub(super) enum NoCreation {
     Refused(Box<ApiError>),
 }
 
+impl Creation {
+    /// Reports whether it is stored, and answered with no warning about its history.
+    pub(super) fn is_plain(&self) -> bool {
+        !self.validate_only
+            && (self.definition.history == Default::default() || self.definition.timing.is_one_off)
+    }
+}
+
 impl Api {
     /// Creates a schedule, and returns it encoded.
     pub(super) async fn create(
@@ -94,7 +102,7 @@ impl Api {
         let creation = self.read_creation(caller, request);
         let notes = creation.as_ref().map_or_else(|_| Vec::new(), |creation| self.creation_notes(creation));
         match creation {
-            Ok(creation) if notes.is_empty() && !creation.validate_only => {
+            Ok(creation) if notes.is_empty() && creation.is_plain() => {
                 let (permit, command) = self.creation_command(creation)?;
                 let outcome = self.propose_command(permit, command).await?;
                 self.outcome_bytes(&mut ScheduleEncoder::default(), outcome, NEXT_TIMES)
@@ -209,6 +217,13 @@ impl Api {
     }
 
     pub(super) async fn make(&self, creation: Creation, next_times: usize) -> Result<pb::Schedule, ApiError> {
+        let overruled = self.overruled_history(&creation.key, &creation.definition);
+        let mut made = self.make_quietly(creation, next_times).await?;
+        made.status.get_or_insert_default().warnings.extend(overruled);
+        Ok(made)
+    }
+
+    async fn make_quietly(&self, creation: Creation, next_times: usize) -> Result<pb::Schedule, ApiError> {
         if creation.validate_only {
             return Box::pin(self.validated_creation(creation)).await;
         }

@@ -29,6 +29,9 @@ const NOTES_MAX: usize = 20;
 /// Time for comparing fires. The write comes afterwards, and must still fit into the 10 seconds that a client waits.
 const COMPARING_FOR: Duration = Duration::from_secs(2);
 
+/// Number of instants from which the interval of a timing is estimated.
+const SAMPLED_MAX: u32 = 256;
+
 impl Api {
     /// The notes on a new definition of a name.
     pub(super) fn edit_notes(
@@ -59,6 +62,24 @@ impl Api {
             notes.extend(before.notes(former.as_ref(), after, now, &mut Budget::new(freeze::QUESTIONS_MAX)));
         }
         notes
+    }
+
+    /// The warning for a history that another limit overrules.
+    pub(super) fn overruled_history(&self, key: &ScheduleKey, definition: &Definition) -> Option<String> {
+        if definition.history == Default::default() {
+            return None;
+        }
+        let interval = self.timing_assuming(key, definition, &Assumed::new()).and_then(|timing| {
+            let mut budget = Budget::new(freeze::QUESTIONS_MAX);
+            let mut next =
+                |at: i64| belfry_timing::Occurrences::default().next(&timing, at, &mut budget).ok()?;
+            let first = next(self.0.clock.now().0)?;
+            let (count, last) =
+                (1..=SAMPLED_MAX).zip(std::iter::successors(next(first), |at| next(*at))).last()?;
+            Some(Duration::from_millis((last - first).unsigned_abs()) / count)
+        });
+        let interval = interval.or(definition.timing.fixed_delay);
+        belfry_diagnosis::history::overruled(definition.history, &self.0.inquiry.retention, interval)
     }
 
     /// The consequences of a new version of a calendar for its coming days and for its schedules.

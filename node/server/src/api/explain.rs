@@ -4,6 +4,7 @@ use belfry_core::account::Right;
 use belfry_core::run::{Reason, RunState, Series};
 use belfry_core::state::{Merges, Standing};
 use belfry_core::{Run, RunId, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness};
+use belfry_diagnosis::audit::Search;
 use belfry_diagnosis::items as items_of;
 use belfry_diagnosis::run::facts::{self, at, fact};
 use belfry_diagnosis::run::{self as story, holders};
@@ -256,6 +257,7 @@ impl Api {
             explanation.facts.extend(next.map(|next| at(Kind::NextInstant, next)));
             explanation.facts.extend(pause);
         }
+        self.add_audited(&mut explanation, reading.id, time).await;
         self.add_deadlines(&mut explanation.facts, reading.id, time, standing, now);
         explanation.facts = facts::in_order(explanation.facts);
         let before = match next_fire_at {
@@ -276,6 +278,18 @@ impl Api {
             explanation.next_time = after.map(encode::timestamp);
         }
         explanation
+    }
+
+    /// Adds the things that people did to an instant, as far as its rows do not tell them.
+    async fn add_audited(&self, explanation: &mut pb::RunExplanation, id: ScheduleId, time: UnixMillis) {
+        let (replica, period) = (&self.0.replica, explanation.period.as_ref());
+        let search = replica.read(|state| Some(Search::new(state, state.schedule(id)?, time, period)));
+        let Some(mut search) = search else { return };
+        while replica.read(|state| search.step(state)) {
+            crate::shares::pace::breathe().await;
+        }
+        let facts = search.facts(&explanation.facts);
+        explanation.facts.extend(facts);
     }
 
     /// Adds the facts about `done_within` to those of an instant.

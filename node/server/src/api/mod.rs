@@ -14,6 +14,7 @@
 
 mod admission;
 mod allowance;
+mod archives;
 mod attention;
 mod audit;
 mod batch;
@@ -71,6 +72,7 @@ use std::sync::{Arc, Mutex};
 use belfry_core::ScheduleKey;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::account_service_server::AccountServiceServer;
+use belfry_proto::v1::archive_service_server::ArchiveServiceServer;
 use belfry_proto::v1::audit_service_server::AuditServiceServer;
 use belfry_proto::v1::backfill_service_server::BackfillServiceServer;
 use belfry_proto::v1::calendar_service_server::CalendarServiceServer;
@@ -120,6 +122,7 @@ const PROPOSALS_MAX: usize = 1024;
 const QUESTIONS_MAX: u32 = 3_000_000;
 
 pub(crate) use self::allowance::Allowance;
+pub use self::archives::Reader as ArchiveReader;
 pub(crate) use self::edge::EdgeService;
 pub(crate) use self::propose::ANY_ETAG;
 pub(crate) use self::serve::{Runtimes, Server};
@@ -230,6 +233,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Rou
     let overviews = OverviewServiceServer::new(api.clone());
     let owners = OwnerServiceServer::new(api.clone());
     let accounts = AccountServiceServer::new(api.clone());
+    let archives = ArchiveServiceServer::new(api.clone());
     let changes = AuditServiceServer::new(api.clone());
     let cluster = ClusterServiceServer::new(api);
     let executors = ExecutorServiceServer::new(executors);
@@ -244,6 +248,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Rou
         .add_service(overviews.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(owners.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(accounts.max_decoding_message_size(max).max_encoding_message_size(max))
+        .add_service(archives.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(changes.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(cluster.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(executors.max_decoding_message_size(max).max_encoding_message_size(max))

@@ -77,7 +77,7 @@ pub(super) fn size(asked: i32, max: usize, found: &mut Violations) -> usize {
 /// Creates the token of a position in a list.
 pub(super) fn token(list: &str, place: &Place) -> String {
     let text = match place {
-        Place::Schedule(key) | Place::Object(ObjectName::Owner(key)) => {
+        Place::Schedule(key) | Place::Object(ObjectName::Owner(key) | ObjectName::Archive(key)) => {
             format!("s/{}/{}", key.namespace, key.name)
         }
         Place::Row(schedule, at, series) => format!("r/{schedule}/{}/{}", at.0, series_text(*series)),

@@ -86,6 +86,8 @@ impl Update {
             | Rejection::AlreadyFired { .. }
             | Rejection::ScheduleDeleted { .. }
             | Rejection::DefinitionForgotten { .. }
+            | Rejection::TooManyArchives { .. }
+            | Rejection::WrongFolder { .. }
             | Rejection::TooManyChannels { .. }
             | Rejection::TooManyTokens { .. }
             | Rejection::Items { .. }
@@ -137,6 +139,9 @@ impl Single for Update {
             return None;
         }
         if self.explain && !api.edit_notes(&self.key, &definition, retime, &self.assumed, now).is_empty() {
+            return None;
+        }
+        if api.overruled_history(&self.key, &definition).is_some() {
             return None;
         }
         let action = self.action(&current, definition, retime, calendars);
@@ -289,6 +294,7 @@ impl Api {
         let action = update.action(&current.schedule, definition.clone(), retime, calendars);
         let notes =
             if update.explain { self.edit_notes(key, &definition, retime, assumed, now) } else { Vec::new() };
+        let overruled = self.overruled_history(key, &definition);
         if *validate_only {
             check_revision(&current.schedule, *etag)?;
             self.0.replica.read(|state| state.check_links(key, &definition, &update.assumed_schedules))?;
@@ -302,7 +308,8 @@ impl Api {
             // Compile the new timing, so that all next times come from it.
             let changed =
                 |state: &belfry_core::State| ScheduleView::assuming(state, &self.0.timings, changed, assumed);
-            let changed = encode::schedule(&self.0.replica.read(changed), now, NEXT_TIMES);
+            let mut changed = encode::schedule(&self.0.replica.read(changed), now, NEXT_TIMES);
+            changed.status.get_or_insert_default().warnings.extend(overruled);
             return Ok(with_notes(warned(changed, &dropped, now), consequences, notes));
         }
         if let Retime::From(next) = retime {
@@ -310,6 +317,7 @@ impl Api {
         }
         let outcome = self.propose(&self.dropping(permit, &dropped), now, request.clone(), action).await?;
         let mut changed = warned(self.encode_outcome(outcome, *next_times)?, &dropped, now);
+        changed.status.get_or_insert_default().warnings.extend(overruled);
         if current.schedule.is_retired() {
             changed.status.get_or_insert_default().warnings.push(format!("{RUNS_NOTHING}{STAYS_RETIRED}"));
         }

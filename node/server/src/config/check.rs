@@ -192,6 +192,7 @@ fn check_limits(config: &Config, check: &mut Check<'_>) {
 fn check_retention_and_dispatch(config: &Config, check: &mut Check<'_>) {
     let retention = &config.retention;
     check.period("retention.rows_for", retention.rows_for, 60, 3660 * DAY);
+    check.within("retention.rows_per_schedule_min", retention.rows_per_schedule_min, 0..=1000);
     check.within("retention.rows_per_schedule_max", retention.rows_per_schedule_max, 1..=10_000_000);
     check.within("retention.rows_max", retention.rows_max, 1000..=100_000_000);
     check.within("retention.reports_bytes_max", retention.reports_bytes_max, 0..=1 << 40);

@@ -17,10 +17,12 @@
 mod check;
 mod load;
 mod otel;
+mod shared;
 mod text;
 
 pub use load::{ConfigError, LoadOptions, Problem, Provenance};
 pub use otel::Collector;
+pub use shared::{Settings, kept_by_all};
 pub use text::Period;
 
 use belfry_core::quota::Quota;
@@ -304,6 +306,8 @@ section! {
     Retain {
         /// Age of ended rows.
         rows_for: Period = Period::from_secs(30 * 24 * 3600),
+        /// Newest ended rows that each schedule keeps at any age, unless it has its own `--keep-for`.
+        rows_per_schedule_min: u64 = 50,
         /// Ended rows per schedule.
         rows_per_schedule_max: u64 = 1000,
         /// Total rows.
@@ -315,8 +319,8 @@ section! {
         answers_for: Period = Period::from_secs(3600),
         /// Age of changes in `belfry audit` and `belfry schedule history`.
         changes_for: Period = Period::from_secs(400 * 24 * 3600),
-        /// Total size of those changes and the definitions they replaced. Account, pool and cluster changes
-        /// get the same amount again.
+        /// Total size of those changes and the definitions they replaced. Triggers, changes of one-offs,
+        /// and account, pool and cluster changes each get the same amount again.
         changes_bytes_max: u64 = 32 * 1024 * 1024,
     }
 }
@@ -547,6 +551,7 @@ impl Config {
         let keep = &self.retention;
         Retention {
             rows_for: keep.rows_for.0,
+            rows_per_schedule_min: keep.rows_per_schedule_min,
             rows_per_schedule_max: keep.rows_per_schedule_max,
             rows_max: keep.rows_max,
             reports_bytes_max: keep.reports_bytes_max,

@@ -529,6 +529,12 @@ fn rejection_row(rejection: &Rejection) -> Row {
         Rejection::TooManyChannels { namespace } => {
             Row::new(Code::FailedPrecondition, "TOO_MANY_CHANNELS").with("namespace", namespace)
         }
+        Rejection::TooManyArchives { namespace } => {
+            Row::new(Code::FailedPrecondition, "TOO_MANY_ARCHIVES").with("namespace", namespace)
+        }
+        Rejection::WrongFolder { key, .. } => {
+            Row::new(Code::FailedPrecondition, "WRONG_FOLDER").with("name", names::archive_name(key))
+        }
         Rejection::Items { .. } => Row::new(Code::FailedPrecondition, "ITEMS"),
         Rejection::TokenTaken => Row::new(Code::AlreadyExists, "TOKEN_TAKEN"),
         Rejection::Malformed { .. } => Row::new(Code::Internal, "MALFORMED_COMMAND"),
@@ -549,6 +555,7 @@ fn object_row(code: Code, name: &ObjectName, what: &'static str) -> Row {
         (ObjectName::Token(..), _) => "TOKEN_NOT_FOUND",
         (ObjectName::Calendar(_), _) => "CALENDAR_NOT_FOUND",
         (ObjectName::Channel(_), _) => "CHANNEL_NOT_FOUND",
+        (ObjectName::Archive(_), _) => "ARCHIVE_NOT_FOUND",
         (ObjectName::Owner(_), _) => "OWNER_NOT_FOUND",
         (ObjectName::Pool(_), _) => "POOL_NOT_FOUND",
         (ObjectName::Namespace(_), _) => "NAMESPACE_NOT_FOUND",

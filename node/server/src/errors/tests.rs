@@ -41,6 +41,8 @@ fn rejections() -> Vec<Rejection> {
             current: belfry_core::Generation(2),
         },
         Rejection::TooManyChannels { namespace: "a".into() },
+        Rejection::TooManyArchives { namespace: "a".into() },
+        Rejection::WrongFolder { key: belfry_core::ScheduleKey::new("a", "b"), why: "is odd" },
         Rejection::TooManyTokens { account: "a".into() },
         Rejection::Items { key: belfry_core::ScheduleKey::new("a", "b"), why: "has items" },
         Rejection::TokenTaken,

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use belfry_core::State;
 use belfry_core::command::{Action, Command};
-use belfry_core::{State, retention};
+use belfry_core::retention::{self, Retention};
 use tokio::time::Instant;
 
 use super::Shared;
+use crate::config::kept_by_all;
 
 /// Pause after a look that found nothing to prune.
 const PERIOD: Duration = Duration::from_secs(10);
@@ -29,13 +31,15 @@ pub(super) async fn run(shared: Arc<Shared>) {
         match more {
             // Fires may come without a pause, so prunes must be able to keep up.
             true if has_dropped_rows && has_too_many_rows(&shared) => tokio::task::yield_now().await,
-            true if have_outgrown(&shared) => tokio::time::sleep(URGENT_PERIOD).await,
+            // Old rows that stay may lie before those that can go.
+            true if have_outgrown(&shared) || has_too_many_rows(&shared) => {
+                tokio::time::sleep(URGENT_PERIOD).await
+            }
             true => tokio::time::sleep(BUSY_PERIOD).await,
             false => rest(&shared).await,
         }
-        let now = shared.clock.now();
-        let (prune, next) =
-            shared.replica.read(|state| retention::select(state, &shared.limits.retention, now, cursor));
+        let (now, keep) = (shared.clock.now(), in_force(&shared));
+        let (prune, next) = shared.replica.read(|state| retention::select(state, &keep, now, cursor));
         more = !next.is_at_start() || !prune.is_empty();
         has_dropped_rows = !prune.runs.is_empty();
         cursor = next;
@@ -44,6 +48,12 @@ pub(super) async fn run(shared: Arc<Shared>) {
             has_dropped_rows &= shared.propose("prune", &command).await.is_some();
         }
     }
+}
+
+/// The limits by which this leader prunes (SHARED-1).
+fn in_force(shared: &Shared) -> Retention {
+    let others = shared.replica.other_settings();
+    kept_by_all(&shared.limits.retention, others.iter().map(|settings| &**settings))
 }
 
 /// Waits for [`PERIOD`], or until rows, reports or changes have outgrown their limit.
@@ -60,15 +70,15 @@ pub(super) async fn rest(shared: &Shared) {
 /// True if the reports or the changes of callers exceed their limit by an eighth. Without this margin, each change would bring a prune
 /// once the limit is reached.
 fn have_outgrown(shared: &Shared) -> bool {
-    let max = shared.limits.retention.changes_bytes_max;
-    let reports_max = shared.limits.retention.reports_bytes_max;
+    let keep = in_force(shared);
     shared.replica.read(|state| {
+        let (max, reports_max) = (keep.changes_bytes_limit(state), keep.reports_bytes_max);
         state.changes_bytes() > max + max / 8 || state.reports_bytes() > reports_max + reports_max / 8
     })
 }
 
 /// True if the rows exceed their limit by an eighth.
 fn has_too_many_rows(shared: &Shared) -> bool {
-    let max = shared.limits.retention.rows_max;
+    let max = in_force(shared).rows_max;
     shared.replica.read(State::run_count) > max.saturating_add(max / 8)
 }

@@ -68,11 +68,13 @@ impl Notifier {
         facts.selector.clone_from(&shown.selector);
         if channels::covers_cluster(shown) {
             facts.channels = inquiry.failing_channels(None, |_| true);
+            facts.archives = inquiry.late_archives(facts.now, |_| true);
             facts.tokens = inquiry.last_tokens();
         } else {
             facts.nodes.clear();
             if selector.is_empty() {
                 facts.channels = inquiry.failing_channels(namespace, |_| true);
+                facts.archives = inquiry.late_archives(facts.now, |it| namespace.is_none_or(|own| own == it));
             }
         }
         facts.channels.retain(|other| other.name != shown.name);

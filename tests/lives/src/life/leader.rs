@@ -81,6 +81,7 @@ impl Life {
         let day = Duration::from_secs(86_400);
         let keep = Retention {
             rows_for: day,
+            rows_per_schedule_min: 0,
             rows_per_schedule_max: 1000,
             rows_max: usize::MAX,
             reports_bytes_max: u64::MAX,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 
 use super::{BeginGroup, Completion, FireGroup, LeaseLoss, Prune, Retimed, Rezoned};
+use crate::data::archive::Position;
 use crate::data::backfill::{BackfillRequest, BackfillVerb, LastInstants};
 use crate::data::channel::Amendment;
 use crate::data::coverage::Window;
@@ -229,6 +230,22 @@ pub enum Action {
     },
     /// Puts the set of an owner in force. Feature level 8.
     Declare(Box<Declare>),
+    /// Registers an archive. Feature level 9.
+    RegisterArchive {
+        /// Its name.
+        key: ScheduleKey,
+        /// The id of its folder.
+        folder: ArcStr,
+    },
+    /// Lets retention drop the records that an archive has written. Feature level 9.
+    ConfirmArchive {
+        /// Its name.
+        key: ScheduleKey,
+        /// The id of its folder.
+        folder: ArcStr,
+        /// The first records that the folder lacks.
+        position: Position,
+    },
     /// Makes the rows of instants that have come.
     Fire(Vec<FireGroup>),
     /// Gives leases.
@@ -265,6 +282,8 @@ impl Action {
             | Action::DismissDebt { .. }
             | Action::Repair { .. }
             | Action::Declare(_)
+            | Action::RegisterArchive { .. }
+            | Action::ConfirmArchive { .. }
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }
             | Action::AmendChannels(_)

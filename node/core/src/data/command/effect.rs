@@ -27,6 +27,7 @@ impl Effect {
             ObjectName::Calendar(_)
             | ObjectName::Channel(_)
             | ObjectName::Owner(_)
+            | ObjectName::Archive(_)
             | ObjectName::Account(_)
             | ObjectName::Token(..) => None,
         }

@@ -4,6 +4,7 @@ use arcstr::ArcStr;
 use thiserror::Error;
 
 use crate::data::account::TOKENS_MAX;
+use crate::data::archive::{ARCHIVED_NAMESPACES_MAX, ARCHIVES_MAX};
 use crate::data::chain::ChainProblem;
 use crate::data::channel::CHANNELS_MAX;
 use crate::data::coverage::Kind;
@@ -198,6 +199,24 @@ pub enum Rejection {
     TooManyChannels {
         /// The namespace.
         namespace: ArcStr,
+    },
+    /// The namespace has as many archives as it may.
+    #[error(
+        "there is no room for an archive of namespace {namespace}: delete one; {ARCHIVED_NAMESPACES_MAX} namespaces can have {ARCHIVES_MAX} each"
+    )]
+    TooManyArchives {
+        /// The namespace.
+        namespace: ArcStr,
+    },
+    /// The folder of an export does not continue the archive.
+    #[error(
+        "archive {key} {why}: export into the folder that has its newest files, or begin another archive with a new name and folder"
+    )]
+    WrongFolder {
+        /// The archive.
+        key: ScheduleKey,
+        /// The mismatch.
+        why: &'static str,
     },
     /// The request does not fit a schedule with items, or one of its items.
     #[error("{key} {why}")]

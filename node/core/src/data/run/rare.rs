@@ -25,6 +25,8 @@ pub struct Rare {
     pub repeats: Option<Box<Repeated>>,
     /// The keys of a remedy. Without them, both name the run itself. Feature level 9.
     pub keys: Option<Box<Keys>>,
+    /// Its place in the order in which [archives](crate::archive) read ended rows. 0 unless one has its namespace. Feature level 9.
+    pub entry: u64,
 }
 
 /// The series that the keys of a run have behind the uid of its schedule and its nominal time.
@@ -48,6 +50,7 @@ static NOTHING: Rare = Rare {
     resolution: None,
     repeats: None,
     keys: None,
+    entry: 0,
 };
 
 impl RareBox {

@@ -8,9 +8,10 @@ use std::net::IpAddr;
 use super::records::Record;
 use crate::data::account::Session;
 use crate::data::answer::Subject;
+use crate::data::archive::Archive;
 use crate::data::backfill::{Backfill, BackfillScope, BackfillState};
 use crate::data::chain::Judgement;
-use crate::data::change::{Change, Note};
+use crate::data::change::{Change, Details, Note};
 use crate::data::chores::{Chore, Duty, LateWork};
 use crate::data::coverage::{Coverage, Stretch, Window};
 use crate::data::digest::{Canonical, Digest};
@@ -115,11 +116,12 @@ impl Record {
 fn write_level_7(out: Canonical, record: &Record) -> Canonical {
     let instant = |out: Canonical, at: Option<UnixMillis>| out.option(at, |out, at| out.signed(at.0));
     match record {
-        Record::Totals(totals) => out.unless_default(70, totals.dated_at, instant).unless_default(
-            71,
-            totals.restore.as_ref(),
-            |out, restore| out.option(restore, |out, restore| out.text(&restore.origin).signed(restore.at.0)),
-        ),
+        Record::Totals(totals) => out
+            .unless_default(90, totals.next_entry, Canonical::number)
+            .unless_default(70, totals.dated_at, instant)
+            .unless_default(71, totals.restore.as_ref(), |out, restore| {
+                out.option(restore, |out, restore| out.text(&restore.origin).signed(restore.at.0))
+            }),
         Record::Schedule(schedule) => {
             let holds = schedule.pause.as_ref().map_or(&[][..], |pause| &pause.several);
             out.unless_default(
@@ -180,6 +182,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 out.option(session, write_session)
             }),
             ObjectKind::Owner(owner) => write_owner(out.number(130), owner),
+            ObjectKind::Archive(archive) => write_archive(out.number(90), archive),
             ObjectKind::Channel(channel) => {
                 let out = out.number(72).bytes(&channel.declared).bytes(&channel.memory);
                 out.number(channel.secrets.version).bytes(&channel.secrets.sealed)
@@ -199,6 +202,8 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 .unless_default(80, change.note.dropped.as_str(), Canonical::text)
                 .unless_default(140, change.before.as_deref(), object)
                 .unless_default(141, change.after.as_deref(), object)
+                .unless_default(90, change.is_of_one_off.into(), Canonical::number)
+                .unless_default(91, change.details.as_deref(), |out, it| out.option(it, write_details))
         }
         Record::Report(_, report) => out
             .unless_default(100, report.is_unknown, |out, is_unknown| out.number(is_unknown.into()))
@@ -218,6 +223,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 .unless_default(60, run.rare.params.0.as_str(), Canonical::text)
                 .unless_default(85, run.queued_at, instant)
                 .unless_default(86, is_guarded.into(), Canonical::number)
+                .unless_default(91, run.rare.entry, Canonical::number)
                 .unless_default(90, run.rare.keys.as_deref(), |out, keys| {
                     out.option(keys, |out, keys| {
                         write_series(write_series(out, keys.period), keys.idempotency)
@@ -264,6 +270,34 @@ fn write_chore(out: Canonical, chore: &Chore) -> Canonical {
 fn write_late_work(out: Canonical, work: LateWork) -> Canonical {
     let out = out.signed(work.start_at.0);
     out.signed(work.first_at.0).signed(work.last_at.0).signed(work.next_at.0).number(work.token.0)
+}
+
+fn write_archive(out: Canonical, archive: &Archive) -> Canonical {
+    let out = out.text(&archive.folder).number(archive.first_entry);
+    let out = out.option(archive.lost_at, |out, at| out.signed(at.0));
+    [archive.runs, archive.changes].into_iter().fold(out, |out, track| {
+        out.number(track.next).option(track.gap, |out, gap| {
+            out.number(gap.sequence)
+                .option(gap.count, Canonical::number)
+                .signed(gap.from.0)
+                .signed(gap.until.0)
+        })
+    })
+}
+
+fn write_details(out: Canonical, Details { mode, work, release }: &Details) -> Canonical {
+    let with = |out: Canonical, window: &Window| out.signed(window.start.0).signed(window.end.0);
+    let out = out.number(mode.map_or(0, |mode| mode as u64)).each(work.iter(), |out, work| {
+        let out = out.number(work.schedule.0).text(&work.name).each(work.periods.iter(), with);
+        out.each(work.runs.iter(), |out, run| {
+            write_series(with(out, &run.window), run.series).number(run.verdict.map_or(0, |it| it as u64))
+        })
+    });
+    out.option(release.as_ref(), |out, release| {
+        let out = out.text(&release.owner).number(release.version);
+        let out = out.each(release.renamed.iter(), |out, (former, new)| out.text(former).text(new));
+        out.each(release.retired.iter(), |out, name| out.text(name))
+    })
 }
 
 fn write_owner(out: Canonical, owner: &Owner) -> Canonical {
@@ -396,6 +430,7 @@ fn write_object(out: Canonical, object: &Object) -> Canonical {
         ObjectKind::Calendar(calendar) => write_calendar(out, calendar),
         ObjectKind::Channel(channel) => write_calendar(out, &channel.disguise()),
         ObjectKind::Owner(owner) => write_calendar(out, &owner.disguise()),
+        ObjectKind::Archive(archive) => write_calendar(out, &archive.disguise()),
         ObjectKind::Pool(pool) => out
             .number(2)
             .text(&pool.name)

@@ -160,6 +160,8 @@ pub struct Totals {
     pub next_object: u64,
     /// Sequence of the next change of a caller.
     pub next_change: u64,
+    /// The next [entry](crate::run::Rare::entry) of an ended row. 0 until an archive is registered.
+    pub next_entry: u64,
     /// Time-zone data.
     pub zones: ZoneData,
     /// The last instant that may have run in the cluster which this state was restored from. Instants up to
@@ -193,6 +195,7 @@ impl Default for Totals {
             next_answer: 1,
             next_object: 0,
             next_change: 0,
+            next_entry: 0,
             zones: ZoneData::default(),
             restored_until: None,
             restore: None,

@@ -2,6 +2,8 @@
 //!
 //! - NOTED-1: changes of the cluster itself have a budget of their own, which callers share. So no editor of a
 //!   namespace pushes them out.
+//! - NOTED-2: triggers have a budget of their own, and so do the changes of one-offs. Programs make those by the
+//!   thousand, and push out no change of a standing schedule.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +17,8 @@ use crate::data::change::Change;
 pub(crate) struct Noted {
     by_sequence: Table<u64, Change>,
     of_namespaces: Budget,
+    of_triggers: Budget,
+    of_one_offs: Budget,
     of_cluster: Budget,
     /// The changes that dropped settings, by resource.
     dropping: BTreeSet<(ArcStr, u64)>,
@@ -44,8 +48,27 @@ impl Noted {
         &self.by_sequence
     }
 
-    pub(crate) fn budgets(&self) -> [&Budget; 2] {
-        [&self.of_namespaces, &self.of_cluster]
+    pub(crate) fn budgets(&self) -> [&Budget; 4] {
+        [&self.of_namespaces, &self.of_triggers, &self.of_one_offs, &self.of_cluster]
+    }
+
+    /// The sequences of a namespace's changes before a sequence, the newest first. Those of one-offs are included on request.
+    pub(crate) fn sequences_in(
+        &self,
+        namespace: &str,
+        with_one_offs: bool,
+        before: u64,
+    ) -> impl Iterator<Item = u64> + use<'_> {
+        let budgets =
+            [Some(&self.of_namespaces), Some(&self.of_triggers), with_one_offs.then_some(&self.of_one_offs)];
+        let mut lists = budgets.map(|budget| {
+            let part = budget.and_then(|budget| budget.parts.get(namespace));
+            part.into_iter().flat_map(move |part| part.sequences.range(..before).rev().copied()).peekable()
+        });
+        std::iter::from_fn(move || {
+            let heads = lists.iter_mut().filter_map(|list| Some((*list.peek()?, list)));
+            heads.max_by_key(|(sequence, _)| *sequence)?.1.next()
+        })
     }
 
     /// The changes that dropped settings, in order of their resources from `first` on, and then oldest first.
@@ -91,9 +114,11 @@ impl Noted {
         Some(change)
     }
 
-    /// The budget of a change, and the name of its part (NOTED-1).
+    /// The budget of a change, and the name of its part (NOTED-1, NOTED-2).
     fn budget_of<'c>(&mut self, change: &'c Change) -> (&mut Budget, &'c str) {
         match change.namespace() {
+            Some(namespace) if change.is_of_one_off => (&mut self.of_one_offs, namespace),
+            Some(namespace) if change.note.method == "TriggerSchedule" => (&mut self.of_triggers, namespace),
             Some(namespace) => (&mut self.of_namespaces, namespace),
             None => (&mut self.of_cluster, &change.note.caller),
         }

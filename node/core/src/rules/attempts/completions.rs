@@ -1,6 +1,7 @@
 //! Completions: an executor reports the end of an attempt. The run ends, is tried again, or waits again.
 
 use crate::data::command::{Completion, CompletionResult, Outcome, Retryable};
+use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{AttemptResult, Ending, Reason, Run, RunEvent, RunState, Series};
 use crate::rules::Step;
@@ -77,6 +78,9 @@ impl Step<'_> {
             // The row stays UNKNOWN, and gets the words of its executor.
             if run.state.lease().is_none_or(|lease| lease.token != completion.token) {
                 return Err(CompletionResult::Refused);
+            }
+            if self.state.has(Feature::Archives) && self.state.report(id) != Some(&completion.report) {
+                self.touch_run(id);
             }
             self.state.drop_report(id);
             self.state.keep_report(id, std::mem::take(&mut completion.report).detached());

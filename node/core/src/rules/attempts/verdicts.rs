@@ -53,6 +53,7 @@ impl Step<'_> {
             return Err(Rejection::NotUnknown { state: run.state.name() });
         };
         self.state.annotate(id, |run| run.rare.change(|rare| rare.resolution = Some(Box::new(verdict))));
+        self.take_up_run(id, Some(resolution));
         // The run ended when its lease was lost, not when the operator decided.
 
         self.transition_at(id, &RunEvent::Resolve(resolution), since).expect("the row is UNKNOWN");

@@ -16,12 +16,13 @@ impl Step<'_> {
         let windows: Vec<_> = debts.iter().map(|debt| debt.window()).collect();
         self.rebook(id, &windows, Kind::dismissed);
         self.state.end_doubts(id, &windows);
+        self.take_up_periods(id, windows);
         // A failed trigger has no period. The dismissal answers it, too.
         let counters = &self.state.slots[&id].schedule.counters;
         let last = counters.last_failure.get().and_then(|(run, _)| self.state.run(run));
-        let has_failed =
-            counters.consecutive_failures > 0 && last.is_some_and(|run| within.has(run.nominal_at));
-        if has_failed {
+        let failed = last.filter(|run| counters.consecutive_failures > 0 && within.has(run.nominal_at));
+        if let Some(failed) = failed.map(|run| run.id) {
+            self.take_up_run(failed, None);
             self.schedule_mut(id);
             self.state.clear_failures(id);
         }

@@ -89,7 +89,9 @@ impl Step<'_> {
         let schedule = &self.state.slots[&id].schedule;
         let doubled: Vec<_> = schedule.doubled().filter(|at| within.has(*at)).collect();
         let is_dismissed = |stale: &Window| within.has(stale.end) && !doubled.contains(&stale.end);
-        let count = doubled.len() + schedule.stale_windows().iter().filter(|it| is_dismissed(it)).count();
+        let stale: Vec<_> = schedule.stale_windows().iter().copied().filter(is_dismissed).collect();
+        let count = doubled.len() + stale.len();
+        self.take_up_periods(id, stale);
         if count > 0 {
             self.state.change_coverage(id, |coverage| {
                 coverage.stale.retain(|window| !is_dismissed(window));

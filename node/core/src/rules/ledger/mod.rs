@@ -13,7 +13,7 @@ use arcstr::ArcStr;
 
 use crate::data::ids::{RunId, ScheduleId};
 use crate::data::run::{Census, Report};
-use crate::data::tables::{Counts, Reports, RowIndex, RunIdSet};
+use crate::data::tables::{Reports, RowCounts, RowIndex, RunIdSet};
 
 pub use rows::UNKNOWN_KEPT_MAX;
 pub use start::starts_at;
@@ -26,7 +26,7 @@ pub(crate) struct Ledger {
     unknown: RunIdSet,
     unknown_of: BTreeSet<(ScheduleId, RunId)>,
     census: Census,
-    rows_by_namespace: Counts,
+    rows_by_namespace: RowCounts,
     reports: BTreeMap<RunId, Report>,
     reports_weight_bytes: u64,
     /// No entry is empty.

@@ -61,7 +61,9 @@ impl State {
         }
         let oldest = self.noted().all().range(..prune.changes_before).map(|(sequence, _)| sequence);
         for sequence in oldest.chain(prune.changes).collect::<Vec<_>>() {
-            pruned += u32::from(self.take_change(sequence).is_some());
+            let Some(change) = self.take_change(sequence) else { continue };
+            self.lose_change(sequence, &change);
+            pruned += 1;
         }
         Outcome::Pruned(pruned)
     }
@@ -96,8 +98,10 @@ impl State {
         if self.ledger.by_identity.get(run.schedule, identity_of(&run)) == Some(id) {
             self.ledger.by_identity.remove(run.schedule, identity_of(&run));
         }
-        self.ledger.rows_by_namespace.take_away(&self.slots[&run.schedule].schedule.key.namespace, 1);
         self.slot_mut(run.schedule).rows -= 1;
+        let slot = &self.slots[&run.schedule];
+        self.ledger.rows_by_namespace.take_away(&slot.schedule.key.namespace, slot.rows);
+        self.lose_row(&run);
         Some(run)
     }
 }

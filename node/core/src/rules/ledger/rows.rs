@@ -8,7 +8,7 @@ use std::ops::Range;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Census, IllegalTransition, Run, RunEvent, RunState, Series, StateSet};
 use crate::data::stored::BlockId;
-use crate::data::tables::{ALL_RUNS, Counts, RowIndex, RunIdSet, identity_of};
+use crate::data::tables::{ALL_RUNS, RowCounts, RowIndex, RunIdSet, identity_of};
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
@@ -70,8 +70,8 @@ impl State {
         let is_new = self.ledger.by_identity.insert(run.schedule, identity_of(&run), run.id);
         assert!(is_new, "RUN-1: schedule {} has two rows at {:?}", run.schedule, run.nominal_at);
         let slot = self.slots.get_mut(&run.schedule).expect("every row has its schedule");
+        self.ledger.rows_by_namespace.add(&slot.schedule.key.namespace, slot.rows);
         slot.rows += 1;
-        self.ledger.rows_by_namespace.add(&slot.schedule.key.namespace, 1);
         self.usage.row(Sign::Plus, &run, &self.slots);
         self.ledger.census.add(&run.state);
         if run.state.is_unknown() {
@@ -189,7 +189,7 @@ impl State {
     }
 
     /// Number of rows of each namespace.
-    pub(crate) fn rows_by_namespace(&self) -> &Counts {
+    pub(crate) fn rows_by_namespace(&self) -> &RowCounts {
         &self.ledger.rows_by_namespace
     }
 

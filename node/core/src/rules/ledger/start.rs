@@ -32,6 +32,10 @@ pub fn starts_at(state: &State, id: ScheduleId) -> Option<UnixMillis> {
             && !last.iter().flatten().any(|(id, _)| *id == run.id)
             && !state.is_answer(Subject::Run(run.id))
     };
-    let oldest = state.rows(id).take(LOOKED_AT_MAX).find(is_ordinary).map(|run| run.nominal_at);
+    let ordinary = || state.rows(id).take(LOOKED_AT_MAX).filter(is_ordinary);
+    // A late verdict makes an archive wait for an old row again, while newer ones go.
+    let oldest = ordinary().find(|run| !state.is_row_awaited(run));
+    let oldest =
+        oldest.or_else(|| ordinary().find(|run| run.rare.resolution.is_none())).map(|run| run.nominal_at);
     Some(oldest.unwrap_or(UnixMillis(schedule.watermark.0.saturating_add(1))))
 }

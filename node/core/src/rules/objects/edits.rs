@@ -112,6 +112,9 @@ impl Step<'_> {
         if let ObjectName::Token(_, hash) = name {
             self.state.catalog.tokens.remove(hash);
         }
+        if let ObjectName::Archive(key) = name {
+            self.state.unindex_archive(key, id);
+        }
         self.effects.extend(Effect::limit(name));
         self.state.touch(BlockId::of_object(id));
     }
@@ -165,6 +168,9 @@ impl State {
         }
         if let ObjectKind::Token(token) = &object.kind {
             self.catalog.tokens.insert(token.hash, id);
+        }
+        if let Some(archive) = object.archive() {
+            self.index_archive(&archive.key, id);
         }
         if let Some(name) = object.kind.name()
             && self.catalog.object_ids.insert(name, id).is_some()

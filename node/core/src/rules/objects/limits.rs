@@ -69,6 +69,7 @@ impl State {
             | ObjectKind::Account(_)
             | ObjectKind::Token(_)
             | ObjectKind::Owner(_)
+            | ObjectKind::Archive(_)
             | ObjectKind::Channel(_) => None,
         }
     }

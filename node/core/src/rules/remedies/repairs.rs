@@ -106,6 +106,7 @@ impl Step<'_> {
         if !schedule.is_group() && !schedule.is_deleted() {
             let may_grow = target.resumes || !schedule.definition.repairs_each_period();
             let mut windows = self.state.still_needed(schedule, windows, may_grow.then_some(until));
+            self.take_up_periods(id, windows.all());
             windows.owed.extend(earlier.owed);
             windows.stale.extend(earlier.stale);
             self.queue_windows(id, windows, asked);
@@ -123,6 +124,7 @@ impl Step<'_> {
         if pause.is_automatic() && self.state.unknown_run_ids(id).next().is_none() {
             self.set_pause(id, pause.without_automatic_holds());
             self.schedule_mut(id);
+            self.taken_up_of(id);
             self.state.clear_failures(id);
         }
     }
@@ -156,6 +158,7 @@ impl Step<'_> {
         last.generation = schedule.generation;
         last.rare.change(|rare| rare.params = params);
         self.add_repeats(Repeats { last, earlier: Vec::new(), definition: schedule.definition.clone() });
+        self.take_up_run(id, None);
     }
 
     /// Marks the planned runs that the reruns upstream will make stale, so that each waits for all of those and runs once.
@@ -202,6 +205,8 @@ impl Step<'_> {
             let run = self.state.next_run_id();
             row.rare.change(|rare| rare.resolution = Some(Box::new(asked.clone())));
             self.add_row(Run { id: run, generation: target.generation, ..row });
+            self.take_up_periods(id, [self.state.runs[&run].window()]);
+            self.take_up_run(run, None);
             self.state.enter_lane(run);
             self.continue_chain(run);
             self.end_waiting(run, &RunEvent::Resolve(Resolution::Succeeded));

@@ -8,7 +8,6 @@ use crate::data::command::{Action, Outcome, Rejection, RequestKey};
 use crate::data::ids::DrawnId;
 use crate::data::stored::{BlockId, RestoreError};
 use crate::data::tables::{AnswerList, Answers};
-use crate::rules::requests::audit::words_of;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
@@ -31,18 +30,10 @@ impl Step<'_> {
             }
             return self.state.repeat(answer.subject, &action, &request.id);
         }
-        let former = match note {
-            Some(_) => (self.state.definition_before(&action), self.state.object_before(&action)),
-            None => (None, None),
-        };
-        let words = if note.is_some() { words_of(&action) } else { Default::default() };
-        let members = self.state.members_before(&action);
+        let noted = note.map(|note| (note, self.state.draft_of(&action)));
         let outcome = self.act(action)?;
-        if let Some(note) = note {
-            for (key, former) in members {
-                self.keep_note_of_member(&note, &key, former, request.as_ref());
-            }
-            self.keep_note(note, words, former, request.as_ref(), &outcome);
+        if let Some((note, draft)) = noted {
+            self.keep_notes(note, draft, request.as_ref(), &outcome);
         }
         if let Some(request) = request {
             self.remember(request, &outcome);

@@ -2,6 +2,7 @@
 
 use arcstr::ArcStr;
 
+use super::subjects::Subject;
 use crate::data::change::{Change, Former, Note};
 use crate::data::command::{Action, Outcome, RequestKey};
 use crate::data::feature::Feature;
@@ -12,32 +13,41 @@ use crate::data::stored::{BlockId, RestoreError};
 use crate::data::tables::Noted;
 use crate::rules::{State, Step};
 
-impl Step<'_> {
-    /// Keeps the change of one schedule by a declaration like a single edit, so that its history shows it.
-    pub(super) fn keep_note_of_member(
-        &mut self,
-        note: &Note,
-        key: &ScheduleKey,
-        former: Option<Former>,
-        request: Option<&RequestKey>,
-    ) {
-        let Some(id) = self.state.id_named(key) else { return };
-        let method = if former.is_some() { "UpdateSchedule" } else { "CreateSchedule" };
-        let resource = format!("namespaces/{}/schedules/{}", key.namespace, key.name);
-        let note = Note { method: method.into(), resource: resource.into(), ..note.clone() };
-        let outcome = self.state.schedule_outcome(id);
-        self.keep_note(note, Default::default(), (former, None), request, &outcome);
-    }
+/// The part of an entry that is read before its action is carried out.
+#[derive(Default)]
+pub(super) struct Draft {
+    /// The actor and the reason.
+    words: (ArcStr, ArcStr),
+    former: Option<Former>,
+    before: Option<Box<Object>>,
+    /// The schedules of a declaration, each with its former definition.
+    members: Vec<(ScheduleKey, Option<Former>)>,
+    subject: Subject,
+}
 
-    /// Keeps the change of a caller, unless it changed nothing.
-    pub(super) fn keep_note(
+impl Step<'_> {
+    /// Keeps the change of a caller. A declaration also has an entry for each schedule, so that its history shows it.
+    pub(super) fn keep_notes(
         &mut self,
         note: Note,
-        (actor, reason): (ArcStr, ArcStr),
-        (former, before): (Option<Former>, Option<Box<Object>>),
+        mut draft: Draft,
         request: Option<&RequestKey>,
         outcome: &Outcome,
     ) {
+        for (key, former) in std::mem::take(&mut draft.members) {
+            let Some(id) = self.state.id_named(&key) else { continue };
+            let method = if former.is_some() { "UpdateSchedule" } else { "CreateSchedule" };
+            let resource = format!("namespaces/{}/schedules/{}", key.namespace, key.name);
+            let note = Note { method: method.into(), resource: resource.into(), ..note.clone() };
+            let member = Draft { former, subject: draft.subject.of_member(&key.name), ..Draft::default() };
+            self.keep_note(note, member, request, &self.state.schedule_outcome(id));
+        }
+        self.keep_note(note, draft, request, outcome);
+    }
+
+    /// Keeps one entry, unless its call changed nothing.
+    fn keep_note(&mut self, note: Note, draft: Draft, request: Option<&RequestKey>, outcome: &Outcome) {
+        let Draft { words: (actor, reason), former, before, subject, .. } = draft;
         let revision = self.revision();
         let has_changed = match outcome {
             Outcome::Schedule(schedule) | Outcome::Dismissed { schedule, .. } => {
@@ -57,7 +67,10 @@ impl Step<'_> {
             Outcome::Object(object) => self.state.for_the_audit(self.state.objects.get(&object.id)),
             _other => None,
         };
+        let (is_of_one_off, details) = self.describe(subject, former.as_ref(), outcome);
         self.keep_change(Change {
+            is_of_one_off,
+            details,
             at: self.now,
             revision,
             request,
@@ -91,7 +104,7 @@ fn former_of(schedule: &Schedule) -> Former {
 }
 
 /// The actor and the reason of an action. Both are empty if it has none.
-pub(super) fn words_of(action: &Action) -> (ArcStr, ArcStr) {
+fn words_of(action: &Action) -> (ArcStr, ArcStr) {
     match action {
         Action::PauseSchedule { actor, reason, .. } => (actor.into(), reason.into()),
         Action::ResumeSchedule { actor, reason, .. } => {
@@ -111,8 +124,19 @@ pub(super) fn words_of(action: &Action) -> (ArcStr, ArcStr) {
 }
 
 impl State {
+    /// Reads the parts of an entry that its action replaces.
+    pub(super) fn draft_of(&self, action: &Action) -> Draft {
+        Draft {
+            words: words_of(action),
+            former: self.definition_before(action),
+            before: self.object_before(action),
+            members: self.members_before(action),
+            subject: self.subject_of(action),
+        }
+    }
+
     /// The definition that an action replaces or deletes.
-    pub(super) fn definition_before(&self, action: &Action) -> Option<Former> {
+    fn definition_before(&self, action: &Action) -> Option<Former> {
         let (Action::UpdateSchedule { key, .. } | Action::DeleteSchedule { key, .. }) = action else {
             return None;
         };
@@ -120,7 +144,7 @@ impl State {
     }
 
     /// The schedules of a declaration, each with the definition that it has now.
-    pub(super) fn members_before(&self, action: &Action) -> Vec<(ScheduleKey, Option<Former>)> {
+    fn members_before(&self, action: &Action) -> Vec<(ScheduleKey, Option<Former>)> {
         let Action::Declare(declare) = action else { return Vec::new() };
         let leaving = declare.leaving.iter().filter_map(|id| self.schedule(*id));
         let mut members: Vec<_> = leaving.map(|it| (it.key.clone(), Some(former_of(it)))).collect();
@@ -132,7 +156,7 @@ impl State {
     }
 
     /// The account, token or namespace that an action replaces or deletes.
-    pub(super) fn object_before(&self, action: &Action) -> Option<Box<Object>> {
+    fn object_before(&self, action: &Action) -> Option<Box<Object>> {
         self.for_the_audit(match action {
             Action::PutObject { declared, .. } => self.object(&declared.name()),
             Action::DeleteObject { name, .. } => self.object(name),
@@ -151,6 +175,7 @@ impl State {
             | ObjectKind::Pool(_)
             | ObjectKind::Backfill(_)
             | ObjectKind::Owner(_)
+            | ObjectKind::Archive(_)
             | ObjectKind::Channel(_) => None,
         }
     }
@@ -158,6 +183,19 @@ impl State {
     /// Changes of callers with their sequences, the newest first, from before a sequence on.
     pub fn changes_before(&self, sequence: u64) -> impl Iterator<Item = (u64, &Change)> {
         self.requests.noted.all().range(..sequence).rev()
+    }
+
+    /// The changes of a namespace, like [`State::changes_before`]. Those of one-offs are included on request.
+    pub fn changes_in<'a>(
+        &'a self,
+        namespace: &str,
+        with_one_offs: bool,
+        before: u64,
+    ) -> impl Iterator<Item = (u64, &'a Change)> + use<'a> {
+        let noted = &self.requests.noted;
+        noted
+            .sequences_in(namespace, with_one_offs, before)
+            .map(|sequence| (sequence, &noted.all()[&sequence]))
     }
 
     /// The changes that [dropped](crate::change::Note::dropped) settings, in order of their resource names from `first` on.
@@ -170,12 +208,11 @@ impl State {
         &self.requests.noted
     }
 
-    /// The size in memory of the changes that count against one limit. From feature level 7 on there are two such
-    /// budgets (NOTED-1), and this is the fuller one.
+    /// The size in memory of the changes that count against one limit. From feature level 7 on there are several such
+    /// budgets (NOTED-1, NOTED-2), and this is the fullest one.
     pub fn changes_bytes(&self) -> u64 {
         let combine = if self.has(Feature::AuditBudgets) { u64::max } else { u64::saturating_add };
-        let [one, other] = self.requests.noted.budgets().map(|budget| budget.bytes);
-        combine(one, other)
+        self.requests.noted.budgets().iter().map(|budget| budget.bytes).fold(0, combine)
     }
 
     pub(crate) fn take_change(&mut self, sequence: u64) -> Option<Change> {

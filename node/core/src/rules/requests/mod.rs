@@ -4,6 +4,7 @@
 
 mod answers;
 mod audit;
+mod subjects;
 
 use std::collections::BTreeMap;
 

@@ -22,6 +22,7 @@ use crate::data::ids::{FencingToken, LogPosition, ObjectId, ScheduleId, UnixMill
 use crate::data::object::Object;
 use crate::data::stored::{BlockId, DirtyBlocks, Totals};
 use crate::data::tables::{Runs, Slot, Table};
+use crate::rules::archives::Archives;
 use crate::rules::attempts::Attempts;
 use crate::rules::chains::Chains;
 use crate::rules::coverage::CoverageIndex;
@@ -69,6 +70,7 @@ pub struct State {
     pub(super) catalog: Catalog,
     pub(super) requests: Requests,
     pub(super) ledger: Ledger,
+    pub(super) archives: Archives,
 }
 
 impl State {
@@ -86,6 +88,7 @@ impl State {
         }
         step.forget_leaving();
         step.note_date();
+        step.enter_changed_rows();
         if let Some(error) = step.left_out {
             outcome = Err(error);
         }

@@ -90,6 +90,7 @@ impl State {
             Some(Restore { origin, at }) => Restore { origin, at: now.max(UnixMillis(at.0 + 1)) },
             None => Restore { origin: former_cluster.clone(), at: now },
         });
+        self.lose_former_cluster(now);
         let running = self.runs.values().filter(|run| matches!(run.state, RunState::Running(_))).count();
         let mut tally = RestoreTally { running: running as u64, ..RestoreTally::default() };
         let mut step = Step::new(self, at, now);
@@ -108,6 +109,7 @@ impl State {
         }
         step.follow_chains(&mut FireTally::default());
         step.forget_leaving();
+        step.enter_changed_rows();
         tally
     }
 

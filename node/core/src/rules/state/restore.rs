@@ -121,6 +121,7 @@ impl State {
             return Err(RestoreError::Twice { what: "run", id: id.0 });
         }
         self.restore_lease(&run);
+        self.restore_entry(&run);
         let (is_due, is_over) = (matches!(run.state, RunState::Due { .. }), run.state.ended_at().is_some());
         self.insert_run(run);
         if !is_over {

@@ -2,12 +2,12 @@
 //!
 //! A [`Step`] holds the data that belongs to the command and not to the state. The rules are its methods.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arcstr::ArcStr;
 
-use crate::data::change::Change;
+use crate::data::change::{Change, Work};
 use crate::data::chores::Chore;
 use crate::data::command::{Changes, Effect, Rejection, ScheduleChange};
 use crate::data::definition::Definition;
@@ -28,6 +28,8 @@ pub(crate) struct Step<'a> {
     pub(crate) changes: Changes,
     /// The entry for the audit.
     pub(crate) noted: Option<Box<Change>>,
+    /// The work that the caller has taken up, for that entry.
+    pub(crate) taken_up: BTreeMap<ScheduleId, Work>,
     /// Chores that this command has caused and not queued yet.
     pub(crate) caused: BTreeSet<Chore>,
     /// The namespaces whose chores this command works on. In the others, older chores wait for the leader.
@@ -66,6 +68,7 @@ impl<'a> Step<'a> {
             effects: Vec::new(),
             changes: Changes::default(),
             noted: None,
+            taken_up: BTreeMap::new(),
             caused: BTreeSet::new(),
             tended: BTreeSet::new(),
             budget: usize::MAX,

@@ -121,7 +121,7 @@ impl Usage {
             ObjectKind::Namespace(namespace) => {
                 namespace.pools.iter().for_each(|pool| sign.count(&mut self.given, pool, 1));
             }
-            ObjectKind::Pool(_) | ObjectKind::Account(_) | ObjectKind::Token(_) => {}
+            ObjectKind::Pool(_) | ObjectKind::Account(_) | ObjectKind::Token(_) | ObjectKind::Archive(_) => {}
         }
     }
 }

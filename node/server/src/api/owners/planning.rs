@@ -107,7 +107,8 @@ impl Api {
         if retime == Retime::From(None) && definition.leader().is_none() && !definition.timing.allows_never {
             warnings.push(format!("{name}: its timing has no instant from now on, so nothing runs"));
         }
-        let notes = self.edit_notes(&key, &definition, retime, &Assumed::new(), now);
+        let mut notes = self.edit_notes(&key, &definition, retime, &Assumed::new(), now);
+        notes.extend(self.overruled_history(&key, &definition));
         warnings.extend(notes.iter().map(|note| format!("{name}: {note}")));
         let current = current.map(|it| (it.id, it.revision));
         Ok(Put {

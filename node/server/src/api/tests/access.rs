@@ -173,6 +173,17 @@ fn sample(method: &str) -> Vec<u8> {
         }
         "GetOwner" | "DeleteOwner" => pb::GetOwnerRequest { name: owner }.encode_to_vec(),
         "ListOwners" => pb::ListOwnersRequest { parent, ..Default::default() }.encode_to_vec(),
+        "RegisterArchive" | "ReadArchive" | "ConfirmArchive" => pb::ReadArchiveRequest {
+            name: format!("{parent}/archives/a"),
+            folder_id: "f".repeat(16),
+            ..Default::default()
+        }
+        .encode_to_vec(),
+        "DeleteArchive" => {
+            pb::DeleteArchiveRequest { name: format!("{parent}/archives/a"), ..Default::default() }
+                .encode_to_vec()
+        }
+        "ListArchives" => pb::ListArchivesRequest { parent, ..Default::default() }.encode_to_vec(),
         "GetCoverage" => pb::GetCoverageRequest { name, ..Default::default() }.encode_to_vec(),
         "ListOwedPeriods" => {
             pb::ListOwedPeriodsRequest { parent: name, ..Default::default() }.encode_to_vec()

@@ -1,0 +1,256 @@
+//! The entries of the audit in words, and those that bear on one instant.
+
+use belfry_core::change::{Change, NamedRun, Release, Work};
+use belfry_core::coverage::Window;
+use belfry_core::repair::Mode;
+use belfry_core::run::{Resolution, Series};
+use belfry_core::{Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_proto::v1 as pb;
+use pb::fact::Kind;
+
+use crate::names::{self, RunKey};
+use crate::run::facts::at;
+use crate::words::{counted, time};
+
+/// Schedules, periods and runs that a summary names.
+const NAMED_MAX: usize = 3;
+
+/// Entries that the story of one instant names.
+const FACTS_MAX: usize = 20;
+
+/// Entries that one step of a [`Search`] looks at: about a millisecond.
+const READ_PER_STEP: usize = 10_000;
+
+/// The times of two changes may differ by this much from their order: by the clocks of two leaders.
+pub const ORDERED_WITHIN: std::time::Duration = std::time::Duration::from_secs(3600);
+
+/// Adds the details of an entry to its message.
+pub fn add_details(change: &Change, message: &mut pb::Change) {
+    let (Some(details), Some(namespace)) = (&change.details, change.namespace()) else { return };
+    let schedule = |name: &str| names::schedule_name(&ScheduleKey::new(namespace, name));
+    if let Some(mode) = details.mode {
+        message.repair_mode = mode as i32;
+    }
+    let period = |window: &Window| pb::change::Period {
+        start_time: Some(crate::wire::timestamp(window.start)),
+        end_time: Some(crate::wire::timestamp(window.end)),
+    };
+    let run = |run: &NamedRun| pb::change::Run {
+        id: run_id(run),
+        nominal_time: Some(crate::wire::timestamp(run.window.end)),
+        verdict: run.verdict.map_or(0, |verdict| verdict as i32),
+    };
+    let work = |work: &Work| pb::change::Work {
+        schedule: schedule(&work.name),
+        periods: work.periods.iter().map(period).collect(),
+        runs: work.runs.iter().map(run).collect(),
+    };
+    message.work = details.work.iter().map(work).collect();
+    message.declaration = details.release.as_ref().map(|release| pb::change::Declaration {
+        owner: names::owner_name(&ScheduleKey::new(namespace, release.owner.clone())),
+        version: release.version,
+        renamed: release.renamed.iter().map(|(former, new)| (schedule(former), schedule(new))).collect(),
+        retired: release.retired.iter().map(|name| schedule(name)).collect(),
+    });
+    message.summary = match &details.release {
+        Some(release) => of_release(release),
+        None => of_work(change),
+    };
+}
+
+fn run_id(run: &NamedRun) -> String {
+    names::run_id(RunKey { nominal_at: run.window.end, series: run.series })
+}
+
+fn of_release(release: &Release) -> String {
+    let renamed = listed(release.renamed.iter().map(|(former, new)| format!("{former} to {new}")));
+    let retired = listed(release.retired.iter().map(ToString::to_string));
+    let mut text = format!("version {} of {}", release.version, release.owner);
+    for (verb, names) in [("renamed", renamed), ("retired", retired)] {
+        if !names.is_empty() {
+            text.push_str(&format!("; {verb} {names}"));
+        }
+    }
+    text
+}
+
+/// The summary of a repair, a dismissal, a backfill or a verdict. The resource of any other entry says it all.
+fn of_work(change: &Change) -> String {
+    let verb = match mode_of(change) {
+        Some(Mode::Done) => "recorded as done by hand: ",
+        Some(Mode::Run) => "owed work: ",
+        Some(Mode::Stale) => "owed and stale work: ",
+        None if change.work().iter().all(|work| work.periods.is_empty()) => {
+            let verdict = change.work().iter().flat_map(|work| &work.runs).find_map(|run| run.verdict);
+            return verdict.map(|it| format!("verdict: {}", in_words(it))).unwrap_or_default();
+        }
+        None => "",
+    };
+    let one = |work: &Work| {
+        let periods = work.periods.iter().map(|it| format!("{} to {}", time(it.start), time(it.end)));
+        let runs = work.runs.iter().filter_map(|run| match run.verdict {
+            Some(verdict) => Some(format!("verdict on {}: {}", run_id(run), in_words(verdict))),
+            None => run.window.is_empty().then(|| run_id(run)),
+        });
+        match listed(runs.chain(periods)) {
+            none if none.is_empty() => work.name.to_string(),
+            all => format!("{} ({all})", work.name),
+        }
+    };
+    match listed(change.work().iter().map(one)) {
+        none if none.is_empty() => "nothing was left to do".to_owned(),
+        all => format!("{verb}{all}"),
+    }
+}
+
+fn mode_of(change: &Change) -> Option<Mode> {
+    change.details.as_ref()?.mode
+}
+
+fn in_words(verdict: Resolution) -> &'static str {
+    match verdict {
+        Resolution::Succeeded => "succeeded",
+        Resolution::Failed => "failed",
+        Resolution::DidNotRun => "did not run",
+    }
+}
+
+/// The first few texts, and the number of the others.
+fn listed(mut texts: impl Iterator<Item = String>) -> String {
+    let first = texts.by_ref().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
+    match texts.count() {
+        0 => first,
+        more => format!("{first} and {}", counted(more as u64, "other", "others")),
+    }
+}
+
+/// A search of the audit for the things that people did to one instant. It takes a step under each lock.
+#[derive(Debug)]
+pub struct Search {
+    namespace: String,
+    /// The schedule, and that of an item.
+    ids: [ScheduleId; 2],
+    /// Their present and former names.
+    names: Vec<String>,
+    is_one_off: bool,
+    instant: UnixMillis,
+    /// True if a pause has excused the instant.
+    was_paused: bool,
+    /// The sequence before which the next step looks.
+    before: u64,
+    /// The facts so far, the newest first.
+    found: Vec<pb::Fact>,
+    /// The first resume after the instant so far.
+    resume: Option<pb::Fact>,
+}
+
+impl Search {
+    /// A search for an instant of a schedule or item, in the state of its period.
+    pub fn new(state: &State, schedule: &Schedule, instant: UnixMillis, period: Option<&pb::Period>) -> Self {
+        let former = state.ownership(schedule).into_iter().flat_map(|it| &it.former_names);
+        let names = [&schedule.key.name, &schedule.key.declared().name].map(ToString::to_string);
+        Self {
+            namespace: schedule.key.namespace.to_string(),
+            ids: [schedule.id, state.declared(schedule.id)],
+            names: names.into_iter().chain(former.map(ToString::to_string)).collect(),
+            is_one_off: schedule.definition.timing.is_one_off,
+            instant,
+            was_paused: period.is_some_and(|period| period.cause() == pb::period::Cause::Paused),
+            before: u64::MAX,
+            found: Vec::new(),
+            resume: None,
+        }
+    }
+
+    /// Looks at some entries. Reports whether there are more to look at.
+    pub fn step(&mut self, state: &State) -> bool {
+        let changes = state.changes_in(&self.namespace, self.is_one_off, self.before);
+        for (read, (sequence, change)) in changes.enumerate() {
+            if read == READ_PER_STEP {
+                return true;
+            }
+            self.before = sequence;
+            // Only a pause, or the edit of a one-off, bears on an instant that has not come.
+            let is_earlier = change.at.plus(ORDERED_WITHIN) < self.instant;
+            if (is_earlier && !self.was_paused && !self.is_one_off) || self.found.len() == FACTS_MAX {
+                break;
+            }
+            self.look_at(change);
+        }
+        false
+    }
+
+    fn look_at(&mut self, change: &Change) {
+        let named = names::schedule_in(&change.note.resource);
+        let is_named = named.is_some_and(|name| self.names.iter().any(|own| own == name));
+        let method = change.note.method.as_str();
+        if is_named && self.was_paused && method == "ResumeSchedule" && change.at >= self.instant {
+            self.resume = Some(deed(change, "resumed the schedule"));
+        } else if is_named && self.was_paused && method == "PauseSchedule" && change.at <= self.instant {
+            self.found.extend(self.resume.take());
+            self.found.push(deed(change, "paused the schedule"));
+            self.was_paused = false;
+        } else if let Some(did) = self.deed_of(change, is_named) {
+            self.found.push(deed(change, &did));
+        }
+    }
+
+    /// The words for a change that took up the instant.
+    fn deed_of(&self, change: &Change, is_named: bool) -> Option<String> {
+        let is_own = |work: &&Work| self.ids.contains(&work.schedule) || work.name == self.names[0];
+        let (mut is_taken_up, mut verdict) = (false, None);
+        for work in change.work().iter().filter(is_own) {
+            is_taken_up |= work.periods.iter().any(|period| period.has(self.instant));
+            for run in work.runs.iter().filter(|run| run.has(self.instant)) {
+                is_taken_up |= run.verdict.is_none() || mode_of(change).is_none();
+                verdict = verdict.or(run.verdict);
+            }
+        }
+        // An entry of a lower feature level has only the name of its run.
+        if is_named && change.details.is_none() {
+            let run = names::parse_run(&change.note.resource, usize::MAX).ok();
+            is_taken_up =
+                run.is_some_and(|(_, run)| run.nominal_at == self.instant && run.series != Series::Manual);
+        }
+        let verdict = verdict.map(|it| format!("gave the verdict \"{}\" on its run", in_words(it)));
+        let did = match (change.note.method.as_str(), mode_of(change)) {
+            _ if !is_taken_up => return verdict,
+            (_, Some(Mode::Done)) => "recorded its work as done by hand",
+            (_, Some(Mode::Run | Mode::Stale)) => "started a repair of it",
+            ("ResolveRun", _) => return verdict.or_else(|| Some("gave a verdict on its run".to_owned())),
+            ("DismissDebt", _) => "dismissed its work",
+            ("CancelRun", _) => "cancelled its run",
+            ("RepeatRun" | "MakeUp", _) => "had it run again",
+            ("TriggerSchedule", _) => "triggered it by hand",
+            ("CreateBackfill", _) => "started a backfill of a range that includes it",
+            ("CancelBackfill" | "StopRepair", _) => {
+                "stopped a backfill or repair of a range that includes it"
+            }
+            _changes_no_work => return None,
+        };
+        Some(verdict.map_or_else(|| did.to_owned(), |verdict| format!("{verdict}, and {did}")))
+    }
+
+    /// The facts that those of the rows do not tell, the oldest first.
+    pub fn facts(self, known: &[pb::Fact]) -> Vec<pb::Fact> {
+        let is_of_a_person = |fact: &&pb::Fact| {
+            use Kind::{CancelAsked, Paused, Repeated, Resolved, Triggered};
+            matches!(fact.kind(), CancelAsked | Paused | Repeated | Resolved | Triggered)
+        };
+        let is_told =
+            |fact: &pb::Fact| known.iter().filter(is_of_a_person).any(|known| known.time == fact.time);
+        self.found.into_iter().rev().filter(|fact| !is_told(fact)).collect()
+    }
+}
+
+/// The fact that the caller of a change did something.
+fn deed(change: &Change, did: &str) -> pb::Fact {
+    let actor =
+        [&change.actor, &change.note.person, &change.note.caller].into_iter().find(|name| !name.is_empty());
+    let reason = if change.reason.is_empty() { String::new() } else { format!(": {}", change.reason) };
+    pb::Fact {
+        actor: actor.map(ToString::to_string).unwrap_or_default(),
+        text: format!("{did}{reason}"),
+        ..at(Kind::Audited, change.at)
+    }
+}

@@ -1,0 +1,96 @@
+//! Archives that are behind.
+
+use std::time::Duration;
+
+use belfry_core::archive::Archive;
+use belfry_core::object::Object;
+use belfry_core::{State, UnixMillis};
+use belfry_proto::v1 as pb;
+
+use crate::names::{self, short_archive};
+use crate::steps;
+use crate::words::time;
+
+/// Time without an export from which on an archive is behind. A daily export may be late by some hours.
+const SILENCE_MAX: Duration = Duration::from_secs(30 * 3600);
+
+/// Time for which a loss is a cause, so that a person hears of it although the export has gone on.
+const LOSS_NOTICE: Duration = Duration::from_secs(24 * 3600);
+
+/// An archive that is behind.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct LateArchive {
+    /// Its resource name.
+    pub(super) name: String,
+    /// The time since which it is behind, if that is known.
+    pub(super) since: Option<UnixMillis>,
+    exported_at: UnixMillis,
+    trouble: Trouble,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Trouble {
+    /// It has lost records.
+    Loss,
+    /// Its backlog nears the limit of rows.
+    Backlog,
+    Silence,
+}
+
+impl LateArchive {
+    /// Judges an archive in a cluster that keeps at most `rows_max` rows.
+    pub fn of(
+        state: &State,
+        (object, archive): (&Object, &Archive),
+        rows_max: usize,
+        now: UnixMillis,
+    ) -> Option<Self> {
+        let exported_at = object.updated_at;
+        let has_gap = archive.runs.gap.is_some() || archive.changes.gap.is_some();
+        let backlog = state.end_of_archives().runs.saturating_sub(archive.runs.next.max(archive.first_entry));
+        let (trouble, since) = if has_gap || archive.lost_at.is_some_and(|at| now.since(at) < LOSS_NOTICE) {
+            (Trouble::Loss, archive.lost_at)
+        } else if now.since(exported_at) > SILENCE_MAX {
+            (Trouble::Silence, Some(exported_at))
+        } else if backlog.min(state.rows_under(archive)) > rows_max as u64 / 2 {
+            (Trouble::Backlog, None)
+        } else {
+            return None;
+        };
+        Some(Self { name: names::archive_name(&archive.key), since, exported_at, trouble })
+    }
+
+    /// The sentence of its cause.
+    pub fn text(&self) -> String {
+        let (name, exported) = (short_archive(&self.name), time(self.exported_at));
+        match self.trouble {
+            Trouble::Loss => {
+                format!(
+                    "Archive {name} has lost records, and its files get a gap. Its last export was at {exported}"
+                )
+            }
+            Trouble::Backlog => format!(
+                "Archive {name} is behind by half of retention.rows_max, and loses runs once the ledger is full. \
+                 Its last export was at {exported}"
+            ),
+            Trouble::Silence => {
+                format!("Archive {name} has not been exported since {exported}, and retention waits for it")
+            }
+        }
+    }
+
+    pub(super) fn steps(&self) -> Vec<pb::Step> {
+        let export = match self.trouble {
+            Trouble::Loss | Trouble::Backlog => {
+                "Check that its export runs. If it does, run it more often, or with --follow"
+            }
+            Trouble::Silence => "Start its export again, into the same folder",
+        };
+        let (namespace, name) = (names::namespace_of(&self.name), names::last_segment(&self.name));
+        let delete = format!("belfry archive delete {name} -N {namespace}");
+        vec![
+            steps::advice(export, ""),
+            steps::advice("If the archive is not needed any more, delete it", delete),
+        ]
+    }
+}
