@@ -11,9 +11,9 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::{
-    account, apply, audit, backfill, bench, calendar, channel, cluster, completion, dev, executor, import,
-    key, kubernetes, login, manual, namespace, node, owner, pool, repair, repairs, report, run, schedule,
-    session, simulate, why,
+    account, apply, archive, audit, backfill, bench, calendar, channel, cluster, completion, dev, executor,
+    import, key, kubernetes, login, manual, namespace, node, owner, pool, repair, repairs, report, run,
+    schedule, session, simulate, why,
 };
 use crate::exit::{EXIT_CODES, Failure};
 use crate::login::Login;
@@ -121,6 +121,9 @@ pub(crate) enum Command {
     Whoami,
     /// List the changes that people and programs made, newest first.
     Audit(audit::AuditArgs),
+    /// Keep ended runs and the audit for years, in files of JSON lines.
+    #[command(subcommand)]
+    Archive(archive::ArchiveCommand),
     /// List the schedules that did not run as expected. Exits with 1 if there are any.
     Report(report::ReportArgs),
     /// Explain why a run is in its state, or why there is none, and what to do.

@@ -82,6 +82,7 @@ schedules() {
     echo 'schedules: [{name: feed, timing: {include: [{cron: {expression: "@daily"}}]}, target: {command: {shell: date}}}]' >shop.yaml
     for version in 41 42; do prepare apply -f shop.yaml --owner shop --owner-version $version; done
     examples owner list get use delete
+    examples archive export list delete
     cp "$data/calendars/holidays.ics" .
     echo "calendars: [{name: closed, days: ['*-12-31']}]" >calendars.yaml
     examples calendar set list get import apply delete

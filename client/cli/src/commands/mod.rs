@@ -2,6 +2,7 @@
 
 pub(crate) mod account;
 pub(crate) mod apply;
+pub(crate) mod archive;
 mod attention;
 pub(crate) mod audit;
 pub(crate) mod backfill;
@@ -154,6 +155,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Namespace(command) => namespace::run(&context, command),
         Command::Account(command) => account::run(&context, command),
         Command::Audit(args) => audit::run(&context, &args),
+        Command::Archive(command) => archive::run(&context, command),
         Command::Login(args) => login::login(&context, &args),
         Command::Logout => login::logout(&context),
         Command::Session(command) => session::run(&context, command),

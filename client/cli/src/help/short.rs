@@ -15,12 +15,13 @@ const NAME_MAX: usize = 23;
 const FIRST_DAY: [&str; 7] = ["dev", "schedule", "run", "logs", "report", "why", "repair"];
 
 /// The other commands, which it only names.
-const GROUPS: [(&str, &str); 7] = [
+const GROUPS: [(&str, &str); 8] = [
     ("Definitions", "apply, diff, export, import, owner"),
     ("Time", "calendar, backfill, simulate"),
     ("On call", "channel, repairs"),
     ("Limits", "pool, namespace"),
-    ("Access", "login, logout, whoami, account, session, key, audit"),
+    ("Access", "login, logout, whoami, account, session, key"),
+    ("History", "audit, archive"),
     ("Servers", "node, executor, cluster, bench"),
     ("This program", "completion, version"),
 ];

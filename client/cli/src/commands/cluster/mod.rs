@@ -1,7 +1,7 @@
 //! `belfry cluster`: shows and changes the leader and the members, and saves the cluster.
 
 mod members;
-mod series;
+pub(super) mod series;
 mod snapshot;
 
 use belfry_diagnosis::words::NOTHING_FIRES;

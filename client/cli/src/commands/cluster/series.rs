@@ -18,7 +18,7 @@ pub(super) fn file_at(folder: &Path, time: Timestamp) -> PathBuf {
 }
 
 /// The path itself, or the newest snapshot if it is a folder.
-pub(super) fn resolve(path: &Path) -> Result<PathBuf, Failure> {
+pub(crate) fn resolve(path: &Path) -> Result<PathBuf, Failure> {
     if !path.is_dir() {
         return Ok(path.to_owned());
     }

@@ -12,9 +12,16 @@ use crate::output::view::{ChangeView, Instant};
 use crate::output::{Cell, Printer, Table, prose};
 use crate::text;
 
-/// Calls that change the schedule itself. Its runs have rows of their own.
-const SHOWN: [&str; 5] =
-    ["CreateSchedule", "UpdateSchedule", "DeleteSchedule", "PauseSchedule", "ResumeSchedule"];
+/// Calls that change the schedule itself, or settle its periods. Its runs have rows of their own.
+const SHOWN: [&str; 7] = [
+    "CreateSchedule",
+    "UpdateSchedule",
+    "DeleteSchedule",
+    "PauseSchedule",
+    "ResumeSchedule",
+    "Repair",
+    "DismissDebt",
+];
 
 #[derive(Debug, Serialize)]
 struct History {
@@ -35,6 +42,9 @@ struct Entry {
     /// True for an edit whose former definition retention has dropped. Its `changes` are unknown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     former_dropped: bool,
+    /// The periods of a repair or a dismissal, or the version of a declaration.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    summary: String,
     #[serde(skip)]
     by: String,
 }
@@ -66,7 +76,9 @@ async fn changes_of(client: &Client, name: &str) -> Result<Vec<pb::Change>, Fail
     };
     let mut changes = Vec::new();
     audit::each_page(client, &request, |page| {
-        let own = |change: &pb::Change| change.resource == name && SHOWN.contains(&change.method.as_str());
+        let own = |change: &pb::Change| {
+            (change.resource == name || change.method == "Repair") && SHOWN.contains(&change.method.as_str())
+        };
         changes.extend(page.into_iter().filter(own));
         Ok(())
     })
@@ -100,6 +112,7 @@ fn entries(changes: Vec<pb::Change>, current: Option<pb::Schedule>) -> Vec<Entry
             generation,
             changes: fields,
             former_dropped,
+            summary: view.summary.clone(),
             by: view.by(),
         });
     }
@@ -114,13 +127,16 @@ impl Entry {
             "DeleteSchedule" => "deleted",
             "PauseSchedule" => "paused",
             "ResumeSchedule" => "resumed",
+            "Repair" => "repaired",
+            "DismissDebt" => "dismissed",
             other => other,
         };
+        let summary = if self.summary.is_empty() { String::new() } else { format!("  {}", self.summary) };
         let generation =
             self.generation.map_or_else(String::new, |generation| format!("  generation {generation}"));
         let time = self.change_time.map_or_else(String::new, |time| time.to_string());
         let dropped = if self.former_dropped { "  (the differences are no longer kept)" } else { "" };
-        let head = vec![Cell::from(format!("{time}  {verb} by {}{generation}{dropped}", self.by))];
+        let head = vec![Cell::from(format!("{time}  {verb} by {}{generation}{summary}{dropped}", self.by))];
         let mut text = printer.lay_out(&mut Table::plain(), &[head]);
         for line in printer.lay_out(&mut Table::plain(), &change_rows(&self.changes)).lines() {
             text.push_str(&format!("  {line}\n"));

@@ -66,8 +66,9 @@ impl Row for ChangeView {
             cells.extend([&self.address, &self.token_id, &self.request_id].map(|text| or_dash(text)));
         }
         let actor = if self.actor.is_empty() { String::new() } else { format!("({})", self.actor) };
-        let details =
-            format!("{}{} {actor}{}", self.rights(), text::shortened(&self.reason, 60), self.warning);
+        let said = [self.summary.clone(), text::shortened(&self.reason, 60).to_string()];
+        let said: Vec<_> = said.into_iter().filter(|text| !text.is_empty()).collect();
+        let details = format!("{}{} {actor}{}", self.rights(), said.join("; "), self.warning);
         cells.push(details.trim().into());
         cells
     }

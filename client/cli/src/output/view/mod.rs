@@ -3,6 +3,7 @@
 //! A view gives access to its message. As a document it is that message.
 
 mod account;
+mod archive;
 mod backfill;
 mod calendar;
 mod change;
@@ -40,6 +41,7 @@ use crate::text;
 pub(crate) struct View<T>(T);
 
 pub(crate) type AccountView = View<pb::Account>;
+pub(crate) type ArchiveView = View<pb::Archive>;
 pub(crate) type ChangeView = View<pb::Change>;
 pub(crate) type ChannelView = View<pb::Channel>;
 pub(crate) type ConcernView = View<pb::Concern>;
@@ -155,6 +157,11 @@ mod tests {
         check("Calendar", "calendar.txt", |calendar| CalendarView::new(calendar, spans.clone(), "UTC"));
         check::<pb::Pool, _>("Pool", "pool.txt", PoolView::from);
         check::<pb::Account, _>("Account", "account.txt", AccountView::from);
+        check::<pb::Archive, _>("Archive", "archive.txt", ArchiveView::from);
+        check("ArchiveRecord", "archive_record.txt", |record: pb::ArchiveRecord| {
+            // Runs and changes have files of their own.
+            written(&pb::ArchiveRecord { run: None, change: None, ..record })
+        });
         check::<pb::Change, _>("Change", "change.txt", ChangeView::from);
         check::<pb::Namespace, _>("Namespace", "namespace.txt", NamespaceView::from);
         check::<pb::Backfill, _>("Backfill", "backfill.txt", BackfillView::from);
