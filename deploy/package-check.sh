@@ -27,10 +27,10 @@ diff <(files "$work/tree") <(files "$work/tarball") || fail "the .deb and the ta
 (cd "$work/tree" && md5sum --quiet --check "$work/control/md5sums")
 for file in share/bash-completion/completions/belfry share/zsh/vendor-completions/_belfry share/fish/vendor_completions.d/belfry.fish \
     share/man/man1/belfry.1.gz share/man/man1/belfry-schedule-create.1.gz share/doc/belfry/{copyright,reference/glossary.md} \
-    lib/sysusers.d/belfry.conf; do
+    lib/sysusers.d/belfry.conf lib/systemd/system/belfry-archive.timer share/man/man1/belfry-archive-export.1.gz; do
     [ -s "$work/tree/usr/$file" ] || fail "the .deb lacks /usr/$file"
 done
-printf '%s\n' /etc/belfry/{executor.env,node.toml} /etc/needrestart/conf.d/belfry.conf | cmp -s - "$work/control/conffiles" ||
+printf '%s\n' /etc/belfry/{archive.env,executor.env,node.toml} /etc/needrestart/conf.d/belfry.conf | cmp -s - "$work/control/conffiles" ||
     fail "the conffiles differ"
 
 # The host does not stop the services by itself, nor start them too early.
@@ -39,6 +39,16 @@ has executor OOMPolicy continue
 has executor After remote-fs.target
 has executor After nss-user-lookup.target
 has node After time-sync.target
+has archive Type oneshot
+has archive ProtectSystem strict
+has archive EnvironmentFile -/etc/belfry/archive.env
+# The export may write only to its state directory.
+has archive StateDirectory belfry-archive
+has archive ExecStart /var/lib/belfry-archive
+[ -z "$(find "$work/tree" -name '*.wants')" ] || fail "the package enables a unit"
+sed -n 's/^User=//p' "$work"/tree/usr/lib/systemd/system/*.service | while read -r user; do
+    grep -q "^u $user " "$work/tree/usr/lib/sysusers.d/belfry.conf" || fail "the package does not make the user $user"
+done
 # needrestart evaluates its configuration as Perl, and restarts a unit unless a pattern that matches it says 0.
 restarted=$(perl -e 'our %nrconf; defined do shift or die "$@$!"; my $rules = $nrconf{override_rc};
     print join " ", grep { my $unit = $_; !grep { $unit =~ /$_/ && !$rules->{$_} } keys %$rules } @ARGV' \
@@ -64,9 +74,7 @@ sed -E 's/^#([a-z])/\1/' "$config" >"$work/three.toml"
 accepted "$work/three.toml" "node.toml with all settings"
 grep -q '^bootstrap = true' "$work/printed" || fail "node.toml has no setting behind its #"
 
-for unit in "$work"/tree/usr/lib/systemd/system/*.service; do
-    sed -i "s|^ExecStart=belfry |ExecStart=$installed |" "$unit"
-    systemd-analyze verify --man=no "$unit"
-done
+sed -i "s|^ExecStart=belfry |ExecStart=$installed |" "$work"/tree/usr/lib/systemd/system/*.service
+systemd-analyze verify --man=no "$work"/tree/usr/lib/systemd/system/*
 lintian --allow-root --fail-on error,warning "$work"/*.deb || fail "fix these findings, or explain them in package/lintian-overrides"
 echo "packages: $(files "$work/tree" | wc -l) files, units and configuration are sound"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs a .deb on a fresh Debian, starts a node and an executor as their units do, upgrades, removes and purges. systemd does not run in there:
-# `systemd-analyze verify` judges the units. Needs root, debootstrap, iproute2 and Debian's packages.
+# Installs a .deb on a fresh Debian, starts a node, an executor and an export as their units do, upgrades, removes and purges. systemd does not
+# run in there: `systemd-analyze verify` judges the units. Needs root, debootstrap, iproute2 and Debian's packages.
 #
 #   deploy/package-test.sh FILE.deb FOLDER [SUITE]
 #
@@ -20,7 +20,7 @@ cp "$deb" "$root/belfry.deb"
 
 say "install"
 with_packages apt-get install -y --no-install-recommends /belfry.deb 2>&1 | grep -A99 '^Setting up belfry'
-inside systemd-analyze verify belfry-node.service belfry-executor.service
+inside systemd-analyze verify belfry-{node,executor,archive}.service belfry-archive.timer
 inside man belfry-schedule-create | grep -q '^SYNOPSIS' || fail "there is no manual page"
 
 # Starts a unit: its command, user, folder and environment.
@@ -48,6 +48,14 @@ belfry schedule trigger hello --wait --wait-timeout 1m | tee "$root.run"
 grep -q 'hello from belfry-executor in /var/lib/belfry-executor' "$root.run" ||
     fail "the run says something else: see $root.belfry-node.log and $root.belfry-executor.log"
 
+say "an export under the user of the package"
+start belfry-archive
+wait "${services[-1]}" || fail "the export has failed: see $root.belfry-archive.log"
+unset 'services[-1]'
+grep -q 'schedules/hello/runs/' "$root"/var/lib/belfry-archive/runs/*.jsonl || fail "the archive lacks the run"
+[ ! -L "$root/etc/systemd/system/timers.target.wants/belfry-archive.timer" ] || fail "the installation has enabled the timer"
+inside systemctl enable belfry-archive.timer
+
 say "an upgrade restarts nothing and keeps the configuration"
 with_packages dpkg --install /belfry.deb
 kill -0 "${services[@]}" || fail "a service has ended"
@@ -58,11 +66,13 @@ say "remove, then purge: the data stays"
 end_services
 with_packages apt-get remove -y belfry 2>&1 | tail -2
 [ ! -e "$root/usr/bin/belfry" ] || fail "the program is still there"
+[ ! -L "$root/etc/systemd/system/timers.target.wants/belfry-archive.timer" ] || fail "the timer is still enabled"
 [ -e "$root/etc/belfry/node.toml" ] || fail "a removal took node.toml"
 with_packages apt-get purge -y belfry 2>&1 | tee "$root.purge"
 [ ! -e "$root/etc/belfry/node.toml" ] || fail "a purge left node.toml"
 [ -n "$(ls "$root/var/lib/belfry")" ] || fail "the data is gone"
 grep -q '/var/lib/belfry is left' "$root.purge" || fail "the purge does not say where the data is"
+grep -q '/var/lib/belfry-archive is left' "$root.purge" || fail "the purge does not say where the archive is"
 
 say "the package holds on $suite"
 rm -rf "$root"*

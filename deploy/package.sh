@@ -64,12 +64,14 @@ belfry manual "$tree/usr/share/man/man1"
 gzip -9n "$tree"/usr/share/man/man1/*
 
 # The services.
-put 644 "$here/systemd/belfry-node.service" usr/lib/systemd/system/belfry-node.service
-put 644 "$here/systemd/belfry-executor.service" usr/lib/systemd/system/belfry-executor.service
+for unit in belfry-{node,executor,archive}.service belfry-archive.timer; do
+    put 644 "$here/systemd/$unit" "usr/lib/systemd/system/$unit"
+done
 put 644 "$here/systemd/belfry.sysusers.conf" usr/lib/sysusers.d/belfry.conf
 put 644 "$here/systemd/belfry.tmpfiles.conf" usr/lib/tmpfiles.d/belfry.conf
 put 644 "$here/package/node.toml" etc/belfry/node.toml
 put 644 "$here/package/executor.env" etc/belfry/executor.env
+put 644 "$here/package/archive.env" etc/belfry/archive.env
 put 644 "$here/package/needrestart.conf" etc/needrestart/conf.d/belfry.conf
 put 755 "$here/package/subordinate-ids.sh" usr/lib/belfry/subordinate-ids
 
@@ -130,8 +132,9 @@ Description: distributed cron for jobs that must not run twice
  Executors begin each run at most once, and every instant of a schedule has a
  row that says what became of it and why.
  .
- This package has the program, which is node, executor and command line, and a
- systemd unit each for a node and an executor. Neither is started by itself.
+ This package has the program, which is node, executor and command line, and
+ systemd units for a node, an executor and the export of the history. None is
+ started by itself.
 CONTROL
 same_time "$tree"
 deb=belfry_${version}_$architecture.deb
