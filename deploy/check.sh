@@ -55,7 +55,7 @@ chart() { helm template belfry "$out/chart" --namespace belfry --kube-version 1.
 
 find . -name '*.sh' -exec shellcheck {} +
 actionlint ../.github/workflows/*.yml
-shellcheck ../client/cli/src/commands/dev/company.sh ../docs/pictures/make.sh ../tests/{clients,http}/run
+shellcheck ../client/cli/src/commands/dev/company.sh ../docs/pictures/make.sh ../tests/{archive,clients,http}/run
 (cd .. && shellcheck .ci/*)
 shellcheck package/debian/p* ../client/{python,typescript}/check.sh ../tests/{belfry,upgrade,guest/check,provider/install,receivers/install,releases/record}.sh ../tests/kubernetes/{run,cluster/*.sh}
 shellcheck ../client/typescript/hosts/*.sh ../tests/rollout/run
@@ -136,10 +136,17 @@ jq -es '[.[] | select(.kind == "PrometheusRule").spec.groups[].rules[] | select(
     | length > 0 and all(.dashboard == "https://belfry.example.com" and (.runbook | startswith("https://docs.example.com/belfry/runbooks.md#")))' \
     "$out/all-values" >/dev/null || fail "an alert of the chart has no link to the dashboard or to its runbook"
 
+# The export runs only with a claim and with nodes, and requests less than a backup.
+exports() { jq -c 'select(.kind == "CronJob") | .spec.jobTemplate.spec.template.spec.containers[0] | [.args[-1], .resources.requests.memory]' "$@"; }
+[ "$(exports "$out/all-values" | sort)" = $'["--keep=24","1Gi"]\n["--name=books","64Mi"]' ] || fail "the CronJobs are:" "$(exports "$out/all-values")"
+[ -z "$(exports "$out/helm" "$out/secure-values")" ] || fail "the chart has a CronJob by default, or during a restore"
+reused=$(chart --set archive.claim=files,archive.name=null,archive.schedule=null | to_json | exports)
+[ "$reused" = '["--name=history","64Mi"]' ] || fail "with archive.claim alone, the export is: $reused"
+
 # A misspelt value is an error. So is one that the chart writes itself, that lacks another one, or that exposes the key.
 for wrong in replicas=3 replicaCount=none persistence.size=big config='[cluster]' dashboard.hosts='{without.a.key}' \
     executor.signingKeys.shop=keys executor.signingKeys.shop=keys,executor.namespaces='{billing}',secure=true \
-    dashboard.ingress.enabled=true backup.restore=newest secure=true executor.namespaces='{shop,belfry}',secure=true; do
+    dashboard.ingress.enabled=true backup.restore=newest archive.name=a/b secure=true executor.namespaces='{shop,belfry}',secure=true; do
     if chart --set "$wrong" >/dev/null 2>"$out/refused"; then fail "the chart takes --set $wrong"; fi
     grep -q "${wrong%%[.=]*}" "$out/refused" || fail "--set $wrong:" "$(cat "$out/refused")"
 done

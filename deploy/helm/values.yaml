@@ -50,6 +50,11 @@ backup:
   schedule: "17 2 * * *"       # in UTC
   keep: 7                      # snapshots
   restore: ""                  # `newest`, or the name of a file: restores it in place of running the nodes
+# A CronJob exports ended runs and the audit to a claim that you have made in the namespace of the release: docs/history.md.
+archive:
+  claim: ""
+  schedule: "*/5 * * * *"      # in UTC
+  name: history                # in `belfry archive list`. It belongs to the claim: change both or neither
 # Belfry itself may reach port 7400, namespaces with the label belfry/client, and pods of this namespace with that label.
 networkPolicy:
   enabled: true

@@ -257,11 +257,15 @@ def test_members_that_cannot_be_removed_keep_their_pods_and_forgotten_ones_are_f
 @pytest.mark.usefixtures("namespaces")
 def test_a_backup_is_restored_after_the_loss_of_most_volumes(witness: Witness) -> None:
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    metadata = {"namespace": "belfry", "name": "snapshots"}
-    apply({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": claim})
+    for name in ("snapshots", "history"):
+        metadata = {"namespace": "belfry", "name": name}
+        apply({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": claim})
     values = f"{SECURE},backup.claim=snapshots,backup.keep=2,backup.schedule=0 3 29 2 *"
+    values += ",archive.claim=history,archive.schedule=0 3 29 2 *"
     belfry = install(values)
     ticks = Ticks(belfry, witness)
+    before = export("first-export")
+    assert "CHANGE" in {record["kind"] for record in before}
     for number in range(3):
         kubectl("-n", "belfry", "create", "job", f"backup-{number}", "--from", "cronjob/belfry-backup")
         kubectl("-n", "belfry", "wait", f"job/backup-{number}", "--for", "condition=Complete", WAIT[1])
@@ -284,6 +288,19 @@ def test_a_backup_is_restored_after_the_loss_of_most_volumes(witness: Witness) -
     refused = run("helm", "rollback", "belfry", "1", "-n", "belfry", check=False)
     assert "backup.restore is set while the nodes run" in refused.stdout + refused.stderr
     ticks.check(gaps=1)
+
+    after = export("export-after-restore")
+    assert all(after.count(record) == 1 for record in before)
+    assert [record["gap"]["cause"] for record in after if "gap" in record] == ["RESTORED", "RESTORED"]
+    assert "SUCCEEDED" in {record["run"]["state"] for record in after if "run" in record}
+
+
+def export(name: str) -> list[Json]:
+    """Runs the chart's export once, and gives all records on the claim `history`."""
+    kubectl("-n", "belfry", "create", "job", name, "--from", "cronjob/belfry-archive")
+    kubectl("-n", "belfry", "wait", f"job/{name}", "--for", "condition=Complete", WAIT[1])
+    volume = STATE / "volumes" / get("persistentvolumeclaims", "belfry", "history")["spec"]["volumeName"]
+    return [json.loads(line) for file in volume.glob("*/*.jsonl") for line in file.read_text().splitlines()]
 
 
 def sync(values: str) -> None:

@@ -31,6 +31,7 @@ dashboard:
   hosts: [belfry.example]
   ingress: {enabled: true, className: nginx, annotations: {example/note: text}, tlsSecret: belfry-tls}
 backup: {claim: belfry-backup, schedule: "0 * * * *", keep: 24}
+archive: {claim: belfry-archive, schedule: "* * * * *", name: books}
 networkPolicy:
   from: [{ipBlock: {cidr: 10.0.0.0/24}}]
 podAnnotations: {prometheus.io/scrape: "true", prometheus.io/port: "7402"}

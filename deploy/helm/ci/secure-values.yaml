@@ -2,3 +2,4 @@
 secure: true
 executor: {namespaces: [shop, billing], signingKeys: {billing: billing-keys}}
 backup: {claim: belfry-backup, restore: newest}
+archive: {claim: belfry-archive}

@@ -96,7 +96,7 @@ resources:
 {{- /*
 The metadata and spec of a pod that runs one command of belfry, with the cluster key if there is one.
 It takes `root`, `component`, `args` and `restart`, and optionally `metadata`, `account`, `keyIsOptional` and `claims` (folder: claim).
-A pod with claims reads a whole snapshot, so it requests the resources of a node.
+A backup and a restore read a whole snapshot, so they request the resources of a node.
 */}}
 {{- define "belfry.commandPod" -}}
 {{- $values := .root.Values }}
@@ -140,7 +140,7 @@ spec:
         - {name: BELFRY_KEY_FILE, value: /etc/belfry-key/cluster.key}
         {{- end }}
       terminationMessagePolicy: FallbackToLogsOnError
-      resources: {{- toYaml (ternary $values.resources $values.executor.resources (hasKey . "claims")) | nindent 8 }}
+      resources: {{- toYaml (ternary $values.resources $values.executor.resources (has .component (list "backup" "restore"))) | nindent 8 }}
       securityContext: {{- include "belfry.containerSecurity" . | nindent 8 }}
       {{- if or $key .claims }}
       volumeMounts:
