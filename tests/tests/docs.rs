@@ -345,7 +345,10 @@ fn follow(page: &Page, folder: &Path, dev: &Dev, own: &BTreeMap<&str, String>) -
 
 #[test]
 fn the_commands_of_the_pages_work() {
-    let listeners: Vec<_> = OWN.iter().map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+    // A page binds these ports minutes later. They lie below the range from which the system gives ports to connections.
+    let ports = 20_000 + std::process::id() % 10_000..32_768;
+    let free = ports.filter_map(|port| TcpListener::bind(format!("127.0.0.1:{port}")).ok());
+    let listeners: Vec<_> = free.take(OWN.len()).collect();
     let addresses = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string());
     let own: BTreeMap<_, _> = OWN.into_iter().zip(addresses).collect();
     drop(listeners);
