@@ -119,7 +119,9 @@ fn fields(method: &MethodDescriptor) -> Result<String, &'static str> {
             Err("is a `change`, and must be a plain call to the LEADER")
         }
         // The account of an export needs no right to run anything. Its calls move only the place of its own archive.
-        true if needs == "View" && method.parent_service().name() != "ArchiveService" => Err("is a `change`, and needs a higher right than VIEW"),
+        true if needs == "View" && method.parent_service().name() != "ArchiveService" => {
+            Err("is a `change`, and needs a higher right than VIEW")
+        }
         false if looks_like_change => {
             Err("has the right or the request of a change, and needs `change: true`")
         }

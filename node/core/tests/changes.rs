@@ -259,3 +259,82 @@ fn a_change_of_an_account_has_it_before_and_after() {
         log.changes().iter().rev().map(|it| (is_admin(&it.before), is_admin(&it.after))).collect();
     assert_eq!(sides, [(None, Some(true)), (Some(true), Some(false)), (Some(false), None)]);
 }
+
+impl Log {
+    /// Sets reminders in a namespace, each with a name of its own.
+    fn remind(&mut self, namespace: &str, count: usize) {
+        let timing = Timing { is_one_off: true, ..definition("p").timing.clone() };
+        let definition = Arc::new(Definition { timing, ..(*definition("p")).clone() });
+        for _ in 0..count {
+            let name = format!("r{:05}", self.index);
+            let (key, uid, definition) =
+                (ScheduleKey::new(namespace, &*name), name.into(), definition.clone());
+            let (next_fire_at, calendars, pause) = (None, Default::default(), None);
+            self.change(
+                "shop",
+                Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause },
+            );
+        }
+    }
+
+    fn prune(&mut self, now: i64, keep: &Retention) {
+        let (prune, _) = select(&self.state, keep, UnixMillis(now), Default::default());
+        self.apply(now, None, Action::Prune(prune)).unwrap();
+    }
+}
+
+#[test]
+fn noted_2_reminders_push_out_no_edit_of_a_standing_schedule() {
+    let mut log = Log::at_level(FEATURE_LEVEL);
+    log.edit("shop", 2, 100);
+    log.remind("shop", 300);
+    log.retain(10_000);
+    let (reminders, edits): (Vec<_>, Vec<_>) =
+        log.changes().into_iter().partition(|change| change.is_of_one_off);
+    assert_eq!((edits.len(), edits.iter().filter(|change| change.former.is_some()).count()), (3, 2));
+    assert!((20..40).contains(&reminders.len()), "{}", reminders.len());
+}
+
+#[test]
+fn retain_1_changes_wait_for_an_archive_up_to_twice_their_size() {
+    let mut log = Log::at_level(FEATURE_LEVEL);
+    let key = ScheduleKey::new("shop", "main");
+    log.change(
+        "shop",
+        Action::RegisterArchive { key: key.clone(), folder: "f".into(), by_administrator: false },
+    );
+    log.remind("shop", 40);
+    log.remind("other", 5);
+    let each = log.state.changes_bytes() / 45;
+    log.prune(100_000_000, &keep(u64::MAX));
+    assert_eq!(
+        [Some("shop"), Some("other"), None].map(|it| log.kept(it).0),
+        [40, 0, 0],
+        "only its own ones stay"
+    );
+    log.prune(0, &keep(each * 21));
+    assert_eq!((log.kept(Some("shop")).0, log.state.archive(&key).unwrap().changes.gap), (40, None));
+    log.prune(0, &keep(each * 15));
+    let gap = log.state.archive(&key).unwrap().changes.gap.unwrap();
+    assert_eq!((log.kept(Some("shop")).0, gap.count), (30, Some(10)));
+}
+
+#[test]
+fn noted_3_a_program_with_many_standing_schedules_pushes_out_no_edit_of_a_person() {
+    let mut log = Log::at_level(FEATURE_LEVEL);
+    log.edit("shop", 2, 100);
+    for customer in (0..300).map(|number| format!("c{number}")) {
+        let (key, uid, definition) = (ScheduleKey::new("shop", &*customer), customer.into(), definition("p"));
+        let (next_fire_at, calendars, pause) = (None, Default::default(), None);
+        log.change(
+            "program",
+            Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause },
+        );
+    }
+    log.retain(10_000);
+    let edits = log.changes().into_iter().filter(|change| change.note.caller == "editor");
+    assert_eq!(edits.map(|change| change.former.is_some()).collect::<Vec<_>>(), [true, true, false]);
+    let newest_first: Vec<_> =
+        log.state.changes_in("shop", false, u64::MAX).map(|(_, change)| change).collect();
+    assert_eq!(newest_first, log.changes());
+}

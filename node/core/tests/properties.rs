@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use belfry_core::archive::Position;
+use belfry_core::archive::pages::{self, Item};
 use belfry_core::backfill::{BackfillMode, BackfillRequest, BackfillVerb, LastInstants};
 use belfry_core::chain::{Chain, Link, When};
 use belfry_core::change::Note;
@@ -204,6 +206,10 @@ fn action() -> impl Strategy<Value = Action> {
             memory: (number > 0).then(|| number.to_string().into()),
             secrets: Some(Secrets { version: number.into(), sealed: "sealed anew".into() }),
         }])),
+        1 => (name(), 0..9u64, any::<bool>()).prop_map(|(key, runs, is_new)| match is_new {
+            true => Action::RegisterArchive { key, folder: "f".into(), by_administrator: false },
+            false => Action::ConfirmArchive { key, folder: "f".into(), position: Position { runs, changes: runs / 2 } },
+        }),
         2 => (any::<bool>(), any::<bool>()).prop_map(|(joins, leaves)| Action::ChangeRoster(RosterChange {
             group: ScheduleId(1),
             revision: Revision::default(),
@@ -764,6 +770,74 @@ proptest! {
             });
             prop_assert!(!unknown || !tokens.is_empty());
         }
+    }
+
+    /// Checks ARCHIVE-1 and ARCHIVE-2 with a reader that stops anywhere, and confirms only at times.
+    #[test]
+    fn an_archive_has_the_last_form_of_each_ended_row_once_or_a_gap(
+        before in 0..40usize,
+        steps in prop::collection::vec((action(), passed(), 0..4u8, 0..12usize), 40..140),
+    ) {
+        let (mut state, mut now) = (state_at(belfry_core::FEATURE_LEVEL), UnixMillis(0));
+        let key = ScheduleKey::new("-", "main");
+        let (mut next, mut lost) = (0, 0);
+        let (mut ended, mut written) = (BTreeMap::new(), BTreeMap::new());
+        let (last, mut index) = (steps.len() - 1, 0);
+        let mut apply = |state: &mut State, now, action| {
+            index += 1;
+            state.apply(LogPosition { term: 1, index }, Command { now, request: None, note: None, action }).outcome
+        };
+        let form = |state: &State, run: &belfry_core::Run| {
+            let mut run = run.clone();
+            run.rare.change(|rare| rare.entry = 0);
+            (state.report(run.id).cloned(), run)
+        };
+        for (step, (action, passed, kind, reads)) in steps.into_iter().enumerate() {
+            now = UnixMillis((now.0 + passed).max(0));
+            let action = match kind {
+                0 => fire_due(&state, now),
+                1 => work(&state),
+                _ if step == before => Action::EndPauses(Vec::new()),
+                _ => proposed(&state, action, now),
+            };
+            // A report that retention drops is no news.
+            let action = match action {
+                Action::Prune(prune) => Action::Prune(Prune { reports: Vec::new(), outputs: Vec::new(), ..prune }),
+                other => other,
+            };
+            drop(apply(&mut state, now, action));
+            if step == before {
+                apply(&mut state, now, Action::RegisterArchive { key: key.clone(), folder: "f".into(), by_administrator: false }).unwrap();
+            } else if step < before {
+                continue;
+            }
+            for run in state.runs_from(RunId(0)) {
+                match run.state.ended_at() {
+                    Some(_) => ended.insert(run.id, form(&state, run)),
+                    None => ended.remove(&run.id).and(written.remove(&run.id)),
+                };
+            }
+            if step % 9 == 4 {
+                state = restarted(&state);
+            }
+            let most = if step == last { usize::MAX } else { reads.saturating_sub(7) };
+            for (sequence, item) in pages::runs(&state, state.archive(&key).unwrap(), next).take(most) {
+                prop_assert!(sequence >= next);
+                next = sequence + 1;
+                match item {
+                    Some(Item::Run(run)) => _ = written.insert(run.id, form(&state, run)),
+                    Some(Item::Gap(gap)) => lost += gap.count.unwrap(),
+                    Some(Item::Change(_)) | None => {}
+                }
+            }
+            if reads % 2 == 0 {
+                let position = Position { runs: next, changes: 0 };
+                apply(&mut state, now, Action::ConfirmArchive { key: key.clone(), folder: "f".into(), position }).unwrap();
+            }
+        }
+        let missing: Vec<_> = ended.iter().filter(|(id, form)| written.get(*id) != Some(*form)).collect();
+        prop_assert!(missing.iter().all(|(id, _)| state.run(**id).is_none()), "{:?}", missing);
+        prop_assert!(missing.len() as u64 <= lost, "{} are in gaps: {:?}", lost, missing);
     }
 
     #[test]

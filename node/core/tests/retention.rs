@@ -430,3 +430,79 @@ fn a_long_reason_counts_until_a_crowded_namespace_drops_its_row() {
     );
     assert_eq!(world.state.stored_bytes("default"), stored);
 }
+
+impl World {
+    /// Gives a schedule `count` successful runs, 10 ms apart from 10 ms on.
+    fn run_often(&mut self, schedule: u64, count: i64) {
+        (1..=count).for_each(|at| self.run(at * 10, schedule, AttemptResult::Succeeded, Report::default()));
+    }
+
+    fn row_counts(&self, schedules: u64) -> Vec<u64> {
+        (1..=schedules).map(|id| self.state.row_count(ScheduleId(id))).collect()
+    }
+
+    /// Registers an archive of the default namespace, and confirms all before a sequence.
+    fn archive_until(&mut self, runs: u64) {
+        let key = || ScheduleKey::new("default", "main");
+        self.apply(
+            0,
+            None,
+            Action::RegisterArchive { key: key(), folder: "f".into(), by_administrator: false },
+        );
+        let position = belfry_core::archive::Position { runs, changes: 0 };
+        self.apply(0, None, Action::ConfirmArchive { key: key(), folder: "f".into(), position });
+    }
+
+    fn gap(&self) -> Option<u64> {
+        self.state.archive(&ScheduleKey::new("default", "main")).unwrap().runs.gap?.count
+    }
+}
+
+const YEARS_LATER: i64 = 100_000_000_000;
+
+#[test]
+fn a_schedule_keeps_its_newest_rows_at_any_age_unless_it_says_otherwise_or_is_deleted() {
+    let mut world = World::new();
+    world.create_with(4, |number| match number {
+        1 => History { keep_count: Some(3), keep_for: None },
+        2 => History { keep_for: Some(Duration::from_secs(3600)), keep_count: None },
+        _ => History::default(),
+    });
+    (1..=4).for_each(|schedule| world.run_often(schedule, 8));
+    let key = ScheduleKey::new("default", "s3");
+    world.apply(85, None, Action::DeleteSchedule { key, expected: None, dismiss: true });
+    world.round(YEARS_LATER, &Retention { rows_per_schedule_min: 5, ..keep() });
+    assert_eq!(world.row_counts(4), [5, 3, 1, 0]);
+    assert_eq!(ledger::starts_at(&world.state, ScheduleId(1)), Some(UnixMillis(40)));
+}
+
+#[test]
+fn a_full_ledger_takes_from_busy_schedules_first_and_still_keeps_its_limit() {
+    let mut world = World::new();
+    world.create(5);
+    world.run_often(1, 10);
+    (2..=5).for_each(|schedule| world.run_often(schedule, 100));
+    let keep = |rows_max| Retention { rows_per_schedule_min: 20, rows_max, ..keep() };
+    world.round(2000, &keep(200));
+    assert_eq!(
+        (world.row_counts(1), world.state.run_count()),
+        (vec![10], 200),
+        "the oldest rows are the rare ones"
+    );
+    world.round(2000, &keep(45));
+    assert_eq!((world.row_counts(1), world.state.run_count()), (vec![5], 45));
+}
+
+#[test]
+fn retain_1_only_the_limit_of_all_rows_takes_those_that_an_archive_waits_for() {
+    let mut world = World::new();
+    world.create(1);
+    world.run_often(1, 10);
+    world.archive_until(4);
+    assert_eq!(world.round(YEARS_LATER, &Retention { rows_per_schedule_max: 2, ..keep() }), [1, 2, 3]);
+    assert_eq!((world.gap(), ledger::starts_at(&world.state, ScheduleId(1))), (None, Some(UnixMillis(40))));
+    assert_eq!(world.round(YEARS_LATER, &Retention { rows_max: 5, ..keep() }), [4, 5]);
+    assert_eq!(world.gap(), Some(2));
+    world.archive_until(11);
+    assert_eq!((world.round(YEARS_LATER, &keep()), world.gap()), (vec![6, 7, 8, 9], None));
+}

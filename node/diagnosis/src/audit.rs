@@ -24,8 +24,8 @@ const READ_PER_STEP: usize = 10_000;
 /// The times of two changes may differ by this much from their order: by the clocks of two leaders.
 pub const ORDERED_WITHIN: std::time::Duration = std::time::Duration::from_secs(3600);
 
-/// Adds the details of an entry to its message.
-pub fn add_details(change: &Change, message: &mut pb::Change) {
+/// Adds the details of an entry to its message, with the work of at most `work_max` schedules.
+pub fn add_details(change: &Change, work_max: usize, message: &mut pb::Change) {
     let (Some(details), Some(namespace)) = (&change.details, change.namespace()) else { return };
     let schedule = |name: &str| names::schedule_name(&ScheduleKey::new(namespace, name));
     if let Some(mode) = details.mode {
@@ -45,7 +45,7 @@ pub fn add_details(change: &Change, message: &mut pb::Change) {
         periods: work.periods.iter().map(period).collect(),
         runs: work.runs.iter().map(run).collect(),
     };
-    message.work = details.work.iter().map(work).collect();
+    message.work = details.work.iter().take(work_max).map(work).collect();
     message.declaration = details.release.as_ref().map(|release| pb::change::Declaration {
         owner: names::owner_name(&ScheduleKey::new(namespace, release.owner.clone())),
         version: release.version,
@@ -140,8 +140,8 @@ pub struct Search {
     before: u64,
     /// The facts so far, the newest first.
     found: Vec<pb::Fact>,
-    /// The first resume after the instant so far.
-    resume: Option<pb::Fact>,
+    /// The number of resumes before the instant whose pauses have not been passed yet.
+    resumes: usize,
 }
 
 impl Search {
@@ -153,12 +153,12 @@ impl Search {
             namespace: schedule.key.namespace.to_string(),
             ids: [schedule.id, state.declared(schedule.id)],
             names: names.into_iter().chain(former.map(ToString::to_string)).collect(),
-            is_one_off: schedule.definition.timing.is_one_off,
+            is_one_off: schedule.definition.is_reminder(),
             instant,
             was_paused: period.is_some_and(|period| period.cause() == pb::period::Cause::Paused),
             before: u64::MAX,
             found: Vec::new(),
-            resume: None,
+            resumes: 0,
         }
     }
 
@@ -170,7 +170,7 @@ impl Search {
                 return true;
             }
             self.before = sequence;
-            // Only a pause, or the edit of a one-off, bears on an instant that has not come.
+            // Only a pause, or the trigger of a one-off, bears on an instant that has not come.
             let is_earlier = change.at.plus(ORDERED_WITHIN) < self.instant;
             if (is_earlier && !self.was_paused && !self.is_one_off) || self.found.len() == FACTS_MAX {
                 break;
@@ -184,10 +184,12 @@ impl Search {
         let named = names::schedule_in(&change.note.resource);
         let is_named = named.is_some_and(|name| self.names.iter().any(|own| own == name));
         let method = change.note.method.as_str();
-        if is_named && self.was_paused && method == "ResumeSchedule" && change.at >= self.instant {
-            self.resume = Some(deed(change, "resumed the schedule"));
-        } else if is_named && self.was_paused && method == "PauseSchedule" && change.at <= self.instant {
-            self.found.extend(self.resume.take());
+        let is_before_pause = is_named && self.was_paused && change.at <= self.instant;
+        if is_before_pause && method == "ResumeSchedule" {
+            self.resumes += 1;
+        } else if is_before_pause && method == "PauseSchedule" && self.resumes > 0 {
+            self.resumes -= 1;
+        } else if is_before_pause && method == "PauseSchedule" {
             self.found.push(deed(change, "paused the schedule"));
             self.was_paused = false;
         } else if let Some(did) = self.deed_of(change, is_named) {

@@ -9,8 +9,6 @@ use belfry_timing::format_duration;
 const DAY: u64 = 24 * 3600;
 
 /// The warning for a schedule that makes a row about every `interval`, or only by hand.
-///
-/// A schedule with both settings gets none for them: its author has said which limits they want.
 pub fn overruled(history: History, keep: &Retention, interval: Option<Duration>) -> Option<String> {
     let rows_within = |age: Duration| Some(age.as_millis().checked_div(interval?.as_millis())? as u64);
     let time_of =
@@ -24,9 +22,10 @@ pub fn overruled(history: History, keep: &Retention, interval: Option<Duration>)
                 keep.rows_max
             ))
         }
-        (Some(age), None) => {
+        (Some(age), count) => {
             let (rows, max) = (rows_within(age)?, keep.count_max(history));
-            (rows > max).then(|| {
+            // Of two settings, one always ends the history first. That is worth a word only if it is far off.
+            (rows > max * if count.is_some() { 2 } else { 1 }).then(|| {
                 format!(
                     "--keep-for {} is overruled: the schedule keeps {max} rows, which is about {}. Add --keep-count {rows}, {archive}",
                     format_duration(age),
@@ -44,7 +43,7 @@ pub fn overruled(history: History, keep: &Retention, interval: Option<Duration>)
                 )
             })
         }
-        (Some(_), Some(_)) | (None, None) => None,
+        (None, None) => None,
     }
 }
 
@@ -80,6 +79,7 @@ mod tests {
     #[test]
     fn a_setting_that_cannot_hold_names_the_one_to_add() {
         assert!(warning(Some(366), None, 3600).contains("about 41d. Add --keep-count 8784"));
+        assert!(warning(Some(366), Some(100), 3600).contains("keeps 100 rows, which is about 4d"));
         assert!(warning(None, Some(365), DAY).contains("leaves about 50. Add --keep-for 366d"));
         assert!(warning(Some(366), Some(5_000_000), 1).contains("retention.rows_max"));
     }

@@ -75,7 +75,7 @@ const SHAPES: [(&str, &str); 35] = [
     ),
     ("Change.Run", "id nominal_time verdict?"),
     ("Archive", "name export_time loss_time trouble?"),
-    ("ArchiveRecord", "kind sequence time schedules run change gap"),
+    ("ArchiveRecord", "kind sequence time provisional schedules run change gap"),
     ("Verdict", "actor reason time"),
     (
         "Run",

@@ -127,11 +127,8 @@ pub fn archive_pages(
 ) -> Result<impl Iterator<Item = ArchivePage> + use<>, OfflineError> {
     let Backup { state, .. } = read(file)?;
     // Without any entry, each row is read once by its handle.
-    let archive = Archive::new(ScheduleKey::new(namespace, "snapshot"), Default::default(), u64::MAX);
-    let reader = ArchiveReader {
-        sees_cluster: true,
-        now: SystemClock.now().max(state.dated_at().unwrap_or_default()),
-    };
+    let archive = Archive::new(ScheduleKey::new(namespace, "snapshot"), Default::default(), true, u64::MAX);
+    let reader = ArchiveReader { now: SystemClock.now().max(state.dated_at().unwrap_or_default()) };
     let mut next = Some(Position::default());
     Ok(std::iter::from_fn(move || {
         let page = reader.page(&state, &archive, next?);

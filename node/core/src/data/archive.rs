@@ -19,7 +19,7 @@ use crate::data::ids::{ScheduleKey, UnixMillis};
 use crate::data::object::Calendar;
 use crate::data::run::Run;
 
-/// The namespace of an archive that has all namespaces, and the changes of the cluster.
+/// The namespace of an archive that has all namespaces.
 pub const ALL_NAMESPACES: &str = "-";
 
 /// Limit on the archives of a namespace. Retention asks each of them about each record.
@@ -35,13 +35,15 @@ pub struct Archive {
     pub key: ScheduleKey,
     /// The id that its folder has drawn. Only the export into that folder may move it.
     pub folder: ArcStr,
+    /// It has the changes of the cluster too, so only administrators may read it.
+    pub has_cluster: bool,
     /// The first entry that was drawn after its registration.
     pub first_entry: u64,
     /// Its place among the ended rows.
     pub runs: Track,
     /// Its place in the audit.
     pub changes: Track,
-    /// The last time that a gap was opened or widened.
+    /// The last time that retention dropped a record which it waited for.
     pub lost_at: Option<UnixMillis>,
 }
 
@@ -78,18 +80,23 @@ pub struct Position {
 
 impl Archive {
     /// An archive that has read nothing.
-    pub fn new(key: ScheduleKey, folder: ArcStr, first_entry: u64) -> Self {
-        Self { key, folder, first_entry, runs: Track::default(), changes: Track::default(), lost_at: None }
+    pub fn new(key: ScheduleKey, folder: ArcStr, by_administrator: bool, first_entry: u64) -> Self {
+        let has_cluster = by_administrator && key.namespace == ALL_NAMESPACES;
+        Self {
+            key,
+            folder,
+            has_cluster,
+            first_entry,
+            runs: Track::default(),
+            changes: Track::default(),
+            lost_at: None,
+        }
     }
 
     /// Reports whether it has the records of a namespace. `None` stands for the changes of the cluster.
     pub fn covers(&self, namespace: Option<&str>) -> bool {
-        self.key.namespace == ALL_NAMESPACES || namespace == Some(&self.key.namespace)
-    }
-
-    /// The position that it has confirmed.
-    pub fn position(&self) -> Position {
-        Position { runs: self.runs.next, changes: self.changes.next }
+        namespace
+            .map_or(self.has_cluster, |name| [name, ALL_NAMESPACES].contains(&self.key.namespace.as_str()))
     }
 
     /// The sequence at which it reads an ended row.

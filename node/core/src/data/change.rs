@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 
 use crate::data::coverage::Window;
-use crate::data::definition::Definition;
+use crate::data::definition::{CompletionAction, Definition};
 use crate::data::ids::{DrawnId, Generation, Revision, ScheduleId, UnixMillis};
 use crate::data::object::Object;
 use crate::data::repair::Mode;
@@ -54,7 +54,7 @@ pub struct Change {
     pub before: Option<Box<Object>>,
     /// The account, token or namespace that it stored. Absent below feature level 7.
     pub after: Option<Box<Object>>,
-    /// Its schedule was a one-off before and after it. False below feature level 9.
+    /// Its schedule was a [one-off](Definition::is_reminder) before and after it. False below feature level 9.
     pub is_of_one_off: bool,
     /// The work or the version that it is about. Absent below feature level 9.
     pub details: Option<Box<Details>>,
@@ -166,5 +166,12 @@ impl Change {
     /// include the limits of a namespace.
     pub fn namespace(&self) -> Option<&str> {
         Some(self.note.resource.strip_prefix("namespaces/")?.split_once('/')?.0)
+    }
+}
+
+impl Definition {
+    /// Reports whether its schedule passes: it has one instant, or deletes itself at its end.
+    pub fn is_reminder(&self) -> bool {
+        self.timing.is_one_off || self.completion == CompletionAction::Delete
     }
 }

@@ -58,7 +58,9 @@ impl Step<'_> {
                 self.repair(&namespace, *plan, &Verdict { actor, reason, at: now })
             }
             Action::Declare(declare) => self.declare(&declare),
-            Action::RegisterArchive { key, folder } => self.register_archive(key, folder),
+            Action::RegisterArchive { key, folder, by_administrator } => {
+                self.register_archive(key, folder, by_administrator)
+            }
             Action::ConfirmArchive { key, folder, position } => self.confirm_archive(&key, &folder, position),
             Action::PutObject { declared, expected } => self.put_object(declared, expected),
             Action::DeleteObject { name, expected } => self.delete_object(name, expected),

@@ -263,6 +263,7 @@ impl World {
                 retired: listed(words, "retired").map(|name| self.schedules[name]).collect(),
                 ..Prune::default()
             }),
+            "register" | "confirm" => self.archive_action(words),
             "chores" => Action::DoChores { batch: name.parse().unwrap() },
             "raise" => Action::RaiseFeatureLevel(name.parse().unwrap()),
             other => panic!("unknown command {other}"),

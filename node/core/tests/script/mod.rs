@@ -8,6 +8,7 @@
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
 mod actions;
+mod archives;
 pub(crate) mod consequences;
 mod declarations;
 mod items;
@@ -139,6 +140,8 @@ impl World {
                 let keys = self.state.run(run_id(words.words[1])).unwrap().keys();
                 return format!("  period={:?} idempotency={:?}\n", keys.period, keys.idempotency);
             }
+            "unconfirmed" => return self.unconfirmed(words.words[1]),
+            "audited" => return self.audited(),
             "ends" => return self.ends(words.words[1]),
             "backfills" => {
                 let backfills = self.state.backfills_of(self.schedules[words.words[1]]);

@@ -46,13 +46,16 @@ impl LateArchive {
         now: UnixMillis,
     ) -> Option<Self> {
         let exported_at = object.updated_at;
-        let has_gap = archive.runs.gap.is_some() || archive.changes.gap.is_some();
+        // The gap of a restore is no fault of the export.
+        let has_gap = [archive.runs, archive.changes]
+            .iter()
+            .any(|track| track.gap.is_some_and(|gap| gap.count.is_some()));
         let backlog = state.end_of_archives().runs.saturating_sub(archive.runs.next.max(archive.first_entry));
         let (trouble, since) = if has_gap || archive.lost_at.is_some_and(|at| now.since(at) < LOSS_NOTICE) {
             (Trouble::Loss, archive.lost_at)
         } else if now.since(exported_at) > SILENCE_MAX {
             (Trouble::Silence, Some(exported_at))
-        } else if backlog.min(state.rows_under(archive)) > rows_max as u64 / 2 {
+        } else if archive.runs.gap.is_none() && backlog.min(state.rows_under(archive)) > rows_max as u64 / 2 {
             (Trouble::Backlog, None)
         } else {
             return None;
@@ -66,7 +69,7 @@ impl LateArchive {
         match self.trouble {
             Trouble::Loss => {
                 format!(
-                    "Archive {name} has lost records, and its files get a gap. Its last export was at {exported}"
+                    "Archive {name} has lost records, which its files mark as a gap. Its last export was at {exported}"
                 )
             }
             Trouble::Backlog => format!(

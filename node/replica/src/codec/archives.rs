@@ -9,6 +9,7 @@ pub(super) fn encode(archive: &Archive) -> pb::Archive {
         namespace: archive.key.namespace.to_string(),
         name: archive.key.name.to_string(),
         folder: archive.folder.to_string(),
+        has_cluster: archive.has_cluster,
         first_entry: archive.first_entry,
         runs: Some(encode_track(archive.runs)),
         changes: Some(encode_track(archive.changes)),
@@ -20,6 +21,7 @@ pub(super) fn decode(archive: pb::Archive) -> Archive {
     Archive {
         key: ScheduleKey::new(archive.namespace, archive.name),
         folder: archive.folder.into(),
+        has_cluster: archive.has_cluster,
         first_entry: archive.first_entry,
         runs: archive.runs.map(decode_track).unwrap_or_default(),
         changes: archive.changes.map(decode_track).unwrap_or_default(),
@@ -54,11 +56,16 @@ pub(super) fn encode_call(key: &ScheduleKey, folder: &str, position: Position) -
         folder: folder.to_owned(),
         next_run: position.runs,
         next_change: position.changes,
+        by_administrator: false,
     }
 }
 
 pub(super) fn decode_registration(call: pb::ArchiveCall) -> Action {
-    Action::RegisterArchive { key: ScheduleKey::new(call.namespace, call.name), folder: call.folder.into() }
+    Action::RegisterArchive {
+        key: ScheduleKey::new(call.namespace, call.name),
+        folder: call.folder.into(),
+        by_administrator: call.by_administrator,
+    }
 }
 
 pub(super) fn decode_confirmation(call: pb::ArchiveCall) -> Action {
@@ -80,7 +87,7 @@ mod tests {
             runs: Track { next: 5, gap: Some(gap) },
             changes: Track { next: 6, gap: Some(Gap { count: None, ..gap }) },
             lost_at: Some(UnixMillis(7)),
-            ..Archive::new(ScheduleKey::new("-", "main"), "f".into(), 3)
+            ..Archive::new(ScheduleKey::new("-", "main"), "f".into(), true, 3)
         };
         assert_eq!(decode(encode(&archive)), archive);
     }

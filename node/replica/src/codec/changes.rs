@@ -37,7 +37,7 @@ pub(super) fn encode_change(
         before: change.before.as_deref().map(objects::encode),
         after: change.after.as_deref().map(objects::encode),
         of_one_off: change.is_of_one_off,
-        details: change.details.as_deref().map(details::encode),
+        details: change.details.as_deref().map(details::encode).map(Box::new),
     }
 }
 

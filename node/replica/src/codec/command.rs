@@ -211,9 +211,10 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             items: amendments.iter().map(objects::encode_amendment).collect(),
         }),
         Action::Declare(declare) => Wire::Declare(owners::encode_declare(declare)),
-        Action::RegisterArchive { key, folder } => {
-            Wire::RegisterArchive(archives::encode_call(key, folder, Default::default()))
-        }
+        Action::RegisterArchive { key, folder, by_administrator } => Wire::RegisterArchive(pb::ArchiveCall {
+            by_administrator: *by_administrator,
+            ..archives::encode_call(key, folder, Default::default())
+        }),
         Action::ConfirmArchive { key, folder, position } => {
             Wire::ConfirmArchive(archives::encode_call(key, folder, *position))
         }

@@ -24,7 +24,7 @@ pub(super) fn encode(object: &Object) -> pb::Object {
         closed_until_unix_ms: object.closed.map_or(0, |closed| closed.until.0),
         channel: object.channel().map(|channel| encode_channel(channel)),
         owner: object.owner().map(owners::encode),
-        archive: object.archive().map(archives::encode),
+        archive: object.archive().map(archives::encode).map(Box::new),
         object: Some(match &object.kind {
             ObjectKind::Archive(archive) => Wire::Calendar(encode_calendar(&archive.disguise())),
             ObjectKind::Channel(channel) => Wire::Calendar(encode_calendar(&channel.disguise())),
@@ -46,7 +46,7 @@ pub(super) fn decode(object: pb::Object) -> Result<Object, CodecError> {
         Wire::Calendar(calendar) => match (object.channel, object.owner, object.archive) {
             (Some(channel), ..) => ObjectKind::Channel(decode_channel(channel)),
             (None, Some(owner), _) => ObjectKind::Owner(owners::decode(owner, Revision(object.revision))?),
-            (None, None, Some(archive)) => ObjectKind::Archive(Box::new(archives::decode(archive))),
+            (None, None, Some(archive)) => ObjectKind::Archive(Box::new(archives::decode(*archive))),
             (None, None, None) => ObjectKind::Calendar(decode_calendar(calendar)),
         },
         Wire::Pool(pool) => ObjectKind::Pool(decode_pool(pool)),

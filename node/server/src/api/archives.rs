@@ -1,6 +1,6 @@
 //! `ArchiveService`: registers archives, and reads their records.
 //!
-//! - Upholds ARCHIVE-1: a page ends behind the last sequence that it has looked at, whether the caller may see it or not.
+//! - Upholds ARCHIVE-1: a page ends behind the last sequence that it has looked at, whether the archive has it or not.
 
 use std::collections::BTreeSet;
 
@@ -9,6 +9,7 @@ use belfry_core::archive::pages::{self as records, Item, Sequences};
 use belfry_core::archive::{ALL_NAMESPACES, Archive, Gap, Position};
 use belfry_core::change::Change;
 use belfry_core::object::{Object, ObjectName};
+use belfry_core::run::Reason;
 use belfry_core::{Action, Feature, Outcome, ScheduleKey, State, UnixMillis};
 use belfry_diagnosis::now::LateArchive;
 use belfry_proto::v1 as pb;
@@ -28,6 +29,10 @@ use crate::names;
 
 /// Sequences of each track that one page looks at. Log entries wait meanwhile, for a few milliseconds.
 const READ_PER_PAGE_MAX: usize = 1000;
+
+/// Bytes of a page that are sent whatever the configuration says. One large record must not stop an export for good, and that
+/// of a repair of 10 000 items may have 7 MiB.
+pub(super) const PAGE_SENT_MAX: usize = 16 << 20;
 
 /// The length of the id of a folder. A short one could be guessed.
 const FOLDER_ID_BYTES: std::ops::RangeInclusive<usize> = 16..=64;
@@ -61,7 +66,11 @@ impl Api {
                 ..Default::default()
             });
         }
-        let action = Action::RegisterArchive { key, folder: given.folder_id.into() };
+        let action = Action::RegisterArchive {
+            key,
+            folder: given.folder_id.into(),
+            by_administrator: caller.administers().is_ok(),
+        };
         self.archive_of(self.propose(&permit, now, request, action).await?)
     }
 
@@ -74,7 +83,7 @@ impl Api {
         check_folder(&given.folder_id, &mut found);
         let (key, _) = self.enter_archive(caller, Right::View, &given.name, found).await?;
         let from = Position { runs: given.next_run, changes: given.next_change };
-        let reader = Reader { sees_cluster: caller.administers().is_ok(), now: self.0.clock.now() };
+        let reader = Reader { now: self.0.clock.now() };
         Ok(self.0.replica.read(|state| {
             records::opened(state, &key, &given.folder_id, from)
                 .map(|archive| reader.page(state, archive, from))
@@ -166,6 +175,10 @@ impl Api {
         let permit = caller.may_on(needs, namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
         self.needs(Feature::Archives, "archive")?;
+        // A reader that skipped the changes of the cluster would lose them without a gap.
+        if self.0.replica.read(|state| state.archive(&key).is_some_and(|archive| archive.has_cluster)) {
+            caller.administers()?;
+        }
         Ok((key, permit))
     }
 
@@ -181,6 +194,7 @@ impl Api {
         pb::Archive {
             name: names::archive_name(&archive.key),
             export_time: Some(timestamp(object.updated_at)),
+            has_cluster_changes: archive.has_cluster,
             loss_time: archive.lost_at.map(timestamp),
             trouble: late.map(|late| late.text()).unwrap_or_default(),
         }
@@ -196,8 +210,6 @@ fn check_folder(id: &str, found: &mut Violations) {
 /// The reader of an archive's pages.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader {
-    /// True if it may see the changes of the cluster.
-    pub sees_cluster: bool,
     /// The present time.
     pub now: UnixMillis,
 }
@@ -256,16 +268,17 @@ impl Reader {
             Item::Run(run) => {
                 let view = RunView::of(state, run)?;
                 record.set_kind(Kind::Run);
+                record.provisional = run.state.is_unknown()
+                    || matches!(run.reason(), Some(Reason::Restored | Reason::LeaseLost));
                 record.schedules = with_declared([state.schedule(run.schedule)?.key.clone()]);
                 // A later repeat has a record of its own, and changes none.
                 record.run =
                     Some(pb::Run { repeated_by: String::new(), ..encode::run(view, Output::LeftOut) });
             }
-            Item::Change(change) if change.namespace().is_none() && !self.sees_cluster => return None,
             Item::Change(change) => {
                 record.set_kind(Kind::Change);
                 record.schedules = with_declared(schedules_of(change));
-                record.change = Some(audit::encode(sequence, change, true));
+                record.change = Some(audit::encode(sequence, change, true, usize::MAX));
             }
             Item::Gap(gap) => {
                 record.set_kind(Kind::Gap);

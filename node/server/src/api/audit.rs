@@ -35,6 +35,8 @@ use crate::names;
 pub(super) const AUDIT: &str = "audit";
 /// Changes that are read for one page. It keeps the time short for which log entries wait.
 const READ_PER_PAGE_MAX: usize = 10_000;
+/// Schedules of one repair that a list shows. With all 10 000, a page could exceed the 4 MiB that clients usually take.
+const WORK_LISTED_MAX: usize = 1000;
 /// Longest wait for the entry of a call that is no command (AUDIT-2). A healthy cluster takes milliseconds.
 const ENTRY_WAIT_MAX: Duration = Duration::from_secs(2);
 
@@ -330,7 +332,7 @@ fn read_page(
             return (page, Some(sequence + 1));
         }
         if selection.has(change) {
-            let change = encode(sequence, change, selection.request.with_former);
+            let change = encode(sequence, change, selection.request.with_former, WORK_LISTED_MAX);
             bytes += change.encoded_len();
             page.push(change);
         }
@@ -338,7 +340,7 @@ fn read_page(
     (page, None)
 }
 
-pub(super) fn encode(id: u64, change: &Change, with_former: bool) -> pb::Change {
+pub(super) fn encode(id: u64, change: &Change, with_former: bool, work_max: usize) -> pb::Change {
     let Change { at, request, note, former, .. } = change;
     let former = former.as_ref().filter(|_| with_former).map(|former| pb::Schedule {
         name: note.resource.to_string(),
@@ -365,7 +367,7 @@ pub(super) fn encode(id: u64, change: &Change, with_former: bool) -> pb::Change 
         warning: Dropped::by(change).map(|it| it.warning()).unwrap_or_default(),
         ..Default::default()
     };
-    add_details(change, &mut message);
+    add_details(change, work_max, &mut message);
     message
 }
 

@@ -79,7 +79,10 @@ impl Api {
             Some(Duration::from_millis((last - first).unsigned_abs()) / count)
         });
         let interval = interval.or(definition.timing.fixed_delay);
-        belfry_diagnosis::history::overruled(definition.history, &self.0.inquiry.retention, interval)
+        let others = self.0.replica.other_settings();
+        let known = others.iter().map(|settings| &**settings).filter(|settings| !settings.is_empty());
+        let keep = crate::config::kept_by_all(&self.0.inquiry.retention, known);
+        belfry_diagnosis::history::overruled(definition.history, &keep, interval)
     }
 
     /// The consequences of a new version of a calendar for its coming days and for its schedules.

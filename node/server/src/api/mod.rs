@@ -248,7 +248,11 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Rou
         .add_service(overviews.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(owners.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(accounts.max_decoding_message_size(max).max_encoding_message_size(max))
-        .add_service(archives.max_decoding_message_size(max).max_encoding_message_size(max))
+        .add_service(
+            archives
+                .max_decoding_message_size(max)
+                .max_encoding_message_size(max.max(self::archives::PAGE_SENT_MAX)),
+        )
         .add_service(changes.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(cluster.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(executors.max_decoding_message_size(max).max_encoding_message_size(max))

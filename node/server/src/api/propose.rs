@@ -160,6 +160,10 @@ impl Api {
     /// Defines a schedule by its normal form. Refuses a field that a member of the cluster does not understand
     /// yet.
     pub(super) fn define(&self, schedule: pb::Schedule) -> Result<Arc<Definition>, ApiError> {
+        // A leader of an older release would refuse each edit of such a schedule.
+        if schedule.history.and_then(|it| it.keep_for).is_some_and(|age| age.seconds > 366 * 86_400) {
+            self.needs(Feature::Archives, "history.keep_for above 366d")?;
+        }
         let level = self.0.replica.read(belfry_core::State::feature_level);
         definition::define(schedule, level).map_err(|TooNew { what, needed }| ApiError::FeatureLevel {
             what,

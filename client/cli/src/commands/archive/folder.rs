@@ -5,14 +5,14 @@
 //!   runs/2027-03-25.jsonl    one record in each line
 //!   audit/2027-03-25.jsonl
 //! ```
-//! - FOLDER-1: `archive.json` names a file before that is created. So after a crash only that file can have further lines,
-//!   and the export continues behind the last whole one. No whole line is ever taken back.
-//! - FOLDER-2: no name of a file is used twice, and only the newest file of a track grows. So files can be moved away at any
-//!   time between two exports, and a copy elsewhere is never replaced by a shorter one.
+//! - FILES-1: `archive.json` names a file before that is created. So after a crash only that file can have further lines,
+//!   and the export continues behind the last whole one. After an error, such as a full disk, the export cuts them off.
+//! - FILES-2: no name of a file is used twice, and only the newest file of a track grows. So files can be moved away after
+//!   any export that was not killed, and a copy elsewhere is never replaced by a shorter one.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, BufRead as _, BufReader, Seek as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use belfry_document::written;
@@ -127,7 +127,23 @@ impl Folder {
 
     /// Appends a page, and returns once it would survive a loss of power.
     pub(super) fn store(&mut self, page: &pb::ArchivePage) -> Result<(), Failure> {
-        self.store_or_fail(page).map_err(|error| unusable(&self.path, &error))
+        self.store_or_fail(page).map_err(|error| {
+            // If that fails too, the next export takes the lines over.
+            drop(self.take_back());
+            unusable(&self.path, &error)
+        })
+    }
+
+    /// Cuts the files back to the stored position. A person who makes room by moving them away then doubles nothing.
+    fn take_back(&mut self) -> io::Result<()> {
+        self.state = State::read(&std::fs::read(self.path.join(STATE))?)?;
+        for track in (0..TRACKS.len()).filter(|track| self.file_of(*track).is_file()) {
+            OpenOptions::new()
+                .write(true)
+                .open(self.file_of(track))?
+                .set_len(self.state.tracks[track].bytes)?;
+        }
+        Ok(())
     }
 
     fn store_or_fail(&mut self, page: &pb::ArchivePage) -> io::Result<()> {
@@ -171,7 +187,7 @@ impl Folder {
         Ok(())
     }
 
-    /// Takes over the whole lines that follow the stored position, and cuts off the rest (FOLDER-1).
+    /// Takes over the whole lines that follow the stored position, and cuts off the rest (FILES-1).
     fn recover(&mut self, place: usize) -> io::Result<()> {
         let path = self.file_of(place);
         if !path.is_file() {
@@ -180,10 +196,13 @@ impl Folder {
         let track = &mut self.state.tracks[place];
         let mut file = OpenOptions::new().read(true).write(true).open(&path)?;
         let length = file.metadata()?.len();
-        if length < track.bytes {
+        let mut last = [b'\n'];
+        if length < track.bytes
+            || (track.bytes > 0 && file.read_exact_at(&mut last, track.bytes - 1).is_ok() && last != *b"\n")
+        {
             let name = format!("{}/{}", TRACKS[place], track.file);
-            let advice = "bring back the whole file, or move it away if a whole copy exists elsewhere";
-            return Err(io::Error::other(format!("{name} is shorter than the export has left it; {advice}")));
+            let advice = "bring that back, or move the file away if a whole copy exists elsewhere";
+            return Err(io::Error::other(format!("{name} is not as the export has left it; {advice}")));
         }
         file.seek(io::SeekFrom::Start(track.bytes))?;
         let (mut lines, mut line) = (BufReader::new(&file), Vec::new());
@@ -250,7 +269,7 @@ impl State {
 }
 
 impl Track {
-    /// Chooses the file for the records of a day that begin at a sequence (FOLDER-2). Reports whether it is another one.
+    /// Chooses the file for the records of a day that begin at a sequence (FILES-2). Reports whether it is another one.
     ///
     /// A late record of 3 May goes into the file of 5 May, if that is the newest one. If that file has been moved away, the
     /// record begins `2027-05-05_SEQUENCE.jsonl`.
@@ -258,8 +277,7 @@ impl Track {
         // A clock that was ahead must not keep all later records in its file.
         let newest = self.file.get(..day.len()).filter(|newest| *newest <= today);
         let day = newest.map_or(day, |newest| newest.max(day)).to_owned();
-        // A file without bytes was named and never written.
-        if newest == Some(&day) && (exists || self.bytes == 0) {
+        if newest == Some(&day) && exists {
             return false;
         }
         self.file = if day > self.latest_day {
@@ -312,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn folder_1_an_export_that_is_killed_at_any_byte_continues_behind_its_last_whole_line() {
+    fn files_1_an_export_that_is_killed_at_any_byte_continues_behind_its_last_whole_line() {
         let all = [(3, 1), (3, 2), (3, 4), (3, 7)];
         let whole = tempfile::tempdir().unwrap();
         let mut folder = Folder::open(whole.path()).unwrap();
@@ -344,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn folder_2_only_the_newest_file_grows_and_no_name_comes_twice() {
+    fn files_2_only_the_newest_file_grows_and_no_name_comes_twice() {
         let path = tempfile::tempdir().unwrap();
         let mut folder = Folder::open(path.path()).unwrap();
         folder.store(&page(&[(3, 1), (5, 2), (3, 3)])).unwrap();
@@ -361,6 +379,29 @@ mod tests {
     }
 
     #[test]
+    fn files_1_a_page_that_fails_leaves_no_line_behind() {
+        let path = tempfile::tempdir().unwrap();
+        let mut folder = Folder::open(path.path()).unwrap();
+        folder.store(&page(&[(3, 1)])).unwrap();
+        let mut both = page(&[(3, 2), (3, 3)]);
+        both.parts[1].track = "audit".into();
+        std::fs::write(path.path().join("audit"), "no folder").unwrap();
+        // Naming the file of the audit stores the position behind the first part.
+        assert!(folder.store(&both).is_err());
+        assert_eq!(
+            (files(path.path()), folder.position()),
+            (vec!["2027-05-03.jsonl [1, 2]".to_owned()], (3, 0))
+        );
+        let mut unknown = page(&[(3, 3), (3, 4)]);
+        unknown.parts[1].track = "newer".into();
+        assert!(folder.store(&unknown).is_err());
+        assert_eq!(
+            (files(path.path()), folder.position()),
+            (vec!["2027-05-03.jsonl [1, 2]".to_owned()], (3, 0))
+        );
+    }
+
+    #[test]
     fn a_folder_that_cannot_be_continued_is_refused() {
         let path = tempfile::tempdir().unwrap();
         let refusal = || Folder::open(path.path()).unwrap_err().to_string();
@@ -368,8 +409,11 @@ mod tests {
         folder.store(&page(&[(3, 1)])).unwrap();
         assert!(refusal().contains("another export is writing"));
         drop(folder);
-        std::fs::write(path.path().join("runs/2027-05-03.jsonl"), "{").unwrap();
-        assert!(refusal().contains("runs/2027-05-03.jsonl is shorter"));
+        let file = path.path().join("runs/2027-05-03.jsonl");
+        for changed in [std::fs::read_to_string(&file).unwrap().replace('\n', "\r\n"), "{".to_owned()] {
+            std::fs::write(&file, changed).unwrap();
+            assert!(refusal().contains("runs/2027-05-03.jsonl is not as the export has left it"));
+        }
         std::fs::write(path.path().join(STATE), "").unwrap();
         assert!(refusal().contains("archive.json is damaged"));
         std::fs::remove_file(path.path().join(STATE)).unwrap();

@@ -59,7 +59,7 @@ pub(super) async fn run(context: &Context, args: &NameArgs) -> Result<(), Failur
     };
     let history = History { schedule: name, changes: entries(changes, current) };
     if history.changes.is_empty() && !context.printer.is_document() {
-        prose("none of its changes are kept (retention.changes_for)");
+        prose("none of its changes are kept (retention.changes_for, retention.changes_bytes_max)");
         return Ok(());
     }
     let shown = |printer: &Printer| history.changes.iter().map(|entry| entry.shown(printer)).collect();

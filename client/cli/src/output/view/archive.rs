@@ -17,6 +17,7 @@ impl Row for ArchiveView {
     fn cells(&self, _is_wide: bool, now: i64) -> Vec<Cell> {
         let exported = Instant::of(self.export_time.as_ref()).map(|time| text::relative(time.0, now));
         let namespace = match text::namespace_of(&self.name) {
+            _all if self.has_cluster_changes => "all, and the cluster",
             belfry_core::archive::ALL_NAMESPACES => "all",
             one => one,
         };

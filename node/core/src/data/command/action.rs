@@ -236,6 +236,8 @@ pub enum Action {
         key: ScheduleKey,
         /// The id of its folder.
         folder: ArcStr,
+        /// The caller may view the changes of the cluster.
+        by_administrator: bool,
     },
     /// Lets retention drop the records that an archive has written. Feature level 9.
     ConfirmArchive {

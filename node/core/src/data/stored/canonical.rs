@@ -273,7 +273,7 @@ fn write_late_work(out: Canonical, work: LateWork) -> Canonical {
 }
 
 fn write_archive(out: Canonical, archive: &Archive) -> Canonical {
-    let out = out.text(&archive.folder).number(archive.first_entry);
+    let out = out.text(&archive.folder).number(archive.has_cluster.into()).number(archive.first_entry);
     let out = out.option(archive.lost_at, |out, at| out.signed(at.0));
     [archive.runs, archive.changes].into_iter().fold(out, |out, track| {
         out.number(track.next).option(track.gap, |out, gap| {

@@ -4,8 +4,10 @@
 //!   namespace pushes them out.
 //! - NOTED-2: triggers have a budget of their own, and so do the changes of one-offs. Programs make those by the
 //!   thousand, and push out no change of a standing schedule.
+//! - NOTED-3: within the share of a namespace, the caller with the most changes gives way. So a program that keeps a
+//!   schedule for each customer pushes out no change of a person.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use arcstr::ArcStr;
 
@@ -28,11 +30,11 @@ pub(crate) struct Noted {
 #[derive(Clone, Default)]
 pub(crate) struct Budget {
     pub(crate) bytes: u64,
-    /// Parts by namespace, or by caller for changes of the cluster. No part is empty.
-    pub(crate) parts: BTreeMap<ArcStr, Part>,
+    /// Parts by namespace and caller. Changes of the cluster have the empty namespace. No part and no map is empty.
+    pub(crate) parts: BTreeMap<ArcStr, BTreeMap<ArcStr, Part>>,
 }
 
-/// The changes of one namespace or caller.
+/// The changes of one caller in one namespace.
 #[derive(Clone, Default)]
 pub(crate) struct Part {
     pub(crate) bytes: u64,
@@ -61,13 +63,18 @@ impl Noted {
     ) -> impl Iterator<Item = u64> + use<'_> {
         let budgets =
             [Some(&self.of_namespaces), Some(&self.of_triggers), with_one_offs.then_some(&self.of_one_offs)];
-        let mut lists = budgets.map(|budget| {
-            let part = budget.and_then(|budget| budget.parts.get(namespace));
-            part.into_iter().flat_map(move |part| part.sequences.range(..before).rev().copied()).peekable()
-        });
+        let parts = budgets.into_iter().flatten().filter_map(|budget| budget.parts.get(namespace));
+        let mut lists: Vec<_> =
+            parts.flat_map(BTreeMap::values).map(|part| part.sequences.range(..before)).collect();
+        let mut heads: BinaryHeap<_> = lists
+            .iter_mut()
+            .enumerate()
+            .filter_map(|(place, list)| Some((*list.next_back()?, place)))
+            .collect();
         std::iter::from_fn(move || {
-            let heads = lists.iter_mut().filter_map(|list| Some((*list.peek()?, list)));
-            heads.max_by_key(|(sequence, _)| *sequence)?.1.next()
+            let (sequence, place) = heads.pop()?;
+            heads.extend(lists[place].next_back().map(|next| (*next, place)));
+            Some(sequence)
         })
     }
 
@@ -80,10 +87,11 @@ impl Noted {
     pub(crate) fn insert(&mut self, sequence: u64, change: Change) -> Option<Change> {
         let replaced = self.remove(sequence);
         let (budget, name) = self.budget_of(&change);
-        let part = match budget.parts.get_mut(name) {
-            Some(part) => part,
-            None => budget.parts.entry(name.into()).or_default(),
-        };
+        if !budget.parts.contains_key(name) {
+            budget.parts.insert(name.into(), BTreeMap::new());
+        }
+        let parts = budget.parts.get_mut(name).expect("it was just added");
+        let part = parts.entry(change.note.caller.clone()).or_default();
         budget.bytes += change.weight_bytes();
         part.bytes += change.weight_bytes();
         part.former_bytes += change.former_bytes();
@@ -99,13 +107,17 @@ impl Noted {
     pub(crate) fn remove(&mut self, sequence: u64) -> Option<Change> {
         let change = self.by_sequence.remove(&sequence)?;
         let (budget, name) = self.budget_of(&change);
-        let part = budget.parts.get_mut(name).expect("every change is in its part");
+        let parts = budget.parts.get_mut(name).expect("every change is in its part");
+        let part = parts.get_mut(&change.note.caller).expect("every change is in its part");
         budget.bytes -= change.weight_bytes();
         part.bytes -= change.weight_bytes();
         part.former_bytes -= change.former_bytes();
         part.sequences.remove(&sequence);
         part.formers.remove(&sequence);
         if part.sequences.is_empty() {
+            parts.remove(&change.note.caller);
+        }
+        if parts.is_empty() {
             budget.parts.remove(name);
         }
         if !change.note.dropped.is_empty() {
@@ -114,13 +126,13 @@ impl Noted {
         Some(change)
     }
 
-    /// The budget of a change, and the name of its part (NOTED-1, NOTED-2).
+    /// The budget of a change, and its namespace there (NOTED-1, NOTED-2).
     fn budget_of<'c>(&mut self, change: &'c Change) -> (&mut Budget, &'c str) {
         match change.namespace() {
             Some(namespace) if change.is_of_one_off => (&mut self.of_one_offs, namespace),
             Some(namespace) if change.note.method == "TriggerSchedule" => (&mut self.of_triggers, namespace),
             Some(namespace) => (&mut self.of_namespaces, namespace),
-            None => (&mut self.of_cluster, &change.note.caller),
+            None => (&mut self.of_cluster, ""),
         }
     }
 }

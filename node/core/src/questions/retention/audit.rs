@@ -1,5 +1,7 @@
 //! The changes of callers that retention lets go of.
 
+use std::collections::BTreeMap;
+
 use super::{PRUNED_PER_COMMAND, Retention, give_way};
 use crate::data::command::Prune;
 use crate::data::feature::Feature;
@@ -19,9 +21,11 @@ pub(super) fn select(state: &State, keep: &Retention, now: UnixMillis, prune: &m
     }
     select_oldest(state, old, u64::MAX, prune);
     for budget in state.noted().budgets() {
-        let parts = budget.parts.values().map(|part| (part.bytes, part));
-        give_way(budget.bytes, parts, keep.changes_bytes_max, |part, share| {
-            select_of_part(state, part, share, prune)
+        let bytes_of = |parts: &BTreeMap<_, Part>| parts.values().map(|part| part.bytes).sum();
+        let namespaces = budget.parts.values().map(|parts| (bytes_of(parts), parts));
+        give_way(budget.bytes, namespaces, keep.changes_bytes_max, |parts, share| {
+            let callers = parts.values().map(|part| (part.bytes, part));
+            give_way(bytes_of(parts), callers, share, |part, share| select_of_part(state, part, share, prune))
         });
     }
 }

@@ -123,25 +123,26 @@ fn share(kept: impl Iterator<Item = u64>, max: u64) -> u64 {
 }
 
 /// Lets the holders above their share give way, the greatest first, until `in_all` fits into `max`. `select` gets a
-/// holder and the share, and gives the bytes that it has selected.
+/// holder and the share, and gives the bytes that it has selected. Gives their sum.
 fn give_way<T>(
     in_all: u64,
     holders: impl Iterator<Item = (u64, T)>,
     max: u64,
     mut select: impl FnMut(T, u64) -> u64,
-) {
-    let mut surplus = in_all.saturating_sub(max);
+) -> u64 {
+    let (surplus, mut selected) = (in_all.saturating_sub(max), 0);
     if surplus == 0 {
-        return;
+        return 0;
     }
     let mut holders: Vec<_> = holders.collect();
     let share = share(holders.iter().map(|(kept, _)| *kept), max);
     holders.retain(|(kept, _)| *kept > share);
     holders.sort_by_key(|(kept, _)| Reverse(*kept));
     for (_, holder) in holders {
-        surplus = surplus.saturating_sub(select(holder, share));
-        if surplus == 0 {
+        selected += select(holder, share);
+        if selected >= surplus {
             break;
         }
     }
+    selected
 }

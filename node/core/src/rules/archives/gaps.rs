@@ -60,7 +60,7 @@ impl State {
         totals.next_change += 1;
         let gap = Gap { sequence: self.draw_entry(), count: None, from, until: now };
         for id in self.archives.by_namespace.values().flatten().copied().collect::<Vec<_>>() {
-            let archive = self.note_loss(id, now);
+            let archive = self.archive_mut(id);
             archive.runs.lose(gap);
             archive.changes.lose(Gap { sequence: change, ..gap });
         }

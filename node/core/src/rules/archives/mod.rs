@@ -60,7 +60,8 @@ impl State {
     ) -> impl Iterator<Item = (ObjectId, &'a Archive)> {
         let names = namespace.filter(|name| *name != ALL_NAMESPACES).into_iter().chain([ALL_NAMESPACES]);
         let ids = names.filter_map(|name| self.archives.by_namespace.get(name)).flatten();
-        ids.filter_map(|id| Some((*id, self.objects.get(id)?.archive()?)))
+        let archives = ids.filter_map(|id| Some((*id, self.objects.get(id)?.archive()?)));
+        archives.filter(move |(_, archive)| archive.covers(namespace))
     }
 
     pub(crate) fn index_archive(&mut self, key: &ScheduleKey, id: ObjectId) {

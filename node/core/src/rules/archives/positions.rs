@@ -16,6 +16,7 @@ impl Step<'_> {
         &mut self,
         key: ScheduleKey,
         folder: ArcStr,
+        by_administrator: bool,
     ) -> Result<Outcome, Rejection> {
         self.state.may_register_archive(&key, &folder)?;
         let name = ObjectName::Archive(key.clone());
@@ -25,7 +26,7 @@ impl Step<'_> {
         // The rows of the past are read by their handles, and all entries must follow those.
         let totals = self.state.totals_mut();
         totals.next_entry = totals.next_entry.max(totals.next_run);
-        let archive = Archive::new(key.clone(), folder, totals.next_entry);
+        let archive = Archive::new(key.clone(), folder, by_administrator, totals.next_entry);
         let object = self.store_object(name, ObjectKind::Archive(Box::new(archive)));
         self.state.index_archive(&key, object.id);
         Ok(Outcome::Object(Box::new(object)))

@@ -3,7 +3,7 @@
 use crate::data::command::{Completion, CompletionResult, Outcome, Retryable};
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
-use crate::data::run::{AttemptResult, Ending, Reason, Run, RunEvent, RunState, Series};
+use crate::data::run::{AttemptResult, Ending, Reason, Report, Run, RunEvent, RunState, Series};
 use crate::rules::Step;
 use crate::rules::attempts::leases::held_lease;
 
@@ -79,9 +79,7 @@ impl Step<'_> {
             if run.state.lease().is_none_or(|lease| lease.token != completion.token) {
                 return Err(CompletionResult::Refused);
             }
-            if self.state.has(Feature::Archives) && self.state.report(id) != Some(&completion.report) {
-                self.touch_run(id);
-            }
+            self.tell_of_report(id, &completion.report);
             self.state.drop_report(id);
             self.state.keep_report(id, std::mem::take(&mut completion.report).detached());
             return Err(CompletionResult::Repeated);
@@ -99,6 +97,13 @@ impl Step<'_> {
             self.end_lease(id, &lease, schedule, generation);
         }
         Ok(Recorded { schedule, begun_at, ended_at, unknown_since })
+    }
+
+    /// Marks an ended row as changed if it gets another report, so that archives read it again.
+    fn tell_of_report(&mut self, id: RunId, report: &Report) {
+        if self.state.has(Feature::Archives) && self.state.report(id) != Some(report) {
+            self.touch_run(id);
+        }
     }
 
     /// The event that a report stands for: the end of the run, another attempt, or the end that was asked

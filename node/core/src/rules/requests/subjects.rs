@@ -105,8 +105,8 @@ impl Step<'_> {
         };
         let is_of_one_off = !subject.is_judgement
             && subject.release.is_none()
-            && schedule.is_some_and(|it| it.definition.timing.is_one_off)
-            && former.is_none_or(|former| former.definition.timing.is_one_off);
+            && schedule.is_some_and(|it| it.definition.is_reminder())
+            && former.is_none_or(|former| former.definition.is_reminder());
         match outcome {
             Outcome::Run(run) if self.taken_up.is_empty() => self.take_up_run(run.id, None),
             Outcome::Object(object) => {

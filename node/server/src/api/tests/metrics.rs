@@ -74,7 +74,10 @@ async fn the_metrics_of_a_schedule_outlast_an_edit_retention_and_a_restart() {
     };
     let edited = alone.schedules().update_schedule(edit).await.unwrap().into_inner();
     let next = edited.status.unwrap().next_times[0].seconds - START;
-    let (keep, now) = (Retention { rows_for: Duration::ZERO, ..alone.config.retention() }, alone.clock.now());
+    let (keep, now) = (
+        Retention { rows_for: Duration::ZERO, rows_per_schedule_min: 0, ..alone.config.retention() },
+        alone.clock.now(),
+    );
     let (prune, _) = alone.replica().read(|state| retention::select(state, &keep, now, Default::default()));
     let action = belfry_core::command::Action::Prune(prune);
     let command = belfry_core::command::Command { now, request: None, note: None, action };

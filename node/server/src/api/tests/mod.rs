@@ -18,6 +18,7 @@ mod explain;
 mod flood;
 mod freezes;
 mod hand;
+mod history;
 mod holidays;
 mod incidents;
 mod items;

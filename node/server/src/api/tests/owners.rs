@@ -573,3 +573,20 @@ async fn a_replacement_may_have_another_handler_and_a_sibling_is_none() {
         service.stop().await;
     }
 }
+
+#[belfry_limit::test(paused)]
+async fn the_audit_has_the_version_the_renames_and_the_retirements_of_a_declaration() {
+    let service = Service::start(&[daily("pay"), daily("mail")]).await;
+    service.declare(set(2, &[formerly("pay", daily("payments"))])).await;
+    let mut audit = pb::audit_service_client::AuditServiceClient::new(service.site.alone.channel.clone());
+    let request = pb::ListChangesRequest { parent: "namespaces/-".into(), ..Default::default() };
+    let changes = audit.list_changes(request).await.unwrap().into_inner().changes;
+    let owner = OWNER.rsplit('/').next().unwrap();
+    let said = ["; renamed pay to payments; retired mail", "; renamed pay to payments", "; retired mail"];
+    let summaries: Vec<_> = changes.iter().take(3).map(|change| change.summary.clone()).collect();
+    assert_eq!(summaries, said.map(|said| format!("version 2 of {owner}{said}")));
+    let declaration = changes[0].declaration.clone().unwrap();
+    assert_eq!((declaration.version, declaration.retired), (2, vec![name("mail")]));
+    assert_eq!(declaration.renamed[&name("pay")], name("payments"));
+    service.stop().await;
+}

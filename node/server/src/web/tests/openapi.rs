@@ -46,6 +46,11 @@ async fn the_examples_work_and_the_answers_fit_their_schemas() {
     let run =
         site.post("/v1/namespaces/default/schedules/backup:trigger", json!({})).await.json(StatusCode::OK);
     let run = run["name"].as_str().unwrap().rsplit('/').next().unwrap();
+    // The other calls of an archive need its folder.
+    let folder = "5f0c8a1d9b7e4c32";
+    site.post("/v1/namespaces/default/archives/archive:register", json!({ "folder_id": folder }))
+        .await
+        .json(StatusCode::OK);
     let (mut examples, mut reads) = (0, 0);
     // The reads come last, and find the resources of the examples.
     for verb in [Method::PUT, Method::POST, Method::PATCH, Method::GET] {
@@ -55,7 +60,7 @@ async fn the_examples_work_and_the_answers_fit_their_schemas() {
                 .replace("{namespace}", "default")
                 .replace("{schedule}", "backup")
                 .replace("{run}", run);
-            let path = path.replace(['{', '}'], "");
+            let path = path.replace(['{', '}'], "").replace(":read", &format!(":read?folder_id={folder}"));
             let Some(answer) = operation["responses"]["200"]["content"].get("application/json") else {
                 continue;
             };
