@@ -12,6 +12,7 @@ mod executor_access;
 mod failover;
 mod fairness;
 mod faults;
+mod history;
 mod items;
 mod jobs;
 mod membership;

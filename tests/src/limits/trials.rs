@@ -49,6 +49,8 @@ pub enum Trial {
     ItemsCalendars,
     /// All channels report every run of all items.
     ItemsChannels,
+    /// All archives of a namespace wait for all items, and are read at once.
+    ItemsArchives,
     /// Rosters that 500 hosts want to join.
     Rosters,
 }
@@ -73,6 +75,7 @@ impl Trial {
             Self::ParamsTriggers => params_triggers(team).await,
             Self::ItemsCalendars => items_calendars(team).await,
             Self::ItemsChannels => items_channels(team).await,
+            Self::ItemsArchives => items_archives(team).await,
             Self::Rosters => rosters(team).await,
         }
     }
@@ -282,6 +285,36 @@ async fn items_channels(team: &Team) -> anyhow::Result<()> {
     team.until_runs(team.scale.of(ITEMS)).await?;
     tokio::time::sleep(Duration::from_secs(team.scale.of(30) as u64)).await;
     Ok(())
+}
+
+async fn items_archives(team: &Team) -> anyhow::Result<()> {
+    let named = |number: &usize| (format!("{PARENT}/archives/a{number}"), "f".repeat(16));
+    let register = async |number: &usize| {
+        let (name, folder_id) = named(number);
+        team.client
+            .register_archive(pb::RegisterArchiveRequest { name, folder_id, ..Default::default() })
+            .await
+    };
+    team.each("archives", 0..8, register).await?;
+    ensure!(register(&8).await.is_err(), "a namespace has a ninth archive");
+    let ids = team.create((0..).map(|number| group(team, number))).await?;
+    fire(team, &ids).await?;
+    let runs = ids.len() * team.scale.of(ITEMS);
+    team.until_runs(runs).await?;
+    team.step("export");
+    let export = async |number: usize| {
+        let (name, folder_id) = named(&number);
+        let (mut request, mut read) = (pb::ReadArchiveRequest { name, folder_id, ..Default::default() }, 0);
+        let deadline = tokio::time::Instant::now() + crate::cluster::PATIENCE * 10;
+        while read < runs {
+            ensure!(tokio::time::Instant::now() < deadline, "the archive has {read} of {runs} runs");
+            let page = team.client.read_archive(request.clone()).await?;
+            read += page.parts.iter().flat_map(|part| &part.records).filter(|it| it.run.is_some()).count();
+            (request.next_run, request.next_change) = (page.next_run, page.next_change);
+        }
+        Ok(())
+    };
+    futures_util::future::try_join_all((0..8).map(export)).await.map(drop)
 }
 
 async fn rosters(team: &mut Team) -> anyhow::Result<()> {

@@ -5,6 +5,7 @@
 //! After a lost answer the user repeats the request with its id until there is one, as the documentation
 //! says. API-2 makes that safe.
 
+mod archivist;
 mod batch;
 pub mod book;
 pub mod keeper;
@@ -106,11 +107,14 @@ pub async fn all(seed: u64, nodes: u64, founders: u64, record: Record) -> turmoi
     let mut chance = Chance::new(seed, "keeper of the chain");
     let client = connect(&mut chance);
     let chain = Keeper::new(KEEPERS + 1, chance, client, record.clone()).keep_chain();
+    let mut chance = Chance::new(seed, "archivist");
+    let client = connect(&mut chance);
+    let archivist = Box::pin(archivist::export(chance, client, record.clone()));
     match Workload::of(seed) {
         Workload::Requests => {
-            _ = tokio::join!(join_all(users), reader, operator, Box::pin(items), Box::pin(chain))
+            _ = tokio::join!(join_all(users), reader, operator, Box::pin(items), Box::pin(chain), archivist)
         }
-        Workload::Periods => _ = tokio::join!(join_all(keepers), operator),
+        Workload::Periods => _ = tokio::join!(join_all(keepers), operator, archivist),
     }
     std::future::pending().await
 }
