@@ -66,7 +66,7 @@ async fn archive_1_retention_waits_and_the_archive_equals_the_witness_through_a_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn shared_1_a_leader_that_would_keep_less_is_named_and_prunes_nothing_more() {
+async fn equal_1_a_leader_that_would_keep_less_is_named_and_prunes_nothing_more() {
     let setup = Setup::new(3).secured().environment(3, "BELFRY_RETENTION__ROWS_PER_SCHEDULE_MAX", "1");
     let mut cluster = setup.start().await.unwrap();
     cluster.wait_for_level().await.unwrap();

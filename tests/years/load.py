@@ -191,7 +191,7 @@ def test(binary: str, args: argparse.Namespace) -> None:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     parser.add_argument("--rate", type=int, default=5000, help="runs a second")
-    parser.add_argument("--seconds", type=int, default=60, help="length of the load in each round")
+    parser.add_argument("--seconds", type=int, default=90, help="length of the load in each round")
     parser.add_argument("--rounds", type=int, default=3, help="pairs of rounds on an empty ledger")
     parser.add_argument("--old-rows", type=int, default=500_000, help="rows before the last pair; 0 leaves it out")
     parser.add_argument("--nodes", type=int, choices=[1, 3], default=1, help="size of the cluster")

@@ -2,7 +2,7 @@
 //!
 //! Each node tells the others its values as texts. A value that may hold a secret travels as a digest.
 //!
-//! - SHARED-1: the leader prunes nothing that another member would keep. While the settings of a member are unknown, only
+//! - EQUAL-1: the leader prunes nothing that another member would keep. While the settings of a member are unknown, only
 //!   the limits that protect memory apply.
 
 use std::collections::BTreeMap;
@@ -103,7 +103,7 @@ fn told(value: &Value) -> String {
     }
 }
 
-/// The retention that drops nothing which this node or one of the others would keep (SHARED-1).
+/// The retention that drops nothing which this node or one of the others would keep (EQUAL-1).
 pub fn kept_by_all<'a>(own: &Retention, others: impl IntoIterator<Item = &'a Settings>) -> Retention {
     others.into_iter().fold(own.clone(), |keep, settings| {
         if settings.is_empty() {
@@ -141,7 +141,7 @@ mod tests {
     const DAY: u64 = 24 * 3600;
 
     #[test]
-    fn shared_1_each_limit_is_that_of_the_member_that_keeps_most() {
+    fn equal_1_each_limit_is_that_of_the_member_that_keeps_most() {
         let (usual, mut more) = (Config::default(), Config::default());
         more.retention = Retain {
             rows_for: Period::from_secs(2557 * DAY),
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn shared_1_a_member_that_has_not_answered_leaves_only_the_limits_of_memory() {
+    fn equal_1_a_member_that_has_not_answered_leaves_only_the_limits_of_memory() {
         let own = Config::default().retention();
         let keep = kept_by_all(&own, [&Settings::new()]);
         assert_eq!(

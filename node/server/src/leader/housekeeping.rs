@@ -50,7 +50,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// The limits by which this leader prunes (SHARED-1).
+/// The limits by which this leader prunes (EQUAL-1).
 fn in_force(shared: &Shared) -> Retention {
     let others = shared.replica.other_settings();
     kept_by_all(&shared.limits.retention, others.iter().map(|settings| &**settings))

@@ -81,8 +81,13 @@ async fn of_cluster(context: &Context, args: &ExportArgs, tally: &mut Tally) -> 
     let (client, mut folder) = (context.client()?, Folder::open(&args.folder)?);
     let (mut confirmed, mut is_away) = (None, false);
     loop {
+        let began_at = Instant::now();
         match step(context, args, (&client, &mut folder), &mut confirmed, tally).await {
-            Ok(false) => is_away = false,
+            // A backlog leaves half of the time to a node that shares the disk, or its syncs make runs late.
+            Ok(false) => {
+                is_away = false;
+                tokio::time::sleep(began_at.elapsed().min(PERIOD)).await;
+            }
             Ok(true) if args.follow => {
                 is_away = false;
                 tokio::time::sleep(PERIOD).await;

@@ -5,9 +5,9 @@
 //!   runs/2027-03-25.jsonl    one record in each line
 //!   audit/2027-03-25.jsonl
 //! ```
-//! - FILES-1: `archive.json` names a file before that is created. So after a crash only that file can have further lines,
+//! - APPEND-1: `archive.json` names a file before that is created. So after a crash only that file can have further lines,
 //!   and the export continues behind the last whole one. After an error, such as a full disk, the export cuts them off.
-//! - FILES-2: no name of a file is used twice, and only the newest file of a track grows. So files can be moved away after
+//! - APPEND-2: no name of a file is used twice, and only the newest file of a track grows. So files can be moved away after
 //!   any export that was not killed, and a copy elsewhere is never replaced by a shorter one.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
@@ -187,7 +187,7 @@ impl Folder {
         Ok(())
     }
 
-    /// Takes over the whole lines that follow the stored position, and cuts off the rest (FILES-1).
+    /// Takes over the whole lines that follow the stored position, and cuts off the rest (APPEND-1).
     fn recover(&mut self, place: usize) -> io::Result<()> {
         let path = self.file_of(place);
         if !path.is_file() {
@@ -269,7 +269,7 @@ impl State {
 }
 
 impl Track {
-    /// Chooses the file for the records of a day that begin at a sequence (FILES-2). Reports whether it is another one.
+    /// Chooses the file for the records of a day that begin at a sequence (APPEND-2). Reports whether it is another one.
     ///
     /// A late record of 3 May goes into the file of 5 May, if that is the newest one. If that file has been moved away, the
     /// record begins `2027-05-05_SEQUENCE.jsonl`.
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn files_1_an_export_that_is_killed_at_any_byte_continues_behind_its_last_whole_line() {
+    fn append_1_an_export_that_is_killed_at_any_byte_continues_behind_its_last_whole_line() {
         let all = [(3, 1), (3, 2), (3, 4), (3, 7)];
         let whole = tempfile::tempdir().unwrap();
         let mut folder = Folder::open(whole.path()).unwrap();
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn files_2_only_the_newest_file_grows_and_no_name_comes_twice() {
+    fn append_2_only_the_newest_file_grows_and_no_name_comes_twice() {
         let path = tempfile::tempdir().unwrap();
         let mut folder = Folder::open(path.path()).unwrap();
         folder.store(&page(&[(3, 1), (5, 2), (3, 3)])).unwrap();
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn files_1_a_page_that_fails_leaves_no_line_behind() {
+    fn append_1_a_page_that_fails_leaves_no_line_behind() {
         let path = tempfile::tempdir().unwrap();
         let mut folder = Folder::open(path.path()).unwrap();
         folder.store(&page(&[(3, 1)])).unwrap();
