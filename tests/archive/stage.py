@@ -139,8 +139,11 @@ def live_a_year(shop: Shop, archive: Path) -> None:
         shop.call("schedule", "update", payout, "--command=true", by="anna")
         shop.call("repair", payout, "--reason=the command is fixed", "--yes", "--wait", by="anna")
 
-    with shop.on("07-25T06:00:01"), shop.executor():
-        shop.wait_for_run("0725", "succeeded")
+    with shop.on("07-25T06:00:01"):
+        # An executor that is there before the row of July would run June on its own.
+        shop.wait_for_run("0625", "merged")
+        with shop.executor():
+            shop.wait_for_run("0725", "succeeded")
     with shop.on("08-20T02:00:00"):
         shop.call("cluster", "snapshot", "save", "august.snapshot")
     with shop.on("08-25T06:00:01"), shop.executor():
