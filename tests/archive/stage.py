@@ -139,7 +139,8 @@ def live_a_year(shop: Shop, archive: Path) -> None:
         shop.call("schedule", "update", payout, "--command=true", by="anna")
         shop.call("repair", payout, "--reason=the command is fixed", "--yes", "--wait", by="anna")
 
-    with shop.on("07-25T06:00:01"):
+    # Only an instant that is late takes in the one before it.
+    with shop.on("07-25T07:00:00"):
         # An executor that is there before the row of July would run June on its own.
         shop.wait_for_run("0625", "merged")
         with shop.executor():
