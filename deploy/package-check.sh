@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the packages for hosts without installing them: seconds, no root. It needs systemd-analyze and lintian.
+# Checks the packages for hosts without installing them: seconds, no root. It needs systemd-analyze, lintian and openssl.
 # deploy/package-test.sh installs one.
 #
 #   deploy/package-check.sh [BINARY]     the program to pack; by default it is built
@@ -7,7 +7,12 @@ set -euo pipefail
 binary=$(realpath "${1:-$("$(dirname "$0")/../tests/belfry.sh")}")
 cd "$(dirname "$0")"
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+node=''
+stop_node() {
+    [ -z "$node" ] || { kill -KILL "$node" && wait "$node"; } 2>/dev/null || true
+    node=''
+}
+trap 'stop_node; rm -rf "$work"' EXIT
 
 fail() {
     echo "package-check.sh: $*" >&2
@@ -27,7 +32,7 @@ diff <(files "$work/tree") <(files "$work/tarball") || fail "the .deb and the ta
 (cd "$work/tree" && md5sum --quiet --check "$work/control/md5sums")
 for file in share/bash-completion/completions/belfry share/zsh/vendor-completions/_belfry share/fish/vendor_completions.d/belfry.fish \
     share/man/man1/belfry.1.gz share/man/man1/belfry-schedule-create.1.gz share/doc/belfry/{copyright,reference/glossary.md} \
-    lib/sysusers.d/belfry.conf lib/systemd/system/belfry-archive.timer share/man/man1/belfry-archive-export.1.gz; do
+    lib/sysusers.d/belfry.conf lib/systemd/system/belfry-{archive,backup}.timer share/man/man1/belfry-{archive-export,cluster-snapshot-save}.1.gz; do
     [ -s "$work/tree/usr/$file" ] || fail "the .deb lacks /usr/$file"
 done
 printf '%s\n' /etc/belfry/{archive.env,executor.env,node.toml} /etc/needrestart/conf.d/belfry.conf | cmp -s - "$work/control/conffiles" ||
@@ -45,6 +50,18 @@ has archive EnvironmentFile -/etc/belfry/archive.env
 # The export may write only to its state directory.
 has archive StateDirectory belfry-archive
 has archive ExecStart /var/lib/belfry-archive
+has backup Type oneshot
+has backup ProtectSystem strict
+has backup ReadWritePaths /var/backups/belfry
+grep -Eq '^d /var/backups/belfry +0700 belfry ' "$work/tree/usr/lib/tmpfiles.d/belfry.conf" || fail "the package makes no folder for snapshots"
+grep -qx Persistent=true "$work/tree/usr/lib/systemd/system/belfry-backup.timer" || fail "a host that was off skips its backup"
+# The backup reads the configuration as the node does.
+for unit in node backup; do
+    has "$unit" User belfry
+    has "$unit" WorkingDirectory /var/lib/belfry
+    has "$unit" EnvironmentFile -/etc/belfry/node.env
+    has "$unit" ExecStart /etc/belfry/node.toml
+done
 [ -z "$(find "$work/tree" -name '*.wants')" ] || fail "the package enables a unit"
 sed -n 's/^User=//p' "$work"/tree/usr/lib/systemd/system/*.service | while read -r user; do
     grep -q "^u $user " "$work/tree/usr/lib/sysusers.d/belfry.conf" || fail "the package does not make the user $user"
@@ -74,7 +91,34 @@ sed -E 's/^#([a-z])/\1/' "$config" >"$work/three.toml"
 accepted "$work/three.toml" "node.toml with all settings"
 grep -q '^bootstrap = true' "$work/printed" || fail "node.toml has no setting behind its #"
 
-sed -i "s|^ExecStart=belfry |ExecStart=$installed |" "$work"/tree/usr/lib/systemd/system/*.service
+# Runs the command of the backup's unit against a new node. $1 names the case, and standard input is added to node.toml.
+backs_up() {
+    local home=$work/$1 ports command as_node
+    mkdir -p "$home/snapshots"
+    cat "$config" - >"$home/node.toml"
+    read -ra ports < <(perl -MIO::Socket::INET -le '
+        my @all = map { IO::Socket::INET->new(Listen => 1, LocalAddr => "127.0.0.1") } 1 .. 3; print join " ", map { $_->sockport } @all')
+    as_node=(env -i -C "$home" "PATH=${installed%/*}:/usr/bin:/bin" BELFRY_DATA=data BELFRY_LISTEN__WEB=
+        "BELFRY_LISTEN__API=127.0.0.1:${ports[0]}" "BELFRY_LISTEN__PEER=127.0.0.1:${ports[1]}" "BELFRY_LISTEN__ADMIN=127.0.0.1:${ports[2]}")
+    "${as_node[@]}" belfry node --config node.toml 2>"$home/log" &
+    node=$!
+    read -ra command < <(sed -n "s|/etc/belfry/||; s|/var/backups/belfry|snapshots|; s|^ExecStart=|$work/tree|p" \
+        "$work/tree/usr/lib/systemd/system/belfry-backup.service")
+    "${as_node[@]}" "${command[@]}" >"$home/said" 2>&1 || fail "the backup of a node $1 fails: $(cat "$home/said" "$home/log")"
+    stop_node
+    env -i "$installed" cluster snapshot verify "$home/snapshots" >/dev/null || fail "the backup of a node $1 has left no snapshot"
+}
+backs_up "as it comes" </dev/null
+env -i "$installed" key new "$work/cluster key" >/dev/null 2>&1
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=belfry.example -addext subjectAltName=DNS:belfry.example \
+    -keyout "$work/tls.key" -out "$work/tls.crt" 2>/dev/null
+backs_up "with a key and a certificate" <<TOML
+[security]
+key_file = "$work/cluster key"
+tls_dir = "$work"
+TOML
+
+sed -i "s|^ExecStart=belfry |ExecStart=$installed |; s|^ExecStart=/usr/lib/|ExecStart=$work/tree/usr/lib/|" "$work"/tree/usr/lib/systemd/system/*.service
 systemd-analyze verify --man=no "$work"/tree/usr/lib/systemd/system/*
 lintian --allow-root --fail-on error,warning "$work"/*.deb || fail "fix these findings, or explain them in package/lintian-overrides"
 echo "packages: $(files "$work/tree" | wc -l) files, units and configuration are sound"

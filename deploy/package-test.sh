@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs a .deb on a fresh Debian, starts a node, an executor and an export as their units do, upgrades, removes and purges. systemd does not
-# run in there: `systemd-analyze verify` judges the units. Needs root, debootstrap, iproute2 and Debian's packages.
+# Installs a .deb on a fresh Debian, starts a node, an executor, an export and a backup as their units do, upgrades, removes and purges. systemd
+# does not run in there: `systemd-analyze verify` judges the units. Needs root, debootstrap, iproute2 and Debian's packages.
 #
 #   deploy/package-test.sh FILE.deb FOLDER [SUITE]
 #
@@ -20,7 +20,7 @@ cp "$deb" "$root/belfry.deb"
 
 say "install"
 with_packages apt-get install -y --no-install-recommends /belfry.deb 2>&1 | grep -A99 '^Setting up belfry'
-inside systemd-analyze verify belfry-{node,executor,archive}.service belfry-archive.timer
+inside systemd-analyze verify belfry-{node,executor,archive,backup}.service belfry-{archive,backup}.timer
 inside man belfry-schedule-create | grep -q '^SYNOPSIS' || fail "there is no manual page"
 
 # Starts a unit: its command, user, folder and environment.
@@ -53,8 +53,16 @@ start belfry-archive
 wait "${services[-1]}" || fail "the export has failed: see $root.belfry-archive.log"
 unset 'services[-1]'
 grep -q 'schedules/hello/runs/' "$root"/var/lib/belfry-archive/runs/*.jsonl || fail "the archive lacks the run"
-[ ! -L "$root/etc/systemd/system/timers.target.wants/belfry-archive.timer" ] || fail "the installation has enabled the timer"
-inside systemctl enable belfry-archive.timer
+
+say "a backup under the user of the node"
+start belfry-backup
+wait "${services[-1]}" || fail "the backup has failed: see $root.belfry-backup.log"
+unset 'services[-1]'
+belfry cluster snapshot verify /var/backups/belfry
+
+enabled_timers() { find "$root/etc/systemd/system" -name 'belfry-*.timer'; }
+[ -z "$(enabled_timers)" ] || fail "the installation has enabled a timer"
+inside systemctl enable belfry-{archive,backup}.timer
 
 say "an upgrade restarts nothing and keeps the configuration"
 with_packages dpkg --install /belfry.deb
@@ -66,13 +74,14 @@ say "remove, then purge: the data stays"
 end_services
 with_packages apt-get remove -y belfry 2>&1 | tail -2
 [ ! -e "$root/usr/bin/belfry" ] || fail "the program is still there"
-[ ! -L "$root/etc/systemd/system/timers.target.wants/belfry-archive.timer" ] || fail "the timer is still enabled"
+[ -z "$(enabled_timers)" ] || fail "a timer is still enabled"
 [ -e "$root/etc/belfry/node.toml" ] || fail "a removal took node.toml"
 with_packages apt-get purge -y belfry 2>&1 | tee "$root.purge"
 [ ! -e "$root/etc/belfry/node.toml" ] || fail "a purge left node.toml"
 [ -n "$(ls "$root/var/lib/belfry")" ] || fail "the data is gone"
 grep -q '/var/lib/belfry is left' "$root.purge" || fail "the purge does not say where the data is"
 grep -q '/var/lib/belfry-archive is left' "$root.purge" || fail "the purge does not say where the archive is"
+grep -q '/var/backups/belfry is left' "$root.purge" || fail "the purge does not say where the snapshots are"
 
 say "the package holds on $suite"
 rm -rf "$root"*

@@ -64,7 +64,7 @@ belfry manual "$tree/usr/share/man/man1"
 gzip -9n "$tree"/usr/share/man/man1/*
 
 # The services.
-for unit in belfry-{node,executor,archive}.service belfry-archive.timer; do
+for unit in belfry-{node,executor,archive,backup}.service belfry-{archive,backup}.timer; do
     put 644 "$here/systemd/$unit" "usr/lib/systemd/system/$unit"
 done
 put 644 "$here/systemd/belfry.sysusers.conf" usr/lib/sysusers.d/belfry.conf
@@ -73,6 +73,7 @@ put 644 "$here/package/node.toml" etc/belfry/node.toml
 put 644 "$here/package/executor.env" etc/belfry/executor.env
 put 644 "$here/package/archive.env" etc/belfry/archive.env
 put 644 "$here/package/needrestart.conf" etc/needrestart/conf.d/belfry.conf
+put 755 "$here/package/backup.sh" usr/lib/belfry/backup
 put 755 "$here/package/subordinate-ids.sh" usr/lib/belfry/subordinate-ids
 
 # The manual, for hosts that reach no other, and the licences of everything in the program.
@@ -133,8 +134,8 @@ Description: distributed cron for jobs that must not run twice
  row that says what became of it and why.
  .
  This package has the program, which is node, executor and command line, and
- systemd units for a node, an executor and the export of the history. None is
- started by itself.
+ systemd units for a node, an executor, backups and the export of the history.
+ None is started by itself.
 CONTROL
 same_time "$tree"
 deb=belfry_${version}_$architecture.deb
