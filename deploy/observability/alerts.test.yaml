@@ -241,3 +241,66 @@ tests:
               summary: "1 channels cannot deliver their messages. `belfry channel list -N shop` says which."
               runbook: docs/runbooks.md#belfrychannelfailing
       - {alertname: BelfryChannelFailing, eval_time: 20m, exp_alerts: []}
+
+  - name: a set-back and a paused cluster each wake a person at once, until the cluster is resumed
+    interval: 1m
+    input_series:
+      - {series: 'belfry_attention{job="belfry", instance="a", cause="WENT_BACK", schedule_namespace="", urgent="true"}', values: "_ 1x4 stale"}
+      - {series: 'belfry_attention{job="belfry", instance="a", cause="CLUSTER_PAUSED", schedule_namespace="", urgent="true"}', values: "_x12 1x4 stale"}
+    alert_rule_test:
+      - alertname: BelfryWentBack
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: belfry, severity: critical}
+            exp_annotations:
+              summary: "The cluster's data is an older copy, and later changes are lost. `belfry cluster status` says what to do."
+              runbook: docs/runbooks.md#belfrywentback
+      - {alertname: BelfryClusterPaused, eval_time: 1m, exp_alerts: []}
+      - alertname: BelfryClusterPaused
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: belfry, severity: critical}
+            exp_annotations:
+              summary: "No run starts: the cluster was restored as paused, and waits for `belfry cluster resume`."
+              runbook: docs/runbooks.md#belfryclusterpaused
+      - {alertname: BelfryWentBack, eval_time: 12m, exp_alerts: []}
+      - {alertname: BelfryClusterPaused, eval_time: 20m, exp_alerts: []}
+
+  - name: stopped backups are reported through a change of the leader, until a snapshot is saved
+    interval: 1m
+    input_series:
+      - {series: 'belfry_attention{job="belfry", instance="a", cause="LEVEL_HELD", schedule_namespace="", urgent="false"}', values: "1x9 stale"}
+      - {series: 'belfry_attention{job="belfry", instance="a", cause="BACKUPS_STOPPED", schedule_namespace="", urgent="false"}', values: "_x5 1x4 stale"}
+      - {series: 'belfry_attention{job="belfry", instance="b", cause="BACKUPS_STOPPED", schedule_namespace="", urgent="false"}', values: "_x11 1x4 stale"}
+    alert_rule_test:
+      - {alertname: BelfryBackupsStopped, eval_time: 4m, exp_alerts: []}
+      - alertname: BelfryBackupsStopped
+        eval_time: 10m30s
+        exp_alerts:
+          - exp_labels: {job: belfry, severity: warning}
+            exp_annotations:
+              summary: "The last snapshot is too old. `belfry cluster status` shows its time."
+              runbook: docs/runbooks.md#belfrybackupsstopped
+      - {alertname: BelfryBackupsStopped, eval_time: 20m, exp_alerts: []}
+
+  - name: a certificate waits for the morning until it has expired
+    interval: 1m
+    input_series:
+      - {series: 'belfry_attention{job="belfry", instance="a", cause="CERTIFICATE_EXPIRING", schedule_namespace="", urgent="false"}', values: "3x9 stale"}
+      - {series: 'belfry_attention{job="belfry", instance="a", cause="CERTIFICATE_EXPIRING", schedule_namespace="", urgent="true"}', values: "_x10 3x9 stale"}
+    alert_rule_test:
+      - alertname: BelfryCertificateExpiring
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: belfry, severity: warning}
+            exp_annotations:
+              summary: "The certificates of 3 nodes expire soon. `belfry cluster status` says which."
+              runbook: docs/runbooks.md#belfrycertificateexpiring
+      - alertname: BelfryCertificateExpiring
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: belfry, severity: critical}
+            exp_annotations:
+              summary: "The certificates of 3 nodes have expired. `belfry cluster status` says which."
+              runbook: docs/runbooks.md#belfrycertificateexpiring
+      - {alertname: BelfryCertificateExpiring, eval_time: 25m, exp_alerts: []}

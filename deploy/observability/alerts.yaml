@@ -209,3 +209,37 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} events reached no webhook. `belfry report` shows what they would have reported."
           runbook: docs/runbooks.md#belfryeventslost
+
+  # The leader judges these causes, so the rules have no thresholds. Each range bridges a change of the leader.
+  - name: belfry-recovery
+    rules:
+      - alert: BelfryWentBack
+        expr: max by (job, namespace) (max_over_time(belfry_attention{cause="WENT_BACK"}[3m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster's data is an older copy, and later changes are lost. `belfry cluster status` says what to do."
+          runbook: docs/runbooks.md#belfrywentback
+      - alert: BelfryClusterPaused
+        expr: max by (job, namespace) (max_over_time(belfry_attention{cause="CLUSTER_PAUSED"}[3m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "No run starts: the cluster was restored as paused, and waits for `belfry cluster resume`."
+          runbook: docs/runbooks.md#belfryclusterpaused
+      - alert: BelfryBackupsStopped
+        expr: max by (job, namespace) (max_over_time(belfry_attention{cause="BACKUPS_STOPPED"}[3m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The last snapshot is too old. `belfry cluster status` shows its time."
+          runbook: docs/runbooks.md#belfrybackupsstopped
+      - alert: BelfryCertificateExpiring
+        expr: max by (job, namespace) (max_over_time(belfry_attention{cause="CERTIFICATE_EXPIRING", urgent="false"}[3m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificates of {{ $value }} nodes expire soon. `belfry cluster status` says which."
+          runbook: docs/runbooks.md#belfrycertificateexpiring
+      - alert: BelfryCertificateExpiring
+        expr: max by (job, namespace) (max_over_time(belfry_attention{cause="CERTIFICATE_EXPIRING", urgent="true"}[3m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The certificates of {{ $value }} nodes have expired. `belfry cluster status` says which."
+          runbook: docs/runbooks.md#belfrycertificateexpiring
