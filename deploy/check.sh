@@ -132,6 +132,14 @@ homeless=$(jq -r 'select(.metadata.namespace or (.kind | startswith("ValidatingA
 selection=$(jq -r 'select(.kind == "StatefulSet") | .spec.template.spec.containers[0].env[] | select(.name | startswith("BELFRY_METRICS__")) | .value' "$out/all-values")
 [ "$selection" = $'belfry/cronjob,tier!=test\n2000' ] || fail "metrics.schedules does not reach the nodes:" "$selection"
 
+# A rollback or an older image must find nothing in node.toml that it refuses, so the hold changes only one variable.
+held=$(diff <(chart) <(chart --set holdFeatureLevel=true) | grep '^[<>]' | grep -v '^> *#' || true)
+[[ $held =~ ^\>\ +'- {name: BELFRY_HOLD_FEATURE_LEVEL, value: "true"}'$ ]] || fail "holdFeatureLevel changes:" "$held"
+
+is_paused() { jq 'select(.metadata.name == "belfry-restore" and .kind == "Job") | any(.spec.template.spec.containers[0].args[]; . == "--paused")' "$@"; }
+[ "$(is_paused "$out/secure-values")" = true ] || fail "backup.restorePaused does not reach the restore"
+[ "$(chart --set backup.claim=files,backup.restore=newest | to_json | is_paused)" = false ] || fail "a restore is paused by default"
+
 jq -es '[.[] | select(.kind == "PrometheusRule").spec.groups[].rules[] | select(.alert).annotations]
     | length > 0 and all(.dashboard == "https://belfry.example.com" and (.runbook | startswith("https://docs.example.com/belfry/runbooks.md#")))' \
     "$out/all-values" >/dev/null || fail "an alert of the chart has no link to the dashboard or to its runbook"
@@ -144,7 +152,7 @@ reused=$(chart --set archive.claim=files,archive.name=null,archive.schedule=null
 [ "$reused" = '["--name=history","64Mi"]' ] || fail "with archive.claim alone, the export is: $reused"
 
 # A misspelt value is an error. So is one that the chart writes itself, that lacks another one, or that exposes the key.
-for wrong in replicas=3 replicaCount=none persistence.size=big config='[cluster]' dashboard.hosts='{without.a.key}' \
+for wrong in replicas=3 replicaCount=none holdFeatureLevel=yes persistence.size=big config='[cluster]' dashboard.hosts='{without.a.key}' \
     executor.signingKeys.shop=keys executor.signingKeys.shop=keys,executor.namespaces='{billing}',secure=true \
     dashboard.ingress.enabled=true backup.restore=newest archive.name=a/b secure=true executor.namespaces='{shop,belfry}',secure=true; do
     if chart --set "$wrong" >/dev/null 2>"$out/refused"; then fail "the chart takes --set $wrong"; fi

@@ -13,6 +13,7 @@ secure: false
 # Nodes. Three survive the loss of one, five of two.
 replicaCount: 3
 removeMembers: true            # a hook removes the members of the pods that a smaller number takes away
+holdFeatureLevel: false        # after an upgrade, `helm rollback` works until `belfry cluster raise-level`: docs/kubernetes.md
 # More sections of node.toml, as in docs/configuration.md. The chart writes [node] and [cluster].
 config: ""
 persistence:
@@ -50,6 +51,7 @@ backup:
   schedule: "17 2 * * *"       # in UTC
   keep: 7                      # snapshots
   restore: ""                  # `newest`, or the name of a file: restores it in place of running the nodes
+  restorePaused: false         # the restored cluster starts no run until `belfry cluster resume`
 # A CronJob exports ended runs and the audit to a claim that you have made in the namespace of the release: docs/history.md.
 archive:
   claim: ""

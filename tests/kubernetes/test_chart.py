@@ -35,6 +35,8 @@ from installation import SMALL, TEAMS, Installation, rolled_out
 
 # The release that installations upgrade from.
 FORMER = "6776d48"
+# The last release, which a rollback returns to.
+LAST = "54c701cc"
 SECURE = "secure=true,executor.namespaces={shop}"
 RELEASE = ("belfry", "deploy/helm", "-n", "belfry")
 WAIT = ("--wait", f"--timeout={DEADLINE:.0f}s")
@@ -280,10 +282,17 @@ def test_a_backup_is_restored_after_the_loss_of_most_volumes(witness: Witness) -
 
     helm("uninstall", "belfry", "-n", "belfry", "--wait")
     kubectl("-n", "belfry", "delete", "pvc", "-l", "app.kubernetes.io/instance=belfry")
-    helm("install", *RELEASE, *SMALL, "--set", values, "--set", f"backup.restore={older}")
+    helm("install", *RELEASE, *SMALL, "--set", values, "--set", f"backup.restore={older},backup.restorePaused=true")
     kubectl("-n", "belfry", "wait", "job/belfry-restore", "--for", "condition=Complete", WAIT[1])
+    wait_for("the end of the old cluster's Jobs", lambda: all(map(has_ended, items("pods", "shop"))))
+    ran = witness.lines()
     upgrade("backup.restore=")
-    wait_for_members(Installation(), 3)
+    belfry = Installation()
+    wait_for_members(belfry, 3)
+    rolled_out("belfry", "deployment/belfry-executor")
+    wait_for("two runs that wait", lambda: [row["state"] for row in belfry.runs(ticks.name)].count("DUE") >= 2)
+    assert witness.lines() == ran, "the paused cluster has started a run"
+    assert belfry("cluster", "resume")["was_paused"]
     # The first revision is the restore.
     refused = run("helm", "rollback", "belfry", "1", "-n", "belfry", check=False)
     assert "backup.restore is set while the nodes run" in refused.stdout + refused.stderr
@@ -293,6 +302,10 @@ def test_a_backup_is_restored_after_the_loss_of_most_volumes(witness: Witness) -
     assert all(after.count(record) == 1 for record in before)
     assert [record["gap"]["cause"] for record in after if "gap" in record] == ["RESTORED", "RESTORED"]
     assert "SUCCEEDED" in {record["run"]["state"] for record in after if "run" in record}
+
+
+def has_ended(pod: Json) -> bool:
+    return pod["status"]["phase"] in ("Succeeded", "Failed")
 
 
 def export(name: str) -> list[Json]:
@@ -334,20 +347,57 @@ def test_the_rendered_chart_works_in_the_order_of_argo_cd(witness: Witness) -> N
     ticks.check()
 
 
+def released_chart(commit: str, variable: str, tag: str, folder: Path) -> Path:
+    """The chart of a release. Its program, which the variable names, is loaded as the image with this tag."""
+    program = os.environ.get(variable) or pytest.fail(f"set {variable} to belfry of {commit}")
+    cluster("image", f"belfry:{tag}", program)
+    run("git", "archive", "--output", folder / "release.tar", commit, "deploy")
+    run("tar", "-C", folder, "-xf", folder / "release.tar")
+    return folder / "deploy/helm"
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("namespaces")
+def test_an_upgrade_with_a_held_level_is_rolled_back_and_then_kept(witness: Witness, tmp_path: Path) -> None:
+    chart = released_chart(LAST, "BELFRY_LAST_BINARY", "last", tmp_path)
+    helm("install", "belfry", chart, "-n", "belfry", *SMALL, *WAIT, "--set", f"{SECURE},image.tag=last")
+    belfry = Installation()
+    ticks = Ticks(belfry, witness)
+    level = belfry("cluster", "status")["feature_level"]
+
+    def understood() -> set[int]:
+        return {member.get("feature_level", 0) for member in belfry("cluster", "members")["members"]}
+
+    def try_the_upgrade() -> None:
+        upgrade("image.tag=,holdFeatureLevel=true")
+        wait_for("new programs on all nodes", lambda: min(understood()) > level)
+        ticks.check()
+        assert belfry("cluster", "status")["feature_level"] == level
+
+    try_the_upgrade()
+    belfry.create("shop/new", job(witness.pod("true")))
+    helm("rollback", "belfry", "-n", "belfry", *WAIT)
+    wait_for("old programs on all nodes", lambda: understood() == {level})
+    helm("test", "belfry", "-n", "belfry")
+    belfry("schedule", "get", "shop/new")
+    ticks.check()
+
+    try_the_upgrade()
+    kubectl("-n", "belfry", "exec", "belfry-0", "--", "/belfry", "cluster", "raise-level")
+    wait_for("the new level", lambda: belfry("cluster", "status")["feature_level"] > level)
+    ticks.check()
+
+
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 @pytest.mark.parametrize("has_key", [False, True])
 def test_an_installation_of_the_former_release_upgrades(has_key: bool, witness: Witness, tmp_path: Path) -> None:
-    program = os.environ.get("BELFRY_FORMER_BINARY") or pytest.fail(f"set BELFRY_FORMER_BINARY to belfry of {FORMER}")
-    cluster("image", "belfry:former", program)
-    run("git", "archive", "--output", tmp_path / "former.tar", FORMER, "deploy")
-    run("tar", "-C", tmp_path, "-xf", tmp_path / "former.tar")
+    chart = released_chart(FORMER, "BELFRY_FORMER_BINARY", "former", tmp_path)
     values = "executor.namespaces={shop,billing}"
     if has_key:
         values += ",security.keySecret=own-key,security.executorSecret=own-token"
         run("belfry", "key", "new", tmp_path / "cluster.key")
         kubectl("-n", "belfry", "create", "secret", "generic", "own-key", f"--from-file={tmp_path}/cluster.key")
-    chart = tmp_path / "deploy/helm"
     helm("install", "belfry", chart, "-n", "belfry", *SMALL, "--set", values, "--set", "image.tag=former")
     rolled_out("belfry", "statefulset/belfry")
     belfry = Installation()

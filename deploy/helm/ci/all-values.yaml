@@ -3,6 +3,7 @@ image: {repository: registry.example/belfry, tag: "1", pullPolicy: Always}
 imagePullSecrets: [{name: registry}]
 fullnameOverride: cron
 replicaCount: 5
+holdFeatureLevel: true
 config: |
   [log]
   format = "json"

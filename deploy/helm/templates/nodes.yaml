@@ -85,6 +85,10 @@ spec:
             {{- else }}
             - {name: BELFRY_SECURITY__INSECURE, value: "true"}
             {{- end }}
+            {{- if .Values.holdFeatureLevel }}
+            # Not the key in node.toml, which an older image would refuse.
+            - {name: BELFRY_HOLD_FEATURE_LEVEL, value: "true"}
+            {{- end }}
             {{- with include "belfry.dashboardHosts" . }}
             - {name: BELFRY_LISTEN__WEB, value: "0.0.0.0:7403"}
             - {name: BELFRY_WEB__HOSTS, value: {{ quote . }}}
