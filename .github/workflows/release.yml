@@ -29,6 +29,10 @@ jobs:
       - name: Check that the tag is the version
         if: github.ref_type == 'tag'
         run: grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - name: Check the age of the time-zone data
+        run: deploy/release/zone-age.sh
+        env:
+          TZDATA_CHECKED: ${{ vars.TZDATA_CHECKED }}
       - &rust
         run: rustup default "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)"
       - run: >-

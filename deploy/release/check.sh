@@ -6,7 +6,7 @@ tools=../../target/python-tools
 "$tools/bin/ruff" format --check --quiet --no-cache .
 "$tools/bin/ruff" check --quiet --no-cache .
 "$tools/bin/mypy" --strict --no-error-summary --cache-dir "$tools/mypy-release" .
-"$tools/bin/python" -B -m pytest -q -p no:cacheprovider test_publish.py
+"$tools/bin/python" -B -m pytest -q -p no:cacheprovider test_*.py
 
 # With an llvm-profdata of another version and none to install, a release ends before it begins its first part.
 bin=$(mktemp -d)
