@@ -55,7 +55,9 @@ export interface WatchOptions extends Given<Pick<api.WatchRunsRequest, "selector
 /** The true result of an UNKNOWN run. */
 export type Outcome = Exclude<api.ResolveRunRequest_Outcome, "UNSPECIFIED">;
 
-const REPAIR_FIELDS = ["schedules", "selector", "fromTime", "toTime", "mode", "possiblyDone", "reason", "actor"] as const;
+const REPAIR_FIELDS = [
+  "schedules", "selector", "fromTime", "toTime", "mode", "possiblyDone", "restored", "reason", "actor",
+] as const;
 
 export interface RepairOptions extends Given<Pick<api.RepairRequest, (typeof REPAIR_FIELDS)[number]>> {
   /** The outcomes of UNKNOWN runs, by their names. A run without one is left out. */

@@ -30,6 +30,8 @@ const leases = new Leases(hello, tellMain);
 const lookout = new Lookout(cluster);
 /** The last Welcome that was accepted. */
 let served: api.Welcome | undefined;
+/** The last mark of a leader. By it a cluster notices that its data is an older copy. */
+let mark: Uint8Array | undefined;
 const complainedAt = { warn: -Infinity, error: -Infinity };
 
 function complain(level: "warn" | "error", text: string): void {
@@ -63,7 +65,7 @@ async function session(node: Address, since: number, detour?: Detour): Promise<E
     (bytes) => decode(REPLY, bytes),
     metadata,
   );
-  call.write({ hello: { ...hello, held: leases.held() } });
+  call.write({ hello: { ...hello, held: leases.held(), mark } });
   return new Promise((resolve) => {
     let [wasWelcomed, isOver, silent] = [false, false, 0];
     /** The times of the KeepAlives without an answer. The leader answers each, in order (ALIVE-2). */
@@ -106,9 +108,11 @@ async function session(node: Address, since: number, detour?: Detour): Promise<E
       silent = 0;
       stopLooking();
       if (isOver) return;
+      const isAccepted = wasWelcomed || (!!reply.welcome && !isReplaced(reply.welcome));
+      if (isAccepted && reply.mark.length > 0) mark = reply.mark;
       if (reply.keepAlive) leases.renewed(unanswered.shift() ?? 0);
       if (wasWelcomed) leases.heard(reply);
-      else if (reply.welcome && isReplaced(reply.welcome)) close("belongs to a cluster that a restore has replaced");
+      else if (reply.welcome && !isAccepted) close("belongs to a cluster that a restore has replaced");
       else if (reply.welcome) welcomed(reply.welcome);
       endIfDrained();
     });
