@@ -1,0 +1,117 @@
+"""A snapshot or an export lacks the pauses and deletions that came later. Neither may start that work unsaid."""
+
+import re
+import shlex
+
+from conftest import Labs
+from lab import stamp, until
+from shop import SCHEDULES, Shop, hour, hours, manual
+from witness import COMMAND, Witness
+
+
+def test_a_paused_restore_waits_for_a_person(labs: Labs) -> None:
+    """The snapshot is of 01:00, the cluster is lost after 03:00, and it is restored at 05:30."""
+    shop = Shop(labs.new(3))
+    lab, witness = shop.lab, shop.witness
+    for name in ("invoices", "obsolete"):
+        witness.create(name, "--every 1h --owes each")
+    witness.create("foreign", "--every 1h --owes each --label team=other")
+    shop.work(1, also=["invoices", "obsolete", "foreign"])
+    lab.run("cluster snapshot save nightly.snapshot")
+    changes = ["schedule pause invoices --reason 'it sends wrong invoices'", "schedule delete obsolete --dismiss --yes"]
+    for change in changes:
+        lab.run(change)
+    shop.work(2, 3, also=["foreign"])
+    lab.kill(lab.nodes)
+    lab.set_clock(hour(5.5))
+    before = witness.starts()
+
+    manual("disaster-recovery.md", "belfry cluster snapshot restore --paused", "belfry cluster resume")
+    assert "belfry cluster resume" in lab.restore("nightly.snapshot", "--paused")
+    assert not lab.wait_for_cause("CLUSTER_PAUSED")["can_wait"]
+    assert "belfry cluster resume" in lab.run("cluster status")
+
+    # Each of two leaders has an idle executor and the rows of a new hour, and starts nothing.
+    def strike_in_vain(number: int) -> None:
+        lab.wait_for_executor()
+        lab.set_clock(hour(number))
+        shop.wait_for_rows(number)
+        until("the wait to be explained", lambda: "resume" in lab.call("why pay").stdout)
+        assert lab.call("report").returncode == 1
+        assert {row["state"] for row in lab.rows(f"pay --from {stamp(hour(6))}")} == {"DUE"}
+        assert witness.starts() == before
+
+    strike_in_vain(6)
+    leader = lab.leader()
+    lab.kill([leader])
+    strike_in_vain(7)
+    lab.start([leader])
+
+    for change in changes:
+        lab.run(change)
+    shop.paused.add("invoices")
+    assert witness.starts() == before
+    lab.run("cluster resume")
+    assert "CLUSTER_PAUSED" not in lab.causes()
+    for name in ("tick", "pay", "extract", "foreign"):
+        witness.wait_for(name, hour(7))
+    shop.wait_until_idle()
+    assert witness.instants("pay") == hours(1, 3) + hours(6, 7)
+
+    # The first run of the repair waits, so the second command comes while the repair is under way.
+    (lab.folder / "closed").touch()
+    lab.run(f"schedule set extract --command {shlex.quote('while test -e closed; do sleep 0.1; done; ' + COMMAND)}")
+    repair = shop.vouch(1, 4, "-l team=shop")
+    lab.run(repair)
+    (lab.folder / "closed").unlink()
+    shop.wait_for_repairs()
+    assert not any(page["has_work"] for page in lab.ask(repair)["pages"])
+    shop.work(8, also=["foreign"])
+
+    shop.check_each_hour_once(8)
+    assert witness.instants("foreign") == hours(1, 3) + hours(6, 8)
+    assert witness.instants("invoices") == witness.instants("obsolete") == [hour(1)]
+    assert lab.call("report -l team=shop").returncode == 0
+    assert lab.call("report -l team=other").returncode == 1
+
+
+def test_an_export_starts_nothing_elsewhere_that_had_been_stopped_or_says_so(labs: Labs) -> None:
+    shop = Shop(labs.new(1))
+    old, witness = shop.lab, shop.witness
+    witness.create("post", "--every 1h --each lyon,paris")
+    witness.create("used-up", "--every 1h --max-runs 2")
+    witness.create("rate", "--every 1h --max-runs 3")
+    witness.create("once", f"--at {stamp(hour(1))}")
+    witness.create("invoices", "--every 1h")
+    old.run("schedule pause post@lyon --reason closed")
+    old.run("schedule pause invoices --reason wrong")
+    shop.work(1, also=["post@paris", "used-up", "rate", "once"])
+    shop.work(2, also=["post@paris", "used-up", "rate"])
+    export = old.call("export")
+    assert export.returncode == 0, export.stderr
+    old.close()
+
+    # The person who exports and the one who applies both read each remark.
+    comments = " ".join(line for line in export.stdout.splitlines() if line.startswith("#"))
+    for text in (comments, " ".join(export.stderr.split())):
+        assert re.search(r"used-up is left out: it has begun all its max_runs", text)
+        assert re.search(r"rate has begun 2 of its 3 runs: on another cluster, set max_runs to 1", text)
+        assert re.search(r"post@lyon is paused", text)
+    [pause] = re.findall(r"`belfry (schedule pause [^`]+)`", comments)
+
+    new = labs.new(1)
+    new.set_clock(hour(2.5))
+    new.found()
+    (new.folder / "all.yaml").write_text(export.stdout)
+    new.run("apply -f all.yaml")
+    new.run(pause)
+    new.run("schedule set rate --max-runs 1")
+    new.executor()
+    elsewhere = Witness(new)
+    for number in (3, 4):
+        new.set_clock(hour(number))
+        for name in (*SCHEDULES, "post@paris"):
+            elsewhere.wait_for(name, hour(number))
+        until("all runs to end", lambda: not new.rows("--state due,running"))
+    assert {start.schedule for start in elsewhere.starts()} == {*SCHEDULES, "post@paris", "rate"}
+    assert witness.instants("rate") + elsewhere.instants("rate") == hours(1, 3)
