@@ -94,7 +94,7 @@ def test_an_export_starts_nothing_elsewhere_that_had_been_stopped_or_says_so(lab
     # The person who exports and the one who applies both read each remark.
     comments = " ".join(line for line in export.stdout.splitlines() if line.startswith("#"))
     for text in (comments, " ".join(export.stderr.split())):
-        assert re.search(r"used-up is left out: it has begun all its max_runs", text)
+        assert re.search(r"used-up has begun 2 of its 2 runs: on another cluster, it is created as paused", text)
         assert re.search(r"rate has begun 2 of its 3 runs: on another cluster, set max_runs to 1", text)
         assert re.search(r"post@lyon is paused", text)
     [pause] = re.findall(r"`belfry (schedule pause [^`]+)`", comments)
