@@ -33,7 +33,7 @@ def test_backups_that_stop_are_named(labs: Labs) -> None:
     witness = begin(lab)
     go_to(lab, witness, hour(100))
     assert [node.metric(SAVED) for node in lab.nodes] == [None] * 3
-    assert "Last snapshot" not in lab.run("cluster status")
+    assert "Last snapshot" not in lab.status()
     assert "BACKUPS_STOPPED" not in lab.causes()
 
     def save(file: str) -> float:
@@ -46,7 +46,7 @@ def test_backups_that_stop_are_named(labs: Labs) -> None:
         return saved_at
 
     saved_at = save("first.snapshot")
-    assert "Last snapshot" in lab.run("cluster status")
+    assert "Last snapshot" in lab.status()
     go_to(lab, witness, hour(147))
     assert "BACKUPS_STOPPED" not in lab.causes()
     go_to(lab, witness, hour(149))
@@ -135,5 +135,5 @@ def test_zone_data_is_named_once_it_is_over_a_year_old(labs: Labs) -> None:
     go_to(lab, witness, old_at + HOUR)
     concern = lab.wait_for_cause("ZONE_DATA_OLD")
     assert concern["can_wait"]
-    assert lab.ask("cluster status")["tzdata_version"] in concern["text"]
-    assert "Upgrade Belfry" in lab.run("cluster status")
+    assert lab.facts()["tzdata_version"] in concern["text"]
+    assert "Upgrade Belfry" in lab.status()

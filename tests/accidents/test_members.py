@@ -32,7 +32,7 @@ def check_goes_on(lab: Lab, witness: Witness) -> None:
 
 def test_the_cluster_comes_back_when_all_addresses_change(labs: Labs) -> None:
     lab, witness, executor = begin(labs)
-    voters, cluster = lab.voters(), lab.ask("cluster status")["cluster_id"]
+    voters, cluster = lab.voters(), lab.facts()["cluster_id"]
     ids = [voters[node.peer] for node in lab.nodes]
     end(executor)
     # All end at once, so that no leader can write a new address into the log.
@@ -44,7 +44,7 @@ def test_the_cluster_comes_back_when_all_addresses_change(labs: Labs) -> None:
 
     moved = {node.peer: id for node, id in zip(lab.nodes, ids, strict=True)}
     until("the new addresses in the membership", lambda: lab.voters() == moved)
-    assert lab.ask("cluster status")["cluster_id"] == cluster
+    assert lab.facts()["cluster_id"] == cluster
     check_goes_on(lab, witness)
     lab.wait_for_clean_report()
     lab.kill([lab.leader()])
@@ -90,7 +90,7 @@ def test_a_replaced_voter_is_named_with_the_command_that_removes_it(labs: Labs) 
 
     command = f"belfry cluster remove {dead_id}"
     until("the command as the first step", lambda: first_command() == command)
-    assert command in lab.run("cluster status")
+    assert command in lab.status()
     manual("operations.md", "belfry cluster remove")
     lab.run(command.removeprefix("belfry "))
     assert set(lab.voters()) == {node.peer for node in lab.nodes if node is not dead}

@@ -29,7 +29,7 @@ def test_a_paused_restore_waits_for_a_person(labs: Labs) -> None:
     manual("disaster-recovery.md", "belfry cluster snapshot restore --paused", "belfry cluster resume")
     assert "belfry cluster resume" in lab.restore("nightly.snapshot", "--paused")
     assert not lab.wait_for_cause("CLUSTER_PAUSED")["can_wait"]
-    assert "belfry cluster resume" in lab.run("cluster status")
+    assert "belfry cluster resume" in lab.status()
 
     # Each of two leaders has an idle executor and the rows of a new hour, and starts nothing.
     def strike_in_vain(number: int) -> None:

@@ -76,7 +76,7 @@ def replace(node: Node, program: str, how: signal.Signals = signal.SIGTERM) -> N
 
 def levels(lab: Lab) -> tuple[int, int]:
     """The level in force, and the one that is held, or 0."""
-    status = lab.ask("cluster status")
+    status = lab.facts()
     return status["feature_level"], status.get("held_feature_level", 0)
 
 
@@ -211,7 +211,7 @@ def try_under_load(released: str, new: str, seconds: int) -> None:
 
 def leads(lab: Lab, id: str) -> bool:
     lab.call(f"cluster transfer-leader --to {id}")
-    return str(lab.ask("cluster status").get("leader_id")) == id
+    return str(lab.facts().get("leader_id")) == id
 
 
 def hold_for_a_week(released: str, new: str) -> None:
