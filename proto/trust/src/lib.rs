@@ -21,6 +21,8 @@ mod node;
 mod provider;
 #[cfg(feature = "node")]
 mod seal;
+#[cfg(feature = "node")]
+mod signed;
 mod statement;
 mod text;
 mod tls;
@@ -33,6 +35,8 @@ pub use keys::{ClusterKeys, KEYS_MAX, KeyError};
 pub use node::{Accepted, Authority, CertificateError, NodeTls, OwnCertificate};
 #[cfg(feature = "node")]
 pub use seal::{is_sealed_by, seal, sealing_keys, unseal};
+#[cfg(feature = "node")]
+pub use signed::Signer;
 pub use statement::{STATEMENT_LASTS, StatementError};
 pub use text::text_of;
 pub use tls::{BadAuthority, HandshakeError, TrustedNodes, trusted_keys};

@@ -67,6 +67,14 @@ impl OwnCertificate {
         let certified = CertifiedKey::from_der(chain, key, &provider()).map_err(CertificateError::Pair)?;
         Ok(Self(Arc::new(certified)))
     }
+
+    /// The first and the last valid second of the certificate that ends first, counted from 1970.
+    pub fn validity(&self) -> Option<(i64, i64)> {
+        let read = self.0.cert.iter().filter_map(|der| x509_parser::parse_x509_certificate(der).ok());
+        let times =
+            read.map(|(_, it)| (it.validity().not_before.timestamp(), it.validity().not_after.timestamp()));
+        times.min_by_key(|(_, end)| *end)
+    }
 }
 
 impl PartialEq for OwnCertificate {
