@@ -35,7 +35,7 @@ mod rules;
 
 pub use data::{
     account, answer, backfill, chain, change, channel, chores, command, coverage, definition, digest, each,
-    feature, ids, object, params, run, schedule, zones,
+    feature, ids, object, params, recovery, run, schedule, zones,
 };
 pub use questions::{consequences, quota, retention};
 

@@ -78,7 +78,7 @@ pub use self::{
     timing::Timing,
     wall::{OnHoliday, Workweek, WorkweekError},
     warning::Warning,
-    zone::{Pass, TimeZone, UnknownTimeZone, tzdata_version},
+    zone::{Pass, TimeZone, UnknownTimeZone, tzdata_day, tzdata_version},
 };
 
 /// The end of time, 2101-01-01T00:00:00Z: no timing fires at or after it. The walker's years end there.

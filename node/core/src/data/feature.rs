@@ -164,4 +164,6 @@ features! {
     Archives = 9,
     /// A change names the periods, runs and versions that it is about, and whether its schedule is a one-off.
     AuditSubjects = 9,
+    /// The cluster knows its last snapshot, notices a set-back, and can be restored as paused. Restored time keeps its periods.
+    Recovery = 9,
 }

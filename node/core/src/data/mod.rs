@@ -21,6 +21,7 @@ pub mod ids;
 pub mod object;
 pub(crate) mod owner;
 pub mod params;
+pub mod recovery;
 pub(crate) mod repair;
 pub mod run;
 pub mod schedule;

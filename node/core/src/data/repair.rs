@@ -8,7 +8,7 @@
 //! Such a backfill has a list of [`Windows`] in the place of a timing. The guard puts its runs into the order of their chain.
 //!
 //! - REPAIR-1: no repair runs time that is UNKNOWN, blurred, excused or held by another run. It runs served time only in
-//!   the mode [`Mode::Stale`].
+//!   the mode [`Mode::Stale`]. Restored periods that a person vouches for are not blurred any more.
 //! - REPAIR-2: a plan is a ceiling. Time that is served meanwhile drops out, so a plan that is given twice doubles nothing.
 //! - REPAIR-3: once faults are fixed, pauses lifted and UNKNOWN runs settled, one repair leaves no debt that needs attention.
 //! - REPAIR-4: adjoining periods share one run, unless the schedule asks for each of them, or one is in doubt. The repair of a schedule
@@ -40,6 +40,8 @@ pub struct Request {
     pub verdicts: BTreeMap<RunId, Resolution>,
     /// Also runs work that may be done already (DOUBT-1).
     pub takes_doubtful: bool,
+    /// Also takes restored periods, for which the person vouches. The mode [`Mode::Done`] then takes no other work.
+    pub takes_restored: bool,
 }
 
 /// The fate of the work. The numbers are those of the wire.

@@ -195,6 +195,9 @@ impl<'a> Choice<'a> {
             | Action::DeleteObject { .. }
             | Action::RegisterArchive { .. }
             | Action::ConfirmArchive { .. }
+            | Action::NoteSetBack(_)
+            | Action::ResumeCluster
+            | Action::NoteSnapshot
             | Action::AmendChannels(_)
             | Action::ChangeRoster(_)
             | Action::DoChores { .. }

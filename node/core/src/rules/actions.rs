@@ -62,6 +62,9 @@ impl Step<'_> {
                 self.register_archive(key, folder, by_administrator)
             }
             Action::ConfirmArchive { key, folder, position } => self.confirm_archive(&key, &folder, position),
+            Action::NoteSetBack(lost) => Ok(self.note_set_back(&lost)),
+            Action::ResumeCluster => Ok(self.resume_cluster()),
+            Action::NoteSnapshot => Ok(self.note_snapshot()),
             Action::PutObject { declared, expected } => self.put_object(declared, expected),
             Action::DeleteObject { name, expected } => self.delete_object(name, expected),
             Action::AmendChannels(amendments) => self.state.amend_channels(amendments),

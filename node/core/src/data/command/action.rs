@@ -15,6 +15,7 @@ use crate::data::each::RosterChange;
 use crate::data::ids::{BackfillId, DrawnId, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::object::{Declared, ObjectName};
 use crate::data::owner::Declare;
+use crate::data::recovery::LostHistory;
 use crate::data::repair::Plan;
 use crate::data::run::Resolution;
 use crate::data::schedule::Pause;
@@ -248,6 +249,12 @@ pub enum Action {
         /// The first records that the folder lacks.
         position: Position,
     },
+    /// Treats the time since the date of an older copy as after a restore. Feature level 9, like the next two.
+    NoteSetBack(Box<LostHistory>),
+    /// Ends the pause after a restore, and acknowledges a set-back.
+    ResumeCluster,
+    /// Records that a snapshot was saved now.
+    NoteSnapshot,
     /// Makes the rows of instants that have come.
     Fire(Vec<FireGroup>),
     /// Gives leases.
@@ -286,6 +293,9 @@ impl Action {
             | Action::Declare(_)
             | Action::RegisterArchive { .. }
             | Action::ConfirmArchive { .. }
+            | Action::NoteSetBack(_)
+            | Action::ResumeCluster
+            | Action::NoteSnapshot
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }
             | Action::AmendChannels(_)

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
 use crate::data::object::Object;
+use crate::data::recovery::Recovery;
 use crate::data::run::{Ending, Run};
 use crate::data::schedule::Schedule;
 
@@ -58,6 +59,8 @@ pub enum Outcome {
     Advanced(u32),
     /// Number of amended channels that still exist, or of executors that joined or left a roster.
     Amended(u32),
+    /// The facts about the recovery of the cluster, before the command and after it.
+    Recovery(Box<[Recovery; 2]>),
     /// The first request has deleted the object. There is no record left to show.
     Gone,
 }

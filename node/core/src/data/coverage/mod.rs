@@ -18,6 +18,7 @@
 
 mod doubts;
 mod periods;
+mod restored;
 mod stale;
 mod stretch;
 
@@ -51,13 +52,18 @@ pub struct Coverage {
     pub doubts: BTreeMap<Window, Doubt>,
     /// The nominal times of runs whose success came after their rerun had begun, until a person dismisses them.
     pub doubled: BTreeSet<UnixMillis>,
+    /// The periods of the time that a restore has blurred, in order. Feature level 9.
+    pub restored: Vec<Stretch>,
 }
 
 impl Coverage {
     /// Reports whether the stretches and the stale windows are valid and in order.
     pub fn is_valid(&self) -> bool {
-        self.stretches.iter().all(Stretch::is_valid)
-            && self.stretches.is_sorted_by(|one, next| one.end <= next.start)
+        let are_valid = |all: &[Stretch]| {
+            all.iter().all(Stretch::is_valid) && all.is_sorted_by(|one, next| one.end <= next.start)
+        };
+        are_valid(&self.stretches)
+            && are_valid(&self.restored)
             && self.stale.iter().all(|window| !window.is_empty())
             && self.stale.is_sorted_by(|one, next| one.end <= next.start)
     }

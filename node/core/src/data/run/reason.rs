@@ -53,6 +53,8 @@ pub enum Reason {
     AfterExcused = 41,
     /// It runs only after a failure, and there was none.
     NotNeeded = 42,
+    /// The cluster was restored as paused. Feature level 9.
+    ClusterPaused = 90,
 }
 
 impl Reason {
@@ -98,6 +100,7 @@ impl Reason {
             Reason::After,
             Reason::AfterExcused,
             Reason::NotNeeded,
+            Reason::ClusterPaused,
         ]
         .into_iter()
         .find(|reason| *reason as u32 == number)

@@ -118,6 +118,14 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
     match record {
         Record::Totals(totals) => out
             .unless_default(90, totals.next_entry, Canonical::number)
+            .unless_default(91, totals.recovery, |out, recovery| {
+                let out = instant(out.number(recovery.is_paused.into()), recovery.resumed_at);
+                instant(out, recovery.snapshot_saved_at).option(recovery.set_back, |out, set_back| {
+                    out.signed(set_back.from.map_or(i64::MIN, |at| at.0))
+                        .signed(set_back.until.0)
+                        .number(set_back.doubled)
+                })
+            })
             .unless_default(70, totals.dated_at, instant)
             .unless_default(71, totals.restore.as_ref(), |out, restore| {
                 out.option(restore, |out, restore| out.text(&restore.origin).signed(restore.at.0))
@@ -323,28 +331,34 @@ fn write_session(out: Canonical, Session { kind, parent, account, person }: &Ses
 }
 
 fn write_coverage(out: Canonical, coverage: &Coverage) -> Canonical {
-    out.each(coverage.stretches.iter(), |out, stretch| {
+    let write_stretch = |out: Canonical, stretch: &Stretch| {
         let Stretch { start, first, end, count, kind, is_latest, booked_at } = *stretch;
         let out = out.signed(start.0).signed(first.0).signed(end.0).number(count.into());
         out.number(kind as u64).number(is_latest.into()).signed(booked_at.0)
-    })
-    .each(coverage.own_starts.iter(), |out, (run, start)| out.number(run.0).signed(start.0))
-    .each(coverage.awaited.iter(), |out, ((run, other), at)| out.number(run.0).number(other.0).signed(at.0))
-    .unless_default(86, &coverage.stale[..], |out, all| {
-        out.each(all.iter(), |out, window| out.signed(window.start.0).signed(window.end.0))
-    })
-    .unless_default(87, coverage.stale_attempts.len(), |out, _| {
-        out.each(coverage.stale_attempts.iter(), |out, (run, token)| out.number(run.0).number(token.0))
-    })
-    .unless_default(90, coverage.doubts.len(), |out, _| {
-        out.each(coverage.doubts.iter(), |out, (window, doubt)| {
-            write_series(out.signed(window.start.0).signed(window.end.0), doubt.key)
-                .number(doubt.is_open.into())
+    };
+    out.each(coverage.stretches.iter(), write_stretch)
+        .each(coverage.own_starts.iter(), |out, (run, start)| out.number(run.0).signed(start.0))
+        .each(coverage.awaited.iter(), |out, ((run, other), at)| {
+            out.number(run.0).number(other.0).signed(at.0)
         })
-    })
-    .unless_default(91, coverage.doubled.len(), |out, _| {
-        out.each(coverage.doubled.iter(), |out, at| out.signed(at.0))
-    })
+        .unless_default(86, &coverage.stale[..], |out, all| {
+            out.each(all.iter(), |out, window| out.signed(window.start.0).signed(window.end.0))
+        })
+        .unless_default(87, coverage.stale_attempts.len(), |out, _| {
+            out.each(coverage.stale_attempts.iter(), |out, (run, token)| out.number(run.0).number(token.0))
+        })
+        .unless_default(90, coverage.doubts.len(), |out, _| {
+            out.each(coverage.doubts.iter(), |out, (window, doubt)| {
+                write_series(out.signed(window.start.0).signed(window.end.0), doubt.key)
+                    .number(doubt.is_open.into())
+            })
+        })
+        .unless_default(91, coverage.doubled.len(), |out, _| {
+            out.each(coverage.doubled.iter(), |out, at| out.signed(at.0))
+        })
+        .unless_default(92, coverage.restored.len(), |out, _| {
+            out.each(coverage.restored.iter(), write_stretch)
+        })
 }
 
 /// The canonical bytes of definitions that schedules share.

@@ -13,6 +13,7 @@ use crate::data::change::Change;
 use crate::data::chores::Chores;
 use crate::data::ids::{ObjectId, RunId, ScheduleId, UnixMillis};
 use crate::data::object::Object;
+use crate::data::recovery::Recovery;
 use crate::data::run::{Report, Run};
 use crate::data::schedule::Schedule;
 use crate::data::zones::ZoneData;
@@ -174,6 +175,8 @@ pub struct Totals {
     pub dated_at: Option<UnixMillis>,
     /// The work that chains have left.
     pub chores: Chores,
+    /// The last snapshot, and the state of a recovery.
+    pub recovery: Recovery,
 }
 
 /// The restore that made a cluster (RESTORE-6).
@@ -201,6 +204,7 @@ impl Default for Totals {
             restore: None,
             dated_at: None,
             chores: Chores::default(),
+            recovery: Recovery::default(),
         }
     }
 }

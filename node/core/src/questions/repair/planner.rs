@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::walk::{Position, Walk};
 use crate::data::chain::{Obstacle, When};
-use crate::data::coverage::{Kind, Periods, Stretch, Window};
+use crate::data::coverage::{Kind, Periods, Stretch, Window, cut_out};
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
@@ -100,6 +100,8 @@ pub enum Hindrance {
 pub enum Omission {
     /// Owed work whose attempt may have done it.
     PossiblyDone,
+    /// Periods that the cluster may have done before its restore.
+    Restored,
     /// Owed periods that a later success has overtaken. A job that reads the clock would only do today's work again.
     Overtaken,
     /// Runs that are stale, or will be after this repair.
@@ -207,7 +209,10 @@ impl Planner {
             state,
             schedule,
             request: &self.request,
-            periods: state.periods(schedule.id),
+            periods: match self.request.takes_restored {
+                true => state.periods_as_vouched(schedule, state.unknown_runs(schedule.id)),
+                false => state.periods(schedule.id),
+            },
             is_selected: scope.is_selected && !is_excluded,
             upstream: joined(scope.upstream),
             reruns: scope.reruns,
@@ -297,6 +302,9 @@ impl Look<'_> {
 
     fn add_work(&self, entry: &mut Entry, read: &mut usize) {
         let mut doubted = self.add_debts(entry, read);
+        if self.takes_only_restored() {
+            return;
+        }
         self.add_triggers(entry, &mut doubted);
         entry.leave_out(Omission::PossiblyDone, doubted);
         if self.request.mode == Mode::Done {
@@ -306,6 +314,24 @@ impl Look<'_> {
             self.add_stale(entry);
             self.add_pause(entry);
         }
+    }
+
+    /// Reports whether the person vouches that restored work was done. That says nothing of other debts.
+    fn takes_only_restored(&self) -> bool {
+        self.request.takes_restored && self.request.mode == Mode::Done
+    }
+
+    /// The restored periods whose nominal times lie in a window.
+    fn restored_in(&self, window: Window) -> impl Iterator<Item = Stretch> {
+        self.schedule.coverage().into_iter().flat_map(move |coverage| coverage.restored_in(window))
+    }
+
+    /// Names blurred time. Gives its restored periods, which another request can take.
+    fn add_blurred(&self, entry: &mut Entry, blurred: Window) -> Vec<Tally> {
+        let mut rest = vec![blurred];
+        self.restored_in(Window::ALL).for_each(|periods| cut_out(&mut rest, periods.window()));
+        entry.hindrances.extend(rest.into_iter().map(Hindrance::Blurred));
+        self.restored_in(blurred).map(Tally::of).collect()
     }
 
     /// Reports whether a verdict says that a run has not done its work.
@@ -379,16 +405,22 @@ impl Look<'_> {
         *read += undone.len() + others.len();
         let answered: Vec<_> = undone.iter().map(|run| run.window()).collect();
         // The verdicts come first, and the time of those runs is owed from then on.
-        let settled =
-            (!undone.is_empty()).then(|| self.state.periods_beside(self.schedule, others.into_iter()));
+        let settled = (!undone.is_empty()).then(|| match self.request.takes_restored {
+            true => self.state.periods_as_vouched(self.schedule, others.into_iter()),
+            false => self.state.periods_beside(self.schedule, others.into_iter()),
+        });
         let periods = settled.as_ref().unwrap_or(&self.periods);
-        let wanted = self.wanted();
+        let mut wanted = self.wanted();
         self.add_unwanted(entry, periods, &wanted);
-        let (mut owed, mut doubted) = (Vec::new(), Vec::new());
+        if self.takes_only_restored() {
+            wanted =
+                joined(wanted.iter().flat_map(|it| self.restored_in(*it)).map(|periods| periods.window()));
+        }
+        let (mut owed, mut doubted, mut restored) = (Vec::new(), Vec::new(), Vec::new());
         for debt in wanted.iter().flat_map(|window| periods.ending_in(*window)).filter(|it| it.kind.is_debt())
         {
             if debt.kind.is_blurred() {
-                entry.hindrances.insert(Hindrance::Blurred(debt.window()));
+                restored.extend(self.add_blurred(entry, debt.window()));
             } else if self.schedule.is_group() {
                 entry.hindrances.insert(Hindrance::NoItems);
             } else if let Some(run) = self.undoing(debt.window()) {
@@ -412,6 +444,7 @@ impl Look<'_> {
             entry.reach(debt.first);
             entry.reach(debt.end);
         }
+        entry.leave_out(Omission::Restored, restored);
         entry.target.windows.owed = joined(owed);
         entry.runs = match self.request.mode {
             Mode::Done => 0,

@@ -50,15 +50,15 @@ impl State {
     /// Tells all archives of a restored state that they may lack the records since the snapshot.
     ///
     /// Their folders may be ahead of the snapshot, so the entries jump like the other counters (RESTORE-3).
-    pub(crate) fn lose_former_cluster(&mut self, now: UnixMillis) {
+    pub(crate) fn lose_former_cluster(&mut self, from: UnixMillis, now: UnixMillis) {
         if !self.has_archives() {
             return;
         }
         let totals = self.totals_mut();
         totals.next_entry = counter_after_restore(totals.next_entry, now);
-        let (change, from) = (totals.next_change, totals.dated_at.unwrap_or(now).min(now));
+        let change = totals.next_change;
         totals.next_change += 1;
-        let gap = Gap { sequence: self.draw_entry(), count: None, from, until: now };
+        let gap = Gap { sequence: self.draw_entry(), count: None, from: from.min(now), until: now };
         for id in self.archives.by_namespace.values().flatten().copied().collect::<Vec<_>>() {
             let archive = self.archive_mut(id);
             archive.runs.lose(gap);

@@ -90,7 +90,8 @@ impl Step<'_> {
         }
         let schedule = &self.state.slots[&run.schedule].schedule;
         let definition = schedule.definition_of(run.generation);
-        if !self.state.has_room(&schedule.key.namespace, &definition.pool)
+        if self.state.recovery().is_paused
+            || !self.state.has_room(&schedule.key.namespace, &definition.pool)
             || self.state.room_in_group(schedule) == Some(0)
         {
             return Err(BeginResult::Refused);

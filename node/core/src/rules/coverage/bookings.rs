@@ -2,10 +2,10 @@
 //!
 //! The invariants are those of [`crate::coverage`].
 
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{Kind, Stretch, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, UnixMillis};
-use crate::data::run::{Ending, Run, Trigger};
+use crate::data::run::{Ending, Reason, Run, Trigger};
 use crate::data::schedule::Schedule;
 use crate::rules::coverage::done_or_owed::{Booking, Circumstances, booking_of, fails_by_cancel};
 use crate::rules::{State, Step};
@@ -53,6 +53,9 @@ impl Step<'_> {
         let own = Window::new(self.state.own_start(run), window.end);
         let declared = &self.state.slots[&schedule].schedule;
         let (created_at, now) = (declared.created_at, self.now);
+        let is_restored =
+            booking == Booking::Period(Kind::BlurredOwing) && run.reason() == Some(Reason::Restored);
+        let restored = (is_restored && !own.is_empty()).then(|| Stretch::one(own, Kind::Missed, now));
         let kept = if matches!(booking, Booking::Period(_)) { self.state.kept_by(run) } else { Vec::new() };
         // An UNKNOWN rerun holds its window until its verdict, unless only a part of that was served.
         let has_broken_off = self.state.has_broken_off(run) || (run.state.is_unknown() && !run.redoes_work());
@@ -89,6 +92,7 @@ impl Step<'_> {
                 coverage.rebook(window, now, |former| former.is_owed().then_some(kind));
             }
         });
+        self.state.note_restored(schedule, restored.as_slice());
         self.update_stale_marks(id, (booking != Booking::Nothing && kept.is_empty()).then_some(own));
     }
 

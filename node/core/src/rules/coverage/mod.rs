@@ -8,6 +8,7 @@ mod dismissals;
 mod done_or_owed;
 mod doubts;
 mod periods;
+mod restored;
 mod stale_runs;
 mod stretches;
 mod windows;

@@ -60,6 +60,7 @@ impl State {
             coverage.fold(max);
             coverage.fold_stale();
             coverage.fold_doubts(max);
+            coverage.trim_restored(max);
         });
         self.coverage.stretch_count -= former;
         self.coverage

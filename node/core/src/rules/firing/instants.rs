@@ -5,7 +5,8 @@
 //! The watermark never goes back, so nothing fires twice, whatever the clocks do.
 
 use crate::data::command::{Fire, FireGroup, FireTally, Freeze, Outcome, ScheduleChange};
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{Kind, Stretch, Window};
+use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, RunState, Trigger};
 use crate::data::schedule::Schedule;
@@ -111,6 +112,23 @@ impl Step<'_> {
         if reason == Reason::Restored {
             // RESTORE-1: the former cluster may have begun it.
             self.count_begun(schedule);
+            self.pass_restored_delays(schedule);
+        }
+    }
+
+    /// Books the restored time of a fixed delay at once, so that a person sees it before the next run.
+    pub(crate) fn pass_restored_delays(&mut self, id: ScheduleId) {
+        if !self.state.has(Feature::Recovery) {
+            return;
+        }
+        let Some(until) = self.state.totals.restored_until.filter(|until| *until <= self.now) else { return };
+        let schedule = &self.state.slots[&id].schedule;
+        let has_instant_left = self.state.timed_by(schedule).next_fire_at.is_some_and(|next| next <= until);
+        if has_instant_left || schedule.is_exhausted() || schedule.handed_until >= until {
+            return;
+        }
+        if self.after_restore(id, Window::new(schedule.handed_until, until.next())) == until {
+            self.state.hand_out(id, until);
         }
     }
 
@@ -161,10 +179,18 @@ impl Step<'_> {
         if runs == 0 {
             return window.start;
         }
+        let left = schedule.runs_left().map_or(runs, |left| runs.min(left.max(1) as u128));
         schedule.counters.begun =
             schedule.counters.begun.saturating_add(u64::try_from(runs).unwrap_or(u64::MAX));
         self.renew_lineage(id);
-        self.book(id, Window::new(window.start, until), Kind::BlurredOwing);
+        let restored = Window::new(window.start, until);
+        self.book(id, restored, Kind::BlurredOwing);
+        // A fixed delay has no instants, so each delay counts as one period, as far as `max_runs` has runs left.
+        let count = u32::try_from(left).unwrap_or(u32::MAX);
+        let step = i64::try_from(delay.as_millis().max(1)).unwrap_or(i64::MAX);
+        let first = UnixMillis(until.0 - step * i64::from(count - 1));
+        self.state
+            .note_restored(id, &[Stretch { first, count, ..Stretch::one(restored, Kind::Missed, until) }]);
         until
     }
 }

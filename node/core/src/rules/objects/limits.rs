@@ -76,6 +76,9 @@ impl State {
 
     /// The reason why a run that was ready did not begin.
     pub(crate) fn why_not_begun(&self, run: &Run) -> Reason {
+        if self.has_waited_for_resume(run) {
+            return Reason::ClusterPaused;
+        }
         let schedule = &self.slots[&run.schedule].schedule;
         // An item of a rolling group waits for the runs before it.
         let usual = if schedule.items_running_max().is_some() { Reason::Overlap } else { Reason::NoExecutor };

@@ -50,6 +50,9 @@ impl Step<'_> {
             if plan.request.mode != Mode::Stale {
                 target.windows.stale.clear();
             }
+            if plan.request.takes_restored {
+                self.state.owe_restored(target.schedule, &target.windows.owed);
+            }
             if plan.request.takes_doubtful || plan.request.mode == Mode::Done {
                 let triggers = target.triggers.iter().filter_map(|run| self.state.run(*run)).map(Run::window);
                 let agreed: Vec<_> = target.windows.owed.iter().copied().chain(triggers).collect();

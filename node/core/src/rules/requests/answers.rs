@@ -62,6 +62,7 @@ impl Step<'_> {
             | Outcome::Retimed(_)
             | Outcome::Advanced(_)
             | Outcome::Amended(_)
+            | Outcome::Recovery(_)
             | Outcome::Gone
             | Outcome::FeatureLevel(_) => return,
         };

@@ -57,6 +57,7 @@ impl Step<'_> {
                 object.revision == revision || !self.state.objects.contains_key(&object.id)
             }
             Outcome::Run(run) => self.changes.runs.contains(&run.id),
+            Outcome::Recovery(both) => both[0] != both[1],
             _other => true,
         };
         if !has_changed {

@@ -8,6 +8,7 @@
 //!   functions.
 
 mod blocks;
+mod recovery;
 mod restoration;
 mod restore;
 mod stand_ins;

@@ -15,6 +15,8 @@
 //! - RESTORE-5: the feature level rises, so that only nodes that know these rules take part.
 //! - RESTORE-6: the state names its origin and the time of its restore. So nodes and executors can tell which of two
 //!   clusters replaces the other.
+//! - RESTORE-7: in a cluster that is restored as paused, no run begins until a person resumes it. Instants get their rows,
+//!   and those wait by their policies.
 
 use arcstr::ArcStr;
 
@@ -22,7 +24,7 @@ use crate::data::backfill::{BackfillState, BackfillVerb};
 use crate::data::command::FireTally;
 use crate::data::coverage::{Kind, Window};
 use crate::data::feature::Feature;
-use crate::data::ids::{BackfillId, LogPosition, UnixMillis};
+use crate::data::ids::{BackfillId, LogPosition, ScheduleId, UnixMillis};
 use crate::data::object::ObjectName;
 use crate::data::run::{Reason, Run, RunEvent, RunState, Series, Verdict};
 use crate::data::schedule::BELFRY;
@@ -60,6 +62,8 @@ pub struct Restoration {
     /// The last instant at which the former cluster may have begun runs. `None` if it began none since the
     /// snapshot: then policies decide about waiting and missed runs as usual.
     pub skip_until: Option<UnixMillis>,
+    /// True if no run begins until a person resumes the cluster (RESTORE-7).
+    pub is_paused: bool,
 }
 
 /// Counts of the records that a restoration changed.
@@ -73,44 +77,45 @@ pub struct RestoreTally {
     pub paused_backfills: u64,
     /// Tokens of accounts that were revoked.
     pub dropped_tokens: u64,
+    /// The cluster is paused: by this restore, or already in the snapshot.
+    pub is_paused: bool,
 }
+
+/// An instant of a schedule's timing.
+pub(super) type Instant = (ScheduleId, UnixMillis);
 
 impl State {
     /// Turns a state that was read from a snapshot into that of a new cluster.
     pub fn begin_anew(&mut self, restoration: &Restoration) -> RestoreTally {
-        let Restoration { ref former_cluster, drop_tokens, at, now, skip_until } = *restoration;
-        let totals = self.totals_mut();
+        let Restoration { ref former_cluster, drop_tokens, at, now, skip_until, is_paused } = *restoration;
+        let mut step = Step::new(self, at, now);
+        let from = step.state.totals.dated_at.unwrap_or(now);
+        step.state.follow_former_cluster(former_cluster, Window::new(from, now));
+        step.state.totals_mut().recovery.is_paused |= is_paused;
+        let needed = if is_paused { Feature::Recovery } else { Feature::RestoreOrigin };
+        step.raise_feature_level(needed.level());
+        let mut tally = step.take_over(skip_until, drop_tokens, Vec::new());
+        step.know_of_snapshot(from);
+        step.follow_chains(&mut FireTally::default());
+        step.forget_leaving();
+        step.enter_changed_rows();
+        tally.is_paused = self.recovery().is_paused;
+        tally
+    }
+
+    /// Lets numbers and names go on after those of a cluster that may have worked in a window (RESTORE-3, RESTORE-6).
+    pub(super) fn follow_former_cluster(&mut self, former_cluster: &ArcStr, unknown: Window) {
+        let (totals, now) = (self.totals_mut(), unknown.end);
         // The sequence of answers never leaves the cluster, and their index allows no gap of this size.
         let Totals { next_token, next_run, next_schedule, next_object, next_change, .. } = totals;
         for counter in [next_token, next_run, next_schedule, next_object, next_change] {
             *counter = counter_after_restore(*counter, now);
         }
-        totals.restored_until = skip_until;
         totals.restore = Some(match totals.restore.take() {
             Some(Restore { origin, at }) => Restore { origin, at: now.max(UnixMillis(at.0 + 1)) },
             None => Restore { origin: former_cluster.clone(), at: now },
         });
-        self.lose_former_cluster(now);
-        let running = self.runs.values().filter(|run| matches!(run.state, RunState::Running(_))).count();
-        let mut tally = RestoreTally { running: running as u64, ..RestoreTally::default() };
-        let mut step = Step::new(self, at, now);
-        step.raise_feature_level(Feature::RestoreOrigin.level());
-        // The former cluster has done them since, so their rows and debts fall under the rules below.
-        step.take_all_chores();
-        step.follow_chains(&mut FireTally::default());
-        step.drop_all_sessions();
-        if drop_tokens {
-            tally.dropped_tokens = step.drop_tokens();
-        }
-        if skip_until.is_some() {
-            tally.paused_backfills = step.pause_backfills();
-            step.blur_coverage();
-            tally.not_run = step.end_waiting_runs();
-        }
-        step.follow_chains(&mut FireTally::default());
-        step.forget_leaving();
-        step.enter_changed_rows();
-        tally
+        self.lose_former_cluster(unknown.start, now);
     }
 
     /// The restore that made this cluster, if there was one.
@@ -120,6 +125,33 @@ impl State {
 }
 
 impl Step<'_> {
+    /// Takes back everything that the former cluster may have done up to an instant. That includes some `passed` instants,
+    /// whose rows have ended without a run.
+    pub(super) fn take_over(
+        &mut self,
+        skip_until: Option<UnixMillis>,
+        drop_tokens: bool,
+        passed: Vec<Instant>,
+    ) -> RestoreTally {
+        self.state.totals_mut().restored_until = skip_until;
+        let running =
+            self.state.runs.values().filter(|run| matches!(run.state, RunState::Running(_))).count();
+        let mut tally = RestoreTally { running: running as u64, ..RestoreTally::default() };
+        // The former cluster has done them since, so their rows and debts fall under the rules below.
+        self.take_all_chores();
+        self.follow_chains(&mut FireTally::default());
+        self.drop_all_sessions();
+        if drop_tokens {
+            tally.dropped_tokens = self.drop_tokens();
+        }
+        if skip_until.is_some() {
+            tally.paused_backfills = self.pause_backfills();
+            self.blur_coverage();
+            tally.not_run = self.end_waiting_runs(passed);
+        }
+        tally
+    }
+
     fn drop_tokens(&mut self) -> u64 {
         let tokens = self.state.tokens().map(|token| ObjectName::Token(token.account.clone(), token.hash));
         let tokens: Vec<_> = tokens.collect();
@@ -150,10 +182,10 @@ impl Step<'_> {
                 let ahead = periods.ending_in(Window::of_range(backfill.cursor.next(), backfill.until_at));
                 let wanted: Vec<_> =
                     ahead.filter(|span| scope.takes(span.kind)).map(|span| span.window()).collect();
-                self.rebook(id, &wanted, |_| Some(Kind::BlurredOwing));
+                self.blur_as_restored(id, &wanted, |_| true);
             }
+            self.blur_as_restored(id, &[Window::ALL], Kind::is_owed);
             self.rebook(id, &[Window::ALL], |kind| match kind {
-                Kind::Failed | Kind::Missed => Some(Kind::BlurredOwing),
                 Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Upstream => {
                     Some(Kind::Blurred)
                 }
@@ -163,7 +195,7 @@ impl Step<'_> {
     }
 
     /// RESTORE-1.
-    fn end_waiting_runs(&mut self) -> u64 {
+    fn end_waiting_runs(&mut self, passed: Vec<Instant>) -> u64 {
         let waits = |run: &Run| match &run.state {
             RunState::Due { retry: None, .. } => Some((run.id, RunEvent::Skip(Reason::Restored))),
             // A run between two attempts has begun before. Its next attempt is taken back.
@@ -173,11 +205,15 @@ impl Step<'_> {
         let waiting: Vec<_> = self.state.runs.values().filter_map(waits).collect();
         let is_first = |run: &&Run| run.series() == Series::Timing && run.attempt.0 == 0;
         let first = waiting.iter().map(|(id, _)| &self.state.runs[id]).filter(is_first);
-        let begun: Vec<_> = first.map(|run| run.schedule).collect();
+        let mut begun: Vec<_> = first.map(|run| (run.schedule, run.nominal_at)).collect();
         for (id, event) in &waiting {
             self.end_waiting(*id, event);
         }
-        begun.into_iter().for_each(|schedule| self.count_begun(schedule));
+        passed.iter().for_each(|(schedule, at)| self.state.split_restored(*schedule, *at));
+        begun.extend(passed);
+        self.excuse_beyond_max_runs(&begun);
+        begun.iter().for_each(|(schedule, _)| self.count_begun(*schedule));
+        begun.iter().for_each(|(schedule, _)| self.pass_restored_delays(*schedule));
         for schedule in self.state.slots.keys().collect::<Vec<_>>() {
             self.reconcile(schedule);
         }

@@ -1,0 +1,155 @@
+//! The commands about the recovery of a running cluster. `restoration.rs` has the rules that they share with a restore.
+//!
+//! - SETBACK-1: a cluster that notices a set-back goes on as if it had been restored at that moment. Its fencing tokens exceed
+//!   those of the lost history.
+//! - SETBACK-2: a run of the lost time that has begun again before that moment is marked as done twice.
+
+use std::collections::BTreeMap;
+
+use super::restoration::Instant;
+use crate::data::command::Outcome;
+use crate::data::coverage::{Kind, Window};
+use crate::data::feature::Feature;
+use crate::data::ids::{FencingToken, UnixMillis};
+use crate::data::recovery::{LostHistory, Recovery, SetBack};
+use crate::data::run::{Ending, Reason, Run, Series, Trigger};
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Upholds SETBACK-1.
+    pub(crate) fn note_set_back(&mut self, lost: &LostHistory) -> Outcome {
+        if self.state.last_restore().map(|restore| restore.at) != lost.expected {
+            return self.change_recovery(|_| {});
+        }
+        // The clock of the lost history may have been ahead, so its time does not date this restore.
+        let restored_at = self.now.max(lost.restored_at.map_or(self.now, UnixMillis::next));
+        let until = self.now.max(lost.seen_at);
+        let since = lost.from.min(lost.seen_at);
+        let totals = self.state.totals_mut();
+        totals.next_token = totals.next_token.max(lost.token.0);
+        let skip_until = totals.restored_until.max(Some(until));
+        self.state.follow_former_cluster(&lost.cluster, Window::new(since.min(restored_at), restored_at));
+        // No chore may be left for a later command, which would let its rows run.
+        self.budget = usize::MAX;
+        self.take_over(skip_until, false, self.passed_instants(since));
+        let doubled = self.mark_begun_again(since, lost.seen_at);
+        let from = Some(lost.from).filter(|from| *from <= lost.seen_at);
+        self.change_recovery(|recovery| {
+            let former = recovery.set_back.unwrap_or(SetBack { from, until, doubled: 0 });
+            recovery.set_back =
+                Some(SetBack { from: former.from.min(from), until, doubled: former.doubled + doubled });
+        })
+    }
+
+    /// The instants that the policies have merged or skipped since the set-back. The lost history may have run each.
+    fn passed_instants(&self, since: UnixMillis) -> Vec<Instant> {
+        let was_passed = |run: &&Run| {
+            let is_by_policy = matches!(
+                run.state.ending(),
+                Some(
+                    Ending::Merged { .. }
+                        | Ending::Expired
+                        | Ending::Skipped(Reason::Misfire | Reason::BufferFull)
+                )
+            );
+            is_by_policy
+                && run.series() == Series::Timing
+                && run.attempt.0 == 0
+                && run.state.ended_at() > Some(since)
+        };
+        self.state.runs.values().filter(was_passed).map(|run| (run.schedule, run.nominal_at)).collect()
+    }
+
+    /// Excuses those of some restored instants that `max_runs` had no run left for, also downstream. No repair may run them.
+    pub(super) fn excuse_beyond_max_runs(&mut self, instants: &[Instant]) {
+        if !self.state.has(Feature::Recovery) {
+            return;
+        }
+        let mut limited = BTreeMap::<_, Vec<_>>::new();
+        for (id, at) in instants {
+            if let Some(left) = self.state.slots[id].schedule.runs_left() {
+                limited.entry((*id, left)).or_default().push(*at);
+            }
+        }
+        let beyond = limited.into_iter().filter_map(|((id, left), mut instants)| {
+            instants.sort_unstable();
+            let last_run = *instants.get(left.checked_sub(1)?)?;
+            Some((id, Window::new(last_run, *instants.last()?))).filter(|_| left < instants.len())
+        });
+        let beyond: BTreeMap<_, _> = beyond.collect();
+        for id in self.state.slots.keys().collect::<Vec<_>>() {
+            let head = self.state.timed_by(&self.state.slots[&id].schedule).id;
+            for window in [id, head].iter().filter_map(|id| beyond.get(id)) {
+                self.rebook(id, &[*window], |kind| (kind == Kind::BlurredOwing).then_some(Kind::Cancelled));
+            }
+        }
+    }
+
+    /// A snapshot has no record of itself. Without one, nobody would notice that the restored cluster has no backups.
+    pub(super) fn know_of_snapshot(&mut self, saved_at: UnixMillis) {
+        if !self.state.has(Feature::Recovery) {
+            return;
+        }
+        self.state.totals_mut().recovery.snapshot_saved_at = Some(saved_at);
+    }
+
+    /// Upholds SETBACK-2. Gives the number of those runs.
+    fn mark_begun_again(&mut self, since: UnixMillis, seen_at: UnixMillis) -> u64 {
+        let state = &*self.state;
+        let is_of_lost_time = |run: &Run| match run.trigger {
+            Trigger::CatchUp => true,
+            Trigger::Backfill(id) => state.backfill(id).is_some_and(|backfill| backfill.created.at <= since),
+            Trigger::Timer => run.scheduled_at <= seen_at,
+            Trigger::Manual | Trigger::Resume | Trigger::Repeat => run.created_at <= since,
+        };
+        let has_begun = |run: &Run| run.state.lease().is_some_and(|lease| lease.begun_at > since);
+        let again = state.runs.values().filter(|run| has_begun(run) && is_of_lost_time(run));
+        let again: Vec<_> = again.map(|run| (run.schedule, run.nominal_at)).collect();
+        again.iter().for_each(|(schedule, at)| self.state.note_doubled(*schedule, *at));
+        again.len() as u64
+    }
+
+    /// Ends RESTORE-7, and the cause of a set-back. A lost history whose clock was ahead keeps no later instant from running.
+    pub(crate) fn resume_cluster(&mut self) -> Outcome {
+        let now = self.now;
+        if self.state.recovery().set_back.is_some_and(|set_back| set_back.until > now) {
+            self.state.totals_mut().restored_until = Some(now);
+        }
+        self.change_recovery(|recovery| {
+            if std::mem::take(&mut recovery.is_paused) {
+                recovery.resumed_at = Some(now);
+            }
+            recovery.set_back = None;
+        })
+    }
+
+    pub(crate) fn note_snapshot(&mut self) -> Outcome {
+        let now = self.now;
+        self.change_recovery(|recovery| recovery.snapshot_saved_at = Some(now))
+    }
+
+    fn change_recovery(&mut self, change: impl FnOnce(&mut Recovery)) -> Outcome {
+        let before = self.state.recovery();
+        change(&mut self.state.totals_mut().recovery);
+        Outcome::Recovery(Box::new([before, self.state.recovery()]))
+    }
+}
+
+impl State {
+    /// The last snapshot, and the state of a recovery.
+    #[inline]
+    pub fn recovery(&self) -> Recovery {
+        self.totals.recovery
+    }
+
+    /// The last fencing token that was handed out.
+    pub fn last_token(&self) -> FencingToken {
+        FencingToken(self.totals.next_token)
+    }
+
+    /// Reports whether the pause after a restore has kept a run from beginning.
+    pub(crate) fn has_waited_for_resume(&self, run: &Run) -> bool {
+        let Recovery { is_paused, resumed_at, .. } = self.totals.recovery;
+        is_paused || resumed_at.is_some_and(|at| at > run.expected_at())
+    }
+}
