@@ -160,6 +160,7 @@ fn session_1_a_session_ends_with_its_parent() {
 
     let (at, now) = (LogPosition { term: 2, index: log.index }, UnixMillis(100_000));
     log.state.begin_anew(&Restoration {
+        is_paused: false,
         former_cluster: "former".into(),
         drop_tokens: false,
         at,

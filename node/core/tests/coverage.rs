@@ -343,6 +343,7 @@ impl Life {
         let (now, at) = (at(self.now), LogPosition { term: 2, index: self.index });
         let former_cluster = "former".into();
         self.state.begin_anew(&Restoration {
+            is_paused: false,
             former_cluster,
             drop_tokens: false,
             at,

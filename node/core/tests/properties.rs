@@ -210,6 +210,13 @@ fn action() -> impl Strategy<Value = Action> {
             true => Action::RegisterArchive { key, folder: "f".into(), by_administrator: false },
             false => Action::ConfirmArchive { key, folder: "f".into(), position: Position { runs, changes: runs / 2 } },
         }),
+        1 => (0..4u8, 0..60i64).prop_map(|(kind, at)| match (kind, UnixMillis(at * SECOND)) {
+            (0, _) => Action::ResumeCluster,
+            (1, _) => Action::NoteSnapshot,
+            (_, seen_at) => Action::NoteSetBack(Box::new(belfry_core::recovery::LostHistory {
+                cluster: "c".into(), expected: None, restored_at: None, from: UnixMillis(0), seen_at, token: FencingToken(9),
+            })),
+        }),
         2 => (any::<bool>(), any::<bool>()).prop_map(|(joins, leaves)| Action::ChangeRoster(RosterChange {
             group: ScheduleId(1),
             revision: Revision::default(),
@@ -274,7 +281,7 @@ fn action() -> impl Strategy<Value = Action> {
             };
             let mode = [repair::Mode::Run, repair::Mode::Done, repair::Mode::Stale][mode];
             let verdicts = [(run, Resolution::Failed)].into();
-            let request = repair::Request { mode, range: None, verdicts, takes_doubtful: run.0 % 2 == 0 };
+            let request = repair::Request { mode, range: None, verdicts, takes_doubtful: run.0 % 2 == 0, takes_restored: run.0 % 3 > 0 };
             let plan = Box::new(repair::Plan { request, targets: vec![target; 2] });
             Action::Repair { namespace: "default".into(), plan, actor: "a".into(), reason: "r".into() }
         }),
@@ -826,7 +833,8 @@ proptest! {
                 next = sequence + 1;
                 match item {
                     Some(Item::Run(run)) => _ = written.insert(run.id, form(&state, run)),
-                    Some(Item::Gap(gap)) => lost += gap.count.unwrap(),
+                    // The gap of a set-back has no size.
+                    Some(Item::Gap(gap)) => lost = gap.count.map_or(u64::MAX, |count| count.saturating_add(lost)),
                     Some(Item::Change(_)) | None => {}
                 }
             }

@@ -101,6 +101,7 @@ impl World {
         let mut state = State::restore(records.collect::<Vec<_>>()).unwrap();
         let index = counter_after_restore(self.index, at(now));
         let restoration = Restoration {
+            is_paused: false,
             former_cluster: format!("cluster at {}", self.index).into(),
             drop_tokens: false,
             at: LogPosition { term: 1, index },

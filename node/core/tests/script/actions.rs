@@ -265,6 +265,16 @@ impl World {
             }),
             "register" | "confirm" => self.archive_action(words),
             "chores" => Action::DoChores { batch: name.parse().unwrap() },
+            // `T set-back SEEN copy=T token=N`
+            "set-back" => Action::NoteSetBack(Box::new(belfry_core::recovery::LostHistory {
+                cluster: "former".into(),
+                expected: None,
+                restored_at: None,
+                from: at(words.options["copy"]),
+                seen_at: at(name),
+                token: belfry_core::FencingToken(words.options["token"].parse().unwrap()),
+            })),
+            "resume-cluster" => Action::ResumeCluster,
             "raise" => Action::RaiseFeatureLevel(name.parse().unwrap()),
             other => panic!("unknown command {other}"),
         }

@@ -126,6 +126,7 @@ impl World {
                     at,
                     now,
                     skip_until: Some(now),
+                    is_paused: words.options.contains_key("paused"),
                 });
                 self.checkpoint(line);
                 return "restored\n".into();

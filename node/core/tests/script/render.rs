@@ -131,6 +131,11 @@ pub(super) fn render(applied: &Applied) -> String {
         Ok(Outcome::Object(object)) => format!("  {}\n", render_object(object)),
         Ok(Outcome::Retimed(count)) => format!("  moved={count}\n"),
         Ok(Outcome::Amended(count)) => format!("  amended={count}\n"),
+        Ok(Outcome::Recovery(both)) => {
+            let set_back =
+                both[1].set_back.map(|it| (it.from.map(|at| at.0 / 1000), it.until.0 / 1000, it.doubled));
+            format!("  paused={} set-back={set_back:?}\n", both[1].is_paused)
+        }
         Ok(Outcome::Gone) => "  gone\n".into(),
         Ok(Outcome::Advanced(count)) => format!("  made={count}\n"),
         Ok(Outcome::FeatureLevel(level)) => format!("  feature level {level}\n"),

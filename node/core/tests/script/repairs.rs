@@ -11,7 +11,7 @@ use super::World;
 use super::words::{Words, at, pairs, run_id};
 
 impl World {
-    /// `T repair [NAME…] [from=10 until=40] [mode=done|stale] [verdicts=#1:failed] [possibly-done=yes] [plan=kept]`
+    /// `T repair [NAME…] [from=10 until=40] [mode=done|stale] [verdicts=#1:failed] [possibly-done=yes] [restored=yes] [plan=kept]`
     pub(super) fn repair(&self, words: &Words<'_>) -> Action {
         let plan = if words.options.contains_key("plan") {
             self.plan.clone()
@@ -98,6 +98,7 @@ fn request(words: &Words<'_>) -> Request {
         },
         range: words.options.get("from").map(|from| Window::of_range(at(from), at(words.options["until"]))),
         verdicts: verdicts.collect(),
+        takes_restored: words.options.contains_key("restored"),
         takes_doubtful: words.options.contains_key("possibly-done"),
     }
 }
