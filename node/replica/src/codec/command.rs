@@ -218,6 +218,9 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
         Action::ConfirmArchive { key, folder, position } => {
             Wire::ConfirmArchive(archives::encode_call(key, folder, *position))
         }
+        Action::NoteSetBack(lost) => Wire::NoteSetBack(super::recovery::encode_lost(lost)),
+        Action::ResumeCluster => Wire::ResumeCluster(true),
+        Action::NoteSnapshot => Wire::NoteSnapshot(true),
         Action::DoChores { batch } => Wire::DoChores(*batch),
         Action::ChangeRoster(change) => Wire::ChangeRoster(pb::ChangeRoster {
             schedule: change.group.0,
@@ -425,6 +428,9 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
         Wire::Declare(declare) => Action::Declare(Box::new(owners::decode_declare(declare, definitions)?)),
         Wire::RegisterArchive(call) => archives::decode_registration(call),
         Wire::ConfirmArchive(call) => archives::decode_confirmation(call),
+        Wire::NoteSetBack(lost) => Action::NoteSetBack(Box::new(super::recovery::decode_lost(lost))),
+        Wire::ResumeCluster(_) => Action::ResumeCluster,
+        Wire::NoteSnapshot(_) => Action::NoteSnapshot,
         Wire::DoChores(batch) => Action::DoChores { batch },
         Wire::ChangeRoster(change) => Action::ChangeRoster(belfry_core::each::RosterChange {
             group: ScheduleId(change.schedule),

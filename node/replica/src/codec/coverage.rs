@@ -9,7 +9,7 @@ use belfry_internal as pb;
 use super::CodecError;
 use super::records::{decode_series, encode_series};
 
-pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
+fn encode_stretches(stretches: &[Stretch]) -> Vec<pb::coverage::Stretch> {
     let mut reached = UnixMillis::default();
     let stretch = |stretch: &Stretch| pb::coverage::Stretch {
         gap_ms: stretch.start.0 - std::mem::replace(&mut reached, stretch.end).0,
@@ -20,6 +20,27 @@ pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
         latest: stretch.is_latest,
         booked_unix_ms: stretch.booked_at.0,
     };
+    stretches.iter().map(stretch).collect()
+}
+
+fn decode_stretches(stored: &[pb::coverage::Stretch]) -> Result<Vec<Stretch>, CodecError> {
+    let mut reached = UnixMillis::default();
+    let stretch = |stretch: &pb::coverage::Stretch| {
+        let [start, first, end] = [stretch.gap_ms, stretch.first_ms, stretch.rest_ms].map(|millis| {
+            reached.0 = reached.0.saturating_add(millis);
+            reached
+        });
+        let kind = Kind::from_number(stretch.kind);
+        let kind =
+            kind.ok_or(CodecError::Unknown { field: "kind of a stretch", value: stretch.kind.into() })?;
+        let (count, is_latest, booked_at) =
+            (stretch.count, stretch.latest, UnixMillis(stretch.booked_unix_ms));
+        Ok(Stretch { start, first, end, count, kind, is_latest, booked_at })
+    };
+    stored.iter().map(stretch).collect()
+}
+
+pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
     let awaited = |((run, other), at): (&(RunId, ScheduleId), &UnixMillis)| pb::coverage::Awaited {
         run: run.0,
         schedule: other.0,
@@ -39,26 +60,15 @@ pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
         stale: coverage.stale.iter().map(stale).collect(),
         stale_attempts: coverage.stale_attempts.iter().map(|(run, token)| (run.0, token.0)).collect(),
         awaited: coverage.awaited.iter().map(awaited).collect(),
-        stretches: coverage.stretches.iter().map(stretch).collect(),
+        stretches: encode_stretches(&coverage.stretches),
+        restored: encode_stretches(&coverage.restored),
         own_starts_unix_ms: coverage.own_starts.iter().map(|(run, start)| (run.0, start.0)).collect(),
     }
 }
 
 pub(super) fn decode(stored: pb::Coverage) -> Result<Arc<Coverage>, CodecError> {
-    let mut coverage = Coverage::default();
-    let mut reached = UnixMillis::default();
-    for stretch in stored.stretches {
-        let [start, first, end] = [stretch.gap_ms, stretch.first_ms, stretch.rest_ms].map(|millis| {
-            reached.0 = reached.0.saturating_add(millis);
-            reached
-        });
-        let kind = Kind::from_number(stretch.kind);
-        let kind =
-            kind.ok_or(CodecError::Unknown { field: "kind of a stretch", value: stretch.kind.into() })?;
-        let (count, is_latest, booked_at) =
-            (stretch.count, stretch.latest, UnixMillis(stretch.booked_unix_ms));
-        coverage.stretches.push(Stretch { start, first, end, count, kind, is_latest, booked_at });
-    }
+    let (stretches, restored) = (decode_stretches(&stored.stretches)?, decode_stretches(&stored.restored)?);
+    let mut coverage = Coverage { stretches, restored, ..Coverage::default() };
     coverage.own_starts =
         stored.own_starts_unix_ms.into_iter().map(|(run, at)| (RunId(run), UnixMillis(at))).collect();
     let awaited =

@@ -22,6 +22,7 @@ mod objects;
 mod owners;
 pub mod packed;
 mod records;
+mod recovery;
 pub mod repairs;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -278,6 +278,7 @@ fn encode_totals(totals: &Totals) -> pb::Totals {
             .unwrap_or_default(),
         dated_unix_ms: totals.dated_at.map(|at| at.0),
         chores: chains::encode_chores(&totals.chores),
+        recovery: super::recovery::encode(totals.recovery),
     }
 }
 
@@ -314,6 +315,7 @@ fn decode_totals(totals: &pb::Totals) -> Result<Totals, CodecError> {
             .map(|at| Restore { origin: totals.origin_cluster_id.as_str().into(), at: UnixMillis(at) }),
         dated_at: totals.dated_unix_ms.map(UnixMillis),
         chores: chains::decode_chores(totals.chores.as_ref())?,
+        recovery: totals.recovery.map(super::recovery::decode).unwrap_or_default(),
     })
 }
 

@@ -34,6 +34,7 @@ pub(super) fn encode_plan(Plan { request, targets }: &Plan) -> pb::RepairPlan {
         verdicts: request.verdicts.iter().map(|(run, verdict)| (run.0, *verdict as u32)).collect(),
         targets: targets.iter().map(target).collect(),
         takes_doubtful: request.takes_doubtful,
+        takes_restored: request.takes_restored,
     }
 }
 
@@ -52,6 +53,7 @@ pub(super) fn decode_plan(plan: pb::RepairPlan) -> Result<Plan, CodecError> {
         mode: decode_mode(plan.mode)?,
         range: decode_list(&plan.range).pop(),
         takes_doubtful: plan.takes_doubtful,
+        takes_restored: plan.takes_restored,
         verdicts: verdicts.collect::<Result<_, CodecError>>()?,
     };
     Ok(Plan { request, targets: plan.targets.into_iter().map(target).collect() })
@@ -102,7 +104,13 @@ mod tests {
         };
         let verdicts = [(RunId(9), Resolution::DidNotRun)].into();
         let plan = Plan {
-            request: Request { mode: Mode::Stale, range: Some(Window::ALL), verdicts, takes_doubtful: true },
+            request: Request {
+                mode: Mode::Stale,
+                range: Some(Window::ALL),
+                verdicts,
+                takes_doubtful: true,
+                takes_restored: true,
+            },
             targets: vec![target],
         };
         assert_eq!(read_plan(&write_plan(&plan)).unwrap(), plan);

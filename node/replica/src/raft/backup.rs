@@ -12,6 +12,7 @@
 //!   may have begun must not begin again.
 //! - BACKUP-3 the log of the new cluster begins at an index above those of all former clusters, so that
 //!   revisions and etags are not used twice.
+//! - BACKUP-4 a file of a newer feature level is refused as such. No node of this program could start from it.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read as _, Write as _};
@@ -19,25 +20,30 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 
-use belfry_core::state::counter_after_restore;
-use belfry_core::{LogPosition, State, UnixMillis};
+use belfry_core::state::{Record, counter_after_restore};
+use belfry_core::{Action, FEATURE_LEVEL, LogPosition, State, UnixMillis};
 use belfry_internal as pb;
 use bytes::{BufMut as _, Bytes, BytesMut};
+use openraft::EntryPayload;
 use prost::Message as _;
 
 use super::checkpoint::{Checkpoints, Head, corrupt, key_of, pack};
 use super::convert;
+use super::crash::Told;
 use super::loading::read_state;
 use super::node::Stores;
 use super::snapshot::{self, BlockReader, TemporaryPath};
 use super::state_machine::{Replicated, Shared};
-use super::types::{LeaderId, LogId, Membership, StoredMembership};
+use super::types::{Entry, LeaderId, LogId, Membership, StoredMembership};
 use super::{Member, NodeId};
+use crate::codec::{decode_block, decode_command};
 use crate::store::{CheckpointPort, Durable, LogPort, Vote};
 
 const MAGIC: &[u8; 8] = b"BELFBAK1";
 /// Bytes of entries read from the log at once.
 const READ_BYTES: usize = 8 << 20;
+/// Changes that a backup names among those that it leaves out: as many as a batch has.
+const CHANGES_TOLD_MAX: usize = 1000;
 
 /// The origin of a backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -89,6 +95,42 @@ pub struct Backup {
     pub state: State,
 }
 
+/// The end of a log that a backup leaves out.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LeftOut {
+    /// Number of its entries.
+    pub entries: u64,
+    /// Number of the changes of callers in them.
+    pub change_count: u64,
+    /// The first of those changes.
+    pub changes: Vec<Told>,
+    /// Number of the starts of runs in them.
+    pub starts: u64,
+    /// Number of the results of runs in them.
+    pub results: u64,
+}
+
+impl LeftOut {
+    fn add(&mut self, entry: &Entry) {
+        self.entries += 1;
+        let EntryPayload::Normal(proposal) = &entry.payload else { return };
+        // An entry that cannot be read may be the reason to stop.
+        for command in proposal.commands().iter().filter_map(|command| decode_command(command).ok()) {
+            match &command.action {
+                Action::Begin(groups) => {
+                    self.starts += groups.iter().map(|it| it.begins.len() as u64).sum::<u64>()
+                }
+                Action::Complete(results) => self.results += results.len() as u64,
+                _other if command.note.is_some() => {
+                    self.change_count += 1;
+                    self.changes.extend((self.changes.len() < CHANGES_TOLD_MAX).then(|| Told::of(&command)));
+                }
+                _of_the_leader => {}
+            }
+        }
+    }
+}
+
 /// A cluster that begins with one node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NewCluster {
@@ -113,19 +155,23 @@ impl Backup {
         }
         let info = BackupInfo::decode(snapshot::read_frame(&mut input)?)?;
         let (head, blocks) = BlockReader::read(input)?;
+        let mut blocks = blocks.peekable();
+        if let Some(Ok((_, totals))) = blocks.peek() {
+            refuse_newer(totals, &info)?;
+        }
         let (state, ledger) = read_state(blocks)?;
         head.must_have(ledger.total)?;
         let replicated = Replicated { state, applied: head.applied, membership: head.membership };
         Ok(Self::of(info, replicated))
     }
 
-    /// Reads everything that the stores of a stopped node hold (BACKUP-2).
+    /// Reads everything that the stores of a stopped node hold (BACKUP-2), or everything before an entry.
     pub fn of_stores(
         stores: &Stores,
         snapshots: PathBuf,
-        node: NodeId,
-        now: UnixMillis,
-    ) -> io::Result<Backup> {
+        (node, now): (NodeId, UnixMillis),
+        stop_before: Option<u64>,
+    ) -> io::Result<(Backup, LeftOut)> {
         let (_, replicated) =
             Checkpoints::open(stores.checkpoint.clone(), snapshots, stores.offload.clone())?;
         let applied = replicated.applied.as_ref().map(convert::log_id_to_store);
@@ -133,6 +179,15 @@ impl Backup {
         let shared = Shared::new(replicated, usize::MAX);
         let end = stores.log.state().last.map_or(0, |last| last.index + 1);
         let mut next = applied.map_or(0, |applied| applied.index + 1);
+        let (stop_before, mut left_out) = (stop_before.unwrap_or(u64::MAX), LeftOut::default());
+        if stop_before < next.max(1) {
+            let why = format!(
+                "entry {stop_before} cannot be left out, because the checkpoint has all entries before {}: give --stop-before \
+                 the entry that the node's last error names",
+                next.max(1)
+            );
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+        }
         while next < end {
             let entries = stores.log.read(next, end, READ_BYTES)?;
             if entries.first().is_none_or(|first| first.id.index != next) {
@@ -140,7 +195,12 @@ impl Backup {
             }
             for entry in entries {
                 next = entry.id.index + 1;
-                shared.apply(convert::entry_from_store(entry).map_err(corrupt)?)?;
+                let entry = convert::entry_from_store(entry).map_err(corrupt)?;
+                if entry.log_id.index < stop_before {
+                    shared.apply(entry)?;
+                } else {
+                    left_out.add(&entry);
+                }
             }
         }
         let info = BackupInfo {
@@ -149,7 +209,7 @@ impl Backup {
             saved_at: now,
             release: env!("CARGO_PKG_VERSION").to_owned(),
         };
-        Ok(Self::of(info, shared.take()))
+        Ok((Self::of(info, shared.take()), left_out))
     }
 
     fn of(info: BackupInfo, replicated: Replicated) -> Backup {
@@ -208,6 +268,21 @@ impl Backup {
         log.close();
         checkpoint.close()
     }
+}
+
+/// Upholds BACKUP-4. The totals are the first block, and every release can read their level.
+fn refuse_newer(first_block: &Bytes, info: &BackupInfo) -> io::Result<()> {
+    let records = decode_block(first_block).unwrap_or_default();
+    let Some(Record::Totals(totals)) = records.first() else { return Ok(()) };
+    if totals.feature_level <= FEATURE_LEVEL {
+        return Ok(());
+    }
+    let why = format!(
+        "it has feature level {}, and this program knows those up to {FEATURE_LEVEL}: use the release that saved it ({}), or \
+         a snapshot from before that level",
+        totals.feature_level, info.release
+    );
+    Err(io::Error::new(io::ErrorKind::Unsupported, why))
 }
 
 /// The name of a file that is not complete yet.

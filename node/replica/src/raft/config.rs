@@ -9,7 +9,7 @@ use std::time::Duration;
 use belfry_trust::Fingerprint;
 
 use super::dialer::{PeerDialer, Tcp};
-use super::{Member, NodeId};
+use super::{Member, Moves, NodeId};
 use crate::clock::{SharedClock, SystemClock};
 
 /// The configuration of consensus. It is the same for the first start and for every later one.
@@ -58,6 +58,10 @@ pub struct RaftConfig {
     pub clock: SharedClock,
     /// The settings that must be equal on all nodes, by dotted key. Consensus only passes them on.
     pub settings: Arc<BTreeMap<String, String>>,
+    /// True if this node asks the leader not to raise the feature level by itself.
+    pub holds_feature_level: bool,
+    /// The members that this node has found at new addresses.
+    pub moves: Moves,
 }
 
 /// The addresses of a node, as host:port.
@@ -116,6 +120,8 @@ impl RaftConfig {
             api_overflows: Arc::default(),
             clock: Arc::new(SystemClock),
             settings: Arc::default(),
+            holds_feature_level: false,
+            moves: Moves::default(),
         }
     }
 
@@ -129,10 +135,13 @@ impl RaftConfig {
         self.dialer.keys()
     }
 
-    /// The address to dial for a member. If a node has moved, the configuration knows
+    /// The address to dial for a member. If a node has moved, the configuration or the node's own answer tells
     /// that before the membership does.
-    pub(super) fn peer_address<'a>(&'a self, node: u64, member: &'a Member) -> &'a str {
-        self.initial_members.get(&NodeId(node)).map_or(&member.peer_address, |addresses| &addresses.peer)
+    pub(super) fn peer_address(&self, node: u64, member: &Member) -> String {
+        let configured = self.initial_members.get(&NodeId(node)).map(|addresses| addresses.peer.clone());
+        configured
+            .or_else(|| self.moves.of(node, &member.peer_address))
+            .unwrap_or_else(|| member.peer_address.clone())
     }
 
     /// A member with the addresses that the configuration knows for it.

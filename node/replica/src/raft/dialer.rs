@@ -2,7 +2,9 @@
 
 use std::fmt::Debug;
 use std::io;
+use std::ops::Range;
 
+use belfry_core::UnixMillis;
 use belfry_trust::Fingerprint;
 use futures_util::future::BoxFuture;
 use tokio::net::TcpStream;
@@ -23,6 +25,11 @@ pub trait PeerDialer: Debug + Send + Sync {
     /// The cluster keys that this node proves, newest first.
     fn keys(&self) -> Vec<Fingerprint> {
         Vec::new()
+    }
+
+    /// The time in which the node's own certificate for callers is valid, if it has one.
+    fn certificate(&self) -> Option<Range<UnixMillis>> {
+        None
     }
 
     /// The difference of keys that keeps this node from another one, as the predicate of a sentence about that node.

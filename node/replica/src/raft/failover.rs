@@ -66,7 +66,7 @@ impl Succession {
         let membership = metrics.membership_config.membership();
         Some(Followed {
             vote: metrics.vote,
-            address: self.config.peer_address(leader, membership.get_node(&leader)?).to_owned(),
+            address: self.config.peer_address(leader, membership.get_node(&leader)?),
             successors: membership.voter_ids().filter(|voter| *voter != leader).collect(),
         })
     }

@@ -7,9 +7,11 @@
 //!   and every voter does while there is no leader.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use belfry_core::UnixMillis;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -135,6 +137,7 @@ struct Answer {
     disk: DiskTrouble,
     release: Release,
     settings: Arc<BTreeMap<String, String>>,
+    certificate: Option<Range<UnixMillis>>,
 }
 
 /// The troubles of a node's disk.
@@ -172,6 +175,7 @@ impl Answers {
             disk: DiskTrouble::default(),
             release: Release::default(),
             settings: Arc::default(),
+            certificate: None,
         });
         answer.round_trip = round_trip;
         if round_trip.is_some() {
@@ -207,6 +211,16 @@ impl Answers {
     /// The settings of the member at its last answer.
     pub(super) fn settings(&self, node: u64) -> Arc<BTreeMap<String, String>> {
         self.lock().get(&node).map(|answer| answer.settings.clone()).unwrap_or_default()
+    }
+
+    /// Records the validity of the certificate that the member's last answer names.
+    pub(super) fn note_certificate(&self, node: u64, valid: Option<Range<UnixMillis>>) {
+        self.lock().entry(node).and_modify(|answer| answer.certificate = valid);
+    }
+
+    /// The validity of the member's certificate at its last answer.
+    pub(super) fn certificate(&self, node: u64) -> Option<Range<UnixMillis>> {
+        self.lock().get(&node)?.certificate.clone()
     }
 
     /// Counts the member's last answer if it took longer than `bound`. Returns true once for each series of such answers.

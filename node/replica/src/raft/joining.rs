@@ -132,6 +132,11 @@ impl Joining {
         let asked = self.addresses().into_iter().map(async |address| {
             let answer = self.network.identify(&address, IDENTIFY_TIMEOUT).await.ok();
             let answer = answer.inspect(|answer| self.rivals.note(&address, answer));
+            let other = answer.as_ref().filter(|answer| answer.node_id != self.config.node_id.0);
+            if let Some((other, cluster)) = other.zip(self.identity.cluster()) {
+                let found = (other.node_id, other.peer_address.as_str());
+                self.config.moves.notice(&self.network, &self.raft, &cluster, found).await;
+            }
             (address, answer)
         });
         join_all(asked).await
@@ -394,6 +399,11 @@ impl Replica {
     async fn let_in(&self, request: pb::JoinRequest) -> Result<Step, MembershipError> {
         let (node, peer_address) = (NodeId(request.node_id), request.peer_address);
         let is_member = self.status().members.iter().any(|member| member.id == node);
+        if let Some(cluster) = self.cluster_id().filter(|_| node != self.node_id() && !self.leads()) {
+            // The election may need the vote of the asking node.
+            let inner = &self.inner;
+            inner.config.moves.notice(&inner.network, &inner.raft, &cluster, (node.0, &peer_address)).await;
+        }
         if request.was_added && !is_member && self.leads() {
             return Err(MembershipError::Removed { node });
         }

@@ -185,6 +185,17 @@ pub enum MembershipError {
         /// The level in force.
         needed: u32,
     },
+    /// The feature level cannot rise because of this member.
+    #[error(
+        "node {node} {}, so the feature level cannot rise: run the new release on it, or remove it with `belfry cluster remove {node}`",
+        level.map_or("does not answer".to_owned(), |level| format!("understands only level {level}"))
+    )]
+    NotUpgraded {
+        /// The member.
+        node: NodeId,
+        /// The newest level that it understands, if it answers.
+        level: Option<u32>,
+    },
     /// The cluster has as many members as it may.
     #[error("the cluster has {MEMBERS_MAX} members already: remove one first")]
     TooMany,

@@ -96,7 +96,7 @@ impl Network {
     }
 
     fn connection(&self, lane: Lane, target: u64, member: &Member) -> Connection {
-        let address = self.config.peer_address(target, member).to_owned();
+        let address = self.config.peer_address(target, member);
         let channel = self.channel(lane, &address);
         if let Err(error) = &channel {
             tracing::error!(node = target, address, %error, "the peer address of a member cannot be dialled");

@@ -60,7 +60,7 @@ impl RemovalWatch {
         let mut others: BTreeMap<u64, String> =
             self.config.initial_members.iter().map(|(id, it)| (id.0, it.peer.clone())).collect();
         for (id, member) in own.membership().nodes() {
-            others.insert(*id, self.config.peer_address(*id, member).to_owned());
+            others.insert(*id, self.config.peer_address(*id, member));
         }
         others.remove(&me);
         let asked = others.values().map(|address| self.network.identify(address, IDENTIFY_TIMEOUT));

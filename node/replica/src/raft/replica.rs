@@ -150,6 +150,17 @@ impl Prepared {
     }
 }
 
+/// The answer of a member about the feature level.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MemberLevel {
+    /// The member.
+    pub node: NodeId,
+    /// The newest level that its program understands. `None` if it does not answer.
+    pub level: Option<u32>,
+    /// True if it asks the leader not to raise the level by itself.
+    pub holds: bool,
+}
+
 /// Commands that may be proposed together.
 pub const TOGETHER_MAX: usize = WAITING_MAX;
 
@@ -434,16 +445,35 @@ impl Replica {
         Err(last.map_or(TransferError::NoSuccessor, |to| TransferError::TimedOut { to }))
     }
 
-    /// The feature level that every member of the cluster understands. `None` unless all of them answer.
-    pub async fn common_feature_level(&self) -> Option<u32> {
+    /// Asks each member which feature level it understands. This node comes first.
+    pub async fn member_levels(&self) -> Vec<MemberLevel> {
         let inner = &self.inner;
-        let others = inner.others();
-        let asked = others.iter().map(|(_, address)| inner.network.identify(address, IDENTIFY_TIMEOUT));
-        let mut common = belfry_core::FEATURE_LEVEL;
-        for answer in join_all(asked).await {
-            common = common.min(answer.ok()?.feature_level);
-        }
-        Some(common)
+        let ask = async |(node, address): (u64, String)| {
+            let answer = inner.network.identify(&address, IDENTIFY_TIMEOUT).await.ok();
+            let answer = answer.filter(|answer| answer.node_id == node);
+            let holds = answer.as_ref().is_some_and(|answer| answer.holds_feature_level);
+            MemberLevel { node: NodeId(node), level: answer.map(|answer| answer.feature_level), holds }
+        };
+        let level = Some(belfry_core::FEATURE_LEVEL);
+        let own = MemberLevel { node: self.node_id(), level, holds: self.holds_feature_level() };
+        [own].into_iter().chain(join_all(inner.others().into_iter().map(ask)).await).collect()
+    }
+
+    /// True if this node asks the leader not to raise the feature level by itself.
+    pub fn holds_feature_level(&self) -> bool {
+        self.inner.config.holds_feature_level
+    }
+
+    /// The term of an entry of this node's log. `None` if the log does not have that entry, or has dropped it.
+    pub async fn term_of(&self, index: u64) -> Option<u64> {
+        let found = self.inner.raft.with_raft_state(move |state| state.log_ids.get(index)).await;
+        Some(found.ok()??.leader_id.term)
+    }
+
+    /// The time in which a member's certificate for callers is valid, as far as this node knows it.
+    pub fn certificate(&self, node: NodeId) -> Option<std::ops::Range<UnixMillis>> {
+        let Inner { config, answers, .. } = &*self.inner;
+        if node == self.node_id() { config.dialer.certificate() } else { answers.certificate(node.0) }
     }
 
     /// The clocks of the other members that answer within `timeout`. A member of a release that
@@ -471,6 +501,10 @@ impl Replica {
             inner.answers.note_disk(node, DiskTrouble { low_bytes: answer.low_disk_bytes, slow_sync });
             inner.answers.note_release(node, Release { version: answer.version, commit: answer.commit });
             inner.answers.note_settings(node, answer.settings.into_iter().collect());
+            let certificate = answer.certificate_start_unix_ms.zip(answer.certificate_end_unix_ms);
+            inner
+                .answers
+                .note_certificate(node, certificate.map(|(start, end)| UnixMillis(start)..UnixMillis(end)));
             let uncertainty = round_trip / 2;
             let wall = UnixMillis(answer.clock_unix_ms);
             (answer.clock_unix_ms != 0).then_some(Reading {
@@ -570,7 +604,7 @@ impl Inner {
         let members = metrics.membership_config.membership().nodes();
         members
             .filter(|(id, _)| **id != self.config.node_id.0)
-            .map(|(id, member)| (*id, self.config.peer_address(*id, member).to_owned()))
+            .map(|(id, member)| (*id, self.config.peer_address(*id, member)))
             .collect()
     }
 

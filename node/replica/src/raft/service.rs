@@ -252,7 +252,11 @@ impl RaftService for Peer {
         let (api_address, peer_address) = own.map(|own| (own.api, own.peer)).unwrap_or_default();
         let lineage = Lineage::own(&self.parts.identity, &self.parts.shared);
         let Release { version, commit } = Release::own();
+        let certificate = self.parts.config.dialer.certificate();
         Ok(Response::new(pb::IdentifyResponse {
+            holds_feature_level: self.parts.config.holds_feature_level,
+            certificate_start_unix_ms: certificate.as_ref().map(|valid| valid.start.0),
+            certificate_end_unix_ms: certificate.map(|valid| valid.end.0),
             version,
             commit,
             origin_cluster_id: lineage.origin,

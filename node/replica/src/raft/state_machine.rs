@@ -24,11 +24,12 @@ use tokio::sync::{Notify, watch};
 use super::backpressure::Bulk;
 use super::changes::{CHANGES_MAX, ChangeLog};
 use super::checkpoint::{Checkpoints, Head, corrupt};
+use super::crash::{Crash, Told};
 use super::effects::Effects;
 use super::fault::Faults;
 use super::snapshot::SnapshotData;
 use super::types::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
-use crate::codec::CommandDecoder;
+use crate::codec::{CommandDecoder, decode_command};
 
 /// All replicated data, at one position of the log (MACHINE-1).
 #[derive(Default)]
@@ -220,18 +221,23 @@ impl Shared {
                 let decoded: Result<Vec<_>, _> =
                     commands.iter().map(|command| decoder.decode(command)).collect();
                 drop(decoder);
-                let commands = decoded.map_err(|error| {
+                let decoded = decoded.map_err(|error| {
                     corrupt(format!(
                         "log entry {} is committed but not readable: {error}; start the release that wrote it",
                         log_id.index
                     ))
                 })?;
-                self.apply_commands(log_id, commands)
+                self.apply_commands(log_id, decoded, commands)
             }
         }
     }
 
-    fn apply_commands(&self, log_id: LogId, commands: Vec<Command>) -> io::Result<Vec<Applied>> {
+    fn apply_commands(
+        &self,
+        log_id: LogId,
+        commands: Vec<Command>,
+        encoded: &[Bytes],
+    ) -> io::Result<Vec<Applied>> {
         for command in &commands {
             if let Action::RaiseFeatureLevel(level) = command.action
                 && level > FEATURE_LEVEL
@@ -244,9 +250,13 @@ impl Shared {
             }
         }
         let position = position_of(Some(&log_id));
+        let mut begun = 0;
         let apply = || {
             let mut replicated = self.lock_mut();
-            let apply = |command| replicated.state.apply(position, command);
+            let apply = |command| {
+                begun += 1;
+                replicated.state.apply(position, command)
+            };
             let applied = commands.into_iter().map(apply).collect::<Vec<_>>();
             replicated.applied = Some(log_id);
             (applied, self.has_many_dirty(&replicated.state))
@@ -254,10 +264,8 @@ impl Shared {
         // A panic here would happen on every node, and again after each restart, so name the entry. The
         // lock is poisoned then (MACHINE-2).
         let (mut applied, many) = catch_unwind(AssertUnwindSafe(apply)).map_err(|_| {
-            io::Error::other(format!(
-                "applying log entry {} panicked: this is a bug, report it with the node's log",
-                log_id.index
-            ))
+            let command = encoded.get(begun.max(1) - 1).and_then(|it| decode_command(it).ok());
+            io::Error::other(Crash { index: log_id.index, command: command.as_ref().map(Told::of) })
         })?;
         for applied in &mut applied {
             self.effects.push(&applied.effects);

@@ -78,8 +78,14 @@ impl MemoryLog {
     /// that were not durable. All waiting changes and all later calls of this log fail.
     pub fn crash(&self) -> MemoryLog {
         let cause = StoreError::Closed(PathBuf::from("memory, lost in a crash"));
-        let durable = self.lock().durable.clone();
+        let left = self.copy();
         self.stop(cause);
+        left
+    }
+
+    /// Another log with the changes that are durable by now, as a backup of the disk has them.
+    pub fn copy(&self) -> MemoryLog {
+        let durable = self.lock().durable.clone();
         let inner = MemoryLogInner { view: durable.clone(), durable, ..MemoryLogInner::default() };
         MemoryLog { inner: Mutex::new(inner) }
     }

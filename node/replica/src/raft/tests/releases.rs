@@ -10,7 +10,8 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use belfry_core::run::Ending;
-use belfry_core::{Feature, Run, RunId, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_core::state::Record;
+use belfry_core::{FEATURE_LEVEL, Feature, Run, RunId, Schedule, ScheduleKey, State, UnixMillis};
 use bytes::Bytes;
 use openraft::EntryPayload;
 use tempfile::TempDir;
@@ -18,7 +19,7 @@ use tempfile::TempDir;
 use crate::codec::{decode_command, encode_command};
 use crate::raft::snapshot::{BlockReader, read_frame};
 use crate::raft::state_machine::{Replicated, Shared};
-use crate::raft::{Backup, NodeId, Stores, convert};
+use crate::raft::{Backup, LeftOut, NodeId, Stores, convert};
 use crate::store::{BlockKey, DataFolder, LogPort as _, Offload, SledCheckpoint, WalLog, WalOptions};
 
 const RELEASES: [&str; 2] = ["6f31d2e9", "54c701cc"];
@@ -96,6 +97,10 @@ fn blocks_of(snapshot: &Path) -> BTreeMap<BlockKey, Bytes> {
 
 /// The state in the folder of a stopped node: its checkpoint, and the log after that.
 fn state_of(data: &Path) -> Backup {
+    state_before(data, None).unwrap().0
+}
+
+fn state_before(data: &Path, entry: Option<u64>) -> std::io::Result<(Backup, LeftOut)> {
     let folder = DataFolder::open_stopped(data).unwrap();
     let node = NodeId(folder.identity().node_id);
     let snapshots = folder.snapshots_path();
@@ -105,7 +110,7 @@ fn state_of(data: &Path) -> Backup {
         identity: Arc::new(Mutex::new(folder)),
         offload: Offload::default(),
     };
-    Backup::of_stores(&stores, snapshots, node, UnixMillis(0)).unwrap()
+    Backup::of_stores(&stores, snapshots, (node, UnixMillis(0)), entry)
 }
 
 #[test]
@@ -170,4 +175,29 @@ fn a_checkpoint_that_a_release_has_begun_is_finished() {
         assert_eq!(found, fs::read_to_string(path).unwrap(), "{release}");
         assert!(!data.join("state/journal").exists(), "{release}");
     }
+}
+
+#[test]
+fn a_folder_is_saved_up_to_any_entry_after_its_checkpoint() {
+    let (files, digests) = unpack(RELEASES[1]);
+    let data = files.path().join("data");
+    let last = *digests.last_key_value().unwrap().0;
+    let (saved, left_out) = state_before(&data, Some(last)).unwrap();
+    assert_eq!((saved.position.index, left_out.entries), (last - 1, 1));
+    let refused = state_before(&data, Some(1)).map(|_| ()).unwrap_err().to_string();
+    assert!(refused.contains("the checkpoint has all entries before"), "{refused}");
+}
+
+#[test]
+fn backup_4_a_snapshot_of_a_later_release_is_refused() {
+    let (files, _) = unpack(RELEASES[1]);
+    let mut backup = Backup::read(&files.path().join("snapshot")).unwrap();
+    let mut records: Vec<_> =
+        backup.state.blocks().into_iter().flat_map(|it| backup.state.block(it)).collect();
+    let Record::Totals(totals) = &mut records[0] else { panic!("the totals come first") };
+    totals.feature_level = FEATURE_LEVEL + 1;
+    backup.state = State::restore(records).unwrap();
+    backup.write(&files.path().join("later")).unwrap();
+    let refused = Backup::read(&files.path().join("later")).map(|_| ()).unwrap_err().to_string();
+    assert!(refused.starts_with(&format!("it has feature level {}", FEATURE_LEVEL + 1)), "{refused}");
 }
