@@ -11,7 +11,7 @@ import { casual, inZone, retimed } from "./zone.js";
 /** @import { Concern, Concern_Card as Card, NextDeadline, Step } from "./types" */
 
 /** Causes under which work waits or is late, and nothing has failed. */
-const WAITING = ["NO_SLOT", "POOL_PAUSED", "OVERDUE", "SLOW", "AT_RISK", "STALE_RUNS", "MERGED_PERIODS", "FROZEN_PERIODS", "AHEAD"];
+const WAITING = ["NO_SLOT", "POOL_PAUSED", "CLUSTER_PAUSED", "OVERDUE", "SLOW", "AT_RISK", "STALE_RUNS", "MERGED_PERIODS", "FROZEN_PERIODS", "AHEAD"];
 /** Causes that leave a debt, for which other schedules may wait. */
 const OWING = ["FAILING", "NOT_SERVED", "UNKNOWN_OUTCOME"];
 

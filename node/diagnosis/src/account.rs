@@ -63,6 +63,8 @@ pub(crate) struct Unserved {
     pub(crate) may_be_more: bool,
     /// True if the attempt for the period that stands for the others may have done its work.
     pub(crate) may_be_done: bool,
+    /// True if the time that stands for the others has restored periods, for which a person can vouch.
+    pub(crate) is_restored: bool,
     pub(crate) since: UnixMillis,
 }
 
@@ -100,6 +102,7 @@ impl Unserved {
             count: 1,
             may_be_more: owing == Owing::Blurred,
             may_be_done: false,
+            is_restored: false,
             since: at,
         }
     }
@@ -162,6 +165,7 @@ impl Unserved {
             presses: state.has(Feature::Repairs) && state.periods(schedule.id).presses(debt),
             cause: if is_failing { Cause::Failing } else { Cause::NotServed },
             may_be_done: schedule.has_open_doubt(Window::of_range(at, at.next())),
+            is_restored: schedule.coverage().is_some_and(|it| it.restored_in(debt.window()).next().is_some()),
             stretch: (first, last),
             first,
             last,

@@ -17,6 +17,8 @@ pub(crate) struct Traits {
 pub(crate) fn traits(cause: Cause) -> Traits {
     let (rank, can_wait, holds_up) = match cause {
         Cause::NoLeader => (0, false, true),
+        Cause::WentBack => (1, false, false),
+        Cause::ClusterPaused => (1, false, true),
         Cause::NoExecutor => (2, false, true),
         Cause::UnknownOutcome | Cause::DoneTwice => (3, false, false),
         Cause::PausedByFailures => (4, false, false),
@@ -34,9 +36,9 @@ pub(crate) fn traits(cause: Cause) -> Traits {
         Cause::DiskLow => (13, true, false),
         Cause::DiskSlow => (13, true, true),
         Cause::SettingsDiffer => (13, true, false),
-        Cause::ArchiveBehind | Cause::ChannelFailing => (14, true, false),
-        Cause::TokenExpiring | Cause::CalendarEnding => (15, true, false),
-        Cause::LongPause => (16, true, false),
+        Cause::ArchiveBehind | Cause::BackupsStopped | Cause::ChannelFailing => (14, true, false),
+        Cause::TokenExpiring | Cause::CalendarEnding | Cause::CertificateExpiring => (15, true, false),
+        Cause::LongPause | Cause::LevelHeld | Cause::ZoneDataOld => (16, true, false),
         Cause::Unspecified => (u8::MAX, false, false),
     };
     Traits { rank, can_wait, holds_up }

@@ -68,10 +68,17 @@ impl Omissions {
                     wider.mode = Mode::Stale;
                     (Kind::Stale, "Run this work again, each run after its input?")
                 }
+                Omission::Restored => (Kind::Restored, ""),
                 Omission::Excused => (Kind::Excused, ""),
             };
             let names = items::listed(names.iter().map(String::as_str));
-            let command = if question.is_empty() { String::new() } else { selection.command(&wider) };
+            let command = match omission {
+                Omission::Restored => {
+                    selection.words().map(|it| steps::vouch(&it).command).unwrap_or_default()
+                }
+                _other if question.is_empty() => String::new(),
+                _other => selection.command(&wider),
+            };
             LeftOut {
                 kind: kind.into(),
                 count: tally.count,
@@ -119,6 +126,9 @@ pub(crate) fn in_words(omission: Omission, count: u64) -> String {
     let (one, many) = match omission {
         Omission::PossiblyDone => ("period that may already be done", "periods that may already be done"),
         Omission::Overtaken => ("owed period before a later success", "owed periods before a later success"),
+        Omission::Restored => {
+            ("period that may have run before the restore", "periods that may have run before the restore")
+        }
         Omission::Stale => ("stale run", "stale runs"),
         Omission::Excused => {
             ("period that a pause or a freeze excused", "periods that a pause or a freeze excused")
@@ -128,15 +138,18 @@ pub(crate) fn in_words(omission: Omission, count: u64) -> String {
 }
 
 impl Selection<'_> {
-    /// The command for a request. Empty if no command selects these schedules.
-    fn command(self, request: &Request) -> String {
-        if self.has_filter {
-            return String::new();
-        }
-        let mut words = vec!["belfry repair".to_owned()];
-        words.extend(self.names.iter().map(|name| format!("{}/{name}", self.namespace)));
+    /// The arguments of `belfry repair` that select these schedules, if there are such.
+    fn words(self) -> Option<String> {
+        let mut words: Vec<_> = self.names.iter().map(|name| format!("{}/{name}", self.namespace)).collect();
         words.extend(self.names.is_empty().then(|| format!("-N {}", self.namespace)));
         words.extend((!self.selector.is_empty()).then(|| format!("-l {}", quoted(self.selector))));
+        (!self.has_filter).then(|| words.join(" "))
+    }
+
+    /// The command for a request. Empty if no command selects these schedules.
+    fn command(self, request: &Request) -> String {
+        let Some(selection) = self.words() else { return String::new() };
+        let mut words = vec!["belfry repair".to_owned(), selection];
         if let Some(range) = request.range {
             words.push(format!("--from {}", time(range.start.next().max(UnixMillis(0)))));
             words.extend(
@@ -145,6 +158,8 @@ impl Selection<'_> {
         }
         words.extend((request.mode == Mode::Stale).then(|| "--stale".to_owned()));
         words.extend(request.takes_doubtful.then(|| "--possibly-done".to_owned()));
+        words.extend(request.takes_restored.then(|| "--restored".to_owned()));
+        words.extend((request.takes_restored && request.mode == Mode::Done).then(|| "--done".to_owned()));
         words.join(" ") + " --reason …"
     }
 }

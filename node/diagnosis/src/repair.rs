@@ -310,6 +310,7 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
         Hindrance::LeftOut(omission, Tally { count, first, last }) => {
             let step = match omission {
                 Omission::PossiblyDone => Some(steps::repair_doubted(name, (first, last))),
+                Omission::Restored => Some(steps::vouch(&names::short(name))),
                 Omission::Overtaken => None,
                 Omission::Stale => Some(steps::repair_stale(name)),
                 Omission::Excused => Some(steps::make_up_excused(state, &schedule.key, (first, last))),

@@ -317,12 +317,29 @@ pub(crate) fn check_blurred(schedule: &str, instants: (UnixMillis, UnixMillis)) 
     )
 }
 
+/// Runs the restored periods of a selection from a time on. The person chooses that time, so no copied command doubles work.
+pub(crate) fn vouch(selection: &str) -> Step {
+    advice(
+        "Check in your own systems from which time on no work was done, and run that work",
+        format!("belfry repair {selection} --restored --from TIME --reason …"),
+    )
+}
+
+/// Records the restored periods of a selection inside a range as done.
+pub(crate) fn vouch_as_done(selection: &str) -> Step {
+    advice(
+        "Record the work that was done",
+        format!("belfry repair {selection} --restored --done --from TIME --to TIME --reason …"),
+    )
+}
+
 /// The step that runs unserved work. A cluster without repairs gets one repeat or backfill.
 pub(crate) fn remedy(unserved: &Unserved) -> Step {
     let Unserved { schedule, at, .. } = unserved;
     let (flag, text) = match unserved.owing {
         Owing::Failed => (" --failed", "Fix the cause, then run it again"),
         Owing::Missed => ("", "Run it if its work is still needed"),
+        Owing::Blurred if unserved.is_restored => return vouch(&short(schedule)),
         Owing::Blurred => return check_blurred(schedule, unserved.stretch),
     };
     let text = if unserved.may_be_done {

@@ -372,6 +372,11 @@ fn without_schedules(key: &str) -> String {
         (Cause::ArchiveBehind, false) => {
             format!("archive {} is up to date, or was deleted", crate::names::short_archive(subject))
         }
+        (Cause::WentBack, _) => "a person has checked the cluster that went back in time".to_owned(),
+        (Cause::ClusterPaused, _) => "the cluster was resumed".to_owned(),
+        (Cause::CertificateExpiring, false) => {
+            format!("node {subject} no longer reports a certificate that ends")
+        }
         (Cause::ChannelFailing, false) => format!("channel {name} no longer fails"),
         // Some warnings end by their age, so these words promise no fix.
         (_, false) => format!("the warning {} about {name} has ended", cause.as_str_name()),

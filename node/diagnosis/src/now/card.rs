@@ -134,6 +134,9 @@ fn title(why: &Why) -> Option<String> {
         | Why::DiskSlow { node, .. } => {
             format!("Node {node}")
         }
+        Why::Cluster(notice) => {
+            notice.node().map_or_else(|| "The cluster".to_owned(), |node| format!("Node {node}"))
+        }
         Why::SettingsDiffer(differences) => format!("Node {}", differences.node),
         Why::ArchiveBehind(archive) => format!("Archive {}", crate::names::short_archive(&archive.name)),
         Why::ChannelFailing { channel, .. } => format!("Channel {}", short(channel)),
@@ -191,7 +194,7 @@ fn wording(why: &Why, affected: &Affected<'_>) -> Card {
             card
         }
         Why::DoneTwice { .. } => {
-            plain("Done twice", "A lost run reported its success after its rerun had begun")
+            plain("Done twice", "The work began again before its first attempt was known")
         }
         Why::Frozen { .. } => plain("Frozen", "It owes each period, and a freeze has skipped some"),
         Why::Merged { .. } => {
@@ -224,6 +227,7 @@ fn wording(why: &Why, affected: &Affected<'_>) -> Card {
         Why::ChannelFailing { error, .. } => {
             quoting(plain("Failing", "It cannot deliver its messages"), "", error)
         }
+        Why::Cluster(notice) => whole(notice.state()),
         Why::SettingsDiffer(_) => whole("Settings differ"),
         Why::ArchiveBehind(_) => whole("Behind"),
         Why::Dropped(_) => whole("Settings lost"),

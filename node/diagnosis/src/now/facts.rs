@@ -14,6 +14,7 @@ use belfry_core::{Definition, Feature, Generation, Run, RunId, Schedule, Schedul
 use belfry_proto::v1 as pb;
 
 use super::archives::LateArchive;
+use super::cluster::Cluster;
 use super::done::Late;
 use super::held_up::{ChainSearch, HeldUp};
 use super::stopped_repair::StoppedRepair;
@@ -50,6 +51,8 @@ pub struct Facts {
     pub selector: String,
     /// The schedules of a narrowed view that wait in a chain, with their short names. Items count as their schedule.
     pub waiting: BTreeMap<ScheduleId, String>,
+    /// The cluster as a whole.
+    pub cluster: Cluster,
     /// The members of the cluster.
     pub nodes: Vec<Node>,
     /// The connected and the refused executors, if they are known here.
@@ -132,6 +135,8 @@ pub struct Node {
     pub slow_sync: Option<Duration>,
     /// Its settings that must be equal on all nodes, by dotted key. Empty if they are unknown.
     pub settings: Arc<BTreeMap<String, String>>,
+    /// The time in which its own certificate for callers is valid, if it has one.
+    pub certificate: Option<std::ops::Range<UnixMillis>>,
 }
 
 /// Reports whether enough voters answer to have a leader.
@@ -152,8 +157,9 @@ impl Facts {
         let are_needed = needs_slow_disks(&self.nodes);
         self.nodes.retain(|node| are_needed && node.votes && !node.is_away && node.slow_sync.is_some());
         for node in &mut self.nodes {
-            (node.clock_ahead_ms, node.low_disk_bytes, node.settings) = Default::default();
+            (node.clock_ahead_ms, node.low_disk_bytes, node.settings, node.certificate) = Default::default();
         }
+        self.cluster = Cluster::default();
         self
     }
 }
@@ -247,6 +253,8 @@ pub(super) struct Waits {
     pub(super) is_overdue: bool,
     /// The schedule that it waits for, and that raises no alert for that.
     pub(super) after: Option<String>,
+    /// True if the whole cluster is paused.
+    pub(super) is_paused: bool,
     /// The limit that keeps it from beginning.
     pub(super) limit: Option<Limit>,
 }
@@ -335,6 +343,7 @@ impl Suspect {
             is_overdue: overdue.is_some_and(|overdue| overdue.run.is_some()),
             after: (state.waits_of(run).iter().find(|wait| !state.is_explained(wait)))
                 .and_then(|wait| Some(names::schedule_name(&state.schedule(wait.schedule)?.key))),
+            is_paused: state.recovery().is_paused,
             limit: limit(state, schedule, schedule.definition_of(run.generation)),
         });
         let generation = waiting.map_or(schedule.generation, |(_, run)| run.generation);

@@ -42,7 +42,7 @@ impl Doubled {
     pub(super) fn text(&self) -> String {
         let more = if self.count > 1 { format!(" ({} periods in all)", self.count) } else { String::new() };
         format!(
-            "{} may have done the work of {} twice{more}: a lost run reported its success after its rerun had begun",
+            "{} may have done the work of {} twice{more}: it began again before the first attempt was known",
             short(&self.schedule),
             time(self.at)
         )

@@ -16,6 +16,7 @@ use belfry_schedule::each::declared;
 use pb::concern::Cause;
 
 use super::archives::LateArchive;
+use super::cluster::Notice;
 use super::executors::{can_run, fits, refusal};
 use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Unsettled, Waits, needs_slow_disks};
 use super::held_up::HeldUp;
@@ -150,6 +151,8 @@ pub(super) enum Why {
         node: u64,
         address: String,
         is_last_spare: bool,
+        /// The others would survive one more failure without its vote.
+        is_surplus: bool,
         is_led: bool,
     },
     ClockOff {
@@ -166,6 +169,7 @@ pub(super) enum Why {
         sync: Duration,
         is_needed: bool,
     },
+    Cluster(Notice),
     SettingsDiffer(Differences),
     ArchiveBehind(LateArchive),
     ChannelFailing {
@@ -342,6 +346,7 @@ impl Why {
             Why::DiskLow { .. } => Cause::DiskLow,
             Why::DiskSlow { .. } => Cause::DiskSlow,
             Why::ChannelFailing { .. } => Cause::ChannelFailing,
+            Why::Cluster(notice) => notice.cause(),
             Why::SettingsDiffer(_) => Cause::SettingsDiffer,
             Why::ArchiveBehind(_) => Cause::ArchiveBehind,
             Why::Dropped(_) => Cause::SettingsDropped,
@@ -354,6 +359,7 @@ impl Why {
     pub(super) fn can_wait(&self) -> bool {
         match self {
             Why::NodeAway { is_led, .. } => *is_led,
+            Why::Cluster(notice) => notice.can_wait(),
             Why::Skipped { .. } => true,
             Why::Unserved { can_wait, .. } | Why::Stale { can_wait, .. } => *can_wait,
             other => traits(other.cause()).can_wait,
@@ -404,6 +410,7 @@ impl Why {
             | Why::SettingsDiffer(Differences { node, .. })
             | Why::DiskLow { node, .. }
             | Why::DiskSlow { node, .. } => node.to_string(),
+            Why::Cluster(notice) => notice.node().map(|node| node.to_string()).unwrap_or_default(),
             Why::ChannelFailing { channel, .. } => channel.clone(),
             Why::ArchiveBehind(archive) => archive.name.clone(),
             Why::Dropped(dropped) => dropped.resource.clone(),
@@ -468,6 +475,10 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
     for (schedule, executors) in facts.kept_off.clone() {
         let why = Why::KeptOff { schedule: schedule.clone(), executors };
         all.entry(why).or_default().schedules.insert(schedule, None);
+    }
+    for (notice, since) in Notice::all(facts) {
+        let affected = all.entry(Why::Cluster(notice)).or_default();
+        affected.since = affected.since.or(since);
     }
     for differences in Differences::among(&facts.nodes) {
         all.entry(Why::SettingsDiffer(differences)).or_default();
@@ -544,9 +555,11 @@ fn of_nodes(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {
     let voters = facts.nodes.iter().filter(|node| node.votes);
     let (all, away) = (voters.clone().count(), voters.filter(|node| node.is_away).count());
     let is_last_spare = all - away <= all / 2 + 1;
+    let would_gain = is_led && (all - away) / 2 < all / 2 && all - away >= 3;
     facts.nodes.iter().flat_map(move |node| {
         let away = node.is_away.then(|| {
-            let why = Why::NodeAway { node: node.id, address: node.address.clone(), is_last_spare, is_led };
+            let (address, is_surplus) = (node.address.clone(), node.votes && would_gain);
+            let why = Why::NodeAway { node: node.id, address, is_last_spare, is_surplus, is_led };
             (why, node.silent_for.map(|silent| now.minus(silent)))
         });
         let clock = node.clock_ahead_ms.map(|ahead_ms| (Why::ClockOff { node: node.id, ahead_ms }, None));
@@ -634,8 +647,10 @@ fn greatest(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Opt
     let not_started = || {
         let wait = suspect.not_started.as_ref().filter(|wait| now.since(wait.since) >= GRACE)?;
         // Without an executor, or in a paused pool, the run is not tried any more.
-        let is_paused =
-            suspect.waits.as_ref().is_some_and(|waits| matches!(waits.limit, Some(Limit::PoolPaused { .. })));
+        let is_paused = suspect
+            .waits
+            .as_ref()
+            .is_some_and(|waits| waits.is_paused || matches!(waits.limit, Some(Limit::PoolPaused { .. })));
         if suspect.has_waited(now) && (is_paused || no_executor(suspect, executors).is_some()) {
             return None;
         }
@@ -680,6 +695,9 @@ fn of_wait(suspect: &Suspect, waits: &Waits, executors: Executors<'_>, now: Unix
     let pool = || suspect.need.pool.clone();
     let found = |why| Some((why, Some(waits.run.clone()), waits.since));
     let has_waited = suspect.has_waited(now);
+    if waits.is_paused && (has_waited || waits.is_overdue) {
+        return found(Why::Cluster(Notice::Paused));
+    }
     if has_waited && let Some(limit @ Limit::PoolPaused { .. }) = &waits.limit {
         return found(Why::Limit { pool: pool(), limit: limit.clone() });
     }

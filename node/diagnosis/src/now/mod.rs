@@ -5,6 +5,7 @@
 
 mod archives;
 mod card;
+mod cluster;
 mod counts;
 mod done;
 pub mod event;
@@ -30,6 +31,7 @@ use std::cmp::Reverse;
 use belfry_proto::v1 as pb;
 
 pub use self::archives::LateArchive;
+pub use self::cluster::{Cluster, HeldLevel};
 pub use self::counts::{Counted, counts};
 pub use self::done::Late;
 pub(crate) use self::done::Outlook;

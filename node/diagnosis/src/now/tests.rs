@@ -63,6 +63,7 @@ fn waiting(name: &str, pool: &str, minutes: i64) -> Suspect {
     let mut suspect = suspect(name);
     suspect.need.pool = pool.into();
     suspect.waits = Some(Waits {
+        is_paused: false,
         run: run(name),
         since: ago(minutes),
         may_begin: true,
@@ -354,6 +355,19 @@ fn nodes_are_told_last_and_nobody_to_lead_first() {
     ];
     assert_eq!(told(&alone)[..2], first);
     assert!(!judge(&alone)[1].can_wait, "without a leader, a dead node cannot wait until the morning");
+}
+
+#[test]
+fn a_dead_voter_that_only_costs_a_vote_is_named_with_its_removal() {
+    let first_command = |voters: u64| {
+        let node = |id| Node { id, votes: true, is_away: id == 1, ..Default::default() };
+        let concerns = judge(&Facts { nodes: (1..=voters).map(node).collect(), ..facts(Vec::new()) });
+        concerns[0].steps[0].command.clone()
+    };
+    assert_eq!(
+        [3, 4, 5, 6].map(first_command),
+        ["", "belfry cluster remove 1", "", "belfry cluster remove 1"]
+    );
 }
 
 #[test]

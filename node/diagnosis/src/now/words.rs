@@ -137,13 +137,15 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             let expected = belfry_timing::format_duration(*expected);
             format!("{} has been running for longer than {expected}", short(schedule))
         }
-        Why::NodeAway { node, address, is_last_spare, is_led } => {
+        Why::NodeAway { node, address, is_last_spare, is_surplus, is_led } => {
             let next = match (is_led, is_last_spare) {
                 (false, _) => ", and the cluster has no leader",
                 (true, true) => ": nothing fires if another one fails",
                 (true, false) => "",
             };
-            format!("Node {node} ({address}) does not answer{next}")
+            let surplus =
+                if *is_surplus { ". Without its vote the others would survive one more failure" } else { "" };
+            format!("Node {node} ({address}) does not answer{next}{surplus}")
         }
         Why::ClockOff { node, ahead_ms } => {
             let side = if *ahead_ms > 0 { "ahead of" } else { "behind" };
@@ -159,6 +161,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         Why::ChannelFailing { channel, error } => {
             format!("Channel {} cannot deliver its messages: {error}", short(channel))
         }
+        Why::Cluster(notice) => notice.text(),
         Why::SettingsDiffer(differences) => differences.text(),
         Why::ArchiveBehind(archive) => archive.text(),
         Why::Dropped(dropped) => dropped.text(),
@@ -266,6 +269,13 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
                 suspect.and_then(|it| Some(it.late.as_ref()?.steps.clone())).unwrap_or_default()
             });
         }
+        Why::Alike { .. } if is_all_restored(affected) => {
+            let namespaces: BTreeSet<_> =
+                affected.schedules.keys().map(|name| crate::names::namespace_of(name)).collect();
+            let only = namespaces.first().filter(|_| namespaces.len() == 1);
+            let selection = format!("-N {}", only.unwrap_or(&"-"));
+            vec![steps::vouch(&selection), steps::vouch_as_done(&selection)]
+        }
         Why::Unserved { .. } | Why::Alike { .. } => {
             let mut groups: Vec<Vec<_>> = each(&|_, suspect| serve(suspect));
             if let Some(first) = groups.first_mut() {
@@ -344,6 +354,14 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
         }
         Why::ExecutorsBusy { .. } => see_wait().chain(start(affected, None)).collect(),
         Why::InPool { .. } | Why::Overdue { .. } | Why::After { .. } => see_wait().collect(),
+        Why::Cluster(notice) => notice.steps(),
+        Why::NodeAway { node, is_surplus: true, .. } => vec![
+            steps::advice(
+                "If another node has replaced it, remove it",
+                format!("belfry cluster remove {node}"),
+            ),
+            steps::advice("Otherwise start the node, or fix its network", ""),
+        ],
         Why::NodeAway { node, is_led, .. } => {
             let remove = format!("belfry cluster remove {node}");
             // Members change only under a leader.
@@ -384,6 +402,12 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
     };
     let replacements = affected.named().filter_map(|(_, suspect)| suspect?.replacement.as_deref().cloned());
     vec![all.into_iter().chain(replacements).collect()]
+}
+
+/// Reports whether the debts of all schedules are restored periods, which one repair takes.
+fn is_all_restored(affected: &Affected<'_>) -> bool {
+    let is_restored = |suspect: &Suspect| suspect.unserved.as_ref().is_some_and(|it| it.is_restored);
+    affected.schedules.values().all(|suspect| suspect.is_some_and(is_restored))
 }
 
 /// The steps for the newest UNKNOWN runs: one repair for each schedule, or else one verdict for each run.

@@ -282,6 +282,9 @@ pub(crate) fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<pb::Step> {
     let list = |text: &str| steps::advice(text, "belfry executor list -o wide");
     all.extend(match waits.wait() {
         Wait::PausedPool => vec![steps::resume_pool(&waits.pool)],
+        Wait::PausedCluster => {
+            vec![steps::advice("See what the cluster needs first", "belfry cluster status")]
+        }
         Wait::PoolSlot => vec![steps::widen_pool(&waits.pool)],
         Wait::NamespaceSlot => vec![steps::see_namespace(names::namespace_of(schedule))],
         Wait::ExecutorWithHandler | Wait::ExecutorOfNamespace => vec![start()],

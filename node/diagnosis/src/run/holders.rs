@@ -31,6 +31,7 @@ pub fn of(state: &State, sees: impl Fn(&str) -> bool, run: &Run, wait: Wait) -> 
             | Wait::After
             | Wait::BackOff
             | Wait::CatchUpBudget
+            | Wait::PausedCluster
             | Wait::PausedPool
             | Wait::PoolRate
             | Wait::ExecutorWithHandler

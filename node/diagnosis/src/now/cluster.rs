@@ -1,0 +1,276 @@
+//! The causes that lie with the cluster as a whole: its recovery, its backups, its upgrade, and its decay.
+
+use std::time::Duration;
+
+use belfry_core::UnixMillis;
+use belfry_core::recovery::{Recovery, SetBack};
+use belfry_proto::v1 as pb;
+use pb::concern::Cause;
+
+use super::facts::{Facts, Node};
+use crate::causes::traits;
+use crate::steps::{self, advice};
+use crate::words::{counted, time};
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+/// Time for which an upgrade may be tried before its held level is a cause.
+const TRIAL_MAX: Duration = DAY.saturating_mul(7);
+
+/// Age from which on time-zone data is a cause. Some country changes its rules in nearly every year.
+const ZONE_DATA_AGE_MAX: Duration = DAY.saturating_mul(366);
+
+/// The end of a certificate is a cause from this long before it, or for the last sixth of its life if that is shorter.
+/// Automatic renewals come when a third is left.
+const CERTIFICATE_NOTICE: Duration = DAY.saturating_mul(14);
+
+/// The facts about the cluster as a whole.
+#[derive(Clone, Debug, Default)]
+pub struct Cluster {
+    /// Its last snapshot, and the state of a recovery.
+    pub recovery: Recovery,
+    /// The age from which on that snapshot is a cause. Zero: it never is.
+    pub snapshot_age_max: Duration,
+    /// True if an executor has proved a set-back that the feature level cannot record. No run starts meanwhile.
+    pub has_unrecorded_set_back: bool,
+    /// The feature level that waits for a person.
+    pub held: Option<HeldLevel>,
+    /// The version of the time-zone data, and the time of its publication.
+    pub zone_data: Option<(&'static str, UnixMillis)>,
+}
+
+/// A feature level that all members understand, and that a setting keeps from coming into force.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct HeldLevel {
+    /// That level.
+    pub level: u32,
+    /// The time at which it could first have risen.
+    pub since: UnixMillis,
+}
+
+impl Cluster {
+    /// The facts that concern the work of every team.
+    #[must_use]
+    pub fn of_teams(&self) -> Self {
+        let recovery = Recovery { snapshot_saved_at: None, ..self.recovery };
+        Self { recovery, has_unrecorded_set_back: self.has_unrecorded_set_back, ..Self::default() }
+    }
+}
+
+/// One such cause.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Notice {
+    WentBack { set_back: SetBack, lies_ahead: bool },
+    WentBackUnrecorded,
+    Paused,
+    BackupsStopped { saved_at: UnixMillis },
+    LevelHeld(HeldLevel),
+    Certificate { node: u64, ends_at: UnixMillis, has_ended: bool },
+    ZoneDataOld { version: &'static str, published_at: UnixMillis },
+}
+
+impl Notice {
+    /// All that hold now, each with its beginning if that is known.
+    pub(super) fn all(facts: &Facts) -> impl Iterator<Item = (Self, Option<UnixMillis>)> {
+        let (Cluster { recovery, snapshot_age_max, has_unrecorded_set_back, held, zone_data }, now) =
+            (facts.cluster.clone(), facts.now);
+        let saved_at = recovery.snapshot_saved_at.filter(|_| !snapshot_age_max.is_zero());
+        let by_age = [
+            saved_at.map(|saved_at| (Self::BackupsStopped { saved_at }, saved_at.plus(snapshot_age_max))),
+            held.map(|held| (Self::LevelHeld(held), held.since.plus(TRIAL_MAX))),
+            zone_data.map(|(version, at)| {
+                (Self::ZoneDataOld { version, published_at: at }, at.plus(ZONE_DATA_AGE_MAX))
+            }),
+        ];
+        let certificates = facts.nodes.iter().filter_map(move |node| Self::of_certificate(node, now));
+        let due = by_age.into_iter().flatten().chain(certificates).filter(move |(_, since)| *since <= now);
+        due.map(|(notice, since)| (notice, Some(since)))
+            .chain(recovery.set_back.map(|set_back| {
+                (
+                    Self::WentBack { set_back, lies_ahead: set_back.until > now },
+                    Some(set_back.until).filter(|until| *until <= now),
+                )
+            }))
+            .chain(has_unrecorded_set_back.then_some((Self::WentBackUnrecorded, None)))
+            .chain(recovery.is_paused.then_some((Self::Paused, None)))
+    }
+
+    fn of_certificate(node: &Node, now: UnixMillis) -> Option<(Self, UnixMillis)> {
+        let valid = node.certificate.as_ref().filter(|_| !node.is_away)?;
+        let notice = CERTIFICATE_NOTICE.min(valid.end.since(valid.start) / 6);
+        Some((
+            Self::Certificate { node: node.id, ends_at: valid.end, has_ended: valid.end < now },
+            valid.end.minus(notice),
+        ))
+    }
+
+    pub(super) fn cause(&self) -> Cause {
+        match self {
+            Self::WentBack { .. } | Self::WentBackUnrecorded => Cause::WentBack,
+            Self::Paused => Cause::ClusterPaused,
+            Self::BackupsStopped { .. } => Cause::BackupsStopped,
+            Self::LevelHeld(_) => Cause::LevelHeld,
+            Self::Certificate { .. } => Cause::CertificateExpiring,
+            Self::ZoneDataOld { .. } => Cause::ZoneDataOld,
+        }
+    }
+
+    pub(super) fn can_wait(&self) -> bool {
+        traits(self.cause()).can_wait && !matches!(self, Self::Certificate { has_ended: true, .. })
+    }
+
+    /// The node that it is about, if it is about one.
+    pub(super) fn node(&self) -> Option<u64> {
+        if let Self::Certificate { node, .. } = self { Some(*node) } else { None }
+    }
+
+    /// The state on its card.
+    pub(super) fn state(&self) -> &'static str {
+        match self {
+            Self::WentBack { .. } | Self::WentBackUnrecorded => "Went back in time",
+            Self::Paused => "Paused",
+            Self::BackupsStopped { .. } => "No backup",
+            Self::LevelHeld(_) => "Upgrade unfinished",
+            Self::Certificate { has_ended: true, .. } => "Certificate expired",
+            Self::Certificate { has_ended: false, .. } => "Certificate expires soon",
+            Self::ZoneDataOld { .. } => "Old time zones",
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        match self {
+            Self::WentBack { set_back: SetBack { from, until, doubled }, lies_ahead } => {
+                let again = match doubled {
+                    0 => String::new(),
+                    count => format!(
+                        ". {} again before Belfry noticed",
+                        counted(*count, "run had started", "runs had started")
+                    ),
+                };
+                let copy = from.map_or_else(|| "an older copy".to_owned(), |from| format!("a copy of {}", time(from)));
+                let ahead = if *lies_ahead {
+                    ". That time lies ahead, so correct the clocks first: every instant is skipped until then, or until the \
+                     cluster is resumed"
+                } else {
+                    ""
+                };
+                format!(
+                    "The cluster went back in time: its data is {copy}. Later changes are lost, and the work up to {} is \
+                     possibly done{ahead}{again}",
+                    time(*until)
+                )
+            }
+            Self::WentBackUnrecorded => {
+                "The cluster went back in time, to a feature level that cannot record that. No run starts before the level has risen"
+                    .to_owned()
+            }
+            Self::Paused => {
+                "The cluster was restored as paused, and starts no run until it is resumed".to_owned()
+            }
+            Self::BackupsStopped { saved_at } => {
+                format!("No snapshot has been saved since {}", time(*saved_at))
+            }
+            Self::LevelHeld(HeldLevel { level, since }) => {
+                format!(
+                    "All nodes have understood feature level {level} since {}, and it is still held",
+                    time(*since)
+                )
+            }
+            Self::Certificate { node, ends_at, has_ended } => {
+                let ends = if *has_ended { "expired" } else { "expires" };
+                format!(
+                    "The certificate of node {node} {ends} at {}: callers that verify it cannot connect after that",
+                    time(*ends_at)
+                )
+            }
+            Self::ZoneDataOld { version, published_at } => format!(
+                "The time-zone data {version} is of {:.10}: schedules in zones with newer rules fire at wrong times",
+                time(*published_at)
+            ),
+        }
+    }
+
+    pub(super) fn steps(&self) -> Vec<pb::Step> {
+        let changes =
+            || advice("Repeat the lost changes, above all pauses, deletions and revoked tokens", "");
+        let resume = |text| advice(text, "belfry cluster resume");
+        match self {
+            Self::WentBackUnrecorded => {
+                vec![advice("Upgrade all nodes, and raise the level", "belfry cluster raise-level")]
+            }
+            Self::WentBack { .. } => vec![changes(), steps::vouch("-N -"), resume("Then end this warning")],
+            Self::Paused => vec![changes(), resume("Then let the runs start")],
+            Self::BackupsStopped { .. } => vec![
+                advice("Check the timer or the CronJob that saves snapshots", "journalctl -u belfry-backup"),
+                advice("Save one now", "belfry cluster snapshot save FILE"),
+            ],
+            Self::LevelHeld(_) => {
+                vec![advice(
+                    "If this release works, raise the level. Older programs cannot start then",
+                    "belfry cluster raise-level",
+                )]
+            }
+            Self::Certificate { .. } => {
+                vec![advice("Put a new certificate into security.tls_dir. The node needs no restart", "")]
+            }
+            Self::ZoneDataOld { .. } => vec![advice("Upgrade Belfry: each release has the current data", "")],
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn day(number: u32) -> UnixMillis {
+        UnixMillis(0).plus(DAY * number)
+    }
+
+    fn causes(cluster: &Cluster, certificate: Option<(u32, u32)>, now: UnixMillis) -> Vec<(Cause, bool)> {
+        let nodes = vec![Node {
+            certificate: certificate.map(|(start, end)| day(start)..day(end)),
+            ..Node::default()
+        }];
+        let facts = Facts { now, cluster: cluster.clone(), nodes, ..Facts::default() };
+        Notice::all(&facts).map(|(notice, _)| (notice.cause(), notice.can_wait())).collect()
+    }
+
+    #[test]
+    fn each_kind_of_decay_has_its_day() {
+        let mut cluster = Cluster {
+            recovery: Recovery { snapshot_saved_at: Some(day(0)), ..Recovery::default() },
+            snapshot_age_max: 2 * DAY,
+            held: Some(HeldLevel { level: 9, since: day(0) }),
+            zone_data: Some(("1970a", day(0))),
+            ..Cluster::default()
+        };
+        let count = |cluster: &Cluster, number| causes(cluster, None, day(number)).len();
+        assert_eq!([1, 2, 6, 7, 365, 366].map(|number| count(&cluster, number)), [0, 1, 1, 2, 2, 3]);
+        assert!(causes(&cluster, None, day(366)).iter().all(|(_, can_wait)| *can_wait));
+        assert_eq!(count(&cluster.of_teams(), 366), 0);
+        cluster.snapshot_age_max = Duration::ZERO;
+        assert_eq!(count(&cluster, 6), 0);
+    }
+
+    #[test]
+    fn a_set_back_that_stops_all_runs_says_so() {
+        let unrecorded = Cluster { has_unrecorded_set_back: true, ..Cluster::default() };
+        assert_eq!(causes(&unrecorded.of_teams(), None, day(1)), [(Cause::WentBack, false)]);
+        let set_back = Some(SetBack { from: None, until: day(30), doubled: 0 });
+        let cluster =
+            Cluster { recovery: Recovery { set_back, ..Recovery::default() }, ..Cluster::default() };
+        let text = |now| {
+            Notice::all(&Facts { now, cluster: cluster.clone(), ..Facts::default() }).next().unwrap().0.text()
+        };
+        assert!(text(day(1)).contains("every instant is skipped") && !text(day(30)).contains("skipped"));
+    }
+
+    #[test]
+    fn a_certificate_is_named_only_after_its_renewal_is_overdue() {
+        let at = |valid, now| causes(&Cluster::default(), Some(valid), now);
+        assert_eq!(at((0, 90), day(75)), []);
+        assert_eq!(at((0, 90), day(76)), [(Cause::CertificateExpiring, true)]);
+        assert_eq!(at((0, 90), day(91)), [(Cause::CertificateExpiring, false)]);
+        assert_eq!((at((0, 6), day(4)).len(), at((0, 6), day(5)).len()), (0, 1));
+    }
+}
