@@ -17,7 +17,8 @@ use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMill
 use belfry_diagnosis::dropped::Dropped;
 use belfry_diagnosis::items;
 use belfry_diagnosis::now::{
-    self, EndingCalendar, Facts, FailingChannel, LastToken, LateArchive, Node, Suspect, Unsettled, Upstream,
+    self, Cluster, EndingCalendar, Facts, FailingChannel, LastToken, LateArchive, Node, Suspect, Unsettled,
+    Upstream,
 };
 use belfry_diagnosis::range::ROW_GRACE;
 use belfry_internal::ChannelMemoryHead;
@@ -57,6 +58,7 @@ pub struct Inquiry {
     pub(crate) board: Board,
     pub(crate) guarded: Arc<GuardedClock>,
     pub(crate) retention: Retention,
+    pub(crate) snapshot_age_max: std::time::Duration,
 }
 
 /// The schedules that a question is about.
@@ -112,6 +114,7 @@ impl Inquiry {
             is_leader: matches!(leadership, Leadership::Leader { .. }),
             is_partial,
             is_behind: self.replica.read(|state| is_behind(state, question)),
+            cluster: self.cluster(),
             nodes: self.nodes(),
             has_full_roster: !full_rosters.is_empty(),
             kept_off: self.kept_off(full_rosters, executors.as_deref().unwrap_or_default()),
@@ -426,6 +429,29 @@ impl Inquiry {
         ids
     }
 
+    /// The causes of the cluster and its nodes. It reads no schedule.
+    pub(crate) fn cluster_concerns(&self, now: UnixMillis) -> Vec<pb::Concern> {
+        let is_led = !matches!(*self.replica.leadership().borrow(), Leadership::Follower { leader: None });
+        now::concerns(&Facts {
+            now,
+            is_led,
+            cluster: self.cluster(),
+            nodes: self.nodes(),
+            ..Facts::default()
+        })
+    }
+
+    fn cluster(&self) -> Cluster {
+        let published = belfry_timing::parse_date(&belfry_timing::tzdata_day());
+        Cluster {
+            recovery: self.replica.read(State::recovery),
+            snapshot_age_max: self.snapshot_age_max,
+            has_unrecorded_set_back: self.leader.has_unrecorded_set_back(),
+            held: self.leader.held_level(),
+            zone_data: published.map(|day| (belfry_timing::tzdata_version(), UnixMillis(day * 86_400_000))),
+        }
+    }
+
     /// The members, as this node sees them.
     fn nodes(&self) -> Vec<Node> {
         let guarded = &self.guarded;
@@ -452,6 +478,7 @@ impl Inquiry {
                 low_disk_bytes: disk.low_bytes,
                 slow_sync: disk.slow_sync,
                 settings: self.replica.settings(member.id),
+                certificate: self.replica.certificate(member.id),
             }
         };
         status.members.iter().map(node).collect()

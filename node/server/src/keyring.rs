@@ -5,11 +5,13 @@
 //!   has. The tokens that name the key are refused, too (ACCESS-5). So a stolen key is of no use after it was replaced.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_trust::{CertificateError, ClusterKeys, Fingerprint, KeyError, NodeTls, OwnCertificate};
+use belfry_core::UnixMillis;
+use belfry_trust::{CertificateError, ClusterKeys, Fingerprint, KeyError, NodeTls, OwnCertificate, Signer};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -50,6 +52,10 @@ pub struct Keys {
     pub keys: ClusterKeys,
     /// TLS by these keys.
     pub tls: NodeTls,
+    /// Signs the marks of executors.
+    pub(crate) signer: Signer,
+    /// The time in which the certificate of `security.tls_dir` is valid.
+    pub(crate) certificate: Option<Range<UnixMillis>>,
     /// Cancelled when a key has left the file (KEYS-2).
     retired: BTreeMap<Fingerprint, CancellationToken>,
     /// Cancelled when any key has left the file: a node may have proved itself by another one than it was shown.
@@ -119,7 +125,23 @@ impl Keys {
         let all_stay = |former: &&Self| former.retired.keys().all(|key| retired.contains_key(key));
         let any_retired =
             former.filter(all_stay).map(|former| former.any_retired.clone()).unwrap_or_default();
-        Self { tls: NodeTls::new(&keys, hosts, own), keys, retired, any_retired }
+        let instant = |seconds: i64| UnixMillis(seconds.saturating_mul(1000));
+        let certificate =
+            own.as_ref().and_then(OwnCertificate::validity).map(|(start, end)| instant(start)..instant(end));
+        if let Some(valid) = &certificate {
+            tracing::info!(
+                until = belfry_timing::format_time(valid.end.0),
+                "serving the certificate in security.tls_dir"
+            );
+        }
+        Self {
+            tls: NodeTls::new(&keys, hosts, own),
+            signer: Signer::new(&keys),
+            certificate,
+            keys,
+            retired,
+            any_retired,
+        }
     }
 
     /// Returns true if this key is in the file.

@@ -323,6 +323,7 @@ impl Node {
             metrics.clone(),
             traces.clone(),
             leader_limits(config),
+            keyring.clone(),
         );
         let (board, totals) = (Board::default(), Totals::default());
         let of_leader = leader.clone();
@@ -372,6 +373,7 @@ impl Node {
             board: board.clone(),
             guarded: clock.clone(),
             retention: config.retention(),
+            snapshot_age_max: config.cluster.snapshot_age_max.0,
         };
         let notifier = Notifier::new(config, inquiry.clone(), clock.clone(), keyring.clone());
         let parts = api::ApiParts {
@@ -552,6 +554,7 @@ fn raft_config(config: &Config) -> RaftConfig {
         checkpoint_every: raft.checkpoint_interval.0,
         log_keep_bytes: raft.log_keep_mib << 20,
         settings: Arc::new(config.shared()),
+        holds_feature_level: config.cluster.hold_feature_level,
         ..RaftConfig::new(NodeId(config.node.id), members, snapshots)
     }
 }

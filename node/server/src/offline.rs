@@ -22,7 +22,7 @@ use belfry_proto::v1::ArchivePage;
 
 use crate::api::ArchiveReader;
 use crate::clock::{Clock as _, SystemClock};
-use crate::raft::{Backup, BackupInfo, Member, NewCluster, NodeId, Stores};
+use crate::raft::{Backup, BackupInfo, LeftOut, Member, NewCluster, NodeId, Stores};
 use crate::store::{
     DataFolder, FolderError, Identity, Offload, SledCheckpoint, StoreError, WalLog, WalOptions,
 };
@@ -39,6 +39,14 @@ pub enum OfflineError {
         /// The file.
         path: PathBuf,
         /// The fault.
+        source: io::Error,
+    },
+    /// The snapshot is of a newer release.
+    #[error("snapshot {} cannot be used: {source}", path.display())]
+    Newer {
+        /// The file.
+        path: PathBuf,
+        /// The levels, and the way out.
         source: io::Error,
     },
     /// The folder cannot be used.
@@ -138,22 +146,26 @@ pub fn archive_pages(
 }
 
 fn read(file: &Path) -> Result<Backup, OfflineError> {
-    Backup::read(file).map_err(|source| OfflineError::Snapshot { path: file.to_path_buf(), source })
+    Backup::read(file).map_err(|source| match source.kind() {
+        io::ErrorKind::Unsupported => OfflineError::Newer { path: file.to_path_buf(), source },
+        _damaged => OfflineError::Snapshot { path: file.to_path_buf(), source },
+    })
 }
 
-/// Saves a snapshot of a stopped node, from its checkpoint and its log.
-pub fn save(data: &Path, file: &Path) -> Result<Summary, OfflineError> {
+/// Saves a snapshot of a stopped node, from its checkpoint and its log up to the entry `stop_before`.
+pub fn save(data: &Path, file: &Path, stop_before: Option<u64>) -> Result<(Summary, LeftOut), OfflineError> {
     let folder = DataFolder::open_stopped(data)?;
     let node = NodeId(folder.identity().node_id);
     let snapshots = folder.snapshots_path();
     let stores = stores(folder)?;
     let damaged = |source| OfflineError::Data { path: data.to_path_buf(), source };
-    let backup = Backup::of_stores(&stores, snapshots, node, SystemClock.now()).map_err(damaged)?;
+    let (backup, left_out) =
+        Backup::of_stores(&stores, snapshots, (node, SystemClock.now()), stop_before).map_err(damaged)?;
     stores.log.close();
     stores.checkpoint.close().map_err(damaged)?;
     let unwritable = |source| OfflineError::Write { path: file.to_path_buf(), source };
     backup.write(file).map_err(unwritable)?;
-    Ok(Summary::of(&backup))
+    Ok((Summary::of(&backup), left_out))
 }
 
 /// The options of a restore.
@@ -171,6 +183,8 @@ pub struct RestoreOptions {
     pub missed: Missed,
     /// True if all tokens of accounts are revoked.
     pub drop_tokens: bool,
+    /// True if the new cluster starts no run until a person resumes it.
+    pub is_paused: bool,
 }
 
 /// The treatment of runs that the former cluster may have begun after the snapshot.
@@ -264,7 +278,8 @@ pub fn restore(file: &Path, options: &RestoreOptions) -> Result<Restored, Offlin
         Missed::CatchUp => None,
     };
     let (former_cluster, at) = (summary.info.cluster_id.as_str().into(), backup.new_position(now));
-    let restoration = Restoration { former_cluster, drop_tokens: options.drop_tokens, at, now, skip_until };
+    let RestoreOptions { drop_tokens, is_paused, .. } = *options;
+    let restoration = Restoration { former_cluster, drop_tokens, at, now, skip_until, is_paused };
     let tally = backup.state.begin_anew(&restoration);
     let cluster_id = ulid::Ulid::generate().to_string();
     let identity = Identity { cluster_id: Some(cluster_id.clone()), node_id: Some(options.node_id) };

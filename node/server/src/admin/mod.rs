@@ -161,9 +161,14 @@ async fn liveness(State(admin): State<Arc<AdminParts>>) -> Response {
 fn sample(parts: &AdminParts) -> Sample {
     let AdminParts { replica, board, totals, clock, data, .. } = parts;
     let raft = replica.status();
-    let (schedules, runs, first_due) = replica.read(|state| {
+    let (schedules, runs, first_due, saved_at) = replica.read(|state| {
         let first_due = state.due().all().next().map(|(at, _)| at);
-        (state.schedule_count(), state.census().iter().collect(), first_due)
+        (
+            state.schedule_count(),
+            state.census().iter().collect(),
+            first_due,
+            state.recovery().snapshot_saved_at,
+        )
     });
     let (totals, now) = (totals.read(), clock.now());
     let age = |since: UnixMillis| now.since(since).as_secs_f64();
@@ -192,6 +197,8 @@ fn sample(parts: &AdminParts) -> Sample {
         attention: if raft.role == Role::Leader { parts.attention.read() } else { Default::default() },
         selected: totals.selected,
         clock_ahead_seconds: clock.ahead_ms().map(|ahead| ahead as f64 / 1e3),
+        snapshot_saved_seconds: saved_at.map(|at| at.0 as f64 / 1e3),
+        certificate_end_seconds: replica.certificate(raft.node_id).map(|valid| valid.end.0 as f64 / 1e3),
         log_syncs: seconds(&raft.log_sync_latency.read()),
     }
 }

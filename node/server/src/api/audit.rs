@@ -223,6 +223,12 @@ impl Api {
             }
             // Each export confirms, and an entry would give the next export something to confirm.
             Action::ConfirmArchive { .. } => return None,
+            Action::ResumeCluster => ("ResumeCluster", super::cluster::CLUSTER.to_owned()),
+            Action::RaiseFeatureLevel(level) => {
+                ("RaiseFeatureLevel", crate::leader::upgrade::level_name(*level))
+            }
+            // SaveSnapshot has written the entry.
+            Action::NoteSnapshot => return None,
             Action::EndPauses(_)
             | Action::AmendChannels(_)
             | Action::ChangeRoster(_)
@@ -236,7 +242,7 @@ impl Api {
             | Action::ExpireLeases(_)
             | Action::ExpireStarts(_)
             | Action::Prune(_)
-            | Action::RaiseFeatureLevel(_) => return None,
+            | Action::NoteSetBack(_) => return None,
         };
         Some(permit.note(method, resource))
     }

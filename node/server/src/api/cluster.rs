@@ -3,8 +3,8 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use belfry_core::State;
 use belfry_core::zones::{ZoneChange, ZoneMove};
+use belfry_core::{FEATURE_LEVEL, State};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::cluster_service_server::ClusterService;
 use belfry_schedule::Violations;
@@ -32,7 +32,7 @@ const DIGEST_RECORDS_MAX: usize = 20_000;
 const DIGEST_BYTES_MAX: usize = 8 << 20;
 
 /// The resource of audit entries that are about no single member.
-const CLUSTER: &str = "cluster";
+pub(super) const CLUSTER: &str = "cluster";
 
 /// Longest time for sending a snapshot: a state of 10 GB over a slow link.
 const SAVING_MAX: Duration = Duration::from_secs(3600);
@@ -115,6 +115,27 @@ impl ClusterService for Api {
         Ok(Response::new(self.remove_member(&Caller::of(&request), request.get_ref()).await?))
     }
 
+    async fn raise_feature_level(
+        &self,
+        request: Request<pb::RaiseFeatureLevelRequest>,
+    ) -> Result<Response<pb::RaiseFeatureLevelResponse>, Status> {
+        Ok(Response::new(self.raise_level(&Caller::of(&request), request.into_inner()).await?))
+    }
+
+    async fn resume_cluster(
+        &self,
+        request: Request<pb::ResumeClusterRequest>,
+    ) -> Result<Response<pb::ResumeClusterResponse>, Status> {
+        Ok(Response::new(self.end_recovery(&Caller::of(&request), request.into_inner()).await?))
+    }
+
+    async fn confirm_snapshot(
+        &self,
+        request: Request<pb::ConfirmSnapshotRequest>,
+    ) -> Result<Response<pb::ConfirmSnapshotResponse>, Status> {
+        Ok(Response::new(self.confirm_saved(&Caller::of(&request), request.into_inner()).await?))
+    }
+
     type SaveSnapshotStream = Pin<Box<dyn Stream<Item = Result<pb::SnapshotPart, Status>> + Send>>;
 
     async fn save_snapshot(
@@ -130,6 +151,16 @@ impl ClusterService for Api {
             applied_index: saved.position.index,
             bytes: saved.bytes,
         };
+        let (api, receiver, cluster_id) = (self.clone(), caller.clone(), head.cluster_id.clone());
+        let will_confirm = request.get_ref().will_confirm;
+        let confirm = async move {
+            if !will_confirm {
+                // The caller has the whole file, whether or not the cluster can record that.
+                api.confirm_saved(&receiver, pb::ConfirmSnapshotRequest { cluster_id, validate_only: false })
+                    .await
+                    .ok();
+            }
+        };
         let part = |part| pb::SnapshotPart { part: Some(part) };
         let data = saved.into_chunks().map(move |chunk| {
             // Judge the caller again: its right may have ended.
@@ -143,6 +174,8 @@ impl ClusterService for Api {
                 Err(error) => Err(ApiError::Saving(SavingError::Disk(error)).into()),
             }
         });
+        // An error ends the call before this.
+        let data = data.chain(stream::once(confirm).filter_map(async |()| None));
         // A client that stops reading must not block the next one for ever.
         let parts = stream::iter([Ok(part(pb::snapshot_part::Part::Head(head)))]).chain(data);
         Ok(Response::new(Box::pin(parts.take_until(tokio::time::sleep(SAVING_MAX)))))
@@ -185,6 +218,7 @@ impl Api {
                 })
                 .collect(),
             executors,
+            concerns: self.0.inquiry.cluster_concerns(self.0.clock.now()),
             clients: self.0.clients.list(caller, self.0.clock.now()),
             // The unguarded clock (CLOCK-1): its offset is a field of its own.
             now: Some(timestamp(guarded.raw())),
@@ -193,6 +227,7 @@ impl Api {
             clock_offset_max_ms: u64::try_from(guarded.bound().as_millis()).unwrap_or(u64::MAX),
             ..Default::default()
         };
+        let is_held = replica.holds_feature_level() || self.0.leader.held_level().is_some();
         // Read digest and index together: a digest describes the state at one index.
         replica.read_at(|at, state| {
             let records = state.record_count();
@@ -204,6 +239,12 @@ impl Api {
             let count = |name: &str| state.census().get(name);
             pb::ClusterStatus {
                 feature_level: state.feature_level(),
+                held_feature_level: match is_held && state.feature_level() < FEATURE_LEVEL {
+                    true => FEATURE_LEVEL,
+                    false => 0,
+                },
+                last_snapshot_time: state.recovery().snapshot_saved_at.map(timestamp),
+                paused: state.recovery().is_paused,
                 schedule_count: state.schedule_count() as u64,
                 due_count: count("DUE"),
                 running_count: count("RUNNING"),

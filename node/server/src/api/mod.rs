@@ -47,6 +47,7 @@ mod pages;
 mod preview;
 mod propose;
 mod recent_clients;
+mod recovery;
 mod reminders;
 mod repair;
 mod repeats;

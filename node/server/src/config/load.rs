@@ -16,6 +16,8 @@ const PREFIX: &str = "BELFRY_";
 /// Stands between section and key in the name of a variable. The module's documentation says why one
 /// underscore is not enough.
 const SEPARATOR: &str = "__";
+/// The variable of `cluster.hold_feature_level`. It has no separator, so that an older program ignores it.
+const HOLD: &str = "BELFRY_HOLD_FEATURE_LEVEL";
 
 /// The sources of values, beside the defaults.
 #[derive(Clone, Debug, Default)]
@@ -196,6 +198,9 @@ fn from_file(path: PathBuf) -> Result<Layer, ConfigError> {
 fn from_variable(name: &str, value: &str) -> Result<Option<Layer>, ConfigError> {
     let Some(rest) = name.strip_prefix(PREFIX) else { return Ok(None) };
     let origin = format!("environment {name}");
+    if name == HOLD {
+        return from_text("cluster.hold_feature_level", value, origin).map(Some);
+    }
     if let Some((section, field)) = rest.split_once(SEPARATOR) {
         let key = format!("{}.{}", section.to_lowercase(), field.to_lowercase());
         return from_text(&key, value, origin).map(Some);

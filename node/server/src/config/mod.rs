@@ -126,6 +126,11 @@ section! {
         /// All nodes, with ids you choose and reachable addresses: `[{ id = 1, api = "host:7400", peer =
         /// "host:7401" }, …]`. Without this or `join`, the node runs alone.
         members: Vec<Member> = Vec::new(),
+        /// Keeps the feature level after an upgrade until `belfry cluster raise-level`, so that the old program can come back.
+        /// One node with it is enough. Older programs refuse this key, and ignore its variable `BELFRY_HOLD_FEATURE_LEVEL`.
+        hold_feature_level: bool = false,
+        /// Age of the last snapshot from which on backups count as stopped. `0s`: they never do.
+        snapshot_age_max: Period = Period::from_secs(2 * 24 * 3600),
     }
 }
 

@@ -19,8 +19,9 @@ use super::{Config, Period, Retain, text};
 pub type Settings = BTreeMap<String, String>;
 
 /// Whole sections, and single keys.
-const SHARED: [&str; 14] = [
+const SHARED: [&str; 15] = [
     "clock.offset_max",
+    "cluster.snapshot_age_max",
     "dispatch",
     "limits",
     "liveness.ping_url",

@@ -86,6 +86,13 @@ fn the_environment_carries_texts_periods_and_members() {
 }
 
 #[test]
+fn the_hold_has_a_variable_that_older_programs_ignore() {
+    let (config, _) = load("", &[("BELFRY_HOLD_FEATURE_LEVEL", "true")], &[]).unwrap();
+    assert!(config.cluster.hold_feature_level);
+    assert!(refusal("", &[("BELFRY_HOLD_FEATURE_LEVEL", "9")], &[]).contains("BELFRY_HOLD_FEATURE_LEVEL"));
+}
+
+#[test]
 fn variables_of_others_are_ignored() {
     let environment = [
         ("BELFRY_ENDPOINT", "x"),

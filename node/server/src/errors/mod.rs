@@ -154,7 +154,7 @@ pub enum ApiError {
     },
     /// A member of the cluster does not understand the feature yet.
     #[error(
-        "{what} needs feature level {needed}, and the cluster is at {level}: it rises automatically once every node runs this release"
+        "{what} needs feature level {needed}, and the cluster is at {level}: it rises once every node runs this release, and a held one by `belfry cluster raise-level`"
     )]
     FeatureLevel {
         /// The feature.
@@ -608,6 +608,7 @@ fn membership_row(error: &MembershipError) -> Row {
         MembershipError::IdTaken { node, known, said } => {
             refused("NODE_ID_TAKEN").with("node_id", node).with("incarnation", known).with("offered", said)
         }
+        MembershipError::NotUpgraded { node, .. } => refused("NODE_TOO_OLD").with("node_id", node),
         MembershipError::Removed { node } => refused("REMOVED").with("node_id", node),
         MembershipError::Copied { node, known } => {
             refused("NODE_ID_TAKEN").with("node_id", node).with("address", known)

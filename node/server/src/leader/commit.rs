@@ -126,6 +126,8 @@ async fn commit_begins(shared: &Shared, batch: Vec<BeginBatch>, events: &mpsc::S
     };
     let begins = batch.iter().flat_map(|batch| &batch.begins);
     observe(shared, begins.zip(&results), command.now);
+    // No run starts before its executor can prove that it has begun.
+    shared.marks.renew(&shared.replica, command.now);
     let mut results = results.into_iter();
     for batch in batch {
         let mut refused = Vec::new();
@@ -145,7 +147,8 @@ async fn commit_begins(shared: &Shared, batch: Vec<BeginBatch>, events: &mpsc::S
                 pb::BeginReply { run_id: begin.run.0, fencing_token, lost_fencing_token }
             })
             .collect();
-        batch.outbox.send(pb::executor_reply::Message::BeginReplies(pb::BeginReplies { replies }));
+        let replies = pb::executor_reply::Message::BeginReplies(pb::BeginReplies { replies });
+        batch.outbox.send_marked(replies, shared.marks.newest());
         if !refused.is_empty() {
             shared.metrics.count_begins_refused(refused.len() as u64);
             let (at, now) = (shared.clock.now(), Instant::now());

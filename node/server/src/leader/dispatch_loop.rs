@@ -118,6 +118,7 @@ pub(super) async fn run(
                 dispatching.dispatch.wake(now);
             }
             _ = reporting.tick() => {
+                dispatching.shared.marks.renew(&dispatching.shared.replica, dispatching.shared.clock.now());
                 dispatching.thaw();
                 dispatching.forget_dead();
                 dispatching.review_ready();
@@ -226,6 +227,16 @@ impl DispatchLoop {
 
     fn why_waiting(&mut self, run: RunId) -> Option<Told> {
         let (now, clock, timings) = (Instant::now(), self.shared.clock.now(), &self.shared.timings);
+        let halt = if self.shared.marks.is_stuck(&self.shared.replica) {
+            Some("waits for `belfry cluster raise-level`: the cluster went back in time")
+        } else {
+            let is_paused = self.shared.replica.read(|state| state.recovery().is_paused);
+            is_paused.then_some("waits for `belfry cluster resume`: the cluster was restored as paused")
+        };
+        if let Some(text) = halt {
+            let need = self.shared.replica.read(|state| ready_run(state, clock, run, &mut self.needs))?.need;
+            return Some(Told { text: text.to_owned(), wait: pb::fact::Wait::PausedCluster, need });
+        }
         let frozen = self.shared.replica.read(|state| {
             Some((
                 freeze_of(state, timings, run, clock)?,
@@ -321,7 +332,7 @@ impl DispatchLoop {
             let released = self.shared.replica.read(release);
             self.offer(&released);
         }
-        while self.dispatch.backlog() > 0 && self.send_some() {}
+        while self.dispatch.backlog() > 0 && self.shared.marks.let_offer() && self.send_some() {}
     }
 
     /// Sends the grants that fit under one lock. Returns false if there were none.
@@ -329,6 +340,9 @@ impl DispatchLoop {
         let outboxes = &self.outboxes;
         let room = |session: SessionId| outboxes.get(&session).map_or(0, Outbox::room);
         let (messages, frozen) = self.shared.replica.read(|state| {
+            if state.recovery().is_paused {
+                return Default::default();
+            }
             let ledger = Ledgered::new(state, &self.shared.timings, self.shared.clock.now(), &self.rolling);
             let assigned = self.dispatch.assign(Instant::now(), SLICE, &ledger, room);
             let write = |(session, runs)| {

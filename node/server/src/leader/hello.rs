@@ -20,6 +20,9 @@ pub(super) const NAME_BYTES_MAX: usize = 256;
 /// Leases that an executor names: twice the most slots of an SDK, for ends that are not acknowledged.
 const HELD_MAX: usize = 2 * 65_536;
 
+/// Bytes of a mark. One with the tags of four keys has some 200.
+const MARK_BYTES_MAX: usize = 1024;
+
 /// Refuses a Hello beyond the limits. The display name and the version are cut instead.
 pub(super) fn check(hello: &pb::Hello, slots_max: u32) -> Result<(), Status> {
     let refuse = |field: &str, why: String| Err(errors::invalid_argument(field, &why));
@@ -55,6 +58,12 @@ pub(super) fn check(hello: &pb::Hello, slots_max: u32) -> Result<(), Status> {
     }
     if hello.held.len() > HELD_MAX {
         return refuse("hello.held", format!("may name at most {HELD_MAX} leases"));
+    }
+    if hello.mark.len() > MARK_BYTES_MAX {
+        return refuse(
+            "hello.mark",
+            format!("may have at most {MARK_BYTES_MAX} bytes: send it back as it came"),
+        );
     }
     let short = |text: &String| text.len() <= LABEL_BYTES_MAX;
     if hello.labels.len() > LABELS_MAX || !hello.labels.iter().all(|(key, value)| short(key) && short(value))
@@ -93,6 +102,7 @@ mod tests {
             ("namespaces", pb::Hello { namespaces: vec![String::new()], ..good() }),
             ("namespaces", pb::Hello { namespaces: vec!["a".into(); NAMES_MAX + 1], ..good() }),
             ("held", pb::Hello { held: vec![pb::Held::default(); HELD_MAX + 1], ..good() }),
+            ("mark", pb::Hello { mark: vec![0; MARK_BYTES_MAX + 1].into(), ..good() }),
             ("labels", pb::Hello { labels: [("a".into(), long())].into(), ..good() }),
             ("handler_slots", pb::Hello { handler_slots: [(long(), 1)].into(), ..good() }),
         ] {

@@ -32,6 +32,7 @@ mod housekeeping;
 mod inbox;
 mod latest_notes;
 mod ledger;
+mod marks;
 mod members;
 mod outage;
 mod pace;
@@ -46,7 +47,7 @@ mod tails;
 #[cfg(test)]
 mod tests;
 mod ticker;
-mod upgrade;
+pub(crate) mod upgrade;
 mod watchdog;
 mod zones;
 
@@ -56,6 +57,7 @@ use std::time::Duration;
 use belfry_core::command::{Command, Outcome};
 use belfry_core::retention::Retention;
 use belfry_core::{FencingToken, RunId, ScheduleKey, UnixMillis};
+use belfry_diagnosis::now::HeldLevel;
 use belfry_diagnosis::timeline::Elections;
 use belfry_proto::v1 as pb;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -65,6 +67,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::SharedClock;
 use crate::errors::UnknownCaller;
+use crate::keyring::Keyring;
 use crate::metrics::Metrics;
 use crate::raft::{Haste, Leadership, Replica};
 use crate::tasks::{Owner, RESTART_AFTER};
@@ -119,6 +122,7 @@ pub struct Leader {
     metrics: Metrics,
     traces: Traces,
     limits: LeaderLimits,
+    keyring: Option<Keyring>,
     reign: watch::Sender<Option<Arc<Reign>>>,
     owner: Owner,
     watchdog: Arc<Watchdog>,
@@ -156,6 +160,9 @@ struct Shared {
     tails: Arc<Tails>,
     refused: refused::Refused,
     right_of_way: right_of_way::RightOfWay,
+    marks: marks::Marks,
+    /// The feature level that waits for a person.
+    held_level: Mutex<Option<HeldLevel>>,
 }
 
 impl Shared {
@@ -199,6 +206,7 @@ impl Leader {
         metrics: Metrics,
         traces: Traces,
         limits: LeaderLimits,
+        keyring: Option<Keyring>,
     ) -> Arc<Self> {
         let (reign, owner, watchdog) = (watch::Sender::default(), Owner::restarting(), Arc::default());
         let elections = Mutex::default();
@@ -209,6 +217,7 @@ impl Leader {
             metrics,
             traces,
             limits,
+            keyring,
             reign,
             owner,
             watchdog,
@@ -230,6 +239,7 @@ impl Leader {
     /// Runs a reign whenever this node leads, until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let mut leadership = self.replica.leadership();
+        let mut has_known_leader = false;
         loop {
             let own = self.replica.node_id().0;
             let (term, leader) = match &*leadership.borrow_and_update() {
@@ -239,9 +249,10 @@ impl Leader {
             self.with_elections(|elections| elections.note(self.clock.now(), own, leader));
             if let Some(term) = term {
                 tracing::info!(term, "leading: schedules fire from here");
-                self.reign(term, &mut leadership, &stop).await;
+                self.reign(term, !has_known_leader, &mut leadership, &stop).await;
                 tracing::info!(term, "no longer leading");
             }
+            has_known_leader |= leader.is_some();
             if stop.is_cancelled() {
                 return;
             }
@@ -253,21 +264,28 @@ impl Leader {
         }
     }
 
-    /// Runs one reign to its end.
-    async fn reign(&self, term: u64, leadership: &mut watch::Receiver<Leadership>, stop: &CancellationToken) {
+    /// Runs one reign to its end. `is_first` if this process has known no leader before.
+    async fn reign(
+        &self,
+        term: u64,
+        is_first: bool,
+        leadership: &mut watch::Receiver<Leadership>,
+        stop: &CancellationToken,
+    ) {
         let still =
             |now: &Leadership| matches!(now, Leadership::Leader { term: current } if *current == term);
-        tokio::select! {
-            () = upgrade::raise_new_cluster(&self.replica, &self.clock) => {}
+        let is_new = tokio::select! {
+            is_new = upgrade::raise_new_cluster(&self.replica, &self.clock) => is_new,
             _ = leadership.wait_for(|now| !still(now)) => return,
             () = stop.cancelled() => return,
-        }
+        };
         let now = self.clock.now();
         if let Some(outage) = self.replica.read(|state| Outage::before(state, now)) {
             tracing::warn!("{}", outage.text());
             *self.outage.lock().unwrap_or_else(PoisonError::into_inner) = Some(outage);
         }
-        let (reign, mut tasks) = self.begin_reign(term);
+        let marks = marks::Marks::new(&self.replica, self.keyring.clone(), (term, now), is_first);
+        let (reign, mut tasks) = self.begin_reign(term, marks, is_new);
         self.reign.send_replace(Some(reign.clone()));
         let task_ended = tokio::select! {
             biased;
@@ -287,7 +305,7 @@ impl Leader {
         }
     }
 
-    fn begin_reign(&self, term: u64) -> (Arc<Reign>, JoinSet<()>) {
+    fn begin_reign(&self, term: u64, marks: marks::Marks, is_new: bool) -> (Arc<Reign>, JoinSet<()>) {
         let shared = Arc::new(Shared {
             replica: self.replica.clone(),
             clock: self.clock.clone(),
@@ -301,6 +319,8 @@ impl Leader {
             tails: Arc::default(),
             refused: refused::Refused::default(),
             right_of_way: right_of_way::RightOfWay::default(),
+            marks,
+            held_level: Mutex::default(),
         });
         let (events, events_in) = mpsc::channel(EVENTS_MAX);
         let (begins, begins_in) = inbox::open();
@@ -320,7 +340,8 @@ impl Leader {
         tasks.spawn(owner.task("chores", chores::run(shared.clone())));
         tasks.spawn(owner.task("expiry", expiry::run(shared.clone())));
         tasks.spawn(owner.task("housekeeping", housekeeping::run(shared.clone())));
-        tasks.spawn(owner.task("upgrade", upgrade::run(shared.clone())));
+        tasks.spawn(owner.task("upgrade", upgrade::run(shared.clone(), is_new)));
+        tasks.spawn(owner.task("marks", marks::run(shared.clone())));
         tasks.spawn(owner.task("members", members::run(shared.clone())));
         tasks.spawn(owner.task("rosters", rosters::run(shared.clone(), executors.clone())));
         tasks.spawn(owner.task("backfills", backfill::run(shared.clone())));
@@ -363,6 +384,17 @@ impl Leader {
     pub(crate) async fn last_outage(&self) -> Option<Outage> {
         self.begun().await?;
         *self.outage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The feature level that waits for a person, if this node leads.
+    pub(crate) fn held_level(&self) -> Option<HeldLevel> {
+        let held = *self.current()?.shared.held_level.lock().unwrap_or_else(PoisonError::into_inner);
+        held.filter(|held| held.level > self.replica.read(belfry_core::State::feature_level))
+    }
+
+    /// Returns true if this node leads, and an executor has proved a set-back that the feature level cannot record.
+    pub(crate) fn has_unrecorded_set_back(&self) -> bool {
+        self.current().is_some_and(|reign| reign.shared.marks.is_stuck(&self.replica))
     }
 
     /// Explains why a run waits. Returns `None` if this node does not lead or the run does not wait.

@@ -6,7 +6,7 @@ use belfry_core::run::Series;
 use belfry_core::{RunId, ScheduleId, State, UnixMillis};
 
 /// Shortest outage. An election takes seconds, and a stalled leader hands over after ten.
-const OUTAGE_MIN: Duration = Duration::from_secs(30);
+pub(super) const OUTAGE_MIN: Duration = Duration::from_secs(30);
 
 /// Schedules and rows that are read before the leader begins to fire: some milliseconds.
 const LOOKED_AT_MAX: usize = 20_000;

@@ -81,14 +81,20 @@ impl Outbox {
     }
 
     pub(super) fn send(&self, message: pb::executor_reply::Message) {
-        if self.sender.try_send(Ok(pb::ExecutorReply { message: Some(message) })).is_err() {
+        self.send_marked(message, Bytes::new());
+    }
+
+    /// Sends a message with one of the [marks](super::marks).
+    pub(super) fn send_marked(&self, message: pb::executor_reply::Message, mark: Bytes) {
+        if self.sender.try_send(Ok(pb::ExecutorReply { message: Some(message), mark })).is_err() {
             self.end();
         }
     }
 
     /// Sends a message that may get lost. Returns false if the session is busy or over.
     pub(super) fn send_if_idle(&self, message: pb::executor_reply::Message) -> bool {
-        self.room() > 0 && self.sender.try_send(Ok(pb::ExecutorReply { message: Some(message) })).is_ok()
+        let reply = pb::ExecutorReply { message: Some(message), mark: Bytes::new() };
+        self.room() > 0 && self.sender.try_send(Ok(reply)).is_ok()
     }
 
     /// The number of messages with grants that fit. Half of the outbox is reserved
@@ -175,6 +181,10 @@ async fn hello(
         // REFUSED-2
         note_refusal(reign, caller, pb::ExecutorStatus { pool: pool.into(), ..Default::default() }, &denied);
         return Err(ApiError::from(denied).into());
+    }
+    let heard = reign.ended.run_until_cancelled(reign.shared.marks.hear(&reign.shared.replica, &hello.mark));
+    if !matches!(tokio::time::timeout(HELLO_TIMEOUT, heard).await, Ok(Some(()))) {
+        return Err(ApiError::DialAgain.status());
     }
     let mut executor = Executor::new(
         // An id belongs to its account: it is shown to others, and they could say it.
@@ -331,7 +341,7 @@ async fn serve(
         extend(&reign, &id, extensions.map(|held| (held.run_id, held.fencing_token, held.extended_for_ms)));
         reign.shared.liveness.hear(&id, Instant::now());
         let lineage = reign.shared.replica.lineage();
-        outbox.send(pb::executor_reply::Message::Welcome(pb::Welcome {
+        let welcome = pb::Welcome {
             origin_cluster_id: lineage.origin,
             restored_unix_ms: lineage.restored_at.map_or(0, |at| at.0),
             keep_alive_ms: u32::try_from(reign.shared.limits.keep_alive.as_millis()).unwrap_or(u32::MAX),
@@ -339,7 +349,9 @@ async fn serve(
             attempt_max_ms: u64::try_from(ATTEMPT_MAX.as_millis()).expect("a day fits"),
             knows_details: reign.shared.replica.read(|state| state.has(Feature::AttemptDetails)),
             refusal: executor.refusal.clone(),
-        }));
+        };
+        reign.shared.marks.renew(&reign.shared.replica, reign.shared.clock.now());
+        outbox.send_marked(pb::executor_reply::Message::Welcome(welcome), reign.shared.marks.newest());
         // Questions come after the welcome, which is the first message.
         reign.shared.tails.joined(&id, session, sends_output.then(|| outbox.clone()));
         let joined = Event::Joined { session, executor: Box::new(executor), outbox: outbox.clone() };
@@ -413,7 +425,10 @@ async fn handle(
     match message.message? {
         Message::Hello(_) => None,
         Message::KeepAlive(_) => {
-            outbox.send(pb::executor_reply::Message::KeepAlive(pb::KeepAlive {}));
+            outbox.send_marked(
+                pb::executor_reply::Message::KeepAlive(pb::KeepAlive {}),
+                reign.shared.marks.newest(),
+            );
             Some(())
         }
         Message::Credits(credits) => {

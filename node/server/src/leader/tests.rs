@@ -47,6 +47,8 @@ fn shared(replica: Replica) -> Shared {
         retention: config::Config::default().retention(),
     };
     Shared {
+        marks: super::marks::Marks::new(&replica, None, (1, true_clock().now()), false),
+        held_level: Default::default(),
         replica,
         clock: true_clock(),
         timings: Timings::default(),
@@ -145,7 +147,7 @@ async fn a_run_that_completes_while_its_lease_expires_is_told_once() {
 async fn an_executor_that_comes_before_the_work_begins_is_served_when_it_does() {
     let alone = Alone::start().await;
     let Shared { replica, clock, timings, metrics, traces, limits, .. } = shared(alone.replica().clone());
-    let leader = Leader::new(replica, clock, timings, metrics, traces, limits);
+    let leader = Leader::new(replica, clock, timings, metrics, traces, limits, None);
     let mut early = Box::pin(leader.begun());
     assert!(futures_util::poll!(&mut early).is_pending(), "no work has begun");
 

@@ -58,6 +58,10 @@ pub struct Sample {
     pub selected: Arc<Selected>,
     /// Seconds by which this node's clock is ahead of the median of all. `None` before the first comparison.
     pub clock_ahead_seconds: Option<f64>,
+    /// The time at which the last snapshot was saved, in seconds since 1970.
+    pub snapshot_saved_seconds: Option<f64>,
+    /// The end of the certificate in `security.tls_dir`, in seconds since 1970.
+    pub certificate_end_seconds: Option<f64>,
     /// By member that answers, the time from a question to its answer in seconds.
     pub round_trip_seconds: BTreeMap<String, f64>,
     /// Durations of the syncs of the log: upper bounds in seconds with their counts, the last one without
@@ -102,6 +106,10 @@ impl Collector for Sample {
                 "How far this node's clock is ahead of the median of all nodes' clocks; behind is negative.";
             one(to, "clock_ahead_seconds", help, ConstGauge::new(ahead))?;
         }
+        let help = "Time at which the last snapshot was saved, in seconds since 1970.";
+        optional(to, "snapshot_saved_timestamp_seconds", help, self.snapshot_saved_seconds)?;
+        let help = "End of the certificate in security.tls_dir, in seconds since 1970.";
+        optional(to, "certificate_expiry_timestamp_seconds", help, self.certificate_end_seconds)?;
         let help = "Age of the oldest instant that has no row yet. Beyond seconds, nothing fires.";
         one(to, "ledger_behind_seconds", help, ConstGauge::new(self.ledger_behind_seconds))?;
         let help = "Bytes of the entries appended to this node's log.";
@@ -202,6 +210,12 @@ pub(super) fn one(
     metric: impl EncodeMetric,
 ) -> fmt::Result {
     metric.encode(to.encode_descriptor(name, help, None, metric.metric_type())?)
+}
+
+/// Writes a gauge that may have no value. Its help is there all the same.
+fn optional(to: &mut DescriptorEncoder<'_>, name: &str, help: &str, value: Option<f64>) -> fmt::Result {
+    let encoder = to.encode_descriptor(name, help, None, MetricType::Gauge)?;
+    value.map_or(Ok(()), |value| ConstGauge::new(value).encode(encoder))
 }
 
 /// Writes a gauge for each set of labels.

@@ -72,6 +72,7 @@ impl Notifier {
             facts.tokens = inquiry.last_tokens();
         } else {
             facts.nodes.clear();
+            facts.cluster = facts.cluster.of_teams();
             if selector.is_empty() {
                 facts.channels = inquiry.failing_channels(namespace, |_| true);
                 facts.archives = inquiry.late_archives(facts.now, |it| namespace.is_none_or(|own| own == it));

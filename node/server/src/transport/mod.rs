@@ -81,6 +81,10 @@ impl PeerDialer for Dialer {
         self.keyring.as_ref().map_or_else(Vec::new, |keyring| keyring.now().keys.fingerprints())
     }
 
+    fn certificate(&self) -> Option<std::ops::Range<belfry_core::UnixMillis>> {
+        self.keyring.as_ref()?.now().certificate.clone()
+    }
+
     fn key_mismatch<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Option<String>> {
         Box::pin(async move {
             match self.dial {

@@ -66,6 +66,9 @@ impl Api {
         if question.takes_doubtful || given.as_ref().is_some_and(|plan| plan.request.takes_doubtful) {
             self.needs(Feature::Doubts, "possibly_done")?;
         }
+        if question.takes_restored || given.as_ref().is_some_and(|plan| plan.request.takes_restored) {
+            self.needs(Feature::Recovery, "restored")?;
+        }
         let (plan, mut answer) = match given {
             Some(plan) => {
                 self.check_namespace(&plan, names::namespace_of(&request.parent))?;

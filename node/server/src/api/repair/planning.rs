@@ -37,6 +37,7 @@ pub(super) struct Question {
     filter: Filter,
     mode: Mode,
     pub(super) takes_doubtful: bool,
+    pub(super) takes_restored: bool,
     range: Option<Window>,
     verdicts: Vec<Verdict>,
     /// The name of the list, for its tokens.
@@ -99,7 +100,17 @@ impl Question {
             pb::repair_request::Mode::Done => Mode::Done,
             pb::repair_request::Mode::Stale => Mode::Stale,
         };
-        if mode == Mode::Done && request.schedules.is_empty() && request.plan.is_empty() {
+        if request.restored && request.plan.is_empty() {
+            if request.from_time.is_none() {
+                found.add(
+                    "from_time",
+                    "is required with `restored`: give the start of the time that you vouch for",
+                );
+            }
+            if mode == Mode::Done && request.to_time.is_none() {
+                found.add("to_time", "is required with `restored` in the mode DONE: give the end of the time whose work was done");
+            }
+        } else if mode == Mode::Done && request.schedules.is_empty() && request.plan.is_empty() {
             found.add(
                 "schedules",
                 "is required in the mode DONE: name the schedules whose work was done by hand",
@@ -116,10 +127,11 @@ impl Question {
         let has_range = request.from_time.is_some() || request.to_time.is_some();
         let range = has_range.then(|| read_range(request.from_time, request.to_time, found));
         let list = format!(
-            "Repair {} {:?} {selector} {filter:?} {mode:?} {range:?}{}{}",
+            "Repair {} {:?} {selector} {filter:?} {mode:?} {range:?}{}{}{}",
             request.parent,
             request.schedules,
             if request.possibly_done { " possibly done" } else { "" },
+            if request.restored { " restored" } else { "" },
             request.excluded.concat(),
         );
         let after = match pages::place(&list, &request.page_token, found) {
@@ -134,6 +146,7 @@ impl Question {
             filter,
             mode,
             takes_doubtful: request.possibly_done,
+            takes_restored: request.restored,
             range,
             verdicts,
             list,
@@ -160,6 +173,7 @@ impl Question {
             mode: self.mode,
             range: self.range,
             takes_doubtful: self.takes_doubtful,
+            takes_restored: self.takes_restored,
             ..Request::default()
         }
     }

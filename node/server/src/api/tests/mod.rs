@@ -36,6 +36,7 @@ mod overview;
 mod owners;
 mod params;
 mod previews;
+mod recovery;
 mod reminders;
 mod repairs;
 mod repeats;

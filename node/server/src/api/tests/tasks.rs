@@ -13,7 +13,7 @@ use crate::raft::Fault;
 use crate::tasks::saboteur::Saboteur;
 
 /// The tasks that are started again. The end of any other one ends the node.
-const RESTARTED: [&str; 16] = [
+const RESTARTED: [&str; 17] = [
     "backfills",
     "begins",
     "chores",
@@ -23,6 +23,7 @@ const RESTARTED: [&str; 16] = [
     "expiry",
     "housekeeping",
     "liveness",
+    "marks",
     "members",
     "rosters",
     "searches",

@@ -197,6 +197,6 @@ fn few_changes_take_no_key() {
     names.sort_unstable();
     assert_eq!(
         names.join(" "),
-        "AddMember CreateSession DrainExecutor EndSession RemoveMember TestChannel TransferLeadership"
+        "AddMember ConfirmSnapshot CreateSession DrainExecutor EndSession RaiseFeatureLevel RemoveMember ResumeCluster TestChannel TransferLeadership"
     );
 }
