@@ -160,7 +160,7 @@ END
     } >second.toml
     belfry node --config second.toml 2>second.log &
     await grep -qs 'node runs' second.log
-    examples cluster status add members transfer-leader
+    examples cluster status add members transfer-leader raise-level resume
     BELFRY_YES=1 example bench failover
     example cluster remove
 }

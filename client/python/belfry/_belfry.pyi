@@ -159,6 +159,7 @@ class Client:
         mode: str,
         verdicts: Mapping[str, str],
         possibly_done: bool,
+        restored: bool,
         dry_run: bool,
     ) -> Call: ...
     def wait_for_repair(self, repair: Repair, limit: float | None) -> Call: ...

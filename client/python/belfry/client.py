@@ -210,16 +210,20 @@ class Client(_Base):
         mode: RepairMode = "run",
         verdicts: Mapping[str, Resolution] | None = None,
         possibly_done: bool = False,
+        restored: bool = False,
         dry_run: bool = False,
     ) -> Repair:
         """Runs the owed work of some schedules or of the namespace once, in the order of their chains.
 
         It takes the debts that need attention, or all from ``start`` on and before ``end``. An UNKNOWN run is left out
         unless ``verdicts`` has its outcome, and work that a proxy's answer left in doubt unless ``possibly_done`` is
-        set. The summary names all that is left out. ``dry_run`` only returns the plan, and needs no ``reason``.
+        set. ``restored`` also takes the periods from ``start`` on that a restore has left as possibly done.
+        The summary names all that is left out. ``dry_run`` only returns the plan, and needs no ``reason``.
         """
         given = dict(verdicts or {})
-        call = self._client.repair(_names(schedules), reason, selector, start, end, mode, given, possibly_done, dry_run)
+        call = self._client.repair(
+            _names(schedules), reason, selector, start, end, mode, given, possibly_done, restored, dry_run
+        )
         return repair_of(_wait(call), dry_run)
 
     def wait_for_repair(self, repair: Repair, timeout: float | None = None) -> RepairResult:
@@ -377,11 +381,14 @@ class AsyncClient(_Base):
         mode: RepairMode = "run",
         verdicts: Mapping[str, Resolution] | None = None,
         possibly_done: bool = False,
+        restored: bool = False,
         dry_run: bool = False,
     ) -> Repair:
         """Runs owed work once, in the order of its chains: see :meth:`Client.repair`."""
         given = dict(verdicts or {})
-        call = self._client.repair(_names(schedules), reason, selector, start, end, mode, given, possibly_done, dry_run)
+        call = self._client.repair(
+            _names(schedules), reason, selector, start, end, mode, given, possibly_done, restored, dry_run
+        )
         return repair_of(await _answer(call), dry_run)
 
     async def wait_for_repair(self, repair: Repair, timeout: float | None = None) -> RepairResult:

@@ -235,6 +235,7 @@ impl Client {
         mode: &str,
         verdicts: BTreeMap<String, String>,
         possibly_done: bool,
+        restored: bool,
         dry_run: bool,
     ) -> PyResult<Call> {
         let read =
@@ -253,6 +254,7 @@ impl Client {
             to_time: read("end", end)?.map(Into::into),
             mode: repair_mode(mode)?.into(),
             possibly_done,
+            restored,
             verdicts: verdicts.into_iter().map(verdict).collect::<PyResult<_>>()?,
             reason,
             validate_only: dry_run,

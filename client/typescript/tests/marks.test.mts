@@ -29,6 +29,7 @@ test("each Hello has the last mark, but not that of a replaced cluster", async (
     [{ welcome: welcome(2), mark: "of the welcome" }],
     [{ welcome: welcome(2), mark: "earlier" }, { keepAlive: {}, mark: "later" }, { keepAlive: {} }],
     [{ welcome: welcome(1), mark: "replaced" }, { keepAlive: {}, mark: "replaced" }],
+    // A leader of a lower feature level has passed over the mark.
     [{ welcome: welcome(2) }],
     // A later release may add kinds of messages.
     [{ welcome: welcome(2) }, { mark: "of an unknown message" }],
@@ -54,7 +55,7 @@ test("each Hello has the last mark, but not that of a replaced cluster", async (
   executor.handler("idle", () => undefined);
   serve(t, executor);
   await until("all streams have ended", () => marks.length > streams.length);
-  const expected = ["", "of the welcome", "later", "later", "later", "of an unknown message"];
+  const expected = ["", "of the welcome", "later", "later", "", "of an unknown message"];
   assert.deepEqual(marks.slice(0, expected.length), expected);
 });
 

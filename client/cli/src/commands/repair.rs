@@ -21,6 +21,7 @@ use crate::{names, text};
 const SHOWN_MAX: usize = 100;
 
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("vouched").args(["names", "restored"]).multiple(true))]
 #[command(
     after_help = "Without a range, it takes the owed periods that need attention. With one, it takes all owed periods in that time.
 Each owed window runs once, with the current definition. Giving the command twice doubles nothing."
@@ -35,7 +36,7 @@ pub(crate) struct RepairArgs {
     #[command(flatten)]
     range: RangeArgs,
     /// Record that the work of the named schedules was done by hand. Downstream runs continue.
-    #[arg(long, requires = "names", conflicts_with = "stale")]
+    #[arg(long, requires = "vouched", conflicts_with = "stale")]
     done: bool,
     /// Also run work again that went ahead without its input or whose rerun broke off, and the work downstream of it.
     #[arg(long)]
@@ -43,6 +44,9 @@ pub(crate) struct RepairArgs {
     /// Also run work that may be done already, as after a proxy's 504. Check that first.
     #[arg(long, conflicts_with = "done")]
     possibly_done: bool,
+    /// After a restore: also run the possibly done periods from --from on. With --done: record those from --from to --to as done.
+    #[arg(long)]
+    restored: bool,
     /// Reason for the audit. Required to start the repair.
     #[arg(long, value_name = "TEXT", value_parser = common::reason)]
     reason: Option<String>,
@@ -132,6 +136,14 @@ fn name_repairs(page: &pb::RepairResponse) {
 fn requests(context: &Context, args: &RepairArgs) -> Result<Vec<pb::RepairRequest>, Failure> {
     args.selector.iter().try_for_each(common::check_narrow)?;
     let [from_time, to_time] = args.range.read()?;
+    if args.restored && args.done && from_time.and(to_time).is_none() {
+        return Err(Failure::usage(
+            "--restored --done needs --from and --to: the time in which all work was done",
+        ));
+    }
+    if args.restored && from_time.is_none() {
+        return Err(Failure::usage("--restored needs --from: the time from which on no work was done"));
+    }
     let mut named = BTreeMap::<String, Vec<String>>::new();
     for name in &args.names {
         let name = context.schedule(name)?;
@@ -156,6 +168,7 @@ fn requests(context: &Context, args: &RepairArgs) -> Result<Vec<pb::RepairReques
         to_time,
         mode: mode.into(),
         possibly_done: args.possibly_done,
+        restored: args.restored,
         validate_only: true,
         explain: true,
         ..Default::default()

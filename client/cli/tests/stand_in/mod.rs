@@ -657,6 +657,27 @@ impl ClusterService for Node {
         Ok(Response::new(pb::ListExecutorsResponse { executors, refused: Vec::new() }))
     }
 
+    async fn raise_feature_level(
+        &self,
+        _: Request<pb::RaiseFeatureLevelRequest>,
+    ) -> Answer<pb::RaiseFeatureLevelResponse> {
+        Err(Status::unimplemented("recovery is tested with real nodes"))
+    }
+
+    async fn resume_cluster(
+        &self,
+        _: Request<pb::ResumeClusterRequest>,
+    ) -> Answer<pb::ResumeClusterResponse> {
+        Err(Status::unimplemented("recovery is tested with real nodes"))
+    }
+
+    async fn confirm_snapshot(
+        &self,
+        _: Request<pb::ConfirmSnapshotRequest>,
+    ) -> Answer<pb::ConfirmSnapshotResponse> {
+        Err(Status::unimplemented("recovery is tested with real nodes"))
+    }
+
     async fn drain_executor(
         &self,
         request: Request<pb::DrainExecutorRequest>,

@@ -20,7 +20,7 @@ fn level_of(cluster: &pb::ListMembersResponse) -> u32 {
 
 fn refusal(what: &str, needed: u32, level: u32, or_else: &str) -> ClientError {
     let why = format!(
-        "{what} needs feature level {needed}, and the cluster has {level}: upgrade all nodes{or_else}"
+        "{what} needs feature level {needed}, and the cluster has {level}: upgrade all nodes{or_else}; a held level needs `belfry cluster raise-level`"
     );
     ClientError::precondition("FEATURE_LEVEL", why)
 }

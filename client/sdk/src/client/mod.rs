@@ -440,6 +440,12 @@ calls! {
         read add_member(AddMemberRequest) -> pb::AddMemberResponse;
         /// Removes a member. Safe to repeat.
         read remove_member(RemoveMemberRequest) -> pb::RemoveMemberResponse;
+        /// Raises a held feature level. Safe to repeat.
+        read raise_feature_level(RaiseFeatureLevelRequest) -> pb::RaiseFeatureLevelResponse;
+        /// Lets a cluster that was restored as paused start its runs, and ends the cause WENT_BACK. Safe to repeat.
+        read resume_cluster(ResumeClusterRequest) -> pb::ResumeClusterResponse;
+        /// Tells the cluster that a snapshot is stored and verified. Safe to repeat.
+        read confirm_snapshot(ConfirmSnapshotRequest) -> pb::ConfirmSnapshotResponse;
     }
 }
 

@@ -33,8 +33,12 @@ impl Client {
     /// Saves the committed state, including every change that was acknowledged before the call. The head
     /// comes first, then the bytes of a file that `belfry cluster snapshot` verifies and restores.
     pub fn save_snapshot(&self) -> Call<'_, SnapshotParts> {
-        Box::pin(async {
-            let request = pb::SaveSnapshotRequest {};
+        self.save_snapshot_with(pb::SaveSnapshotRequest::default())
+    }
+
+    /// Saves the committed state as [`Client::save_snapshot`] does, by a request of the caller.
+    pub fn save_snapshot_with(&self, request: pb::SaveSnapshotRequest) -> Call<'_, SnapshotParts> {
+        Box::pin(async move {
             let send = |connection, request| async move {
                 ClusterServiceClient::new(connection).save_snapshot(request).await
             };

@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep, timeout};
@@ -92,6 +93,8 @@ pub(super) struct Link {
     refused_at: Option<Instant>,
     /// The cluster of the last session.
     served: Lineage,
+    /// The last mark of a leader. By it a cluster notices that its data is an older copy.
+    mark: Bytes,
     state: LinkState,
 }
 
@@ -142,6 +145,8 @@ struct Session {
     /// The reason why the leader makes no offers. Empty if it does.
     refusal: String,
     lineage: Lineage,
+    /// The mark of the welcome.
+    mark: Bytes,
     keep_alive: Interval,
     /// Keep-alive intervals since the last message of the leader.
     silent_intervals: u32,
@@ -156,7 +161,7 @@ impl Link {
         let since = Instant::now();
         let route =
             Route { address: directory.target().clone(), connection: None, lookout: lookout.clone(), since };
-        let first = dial(config, route, leases, Duration::ZERO);
+        let first = dial(config, route, hello(config, leases, Bytes::new()), Duration::ZERO);
         let nodes = directory.nodes().len();
         Self {
             directory,
@@ -167,6 +172,7 @@ impl Link {
             outage: Some(Outage::new(Instant::now())),
             refused_at: None,
             served: Lineage::default(),
+            mark: Bytes::new(),
             state: LinkState::Dialling(first),
         }
     }
@@ -180,6 +186,8 @@ impl Link {
                 }
                 Ok(session) => {
                     self.served = session.lineage.clone();
+                    // A leader without marks has passed over the former one.
+                    self.mark = Bytes::copy_from_slice(&session.mark);
                     self.backoff.reset();
                     self.followed = false;
                     self.outage = None;
@@ -197,7 +205,7 @@ impl Link {
                 }
                 Err(lost) => Event::Lost(lost),
             },
-            LinkState::Up(session) => session.next(&self.lookout).await,
+            LinkState::Up(session) => session.next(&self.lookout, &mut self.mark).await,
         }
     }
 
@@ -243,7 +251,8 @@ impl Link {
         }
         let connection = lost.detour.as_ref().map(|detour| detour.connection.clone());
         let route = Route { address: target, connection, lookout: self.lookout.clone(), since: self.since };
-        self.state = LinkState::Dialling(dial(config, route, leases, delay));
+        self.state =
+            LinkState::Dialling(dial(config, route, hello(config, leases, self.mark.clone()), delay));
     }
 }
 
@@ -287,17 +296,20 @@ impl Lost {
 }
 
 impl Session {
-    async fn next(&mut self, lookout: &Arc<Lookout>) -> Event {
+    async fn next(&mut self, lookout: &Arc<Lookout>, mark: &mut Bytes) -> Event {
         loop {
             tokio::select! {
                 biased;
                 message = self.inbound.message() => {
                     self.silent_intervals = 0;
                     self.detour = None;
+                    if let Ok(Some(reply)) = &message {
+                        keep_mark(mark, &reply.mark);
+                    }
                     return match message {
-                        Ok(Some(pb::ExecutorReply { message: Some(reply) })) => Event::Said(reply),
+                        Ok(Some(pb::ExecutorReply { message: Some(reply), .. })) => Event::Said(reply),
                         // A later release has added this kind of message.
-                        Ok(Some(pb::ExecutorReply { message: None })) => continue,
+                        Ok(Some(pb::ExecutorReply { message: None, .. })) => continue,
                         Ok(None) => self.lost(Status::unavailable("the leader ended the stream")),
                         Err(status) => self.lost(status),
                     };
@@ -332,9 +344,15 @@ impl Session {
     }
 }
 
+/// Keeps the mark of a message, if it has one. A slice would keep the whole message in memory.
+fn keep_mark(kept: &mut Bytes, mark: &Bytes) {
+    if !mark.is_empty() && kept != mark {
+        *kept = Bytes::copy_from_slice(mark);
+    }
+}
+
 /// Waits, connects, sends Hello, and completes with the welcome.
-fn dial(config: &Config, route: Route, leases: &Leases, delay: Duration) -> Dial {
-    let hello = hello(config, leases);
+fn dial(config: &Config, route: Route, hello: pb::Hello, delay: Duration) -> Dial {
     let (limit, dialer) = (config.connect_timeout, config.dialer.clone());
     Box::pin(async move {
         sleep(delay).await;
@@ -388,7 +406,8 @@ async fn greet(address: &Address, connection: transport::Link, hello: pb::Hello)
     let hello = pb::ExecutorMessage { message: Some(Message::Hello(hello)) };
     outbound.try_send(hello).expect("a new channel has room");
     let mut inbound = client.session(ReceiverStream::new(messages)).await?.into_inner();
-    let welcome = match inbound.message().await?.and_then(|reply| reply.message) {
+    let pb::ExecutorReply { message, mark } = inbound.message().await?.unwrap_or_default();
+    let welcome = match message {
         Some(Reply::Welcome(welcome)) => welcome,
         Some(
             Reply::Grants(_)
@@ -416,14 +435,16 @@ async fn greet(address: &Address, connection: transport::Link, hello: pb::Hello)
         knows_details: welcome.knows_details,
         refusal: welcome.refusal,
         lineage: Lineage { origin: welcome.origin_cluster_id, restored_unix_ms: welcome.restored_unix_ms },
+        mark,
         keep_alive,
         silent_intervals: 0,
         detour: None,
     })
 }
 
-fn hello(config: &Config, leases: &Leases) -> pb::Hello {
+fn hello(config: &Config, leases: &Leases, mark: Bytes) -> pb::Hello {
     pb::Hello {
+        mark,
         executor_id: config.executor_id.clone(),
         display_name: config.display_name.clone(),
         pool: config.pool.clone(),

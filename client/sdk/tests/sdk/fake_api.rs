@@ -277,6 +277,27 @@ impl ClusterService for Node {
         self.play("transfer".to_owned(), pb::TransferLeadershipResponse { leader_id: 2 }).await
     }
 
+    async fn raise_feature_level(
+        &self,
+        _: Request<pb::RaiseFeatureLevelRequest>,
+    ) -> Answer<pb::RaiseFeatureLevelResponse> {
+        unused()
+    }
+
+    async fn resume_cluster(
+        &self,
+        _: Request<pb::ResumeClusterRequest>,
+    ) -> Answer<pb::ResumeClusterResponse> {
+        unused()
+    }
+
+    async fn confirm_snapshot(
+        &self,
+        _: Request<pb::ConfirmSnapshotRequest>,
+    ) -> Answer<pb::ConfirmSnapshotResponse> {
+        unused()
+    }
+
     async fn drain_executor(
         &self,
         _request: Request<pb::DrainExecutorRequest>,

@@ -78,7 +78,10 @@ impl FakeSession {
     }
 
     pub(crate) async fn say(&self, message: Reply) {
-        self.outbound.send(Ok(pb::ExecutorReply { message: Some(message) })).await.unwrap();
+        self.outbound
+            .send(Ok(pb::ExecutorReply { message: Some(message), ..Default::default() }))
+            .await
+            .unwrap();
     }
 
     pub(crate) async fn fail(self, status: Status) {

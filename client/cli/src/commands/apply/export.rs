@@ -2,16 +2,18 @@
 //!
 //! - EXPORT-1: schedules are exported with the objects that they use. Without these they would run under
 //!   other limits, or could not be applied. Objects that exist only by default are left out.
+//! - EXPORT-2: an export that is applied elsewhere starts nothing that had been stopped, or says so.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belfry_apply::{Document, Kind, exported, uses};
+use belfry_diagnosis::names::short;
 use belfry_sdk::pb;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde_json::{Map, Value};
 
-use crate::commands::common::{Selector, schedules};
+use crate::commands::common::{Selector, pages_of, schedules};
 use crate::commands::{Context, account, calendar, channel, converse, namespace, pool};
 use crate::exit::Failure;
 use crate::output::{Format, json, prose, yaml};
@@ -39,14 +41,24 @@ pub(crate) fn run(context: &Context, args: &ExportArgs) -> Result<(), Failure> {
 async fn export(context: &Context, args: &ExportArgs) -> Result<(), Failure> {
     let client = context.client()?;
     let mut exporting = Exporting { context, args, used: BTreeSet::new(), count: 0 };
+    let mut with_items = PauseTimes::new();
     let mut pages = schedules(&client, &context.parent());
     while let Some(page) = pages.next().await? {
         let fitting = page.into_iter().filter(|schedule| args.selector.fits(&schedule.labels));
-        let (idle, fitting): (Vec<_>, Vec<_>) = fitting.partition(is_idle_by_owner);
-        for schedule in idle {
-            prose(&format!("{} is left out: it is retired or has no items", schedule.name));
+        for mut schedule in fitting {
+            if is_idle_by_owner(&schedule) {
+                exporting.remark(&format!("{} is left out: it is retired or has no items", schedule.name))?;
+                continue;
+            }
+            if schedule.each.is_some() {
+                with_items.insert(schedule.name.clone(), schedule.pause.as_ref().map(|it| it.pause_time));
+            }
+            account_for_runs(&mut schedule).iter().try_for_each(|remark| exporting.remark(remark))?;
+            exporting.write([Document::Schedule(Box::new(schedule))].into_iter())?;
         }
-        exporting.write(fitting.into_iter().map(|schedule| Document::Schedule(Box::new(schedule))))?;
+    }
+    if !with_items.is_empty() {
+        remark_paused_items(&exporting, &with_items).await?;
     }
     if exporting.wants(Kind::Calendar) {
         calendar::each_page(&client, &context.parent(), |page| {
@@ -83,6 +95,51 @@ fn is_idle_by_owner(schedule: &pb::Schedule) -> bool {
     ownership.is_some_and(|it| it.retire_time.is_some()) || belfry_schedule::each::has_empty_list(schedule)
 }
 
+/// The remark on a schedule that has used some of its `max_runs`. One that has used all gets a pause, which only counts where
+/// the schedule is created (EXPORT-2).
+fn account_for_runs(schedule: &mut pb::Schedule) -> Option<String> {
+    let (begun, max) = (schedule.status.as_ref()?.begun_count, schedule.max_runs);
+    if begun == 0 || max == 0 {
+        return None;
+    }
+    let remedy = if begun < max {
+        format!("set max_runs to {}", max - begun)
+    } else {
+        let reason = "it had begun all its max_runs before the export".to_owned();
+        schedule.pause = Some(pb::Pause { reason, ..Default::default() });
+        "it is created as paused".to_owned()
+    };
+    Some(format!(
+        "{} has begun {begun} of its {max} runs: on another cluster, {remedy}",
+        short(&schedule.name)
+    ))
+}
+
+/// The schedules with items, each with the time of its own pause.
+type PauseTimes = BTreeMap<String, Option<Option<prost_types::Timestamp>>>;
+
+/// Names the items of some schedules that have a pause of their own. No document has that.
+async fn remark_paused_items(exporting: &Exporting<'_>, schedules: &PauseTimes) -> Result<(), Failure> {
+    let (parent, filter) = (exporting.context.parent(), "@ state:paused".to_owned());
+    let mut pages = pages_of(
+        &exporting.context.client()?,
+        pb::ListSchedulesRequest { parent, filter, ..Default::default() },
+    );
+    let has_own_pause = |item: &&pb::Schedule| {
+        let shared = schedules.get(belfry_schedule::each::declared(&item.name));
+        shared.is_some_and(|shared| *shared != item.pause.as_ref().map(|it| it.pause_time))
+    };
+    while let Some(page) = pages.next().await? {
+        for name in page.iter().filter(has_own_pause).map(|item| short(&item.name)) {
+            exporting.remark(&format!(
+                "{name} is paused, and no document has that: on another cluster, give `belfry schedule pause {name} --reason \
+                 moved` before an executor connects"
+            ))?;
+        }
+    }
+    Ok(())
+}
+
 /// An export under way.
 struct Exporting<'a> {
     context: &'a Context,
@@ -95,6 +152,18 @@ struct Exporting<'a> {
 impl Exporting<'_> {
     fn wants(&self, kind: Kind) -> bool {
         self.args.kind.is_empty() || self.args.kind.contains(&kind)
+    }
+
+    /// Tells of something that the documents lack. A file of YAML has it too, for the person who applies it later.
+    fn remark(&self, text: &str) -> Result<(), Failure> {
+        if !self.wants(Kind::Schedule) {
+            return Ok(());
+        }
+        prose(text);
+        match self.context.printer.format() {
+            Format::Table | Format::Wide | Format::Yaml => self.context.printer.text(&format!("# {text}\n")),
+            Format::Json | Format::Name => Ok(()),
+        }
     }
 
     fn write(&mut self, documents: impl Iterator<Item = Document>) -> Result<(), Failure> {
@@ -158,6 +227,20 @@ mod tests {
         assert!(!is_idle_by_owner(&owned(None)));
         assert!(is_idle_by_owner(&owned(Some(Default::default()))));
         assert!(is_idle_by_owner(&pb::Schedule { each: Some(Box::default()), ..owned(None) }));
+    }
+
+    #[test]
+    fn export_2_runs_that_are_used_up_are_not_given_again() {
+        let exported = |begun_count| {
+            let status = Some(pb::ScheduleStatus { begun_count, ..Default::default() });
+            let name = "namespaces/shop/schedules/rate".into();
+            let mut schedule = pb::Schedule { name, max_runs: 3, status, ..Default::default() };
+            (account_for_runs(&mut schedule).unwrap_or_default(), schedule.pause.is_some())
+        };
+        assert_eq!(exported(0), (String::new(), false));
+        let partly = "shop/rate has begun 2 of its 3 runs: on another cluster, set max_runs to 1";
+        assert_eq!(exported(2), (partly.to_owned(), false));
+        assert!(exported(3).1);
     }
 
     /// ROUND-1

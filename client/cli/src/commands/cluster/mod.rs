@@ -1,6 +1,7 @@
 //! `belfry cluster`: shows and changes the leader and the members, and saves the cluster.
 
 mod members;
+mod recovery;
 pub(super) mod series;
 mod snapshot;
 
@@ -29,6 +30,10 @@ pub(crate) enum ClusterCommand {
     Add(members::AddArgs),
     /// Remove a member. The leader hands leadership over first.
     Remove(members::RemoveArgs),
+    /// End the trial of an upgrade: raise the held feature level. Older programs cannot start afterwards.
+    RaiseLevel(CheckArgs),
+    /// End a recovery: start the runs of a cluster that was restored as paused, and end the cause WENT_BACK.
+    Resume(CheckArgs),
     /// Save the cluster to a file, check such a file, or restore a new cluster from it.
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
@@ -51,6 +56,8 @@ pub(crate) fn run(context: &Context, command: ClusterCommand) -> Result<(), Fail
             ClusterCommand::Members(args) => members::list(context, &args).await,
             ClusterCommand::Add(args) => members::add(context, &args).await,
             ClusterCommand::Remove(args) => members::remove(context, &args).await,
+            ClusterCommand::RaiseLevel(check) => recovery::raise_level(context, &check).await,
+            ClusterCommand::Resume(check) => recovery::resume(context, &check).await,
             ClusterCommand::Snapshot(command) => snapshot::run(context, command).await,
         }
     })

@@ -8,10 +8,12 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use belfry_core::Feature;
 use belfry_sdk::pb;
 use belfry_server::offline::{
     self, Missed, OfflineError, RestoreOptions, Restored, RestoredAccount, SealedChannels, Summary,
 };
+use belfry_server::raft::LeftOut;
 use belfry_timing::{TimeZone, format_time, parse_time};
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -20,7 +22,7 @@ use tokio::io::AsyncWriteExt as _;
 use super::series;
 use crate::commands::Context;
 use crate::exit::{Exit, Failure};
-use crate::output::{Cell, prose};
+use crate::output::{Cell, prose, warning};
 
 /// Interval between lines of progress.
 const SAY_EVERY: Duration = Duration::from_secs(1);
@@ -45,6 +47,9 @@ pub(crate) struct SaveArgs {
     /// Save the data folder of a stopped node, when the majority of its cluster is lost.
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
+    /// Leave out this entry of the log and all later ones, and list them. A node that an entry crashes names its number.
+    #[arg(long, value_name = "ENTRY", requires = "data")]
+    stop_before: Option<u64>,
 }
 
 #[derive(Debug, Args)]
@@ -80,6 +85,9 @@ pub(crate) struct RestoreArgs {
     /// Revoke all tokens of accounts. Without it, tokens that were revoked after the snapshot are valid again.
     #[arg(long)]
     drop_tokens: bool,
+    /// Start no run until `belfry cluster resume`, so that you can first repeat the pauses and deletions that the snapshot lacks.
+    #[arg(long)]
+    paused: bool,
 }
 
 /// The content of a snapshot, as a document.
@@ -100,6 +108,46 @@ struct SummaryView {
     running_count: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     watermark: Option<String>,
+    /// The end of the log that `--stop-before` has left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    left_out: Option<LeftOutView>,
+}
+
+#[derive(Debug, Serialize)]
+struct LeftOutView {
+    entry_count: u64,
+    start_count: u64,
+    result_count: u64,
+    change_count: u64,
+    changes: Vec<String>,
+}
+
+impl From<LeftOut> for LeftOutView {
+    fn from(left_out: LeftOut) -> Self {
+        Self {
+            entry_count: left_out.entries,
+            start_count: left_out.starts,
+            result_count: left_out.results,
+            change_count: left_out.change_count,
+            changes: left_out
+                .changes
+                .iter()
+                .map(|change| format!("{} {change}", format_time(change.at.0)))
+                .collect(),
+        }
+    }
+}
+
+impl LeftOutView {
+    fn facts(&self) -> impl Iterator<Item = (&'static str, Cell)> {
+        let Self { entry_count, start_count, result_count, change_count, changes } = self;
+        let counts = format!(
+            "{entry_count} log entries, with {change_count} change(s), {start_count} start(s) and {result_count} result(s) of runs"
+        );
+        [("Left out", counts.into())]
+            .into_iter()
+            .chain(changes.iter().map(|change| ("Lost change", change.as_str().into())))
+    }
 }
 
 impl From<Summary> for SummaryView {
@@ -119,6 +167,7 @@ impl From<Summary> for SummaryView {
             due_count: summary.due,
             running_count: summary.running,
             watermark: summary.watermark.map(|at| format_time(at.0)),
+            left_out: None,
         }
     }
 }
@@ -132,13 +181,15 @@ impl From<OfflineError> for Failure {
 pub(super) async fn run(context: &Context, command: SnapshotCommand) -> Result<(), Failure> {
     match command {
         SnapshotCommand::Save(args) => save(context, &args).await,
-        SnapshotCommand::Verify(args) => show(context, offline::verify(&series::resolve(&args.file)?)?),
+        SnapshotCommand::Verify(args) => {
+            show(context, &offline::verify(&series::resolve(&args.file)?)?.into())
+        }
         SnapshotCommand::Restore(args) => restore(context, &args),
     }
 }
 
 async fn save(context: &Context, args: &SaveArgs) -> Result<(), Failure> {
-    let Some(keep) = args.keep else { return save_as(context, &args.file, args.data.as_deref()).await };
+    let Some(keep) = args.keep else { return save_as(context, &args.file, args).await };
     if !args.file.is_dir() {
         return Err(Failure::usage(format!(
             "--keep needs a folder that exists, and {} is not one",
@@ -146,23 +197,29 @@ async fn save(context: &Context, args: &SaveArgs) -> Result<(), Failure> {
         )));
     }
     let file = series::file_at(&args.file, jiff::Timestamp::now());
-    save_as(context, &file, args.data.as_deref()).await?;
+    save_as(context, &file, args).await?;
     series::prune(&args.file, &file, keep.get())
 }
 
-async fn save_as(context: &Context, file: &Path, data: Option<&Path>) -> Result<(), Failure> {
+async fn save_as(context: &Context, file: &Path, args: &SaveArgs) -> Result<(), Failure> {
     if file.exists() {
         let message = format!("{} exists: name another file, or remove it first", file.display());
         return Err(Failure::new(Exit::Conflict, message));
     }
-    let summary = match data {
-        Some(data) => offline::save(data, file)?,
+    let view = match &args.data {
+        Some(data) => {
+            let (summary, left_out) = offline::save(data, file, args.stop_before)?;
+            SummaryView { left_out: args.stop_before.map(|_| left_out.into()), ..summary.into() }
+        }
         None => {
             let partial = partial(file);
             let received = receive(context, &partial).await;
             // SAVE-1.
             match received.and_then(|()| put_in_place(&partial, file)) {
-                Ok(summary) => summary,
+                Ok(summary) => {
+                    confirm(context, &summary).await?;
+                    summary.into()
+                }
                 Err(failure) => {
                     // Ignore an error here: the file may not exist, and the first failure is more important.
                     std::fs::remove_file(&partial).ok();
@@ -171,8 +228,21 @@ async fn save_as(context: &Context, file: &Path, data: Option<&Path>) -> Result<
             }
         }
     };
-    show(context, summary)?;
+    show(context, &view)?;
     prose(&format!("saved to {}", file.display()));
+    Ok(())
+}
+
+/// Tells the cluster that its snapshot is safe. A failure is only a warning, because the file is whole.
+async fn confirm(context: &Context, summary: &Summary) -> Result<(), Failure> {
+    if summary.feature_level < Feature::Recovery.level() {
+        return Ok(());
+    }
+    let request =
+        pb::ConfirmSnapshotRequest { cluster_id: summary.info.cluster_id.clone(), validate_only: false };
+    if let Err(error) = context.client()?.confirm_snapshot(request).await {
+        warning(&format!("the cluster does not know that this snapshot was saved: {error}"));
+    }
     Ok(())
 }
 
@@ -183,7 +253,8 @@ fn partial(file: &Path) -> PathBuf {
 }
 
 async fn receive(context: &Context, path: &Path) -> Result<(), Failure> {
-    let mut parts = context.client()?.save_snapshot().await?;
+    let mut parts =
+        context.client()?.save_snapshot_with(pb::SaveSnapshotRequest { will_confirm: true }).await?;
     let cut_off =
         || Failure::new(Exit::Failed, "the snapshot was cut off: leadership may have moved, try again");
     let unwritable = |error: std::io::Error| {
@@ -208,6 +279,8 @@ async fn receive(context: &Context, path: &Path) -> Result<(), Failure> {
     if written != head.bytes {
         return Err(cut_off());
     }
+    // Only a flush tells the error of the last write.
+    out.flush().await.map_err(unwritable)?;
     out.sync_all().await.map_err(unwritable)
 }
 
@@ -220,9 +293,10 @@ fn put_in_place(partial: &Path, file: &Path) -> Result<Summary, Failure> {
     Ok(summary)
 }
 
-fn show(context: &Context, summary: Summary) -> Result<(), Failure> {
-    let view = SummaryView::from(summary);
-    context.printer.one(&view, &view.cluster_id, |printer| printer.facts(facts(&view)))
+fn show(context: &Context, view: &SummaryView) -> Result<(), Failure> {
+    let mut facts = facts(view);
+    facts.extend(view.left_out.iter().flat_map(LeftOutView::facts));
+    context.printer.one(view, &view.cluster_id, |printer| printer.facts(facts))
 }
 
 fn facts(view: &SummaryView) -> Vec<(&'static str, Cell)> {
@@ -264,6 +338,7 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         peer: args.peer.clone(),
         missed,
         drop_tokens: args.drop_tokens,
+        is_paused: args.paused,
     };
     let Restored { cluster_id, summary, skip_until, tally, accounts, sealed_channels } =
         offline::restore(&series::resolve(&args.file)?, &options)?;
@@ -279,6 +354,7 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         "accounts": accounts,
         "sealed_channels": sealed_channels,
         "dropped_tokens": tally.dropped_tokens,
+        "paused": tally.is_paused,
     });
     context.printer.one(&document, &cluster_id, |printer| {
         let mut facts = vec![
@@ -332,6 +408,16 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         args.node_id,
         args.data.display()
     ));
+    if args.paused && summary.feature_level < Feature::Recovery.level() {
+        warning(
+            "--paused has raised the feature level: the program that saved the snapshot cannot start from this folder",
+        );
+    }
+    if tally.is_paused {
+        prose(
+            "the cluster is paused: repeat the changes that came after the snapshot, then give `belfry cluster resume`",
+        );
+    }
     Ok(())
 }
 

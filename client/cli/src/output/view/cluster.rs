@@ -85,7 +85,7 @@ impl ClusterView {
             ("Answered by", format!("node {}, version {release}", self.node_id).into()),
             ("Its clock", now.into()),
             ("Time zones", self.zones()),
-            ("Feature level", self.feature_level.to_string().into()),
+            ("Feature level", self.level()),
             ("Schedules", self.schedule_count.to_string().into()),
             (
                 "Runs",
@@ -98,7 +98,9 @@ impl ClusterView {
             ("State", format!("index {}, digest {digest}", self.applied_index).into()),
             ("Callers", self.callers()),
         ];
-        let rows = rows.into_iter().chain(self.client_levels().map(|line| ("Clients", line)));
+        let saved =
+            Instant::of(self.last_snapshot_time.as_ref()).map(|at| ("Last snapshot", at.to_string().into()));
+        let rows = rows.into_iter().chain(saved).chain(self.client_levels().map(|line| ("Clients", line)));
         let rows: Vec<_> = rows.map(|(label, value)| vec![Cell::new(label, Tone::Faint), value]).collect();
         let mut text = printer.lay_out(&mut Table::plain(), &rows);
         if let Some(change) = self.zone_change.as_ref().filter(|change| change.moved_count > 0) {
@@ -110,7 +112,24 @@ impl ClusterView {
         text.extend(self.nodes.iter().filter_map(unreachable_api));
         text.push('\n');
         text.push_str(&self.executor_table(printer));
+        // The lines above tell of a missing leader.
+        for concern in self.concerns.iter().filter(|concern| concern.cause() != pb::concern::Cause::NoLeader)
+        {
+            let steps: Vec<_> = concern.steps.iter().map(crate::names::step).collect();
+            text +=
+                &format!("\n{}{}", printer.fitted(&format!("{}.\n", concern.text)), printer.items(&steps));
+        }
         text
+    }
+
+    /// The feature level in force, and the one that waits for a person.
+    fn level(&self) -> Cell {
+        match (self.feature_level, self.held_feature_level) {
+            (level, 0) => level.to_string().into(),
+            (level, held) => {
+                Cell::new(format!("{level}, held: `belfry cluster raise-level` makes it {held}"), Tone::Open)
+            }
+        }
     }
 
     /// A line for each feature level of the recent clients.
