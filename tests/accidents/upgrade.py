@@ -26,10 +26,10 @@ HOLD = {"BELFRY_HOLD_FEATURE_LEVEL": "true"}
 # With these limits no period is merged or dropped while a slow machine catches up.
 EACH = "--owes each --overlap buffer-all --overlap-limit 1000 --misfire fire-all --misfire-limit 1000"
 ITEMS = [f"branch-{number}" for number in range(30)]
-PLAIN = [f"tick-{number}" for number in range(10)]
+PLAIN = [f"tick-{number}" for number in range(11)]
 CHAINS = [(f"extract-{number}", f"load-{number}", f"publish-{number}") for number in range(3)]
 # Each of these runs once a second.
-STEADY = ["flaky", *PLAIN, *(f"post@{item}" for item in ITEMS), *(name for chain in CHAINS for name in chain)]
+STEADY = [*PLAIN, *(f"post@{item}" for item in ITEMS), *(name for chain in CHAINS for name in chain)]
 # Seconds of plain load between two rounds of changes.
 CALM_FOR = 10
 
@@ -91,7 +91,6 @@ class Load:
         lab.run(f"channel set ops --cluster --webhook http://{hook}/")
         lab.run(f"channel set team --webhook http://{hook}/")
         self.executor = lab.executor(flags=["--slots=64"])
-        self.witness.create("flaky", f"--every 1s {EACH}", before="test ! -e down && ")
         self.witness.create("post", f"--every 1s {EACH} --each {','.join(ITEMS)}")
         for name in PLAIN:
             self.witness.create(name, "--every 1s")
@@ -108,21 +107,24 @@ class Load:
         self.witness.create(f"kept-{number}", "--cron @yearly --owes each")
         lab.run(f"schedule trigger kept-{number} --wait")
         lab.run(f"schedule pause kept-{number} --reason done")
-        self.witness.create("passing", "--cron @yearly")
-        lab.run("schedule delete passing --yes")
 
-        heard = len(self.messages)
+        # Each round has its own schedule, because a new leader may repeat a message, or continue an incident.
+        flaky = f"flaky-{number:04}"
 
         def has_heard(event: str) -> bool:
-            return any(it["event"].endswith(event) and "flaky" in json.dumps(it) for it in self.messages[heard:])
+            return any(it["event"] == event and flaky in json.dumps(it) for it in self.messages)
 
+        self.witness.create(flaky, f"--every 1s {EACH}", before="test ! -e down && ")
+        self.witness.wait_for(flaky, lab.now())
         (lab.folder / "down").touch()
-        until("the channel to report the failure", lambda: has_heard("opened"))
+        until("the channel to report the failure", lambda: has_heard("incident.opened"))
         (lab.folder / "down").unlink()
-        self.witness.wait_for("flaky", lab.now() + 1)
-        assert self.witness.holes("flaky")
-        lab.run(f"repair flaky --reason 'round {number}' --yes --wait")
-        until("the channel to report the recovery", lambda: has_heard("resolved"))
+        self.witness.wait_for(flaky, lab.now() + 1)
+        assert self.witness.holes(flaky)
+        lab.run(f"repair {flaky} --reason 'round {number}' --yes --wait")
+        until("the channel to report the recovery", lambda: has_heard("incident.resolved"))
+        assert not self.witness.holes(flaky)
+        lab.run(f"schedule delete {flaky} --dismiss --yes")
 
     def check(self, step: str) -> None:
         """Checks that each second up to now has run once, and in the order of its chain."""

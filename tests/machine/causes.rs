@@ -51,6 +51,13 @@ fn flags(cause: Cause) -> Option<&'static str> {
         | Cause::DiskLow => return None,
         // The tests of history have these.
         Cause::ArchiveBehind | Cause::SettingsDiffer => return None,
+        // tests/accidents has these.
+        Cause::WentBack
+        | Cause::ClusterPaused
+        | Cause::BackupsStopped
+        | Cause::LevelHeld
+        | Cause::CertificateExpiring
+        | Cause::ZoneDataOld => return None,
         // These need another clock. The tests of the API move one.
         Cause::ClockOff | Cause::Ahead | Cause::LongPause | Cause::Unspecified => return None,
     })

@@ -104,7 +104,7 @@ impl Alone {
         let client =
             pb::cluster_service_client::ClusterServiceClient::connect(self.cluster.endpoint(1)).await;
         let Ok(mut client) = client else { return false };
-        client.save_snapshot(pb::SaveSnapshotRequest {}).await.is_ok()
+        client.save_snapshot(pb::SaveSnapshotRequest::default()).await.is_ok()
     }
 
     /// Asks for a checkpoint, and returns true if that has failed and ended the node. Otherwise it kills the node.

@@ -19,13 +19,14 @@ const SDK: &str = env!("CARGO_BIN_EXE_conformance-executor");
 const BARE: &str = env!("CARGO_BIN_EXE_bare-executor");
 
 /// For each rule a scenario that notices when it is broken.
-const NOTICED: [(&str, &str); 39] = [
+const NOTICED: [(&str, &str); 40] = [
     ("DIAL-1", "redirected"),
     ("DIAL-2", "leadership_moves"),
     ("DIAL-3", "leadership_moves"),
     ("DIAL-4", "leadership_moves"),
     ("DIAL-5", "newer_leader"),
     ("DIAL-6", "replaced_cluster"),
+    ("DIAL-7", "mark_comes_back"),
     ("TOKEN-1", "tls_and_token"),
     ("TOKEN-2", "tls_of_another_cluster"),
     ("TOKEN-3", "token_replaced"),

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use belfry_server::raft::{Backup, IdentityPort, NewCluster, Stores};
 use belfry_server::store::{
-    DiskCall, Durable, LogEntry, LogId, LogPort, LogState, MemoryCheckpoint, MemoryLog, Offload, OffloadPort,
-    Vote,
+    CheckpointPort as _, DiskCall, Durable, LogEntry, LogId, LogPort, LogState, MemoryCheckpoint, MemoryLog,
+    Offload, OffloadPort, Vote,
 };
 use futures_util::future::BoxFuture;
 use tempfile::TempDir;
@@ -29,6 +29,12 @@ pub struct SimDisk {
     pace: Arc<Pace>,
     /// Folder for snapshots that are being transferred.
     folder: TempDir,
+}
+
+/// The content of a disk at one moment.
+pub struct DiskCopy {
+    log: MemoryLog,
+    checkpoint: MemoryCheckpoint,
 }
 
 /// The speed of a disk, and its faults.
@@ -145,6 +151,21 @@ impl SimDisk {
         let identity = SimIdentity::new(format!("new-{}", self.incarnation()));
         *lock(&self.identity) = identity;
         self.set_full(false);
+    }
+
+    /// Copies the durable content, as a backup of the machine does.
+    pub fn copy(&self) -> io::Result<DiskCopy> {
+        let (stored, checkpoint) = (lock(&self.checkpoint).clone(), MemoryCheckpoint::new());
+        if let Some(head) = stored.head()? {
+            checkpoint.replace(head, &mut stored.blocks()?)?;
+        }
+        Ok(DiskCopy { log: lock(&self.log).copy(), checkpoint })
+    }
+
+    /// Puts an older copy of this disk in its place. No process runs on its host.
+    pub fn set_back(&self, copy: DiskCopy) {
+        *lock(&self.log) = Arc::new(copy.log);
+        *lock(&self.checkpoint) = copy.checkpoint;
     }
 
     /// The name that tells this disk from others.

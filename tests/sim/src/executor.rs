@@ -119,7 +119,11 @@ impl Place {
         let is_in_time = !matches!(run.cancellation(), Some(Cancellation::AttemptTimeout { .. }));
         if let Some(working) = working.filter(|_| is_in_time) {
             working.work();
-            if self.record.lock().phase == Phase::Safety && chance.one_in(DIES_AFTER_WORK_ONE_IN) {
+            let may_die = {
+                let record = self.record.lock();
+                record.phase == Phase::Safety && !record.awaits_proof
+            };
+            if may_die && chance.one_in(DIES_AFTER_WORK_ONE_IN) {
                 self.record.trace(format!("FAULT {} dies before it reports {name}", self.host));
                 self.record.lock().exited.insert(self.host.clone(), "it died".to_owned());
                 return std::future::pending().await;

@@ -1,6 +1,8 @@
 //! Draws faults from the seed, with their times and durations, and carries them out between two steps of the
 //! simulation.
 
+mod set_back;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,7 +19,7 @@ use crate::restore;
 use crate::seeds::Workload;
 
 /// Every kind of fault, and of change of members. A set of seeds must have seen all of them.
-pub const KINDS: [&str; 23] = [
+pub const KINDS: [&str; 24] = [
     "away",
     "crash",
     "crash_lost_writes",
@@ -41,6 +43,7 @@ pub const KINDS: [&str; 23] = [
     "member_removed",
     "retired",
     "restore",
+    "set_back",
 ];
 
 /// The shortest delay of a message, in milliseconds.
@@ -139,6 +142,9 @@ pub struct Faults {
     /// The time of a power cut. Until then all disks are slow, so that there is much to lose.
     power_cut_at: Option<Duration>,
     disaster: Option<Disaster>,
+    set_back: Option<set_back::Stage>,
+    /// The processes of executors that were told to end, each as its host and its number there.
+    ending: Vec<(String, u64)>,
     workload: Workload,
     link_ms_max: u64,
 }
@@ -151,6 +157,9 @@ impl Faults {
         let restores = workload == Workload::Periods && chance.one_in(2);
         Self {
             disaster: restores.then(|| Disaster::Save(chance.millis(3_000..12_000))),
+            set_back: (workload == Workload::Periods && !restores && !chance.one_in(3))
+                .then(|| set_back::Stage::Copy(chance.millis(3_000..10_000))),
+            ending: Vec::new(),
             workload,
             chance: Chance::new(seed, "faults"),
             world,
@@ -175,7 +184,8 @@ impl Faults {
         self.doom(sim, now);
         self.cut_power(sim, now);
         self.face_disaster(sim, now);
-        if now >= self.next_at {
+        self.go_back_in_time(sim, now);
+        if now >= self.next_at && !self.awaits_proof() {
             self.next_at = now + self.chance.millis(200..3_000);
             self.break_something(sim, now);
         }
@@ -193,7 +203,8 @@ impl Faults {
             }
         }
         std::mem::take(&mut self.mends).into_iter().for_each(|(_, mend)| self.mend(sim, mend));
-        if self.chance.one_in(3) {
+        self.set_back.take_if(|stage| !stage.is_unnoticed());
+        if self.chance.one_in(3) && !self.awaits_proof() {
             // Recovery without any other fault shows its speed best.
             self.go_away(sim);
         }
@@ -206,6 +217,7 @@ impl Faults {
         self.bury(sim, now);
         let due: Vec<_> = self.mends.extract_if(.., |(at, _)| *at <= now).map(|(_, mend)| mend).collect();
         due.into_iter().for_each(|mend| self.mend(sim, mend));
+        self.go_back_in_time(sim, now);
     }
 
     /// Removes a process that has ended by itself, with its connections, and plans its next start as a
@@ -381,6 +393,10 @@ impl Faults {
         if !self.down.contains_key(&place.host) {
             self.say(sim, &format!("{} is told to end", place.host));
             place.terminate.notify_one();
+            self.ending.push((
+                place.host.clone(),
+                self.world.record.lock().lives.get(&place.host).copied().unwrap_or(0),
+            ));
         }
     }
 

@@ -127,7 +127,7 @@ impl Site {
     /// The configuration. After a restore the first node begins alone, and the others wait to be added.
     fn present_config(&self) -> Config {
         let mut config = self.config.clone();
-        if self.record.lock().restored.is_cancelled() {
+        if self.record.lock().is_founded_anew() {
             config.cluster.bootstrap = self.id == 1;
             config.cluster.members.retain(|member| [1, self.id].contains(&member.id));
         }

@@ -94,8 +94,20 @@ pub struct Inner {
     pub users_done: usize,
     /// The work that executors did for the schedules of operators.
     pub witness: Witness,
-    /// Is cancelled when the cluster is destroyed and restored.
+    /// Is cancelled when the cluster is destroyed and restored, or its folders are set back.
     pub restored: CancellationToken,
+    /// True once the folders were set back. The cluster keeps its members then.
+    pub is_set_back: bool,
+    /// True until the cluster has noticed that. No executor dies meanwhile, because it may have the only proof.
+    pub awaits_proof: bool,
+}
+
+impl Inner {
+    /// Returns true if a restore has founded a new cluster on the first node.
+    #[must_use]
+    pub fn is_founded_anew(&self) -> bool {
+        self.restored.is_cancelled() && !self.is_set_back
+    }
 }
 
 /// The phases, in order.

@@ -5,12 +5,12 @@ use std::path::Path;
 
 use belfry_core::run::RunState;
 use belfry_core::state::Restoration;
-use belfry_core::{RunId, UnixMillis};
+use belfry_core::{RunId, State, UnixMillis};
 use belfry_server::names;
 use belfry_server::raft::{Backup, BackupInfo, Member, NewCluster, NodeId};
 
 use crate::node::{self, Site};
-use crate::record::Record;
+use crate::record::{Inner, Record};
 
 /// Writes the state with all applied entries to a file. Returns false if no running node has it.
 ///
@@ -27,16 +27,21 @@ pub fn save(record: &Record, file: &Path) -> io::Result<bool> {
     });
     let Some(backup) = newest else { return Ok(false) };
     backup.write(file)?;
+    note_saved(&mut record, &backup.state);
+    Ok(true)
+}
+
+/// Tells the witness of the state that the cluster will come back to.
+pub(crate) fn note_saved(record: &mut Inner, state: &State) {
     record.witness.saved_at = Some(record.now);
-    for run in backup.state.runs_from(RunId::default()) {
+    for run in state.runs_from(RunId::default()) {
         if let RunState::Running(lease) = &run.state
-            && let Some(schedule) = backup.state.schedule(run.schedule)
+            && let Some(schedule) = state.schedule(run.schedule)
             && let Some(page) = record.witness.pages.get_mut(&names::schedule_name(&schedule.key))
         {
             page.in_snapshot.push((lease.token.0, run.window()));
         }
     }
-    Ok(true)
 }
 
 /// Makes the file the beginning of a cluster of one node, whose disk is empty.
@@ -49,6 +54,7 @@ pub fn found(file: &Path, site: &Site, now: UnixMillis) -> io::Result<()> {
         at,
         now,
         skip_until: Some(now),
+        is_paused: false,
     });
     let member = member(site.id, site.disk.incarnation());
     site.disk.found(&backup, &NewCluster { node: NodeId(site.id), member, position: at })

@@ -119,7 +119,7 @@ pub fn run(options: Options, record: &Record) -> Verdict {
     };
     let mut invariants = Invariants::new(clocks.clone(), workload);
     let mut faults = Faults::new(seed, world, link_ms_max);
-    let mut look_at = LOOK_EVERY;
+    let (mut look_at, mut has_gone_back) = (LOOK_EVERY, false);
     let mut phase_until = options.safety_for;
     loop {
         let stepped = catch_unwind(AssertUnwindSafe(|| sim.step()));
@@ -140,6 +140,10 @@ pub fn run(options: Options, record: &Record) -> Verdict {
         match phase {
             Phase::Safety => faults.step(&mut sim),
             Phase::Heal | Phase::Progress => faults.keep_up(&mut sim),
+        }
+        if record.lock().is_set_back && !std::mem::replace(&mut has_gone_back, true) {
+            // The log has other entries at the same indexes from now on.
+            invariants = Invariants::new(clocks.clone(), workload);
         }
         if now >= look_at {
             look_at = now + LOOK_EVERY;

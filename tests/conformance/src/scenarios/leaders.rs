@@ -31,6 +31,16 @@ pub(super) async fn replaced_cluster(stage: &mut Stage) -> Result<(), Breach> {
     stage.fence().await
 }
 
+pub(super) async fn mark_comes_back(stage: &mut Stage) -> Result<(), Breach> {
+    stage.mark("older");
+    stage.mark("newer");
+    // These messages have no mark, and replace none.
+    stage.fence().await?;
+    stage.new_leader().await?;
+    let mark = String::from_utf8_lossy(&stage.book.hello.mark).into_owned();
+    check("DIAL-7", mark == "newer", "Hello has the last mark", format!("it has {mark:?}"))
+}
+
 pub(super) async fn newer_leader(stage: &mut Stage) -> Result<(), Breach> {
     let id = stage.running("wait").await?;
     let streams = stage.book.streams;

@@ -107,6 +107,8 @@ scenarios! {
     leaders::ends_without_leader: "an end without a leader is reported to the next one",
     leaders::unknown_to_the_leader: "a leader that does not know the runs has the last word",
     leaders::replaced_cluster: "a cluster that a restore has replaced gets no credit",
+    // Executors that were written before marks have no handler `key` either.
+    leaders::mark_comes_back [Need::Handler("key")]: "the next leader gets the last mark",
     leaders::silent_leader: "a silent leader is given up",
     cancels::cancelled: "a cancel reaches the code",
     cancels::cancelled_by_next_leader: "a cancel by the next leader reaches the code",

@@ -288,13 +288,22 @@ impl Stage {
         if !matches!(reply, Reply::KeepAlive(_)) {
             self.note(format!("→ {}", short(&format!("{reply:?}"))));
         }
-        self.send_reply(pb::ExecutorReply { message: Some(reply) });
+        self.send_reply(pb::ExecutorReply { message: Some(reply), ..Default::default() });
+    }
+
+    /// Sends a keep-alive with a mark.
+    pub(crate) fn mark(&mut self, mark: &'static str) {
+        self.note(format!("→ the mark {mark:?}"));
+        self.send_reply(pb::ExecutorReply {
+            message: Some(Reply::KeepAlive(pb::KeepAlive {})),
+            mark: mark.into(),
+        });
     }
 
     /// Sends a message of a later release. Its kind is unknown to this one, so it reads as an empty message.
     pub(crate) fn say_something_new(&mut self) {
         self.note("→ (a message of a later release)".to_owned());
-        self.send_reply(pb::ExecutorReply { message: None });
+        self.send_reply(pb::ExecutorReply::default());
     }
 
     fn send_reply(&mut self, reply: pb::ExecutorReply) {

@@ -57,6 +57,8 @@ struct Executor {
     /// The longest attempt that the leader allows, with extensions.
     attempt_max: Duration,
     draining: bool,
+    /// The last mark of a leader.
+    mark: Vec<u8>,
     outbound: Option<mpsc::Sender<pb::ExecutorMessage>>,
     ends: Ends,
 }
@@ -69,6 +71,7 @@ struct Session {
     attempt_max: Duration,
     /// The origin of its cluster, and the time of its restore.
     cluster: (String, i64),
+    mark: Vec<u8>,
 }
 
 /// Ends the process when the judge is gone: stdin ends then.
@@ -93,6 +96,7 @@ async fn main() {
         allowed: 0,
         attempt_max: Duration::ZERO,
         draining: false,
+        mark: Vec::new(),
         outbound: None,
         ends,
     };
@@ -107,6 +111,7 @@ async fn main() {
             dialled = &mut dialling, if session.is_none() => match dialled {
                 Ok(opened) if executor.breaks("DIAL-6") || !is_replaced(&opened.cluster, &served) => {
                     served.clone_from(&opened.cluster);
+                    executor.mark.clone_from(&opened.mark);
                     (dials, silent, keep_alive_at) = (0, 0, Instant::now() + opened.keep_alive);
                     executor.attempt_max = if executor.breaks("EXTEND-2") { FOR_EVER } else { opened.attempt_max };
                     executor.welcomed(opened.outbound.clone());
@@ -121,9 +126,12 @@ async fn main() {
             },
             said = next_of(&mut session) => {
                 silent = 0;
+                if let Some(reply) = said.as_ref().filter(|reply| !reply.mark.is_empty() && !executor.breaks("DIAL-7")) {
+                    executor.mark = reply.mark.to_vec();
+                }
                 match said {
-                    Some(pb::ExecutorReply { message: Some(reply) }) => executor.hear(reply),
-                    Some(pb::ExecutorReply { message: None }) if !executor.breaks("DIAL-5") => {}
+                    Some(pb::ExecutorReply { message: Some(reply), .. }) => executor.hear(reply),
+                    Some(pb::ExecutorReply { message: None, .. }) if !executor.breaks("DIAL-5") => {}
                     Some(_) | None => (session, dials) = (None, dials + 1),
                 }
             }
@@ -186,12 +194,13 @@ async fn dial(node: String, hello: pb::Hello, wait: Duration) -> Result<Session,
             request.metadata_mut().insert("authorization", header);
         }
         let mut inbound = ExecutorServiceClient::new(channel).session(request).await?.into_inner();
-        match inbound.message().await?.and_then(|reply| reply.message) {
+        let pb::ExecutorReply { message, mark } = inbound.message().await?.unwrap_or_default();
+        match message {
             Some(Reply::Welcome(welcome)) => {
                 let keep_alive = Duration::from_millis(welcome.keep_alive_ms.into());
                 let cluster = (welcome.origin_cluster_id, welcome.restored_unix_ms);
                 let attempt_max = Duration::from_millis(welcome.attempt_max_ms);
-                Ok(Session { outbound, inbound, keep_alive, attempt_max, cluster })
+                Ok(Session { outbound, inbound, keep_alive, attempt_max, cluster, mark: mark.into() })
             }
             other => Err(Status::unavailable(format!("no welcome: {other:?}"))),
         }
@@ -230,6 +239,7 @@ impl Executor {
             slots: SLOTS,
             held: if self.breaks("DIAL-3") { Vec::new() } else { held.collect() },
             sends_output: self.breaks("OUTPUT-1"),
+            mark: self.mark.clone().into(),
             ..Default::default()
         }
     }

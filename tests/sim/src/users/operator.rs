@@ -41,7 +41,7 @@ impl Operator {
 
     /// Adds the other nodes to a cluster that was restored on the first one.
     async fn rebuild(&mut self) {
-        if self.is_rebuilt || !self.record.lock().restored.is_cancelled() {
+        if self.is_rebuilt || !self.record.lock().is_founded_anew() {
             return;
         }
         self.is_rebuilt = true;

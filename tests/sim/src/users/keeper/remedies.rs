@@ -153,11 +153,46 @@ impl Keeper {
             coverage.periods.iter().filter(|one| one.owing && one.state() == pb::period::State::Blurred)
         {
             let window = Window::new(instant(period.start_time), instant(period.end_time));
-            match self.chance.one_in(4) {
-                true => self.create_backfill(window, Mode::Reprocess).await,
-                false => self.dismiss_debt(window).await,
+            match self.chance.within(0..4) {
+                0 => self.create_backfill(window, Mode::Reprocess).await,
+                1 => self.vouch(window).await,
+                _ => self.dismiss_debt(window).await,
             }
         }
+    }
+
+    /// Repairs the restored periods of a window that come after all work in the witness. That allows no second work.
+    async fn vouch(&mut self, window: Window) {
+        let touched_until = self.page(|page| {
+            let attempts = page.attempts.values().filter(|attempt| attempt.has_worked || !attempt.is_over);
+            attempts
+                .map(|attempt| attempt.window)
+                .filter(|it| !it.within(window).is_empty())
+                .map(|it| it.end)
+                .max()
+        });
+        let from = touched_until.unwrap_or(window.start);
+        // After an edit or a trigger, the periods of the former cluster end at other times than the restored ones.
+        let saved_at = self.record.lock().witness.saved_at;
+        let was_moved = saved_at.is_none_or(|at| self.page(|page| page.moved_at) >= at);
+        if from >= window.end || was_moved {
+            return self.dismiss_debt(window).await;
+        }
+        let (parent, schedule) = self.name.split_once("/schedules/").expect("it is the name of a schedule");
+        let request = pb::RepairRequest {
+            parent: parent.to_owned(),
+            schedules: vec![schedule.to_owned()],
+            from_time: timestamp(from.next()),
+            to_time: timestamp(window.end.next()),
+            restored: true,
+            reason: "the witness has no such work".to_owned(),
+            ..Default::default()
+        };
+        self.intend(format!("vouch for {}", span(Window::new(from, window.end))));
+        self.ask(Some("vouch"), |client, request_id| {
+            client.repair(pb::RepairRequest { request_id, ..request.clone() })
+        })
+        .await;
     }
 
     /// Settles UNKNOWN runs by the witness, once their code has ended.
