@@ -58,7 +58,7 @@ def test_backups_that_stop_are_named(labs: Labs) -> None:
     assert lab.call("cluster snapshot save missing/second.snapshot").returncode != 0
     limited = ["sh", "-c", 'trap "" XFSZ; ulimit -f 1; exec "$@"', "sh", lab.program]
     assert lab.spawn("full", [*limited, "cluster", "snapshot", "save", "full.snapshot"], lab.login()).wait(PATIENCE) > 0
-    assert "full.snapshot.partial" in (lab.folder / "full.log").read_text()
+    assert "cannot write full.snapshot.partial" in (lab.folder / "full.log").read_text()
     assert not (lab.folder / "full.snapshot").exists()
     go_to(lab, witness, hour(150))
     assert {node.metric(SAVED) for node in lab.nodes} == {saved_at}
