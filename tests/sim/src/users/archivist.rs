@@ -54,15 +54,6 @@ impl Folder {
         }
         let request = pb::ListRunsRequest { parent: "namespaces/-/schedules/-".into(), ..Default::default() };
         let ended = client.list_runs(request).await?.runs.into_iter().filter(|run| run.end_time.is_some());
-        // Rows that end before a set-back is noticed may get numbers that the folder has passed. They lie in its gap.
-        let gap_until = {
-            let record = record.lock();
-            record.witness.restored_at.filter(|_| record.is_set_back)
-        };
-        let ended = ended.filter(|run| {
-            let ended_ms = run.end_time.map(|at| at.seconds * 1000 + i64::from(at.nanos) / 1_000_000);
-            gap_until.is_none_or(|until| ended_ms > Some(until.0))
-        });
         // An UNKNOWN run may wait for another attempt by the time of the export.
         self.listed
             .extend(ended.filter(|run| run.state() != pb::run::State::Unknown).map(|run| key_of(&run)));

@@ -1,6 +1,6 @@
 //! The entries of ended rows: their order is that in which archives read them.
 
-use crate::data::ids::RunId;
+use crate::data::ids::{RunId, UnixMillis};
 use crate::data::run::Run;
 use crate::data::stored::BlockId;
 use crate::rules::{State, Step};
@@ -16,6 +16,14 @@ impl Step<'_> {
 }
 
 impl State {
+    /// Gives new entries to the rows that ended after a set-back. An archive may have passed their numbers in the lost history.
+    pub(crate) fn enter_rows_ended_after(&mut self, since: UnixMillis) {
+        if self.has_archives() {
+            let ended = self.runs.values().filter(|run| run.state.ended_at() > Some(since));
+            self.enter_rows(&ended.map(|run| run.id).collect::<Vec<_>>());
+        }
+    }
+
     fn enter_rows(&mut self, ids: &[RunId]) {
         let first = self.totals.next_entry;
         for id in ids {

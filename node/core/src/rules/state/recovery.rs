@@ -4,12 +4,9 @@
 //!   those of the lost history.
 //! - SETBACK-2: a run of the lost time that has begun again before that moment is marked as done twice.
 
-use std::collections::BTreeMap;
-
 use super::restoration::Instant;
 use crate::data::command::Outcome;
-use crate::data::coverage::{Kind, Window};
-use crate::data::feature::Feature;
+use crate::data::coverage::Window;
 use crate::data::ids::{FencingToken, UnixMillis};
 use crate::data::recovery::{LostHistory, Recovery, SetBack};
 use crate::data::run::{Ending, Reason, Run, Series, Trigger};
@@ -33,7 +30,8 @@ impl Step<'_> {
         self.budget = usize::MAX;
         self.take_over(skip_until, false, self.passed_instants(since));
         let doubled = self.mark_begun_again(since, lost.seen_at);
-        let from = Some(lost.from).filter(|from| *from <= lost.seen_at);
+        self.state.enter_rows_ended_after(since);
+        let from = (lost.from <= lost.seen_at).then_some(lost.from);
         self.change_recovery(|recovery| {
             let former = recovery.set_back.unwrap_or(SetBack { from, until, doubled: 0 });
             recovery.set_back =
@@ -58,39 +56,6 @@ impl Step<'_> {
                 && run.state.ended_at() > Some(since)
         };
         self.state.runs.values().filter(was_passed).map(|run| (run.schedule, run.nominal_at)).collect()
-    }
-
-    /// Excuses those of some restored instants that `max_runs` had no run left for, also downstream. No repair may run them.
-    pub(super) fn excuse_beyond_max_runs(&mut self, instants: &[Instant]) {
-        if !self.state.has(Feature::Recovery) {
-            return;
-        }
-        let mut limited = BTreeMap::<_, Vec<_>>::new();
-        for (id, at) in instants {
-            if let Some(left) = self.state.slots[id].schedule.runs_left() {
-                limited.entry((*id, left)).or_default().push(*at);
-            }
-        }
-        let beyond = limited.into_iter().filter_map(|((id, left), mut instants)| {
-            instants.sort_unstable();
-            let last_run = *instants.get(left.checked_sub(1)?)?;
-            Some((id, Window::new(last_run, *instants.last()?))).filter(|_| left < instants.len())
-        });
-        let beyond: BTreeMap<_, _> = beyond.collect();
-        for id in self.state.slots.keys().collect::<Vec<_>>() {
-            let head = self.state.timed_by(&self.state.slots[&id].schedule).id;
-            for window in [id, head].iter().filter_map(|id| beyond.get(id)) {
-                self.rebook(id, &[*window], |kind| (kind == Kind::BlurredOwing).then_some(Kind::Cancelled));
-            }
-        }
-    }
-
-    /// A snapshot has no record of itself. Without one, nobody would notice that the restored cluster has no backups.
-    pub(super) fn know_of_snapshot(&mut self, saved_at: UnixMillis) {
-        if !self.state.has(Feature::Recovery) {
-            return;
-        }
-        self.state.totals_mut().recovery.snapshot_saved_at = Some(saved_at);
     }
 
     /// Upholds SETBACK-2. Gives the number of those runs.

@@ -18,6 +18,8 @@
 //! - RESTORE-7: in a cluster that is restored as paused, no run begins until a person resumes it. Instants get their rows,
 //!   and those wait by their policies.
 
+use std::collections::BTreeMap;
+
 use arcstr::ArcStr;
 
 use crate::data::backfill::{BackfillState, BackfillVerb};
@@ -218,5 +220,38 @@ impl Step<'_> {
             self.reconcile(schedule);
         }
         waiting.len() as u64
+    }
+
+    /// Excuses those of some restored instants that `max_runs` had no run left for, also downstream. No repair may run them.
+    fn excuse_beyond_max_runs(&mut self, instants: &[Instant]) {
+        if !self.state.has(Feature::Recovery) {
+            return;
+        }
+        let mut limited = BTreeMap::<_, Vec<_>>::new();
+        for (id, at) in instants {
+            if let Some(left) = self.state.slots[id].schedule.runs_left() {
+                limited.entry((*id, left)).or_default().push(*at);
+            }
+        }
+        let beyond = limited.into_iter().filter_map(|((id, left), mut instants)| {
+            instants.sort_unstable();
+            let last_run = *instants.get(left.checked_sub(1)?)?;
+            (left < instants.len()).then_some((id, Window::new(last_run, *instants.last()?)))
+        });
+        let beyond: BTreeMap<_, _> = beyond.collect();
+        for id in self.state.slots.keys().collect::<Vec<_>>() {
+            let head = self.state.timed_by(&self.state.slots[&id].schedule).id;
+            for window in [id, head].iter().filter_map(|id| beyond.get(id)) {
+                self.rebook(id, &[*window], |kind| (kind == Kind::BlurredOwing).then_some(Kind::Cancelled));
+            }
+        }
+    }
+
+    /// A snapshot has no record of itself. Without one, nobody would notice that the restored cluster has no backups.
+    fn know_of_snapshot(&mut self, saved_at: UnixMillis) {
+        if !self.state.has(Feature::Recovery) {
+            return;
+        }
+        self.state.totals_mut().recovery.snapshot_saved_at = Some(saved_at);
     }
 }

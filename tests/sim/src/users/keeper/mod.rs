@@ -244,7 +244,9 @@ impl Keeper {
         }
         // A run after the range of the report may hold time inside it.
         let later = self.runs(pb::ListRunsRequest { from_time: answer.to_time, ..Default::default() }).await;
-        let range = Window::new(self.page(|page| page.created_at), horizon);
+        // The trigger of an unsent one-off has a window beyond its instant. That time is no period.
+        let end = self.plan.once_at.map_or(horizon, |at| at.min(horizon));
+        let range = Window::new(self.page(|page| page.created_at), end);
         let mut excused = self.excuses.all();
         excused.extend(later.iter().map(window_of).chain(self.plan.frozen(range)));
         period_2::clean(&self.record, &self.name, range, excused);
