@@ -25,9 +25,8 @@ async fn scan(run: RunContext) -> anyhow::Result<()> {
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     tracing_subscriber::fmt().log_internal_errors(false).init();
-    let client = Client::from_env()?;
     if std::env::args().nth(1).as_deref() == Some("now") {
-        let run = client.trigger("report").wait(Duration::from_secs(60)).await?;
+        let run = Client::from_env()?.trigger("report").wait(Duration::from_secs(60)).await?;
         anyhow::ensure!(run.has_succeeded(), "{run}");
         print!("{}", run.output());
         return Ok(());
@@ -35,8 +34,7 @@ async fn main() -> anyhow::Result<()> {
     let sales = Report { team: "sales".to_owned() };
     let daily = Schedule::cron("0 9 * * 1-5").tz("Europe/Berlin").handler("report", &sales);
     let hourly = Schedule::every(Duration::from_secs(3600)).handler("scan", &());
-    client.declare("office", 1, [daily, hourly]).await?;
-    let executor = Executor::from_env().own_namespace().accept_late_success();
-    executor.handler("report", report).handler("scan", scan).build()?.run_until_signal().await?;
+    let executor = Executor::from_env().handler("report", report).handler("scan", scan);
+    executor.declare("office", [daily, hourly]).build()?.run_until_signal().await?;
     Ok(())
 }

@@ -18,7 +18,8 @@ pub struct Declare<'a> {
 }
 
 impl Client {
-    /// Makes these the schedules of an owner, all or nothing. `version` is a number from 1 that rises with each release of
+    /// Makes these the schedules of an owner, all or nothing. A service that runs an executor needs no version with
+    /// [`ExecutorBuilder::declare`](crate::executor::ExecutorBuilder::declare). `version` is a number from 1 that rises with each release of
     /// the service. A repeated or lower version changes nothing, so every process may call this when it starts.
     ///
     /// Settings that the program no longer names return to their defaults, and schedules that it no longer names are

@@ -9,6 +9,7 @@ use std::time::Duration;
 use belfry_schedule::names::check_segment;
 
 use super::claim::Claim;
+use super::declaration::Declaration;
 use super::error::ExecutorError;
 use super::handler::{AnyHandler, Handler};
 use super::input::IntoHandler;
@@ -18,6 +19,7 @@ use super::{Config, Executor, Handlers, attempt};
 use crate::address::{Directory, from_env, parse_all};
 use crate::credentials::{Credentials, CredentialsError};
 use crate::random;
+use crate::schedule::Schedule;
 use crate::transport::Dialer;
 
 /// Default of [`ExecutorBuilder::grace`]: long enough for most runs that have begun.
@@ -53,7 +55,8 @@ pub struct ExecutorBuilder<Results = OutcomeOnly> {
     labels: Vec<(String, String)>,
     namespaces: BTreeSet<String>,
     expected_namespace: Option<String>,
-    accepts_late_success: bool,
+    declaration: Declaration,
+    accepts_late_success: Option<bool>,
     grace: Option<Duration>,
     abort_after: Option<Duration>,
     connect_timeout: Option<Duration>,
@@ -176,7 +179,8 @@ impl<Results> ExecutorBuilder<Results> {
             labels: Vec::new(),
             namespaces: BTreeSet::new(),
             expected_namespace: Some(crate::client::namespace_from_env()),
-            accepts_late_success: false,
+            declaration: Declaration::default(),
+            accepts_late_success: None,
             grace: None,
             abort_after: None,
             connect_timeout: None,
@@ -206,6 +210,37 @@ impl<Results> ExecutorBuilder<Results> {
     #[must_use]
     pub fn endpoints_from_env(self) -> Self {
         self.endpoints([from_env()])
+    }
+
+    /// Makes these the schedules of an owner, usually the service, for as long as this code runs.
+    ///
+    /// A new set comes into force when its first executor connects. After a roll-back the former set returns by itself, a
+    /// minute after the last executor of the new one. The executor takes the runs of its [own namespace](Self::own_namespace),
+    /// and [accepts late successes](Self::accept_late_success). [`Executor::run`] fails if the cluster refuses the set.
+    ///
+    /// ```
+    /// # use belfry_sdk::{Executor, RunContext, Schedule};
+    /// # async fn pay(_: RunContext) -> anyhow::Result<()> { Ok(()) }
+    /// let payments = Schedule::cron("0 9 1 * *").handler("payments", &());
+    /// let executor = Executor::from_env().handler("payments", pay).declare("billing", [payments]).build()?;
+    /// # Ok::<(), belfry_sdk::executor::ExecutorError>(())
+    /// ```
+    #[must_use]
+    pub fn declare(
+        mut self,
+        owner: impl Into<String>,
+        schedules: impl IntoIterator<Item = Schedule>,
+    ) -> Self {
+        self.declaration.sets.push((owner.into(), schedules.into_iter().collect()));
+        self
+    }
+
+    /// Confirms that the declared set lacks a schedule on purpose. It is needed if the set is empty, or if a new schedule has the
+    /// target of one that goes.
+    #[must_use]
+    pub fn removed(mut self, schedule: impl Into<String>) -> Self {
+        self.declaration.removed.push(schedule.into());
+        self
     }
 
     /// The pool whose runs the executor takes. Default: `default`.
@@ -287,7 +322,14 @@ impl<Results> ExecutorBuilder<Results> {
     /// still dropped [`ExecutorBuilder::abort_after`] past the timeout.
     #[must_use]
     pub fn accept_late_success(mut self) -> Self {
-        self.accepts_late_success = true;
+        self.accepts_late_success = Some(true);
+        self
+    }
+
+    /// Counts a success after the attempt timeout as TIMED_OUT, although the executor [declares](Self::declare) schedules.
+    #[must_use]
+    pub fn refuse_late_success(mut self) -> Self {
+        self.accepts_late_success = Some(false);
         self
     }
 
@@ -344,7 +386,7 @@ impl<Results> ExecutorBuilder<Results> {
     }
 
     /// Checks the settings and makes the executor.
-    pub fn build(self) -> Result<Executor, ExecutorError> {
+    pub fn build(mut self) -> Result<Executor, ExecutorError> {
         if let Some(error) = self.credentials_error {
             return Err(error.into());
         }
@@ -368,6 +410,7 @@ impl<Results> ExecutorBuilder<Results> {
             return Err(ExecutorError::NoHandlers);
         }
         let handler_slots = check_handler_slots(self.handler_slots, slots, &handlers)?;
+        let declaration = self.declaration.encode(&mut self.namespaces)?;
         let named =
             self.namespaces.iter().try_for_each(|name| check_segment("namespace", name, NAME_BYTES_MAX));
         named.map_err(|error| ExecutorError::Namespace { cause: error.to_string() })?;
@@ -387,7 +430,8 @@ impl<Results> ExecutorBuilder<Results> {
             labels: check_labels(self.labels)?,
             expected_namespace: if self.namespaces.is_empty() { self.expected_namespace } else { None },
             namespaces: self.namespaces,
-            accepts_late_success: self.accepts_late_success,
+            accepts_late_success: self.accepts_late_success.unwrap_or(!declaration.is_empty()),
+            declaration,
             grace: self.grace.unwrap_or(GRACE),
             abort_after: self.abort_after.unwrap_or(attempt::ABORT_AFTER),
             connect_timeout: self.connect_timeout.unwrap_or(CONNECT_TIMEOUT),

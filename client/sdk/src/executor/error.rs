@@ -83,6 +83,12 @@ pub enum ExecutorError {
         /// The flaw.
         cause: String,
     },
+    /// Declared schedules with a mistake.
+    #[error("the schedules cannot be declared: {cause}")]
+    Declaration {
+        /// The mistake.
+        cause: String,
+    },
     /// Claims that one executor cannot go on with.
     #[error("attempts that are taken over must all belong to one executor, and need exactly one handler")]
     Claims,

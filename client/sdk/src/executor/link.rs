@@ -12,6 +12,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
 
 use super::Config;
+use super::declaration::Answer;
 use super::leases::Leases;
 use crate::address::{Address, Directory};
 use crate::backoff::Backoff;
@@ -95,6 +96,8 @@ pub(super) struct Link {
     served: Lineage,
     /// The last mark of a leader. By it a cluster notices that its data is an older copy.
     mark: Bytes,
+    /// The last answer to the declaration. `None` if the executor declares nothing.
+    answer: Option<Answer>,
     state: LinkState,
 }
 
@@ -147,6 +150,7 @@ struct Session {
     lineage: Lineage,
     /// The mark of the welcome.
     mark: Bytes,
+    declared: Option<pb::Declared>,
     keep_alive: Interval,
     /// Keep-alive intervals since the last message of the leader.
     silent_intervals: u32,
@@ -161,7 +165,7 @@ impl Link {
         let since = Instant::now();
         let route =
             Route { address: directory.target().clone(), connection: None, lookout: lookout.clone(), since };
-        let first = dial(config, route, hello(config, leases, Bytes::new()), Duration::ZERO);
+        let first = dial(config, route, hello(config, leases), Duration::ZERO);
         let nodes = directory.nodes().len();
         Self {
             directory,
@@ -173,6 +177,7 @@ impl Link {
             refused_at: None,
             served: Lineage::default(),
             mark: Bytes::new(),
+            answer: (!config.declaration.is_empty()).then(Answer::default),
             state: LinkState::Dialling(first),
         }
     }
@@ -184,7 +189,11 @@ impl Link {
                 Ok(session) if self.served.replaces(&session.lineage) => {
                     session.lost(Status::unavailable(REPLACED))
                 }
-                Ok(session) => {
+                Ok(mut session) => {
+                    if let Some(Err(status)) = self.answer.as_mut().map(|it| it.take(session.declared.take()))
+                    {
+                        return session.lost(status);
+                    }
                     self.served = session.lineage.clone();
                     // A leader without marks has passed over the former one.
                     self.mark = Bytes::copy_from_slice(&session.mark);
@@ -251,8 +260,9 @@ impl Link {
         }
         let connection = lost.detour.as_ref().map(|detour| detour.connection.clone());
         let route = Route { address: target, connection, lookout: self.lookout.clone(), since: self.since };
-        self.state =
-            LinkState::Dialling(dial(config, route, hello(config, leases, self.mark.clone()), delay));
+        let has_declared = self.answer.as_ref().is_some_and(Answer::is_given);
+        let hello = pb::Hello { mark: self.mark.clone(), has_declared, ..hello(config, leases) };
+        self.state = LinkState::Dialling(dial(config, route, hello, delay));
     }
 }
 
@@ -436,15 +446,19 @@ async fn greet(address: &Address, connection: transport::Link, hello: pb::Hello)
         refusal: welcome.refusal,
         lineage: Lineage { origin: welcome.origin_cluster_id, restored_unix_ms: welcome.restored_unix_ms },
         mark,
+        declared: welcome.declared,
         keep_alive,
         silent_intervals: 0,
         detour: None,
     })
 }
 
-fn hello(config: &Config, leases: &Leases, mark: Bytes) -> pb::Hello {
+/// The Hello of a process that no leader has welcomed yet.
+fn hello(config: &Config, leases: &Leases) -> pb::Hello {
     pb::Hello {
-        mark,
+        mark: Bytes::new(),
+        declaration: config.declaration.clone(),
+        has_declared: false,
         executor_id: config.executor_id.clone(),
         display_name: config.display_name.clone(),
         pool: config.pool.clone(),

@@ -27,6 +27,7 @@ mod claim;
 mod context;
 mod copy;
 mod deadline;
+mod declaration;
 mod ends;
 mod error;
 mod handler;
@@ -61,6 +62,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
@@ -107,6 +109,8 @@ pub(crate) struct Config {
     namespaces: BTreeSet<String>,
     /// A run outside this namespace gets a warning. The first such run clears it.
     expected_namespace: Option<String>,
+    /// The schedules of the program, as Hello carries them. Empty if it declares none.
+    declaration: Bytes,
     accepts_late_success: bool,
     grace: Duration,
     abort_after: Duration,

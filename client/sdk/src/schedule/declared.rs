@@ -7,8 +7,8 @@ use crate::error::ClientError;
 use crate::pb;
 
 impl Schedule {
-    /// Renames the schedule of this name, which keeps its runs and its coverage. Only for
-    /// [`Client::declare`](crate::Client::declare).
+    /// Renames the schedule of this name, which keeps its runs and its coverage. Only for a
+    /// [declared](crate::executor::ExecutorBuilder::declare) schedule.
     pub fn formerly(mut self, name: impl Into<String>) -> Self {
         self.formerly = Some(name.into());
         self
