@@ -10,6 +10,7 @@ import { atExit, atSignal } from "./exit.js";
 import { CONSOLE, type Logger } from "./logger.js";
 import { ownNamespace, warningAbout } from "./namespaces.js";
 import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
+import { withNodeOptions, withoutPreloads } from "./preloads.js";
 import { invalid, refuseUnknown } from "./refusal.js";
 import { type Around, Attempt, type Code, type Facts, factsOf, type Run, type Schema } from "./run.js";
 import { bytesOf, type Handler } from "./settings.js";
@@ -183,22 +184,38 @@ export class Executor {
   }
 
   async #serve(workerData: LinkData): Promise<void> {
+    const all = process.env.NODE_OPTIONS ?? "";
+    let cause: unknown;
+    // A thread that cannot find its files has done nothing yet. A preload may be the one that finds them.
+    for (const nodeOptions of new Set([withoutPreloads(all), all])) {
+      try {
+        await this.#serveThrough(workerData, nodeOptions);
+        return;
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== "MODULE_NOT_FOUND") throw error;
+        cause = error;
+      }
+    }
+    throw new Error(BUNDLED, { cause });
+  }
+
+  /** Starts the link thread, and handles its messages until it ends. */
+  async #serveThrough(workerData: LinkData, nodeOptions: string): Promise<void> {
     const { signal } = this.#stopped;
     if (signal.aborted) return;
     if (typeof __dirname === "undefined") throw new Error(BUNDLED);
     // Flags of the program, such as a loader or `--input-type`, are not meant for this thread.
-    const link = new Worker(join(__dirname, "link.js"), { workerData, execArgv: [] });
+    const link = withNodeOptions(nodeOptions, () => new Worker(join(__dirname, "link.js"), { workerData, execArgv: [] }));
     const post = (message: ToLink) => { link.postMessage(message); };
-    signal.addEventListener("abort", () => {
+    const stop = () => {
       post({ kind: "stop" });
       // SIGKILL leaves no time to log, so the runs at risk are named now.
       for (const name of this.#unreported.values()) this.#logger.warn(`stopping: waiting for run ${name}`);
-    });
+    };
+    signal.addEventListener("abort", stop);
     try {
       await new Promise<void>((resolve, reject) => {
-        link.on("error", (cause: NodeJS.ErrnoException) => {
-          reject(cause.code === "MODULE_NOT_FOUND" ? new Error(BUNDLED, { cause }) : cause);
-        });
+        link.on("error", reject);
         link.on("message", (message: ToMain) => {
           if (message.kind === "start") void this.#carryOut(message, post);
           else if (message.kind === "abort") this.#attempts.get(message.runId)?.notice();
@@ -211,6 +228,7 @@ export class Executor {
         });
       });
     } finally {
+      signal.removeEventListener("abort", stop);
       await link.terminate();
       this.#isConnected = false;
       for (const attempt of this.#attempts.values()) attempt.abandon();
