@@ -23,8 +23,8 @@ use belfry_core::definition::{
 };
 use belfry_core::each::{Each, RosterChange};
 use belfry_core::object::{Calendar, Declared, Namespace, ObjectName, Pool};
-use belfry_core::owner::planner::Plan;
-use belfry_core::owner::{Declare, Member, Put, Set};
+use belfry_core::owner::planner::{Names, Plan, freed_names};
+use belfry_core::owner::{Declare, Member, Origin, Put, Set, Terms};
 use belfry_core::params::Param;
 use belfry_core::repair;
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, RunState, Series};
@@ -329,14 +329,21 @@ fn action() -> impl Strategy<Value = Action> {
 fn declaration() -> impl Strategy<Value = Action> {
     let members =
         prop::collection::btree_map(0..5u8, (prop::option::of(0..5u8), declared_with_items()), 0..4);
-    (prop::sample::select(vec!["o", "o", "o", "p"]), 1..9u64, members).prop_map(
-        |(owner, version, members)| {
+    let origin =
+        prop::sample::select(vec![Origin::Version, Origin::Person, Origin::Executor, Origin::Switch]);
+    (prop::sample::select(vec!["o", "o", "o", "p"]), 1..9u64, members, origin).prop_map(
+        |(owner, version, members, origin)| {
             let members = members.into_iter().map(|(n, (formerly, definition))| Member {
                 name: format!("s{n}").into(),
                 formerly: formerly.map(|n| format!("s{n}").into()),
                 definition,
             });
-            let set = Arc::new(Set { version, declared_at: UnixMillis(0), members: members.collect() });
+            let set = Arc::new(Set {
+                version,
+                declared_at: UnixMillis(0),
+                members: members.collect(),
+                digest: None,
+            });
             let owner = ScheduleKey::new("default", owner);
             Action::Declare(Box::new(Declare {
                 owner,
@@ -344,6 +351,7 @@ fn declaration() -> impl Strategy<Value = Action> {
                 set,
                 puts: Vec::new(),
                 leaving: Vec::new(),
+                terms: Terms { origin, ..Terms::default() },
             }))
         },
     )
@@ -351,11 +359,20 @@ fn declaration() -> impl Strategy<Value = Action> {
 
 /// Plans a declaration as a node does.
 fn planned(state: &State, mut declare: Box<Declare>, now: UnixMillis) -> Action {
-    let Ok(plan) = Plan::of(state, &declare.owner, &declare.set.members) else {
+    if state.has(Feature::RunningSets) {
+        declare.terms.freed = freed_names(state, &declare.owner, &declare.set.members, &["s4".to_owned()]);
+    } else {
+        declare.terms = Terms::default();
+    }
+    let names = Names { state, owner: &declare.owner, freed: &declare.terms.freed };
+    let Ok(plan) = Plan::of(names, &declare.set.members) else {
         return Action::EndPauses(Vec::new());
     };
     declare.expected = state.owner(&declare.owner).map(|owner| owner.revision);
     declare.leaving = plan.leaving.iter().map(|it| it.id).collect();
+    if declare.terms.origin == Origin::Switch {
+        declare.terms.withdrawn = declare.leaving.clone();
+    }
     for pair in plan.pairs {
         let after = match &pair.current {
             Some(current) if pair.restores() => current.watermark,

@@ -166,4 +166,8 @@ features! {
     AuditSubjects = 9,
     /// The cluster knows its last snapshot, notices a set-back, and can be restored as paused. Restored time keeps its periods.
     Recovery = 9,
+    /// The set in force follows the executors of its owner, and a switch redefines waiting runs. Former names become free.
+    RunningSets = 9,
+    /// Moving a reminder cancels its waiting run.
+    MovedReminders = 9,
 }

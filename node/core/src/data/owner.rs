@@ -1,4 +1,4 @@
-//! Owners: services that declare all of their schedules as one set with a version.
+//! Owners: services that declare all of their schedules as one set. The service numbers its sets, or the leader does.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,6 +6,7 @@ use std::time::Duration;
 use arcstr::ArcStr;
 
 use crate::data::command::{Action, Retime};
+use crate::data::coverage::Window;
 use crate::data::definition::Definition;
 use crate::data::each::ITEMS_MAX;
 use crate::data::ids::{DrawnId, Revision, ScheduleId, ScheduleKey, UnixMillis};
@@ -15,13 +16,16 @@ use crate::data::schedule::{Pause, Schedule};
 /// Schedules of one set. One log entry applies them all.
 pub const MEMBERS_MAX: usize = 250;
 
-/// Sets that an owner keeps for roll-backs: the highest versions.
+/// Sets that an owner keeps for roll-backs: the highest versions, and all that have executors.
 pub const SETS_MAX: usize = 5;
+
+/// Sets of one owner that have executors at one time.
+pub const RUNNING_SETS_MAX: usize = 10;
 
 /// Items of all schedules that one declaration changes: as many as one schedule can have with its removed ones.
 pub const CHANGED_ITEMS_MAX: usize = 3 * ITEMS_MAX;
 
-/// Former names of one schedule. None is ever dropped, because a link may use it.
+/// Former names of one schedule. A declaration can free one that no link uses.
 pub const FORMER_NAMES_MAX: usize = 32;
 
 /// Time for which a retired schedule or item is kept at least, so that a roll-back finds it.
@@ -38,12 +42,51 @@ pub struct Owner {
     pub version: u64,
     /// The kept sets, the lowest version first.
     pub sets: Vec<Arc<Set>>,
+    /// The facts about the set in force that decide about the next switch, or that people must hear of.
+    pub standing: Standing,
+}
+
+/// The facts about the set in force of an owner. Each declaration that is applied replaces them. Feature level 9.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Standing {
+    /// A person has put it in force, so the executors of another set do not take that back.
+    pub is_held: bool,
+    /// The version that it replaced when those executors were gone, and the time of that switch.
+    pub switched_from: Option<(u64, UnixMillis)>,
+    /// The last set that was ignored, if it differs.
+    pub ignored: Option<Ignored>,
+}
+
+/// A set that was declared with a version that is not the highest.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Ignored {
+    /// That version.
+    pub version: u64,
+    /// The time of its first such declaration.
+    pub since: UnixMillis,
+    /// The kept version that equals it.
+    pub kept: Option<u64>,
 }
 
 impl Owner {
     /// The kept set of a version.
     pub fn set(&self, version: u64) -> Option<&Arc<Set>> {
         self.sets.iter().find(|set| set.version == version)
+    }
+
+    /// The kept set that executors declare with a digest.
+    pub fn set_of_digest(&self, digest: u64) -> Option<&Arc<Set>> {
+        self.sets.iter().find(|set| set.digest == Some(digest))
+    }
+
+    /// The digest of the set in force, if executors have declared it.
+    pub fn digest(&self) -> Option<u64> {
+        self.set(self.version)?.digest
+    }
+
+    /// Reports whether the set in force gives way once its executors are gone.
+    pub fn follows_executors(&self) -> bool {
+        self.digest().is_some() && !self.standing.is_held
     }
 
     /// The owner as older command lines read it in a snapshot, because they refuse unknown kinds of objects.
@@ -76,6 +119,8 @@ pub struct Set {
     pub declared_at: UnixMillis,
     /// Its schedules, as they were declared.
     pub members: Vec<Member>,
+    /// The digest of its declaration, if executors have made that. Feature level 9.
+    pub digest: Option<u64>,
 }
 
 /// A schedule as the code declares it, without edits.
@@ -98,6 +143,10 @@ pub struct Ownership {
     pub retired_at: Option<UnixMillis>,
     /// Earlier names that still lead to it, the oldest first. After a rename back, the present one is among them.
     pub former_names: Vec<ArcStr>,
+    /// The runs that were made up to this time get the current definition while they wait (OWNER-4). Feature level 9.
+    pub redefined_at: Option<UnixMillis>,
+    /// The start of the periods whose runs its retirement has ended (OWNER-5). Feature level 9.
+    pub withdrawn_after: Option<UnixMillis>,
 }
 
 impl Schedule {
@@ -111,6 +160,11 @@ impl Schedule {
     #[inline]
     pub fn is_retired(&self) -> bool {
         self.retired_at().is_some()
+    }
+
+    /// The time whose runs the retirement of this schedule or item has ended.
+    pub fn withdrawn(&self) -> Option<Window> {
+        Some(Window::new(self.rare().ownership.as_ref()?.withdrawn_after?, self.handed_until))
     }
 
     /// Reports whether this is its name, or a former one.
@@ -138,6 +192,35 @@ pub struct Declare {
     pub puts: Vec<Put>,
     /// The schedules to retire.
     pub leaving: Vec<ScheduleId>,
+    /// The parts of feature level 9.
+    pub terms: Terms,
+}
+
+/// The parts of a declaration that need feature level 9.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Terms {
+    /// The reason why the set comes into force.
+    pub origin: Origin,
+    /// The kept versions that have executors. They stay.
+    pub running: Vec<u64>,
+    /// Former names that lead to no schedule from now on.
+    pub freed: Vec<ArcStr>,
+    /// The leaving schedules that no executor can serve.
+    pub withdrawn: Vec<ScheduleId>,
+}
+
+/// The reason why a set comes into force.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Origin {
+    /// It has a new highest version. Below feature level 9 this stands for a person, too.
+    #[default]
+    Version = 0,
+    /// A person has chosen a kept set.
+    Person = 1,
+    /// An executor has brought a new set.
+    Executor = 2,
+    /// The executors of the set in force are gone, and those of this one remain.
+    Switch = 3,
 }
 
 impl Declare {
@@ -152,14 +235,27 @@ impl Declare {
     }
 
     /// The owner with this set in force.
-    pub(crate) fn owner_after(&self, former: Option<&Owner>, revision: Revision) -> Owner {
+    pub(crate) fn owner_after(&self, former: Option<&Owner>, revision: Revision, now: UnixMillis) -> Owner {
         let version = self.set.version;
         let mut sets = former.map(|owner| owner.sets.clone()).unwrap_or_default();
         sets.retain(|set| set.version != version);
-        sets.drain(..(sets.len() + 1).saturating_sub(SETS_MAX));
+        // The highest version stays, so that no number is used twice.
+        let highest = sets.last().map_or(version, |set| set.version.max(version));
+        let mut surplus = (sets.len() + 1).saturating_sub(SETS_MAX);
+        sets.retain(|set| {
+            let goes = surplus > 0 && set.version != highest && !self.terms.running.contains(&set.version);
+            surplus -= usize::from(goes);
+            !goes
+        });
         sets.push(self.set.clone());
         sets.sort_by_key(|set| set.version);
-        Owner { key: self.owner.clone(), revision, version, sets }
+        let replaced = former.filter(|_| self.terms.origin == Origin::Switch);
+        let standing = Standing {
+            is_held: self.terms.origin == Origin::Person,
+            switched_from: replaced.map(|owner| (owner.version, now)),
+            ignored: None,
+        };
+        Owner { key: self.owner.clone(), revision, version, sets, standing }
     }
 }
 

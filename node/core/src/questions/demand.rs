@@ -101,7 +101,7 @@ impl State {
 
     fn demand_of_set(&self, declare: &Declare) -> Demand {
         let former = self.owner(&declare.owner);
-        let owner = declare.owner_after(former, Revision::default());
+        let owner = declare.owner_after(former, Revision::default(), declare.set.declared_at);
         let mut bytes = weight::of_owner(&owner).saturating_sub(former.map_or(0, weight::of_owner));
         for put in &declare.puts {
             let key = declare.key_of(put);

@@ -80,6 +80,9 @@ impl State {
     /// Reports whether an edit or a deletion changes nothing, or its schedule has no work to lose. Most writes of a large
     /// `apply` are like that, and need no excerpt.
     pub fn meets_no_work(&self, action: &Action) -> bool {
+        if let Action::Declare(declare) = action {
+            return declare.stored().next().is_none() && declare.leaving.is_empty();
+        }
         let Some(key) = action.edited() else { return false };
         let Some(schedule) = self.schedule_named(key) else { return true };
         if let Action::UpdateSchedule { definition, .. } = action {
@@ -143,12 +146,16 @@ impl<'a> Choice<'a> {
         match action {
             Action::UpdateSchedule { key, definition, retime, .. } => {
                 self.name(key, if let Retime::From(next) = retime { *next } else { None });
-                self.add_objects(key, definition);
-                let keys = definition
-                    .links()
-                    .iter()
-                    .map(|link| ScheduleKey::new(key.namespace.clone(), &*link.schedule));
-                self.linked.extend(keys.filter_map(|key| state.id_named(&key)));
+                self.name_inputs(key, definition);
+            }
+            Action::Declare(declare) => {
+                self.add_object(&ObjectName::Owner(declare.owner.clone()));
+                for put in &declare.puts {
+                    let stored = put.current.filter(|(id, _)| state.slots.contains_key(id));
+                    self.named.extend(stored.map(|(id, _)| (id, BTreeSet::new())));
+                    self.name_inputs(&declare.key_of(put), &put.definition);
+                }
+                self.named.extend(state.owned_by(&declare.owner).map(|it| (it.id, BTreeSet::new())));
             }
             Action::DeleteSchedule { key, .. }
             | Action::PauseSchedule { key, .. }
@@ -189,7 +196,7 @@ impl<'a> Choice<'a> {
             }
             Action::Downstream(action) => self.name_subjects(action),
             Action::CreateSchedule { .. }
-            | Action::Declare(_)
+            | Action::SetStanding { .. }
             | Action::EndPauses(_)
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }
@@ -212,6 +219,13 @@ impl<'a> Choice<'a> {
             | Action::Prune(_)
             | Action::RaiseFeatureLevel(_) => self.has_unknown_reach = true,
         }
+    }
+
+    /// Notes the objects and the upstream schedules of a new definition.
+    fn name_inputs(&mut self, key: &ScheduleKey, definition: &Definition) {
+        self.add_objects(key, definition);
+        let upstream = definition.links().iter().filter_map(|link| self.state.beside(key, &link.schedule));
+        self.linked.extend(upstream.map(|it| it.id));
     }
 
     /// Notes a schedule, and the oldest nominal time that an action may run.

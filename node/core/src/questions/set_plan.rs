@@ -9,6 +9,7 @@ use arcstr::ArcStr;
 use thiserror::Error;
 
 use crate::data::definition::Definition;
+use crate::data::feature::Feature;
 use crate::data::ids::ScheduleKey;
 use crate::data::owner::{Member, Ownership};
 use crate::data::schedule::Schedule;
@@ -21,6 +22,17 @@ pub struct Plan {
     pub pairs: Vec<Pair>,
     /// The schedules of the owner that the set lacks, and that are not retired yet.
     pub leaving: Vec<Schedule>,
+}
+
+/// The names of a namespace as a declaration reads them.
+#[derive(Clone, Copy)]
+pub struct Names<'a> {
+    /// The state.
+    pub state: &'a State,
+    /// The owner that declares.
+    pub owner: &'a ScheduleKey,
+    /// The former names that the declaration frees.
+    pub freed: &'a [ArcStr],
 }
 
 /// A member with its stored schedule.
@@ -50,7 +62,9 @@ pub enum Refusal {
     #[error("schedule {0} belongs to the owner {1}: choose another name, or let that owner remove it first")]
     OtherOwner(ArcStr, ArcStr),
     /// Two members that lead to one stored schedule.
-    #[error("{0} and {1} are names of one schedule, now or formerly: declare only one of them")]
+    #[error(
+        "{0} and {1} are names of one schedule, now or formerly: declare only one of them. To free the former name, put it into `remove` for one release"
+    )]
     OneSchedule(ArcStr, ArcStr),
     /// A former name and a new one that both exist.
     #[error("{0} cannot be renamed to {1}, because both exist: delete one of them, or drop `formerly`")]
@@ -71,24 +85,50 @@ pub enum Refusal {
     Awaited(ArcStr, ArcStr),
 }
 
-/// The stored schedule that a member means.
-pub fn stored<'a>(
-    state: &'a State,
-    owner: &ScheduleKey,
-    name: &str,
-    formerly: Option<&str>,
-) -> Option<&'a Schedule> {
-    let named = |name: &str| state.schedule_named(&ScheduleKey::new(owner.namespace.clone(), name));
-    named(name).or_else(|| named(formerly?))
+/// The former names that a new set frees: those in `remove`, and those that it gives to another schedule.
+///
+/// `sync` has become `sync-legacy`. Once no kept set has `sync`, a member of that name is a new schedule, if the set also has
+/// `sync-legacy` or the targets differ. Otherwise it takes the rename back.
+pub fn freed_names(state: &State, owner: &ScheduleKey, members: &[Member], remove: &[String]) -> Vec<ArcStr> {
+    let kept = state.owner(owner).map_or(&[][..], |owner| &owner.sets);
+    let is_kept = |name: &ArcStr| kept.iter().flat_map(|set| &set.members).any(|member| member.name == *name);
+    let mut freed = Vec::new();
+    for schedule in state.owned_by(owner) {
+        let is_another = |member: &Member| {
+            member.formerly.as_ref().is_none_or(|formerly| !schedule.is_called(formerly))
+                && (member.definition.target != schedule.definition.target
+                    || members.iter().any(|other| other.name == schedule.key.name))
+        };
+        let is_freed = |name: &&ArcStr| {
+            remove.iter().any(|removed| **name == *removed)
+                || (!is_kept(name)
+                    && members.iter().any(|member| member.name == **name && is_another(member)))
+        };
+        let former = state.ownership(schedule).into_iter().flat_map(|it| &it.former_names);
+        freed.extend(former.filter(is_freed).filter(|name| state.may_free(owner, name)).cloned());
+    }
+    freed
+}
+
+impl<'a> Names<'a> {
+    /// The stored schedule that a member means.
+    pub fn stored(self, name: &str, formerly: Option<&str>) -> Option<&'a Schedule> {
+        let named = |name: &str| {
+            let is_freed = self.freed.iter().any(|freed| freed == name);
+            if is_freed { None } else { self.state.beside(self.owner, name) }
+        };
+        named(name).or_else(|| named(formerly?))
+    }
 }
 
 impl Plan {
     /// Pairs members of different names with the schedules of a state.
-    pub fn of(state: &State, owner: &ScheduleKey, members: &[Member]) -> Result<Self, Refusal> {
+    pub fn of(names: Names<'_>, members: &[Member]) -> Result<Self, Refusal> {
+        let Names { state, owner, .. } = names;
         let mut taken = BTreeMap::new();
         let mut pairs = Vec::new();
         for member in members {
-            let pair = pair(state, owner, member)?;
+            let pair = pair(names, member)?;
             if let Some(current) = &pair.current
                 && let Some(first) = taken.insert(current.id, &member.name)
             {
@@ -102,7 +142,7 @@ impl Plan {
         let mut awaited = BTreeMap::new();
         for member in members {
             for link in member.definition.links() {
-                let present = match stored(state, owner, &link.schedule, None) {
+                let present = match names.stored(&link.schedule, None) {
                     Some(upstream) => {
                         awaited.entry(upstream.id).or_insert(&member.name);
                         taken.get(&upstream.id).copied()
@@ -155,15 +195,17 @@ impl Plan {
     }
 }
 
-fn pair(state: &State, owner: &ScheduleKey, member: &Member) -> Result<Pair, Refusal> {
+fn pair(names: Names<'_>, member: &Member) -> Result<Pair, Refusal> {
+    let Names { state, owner, .. } = names;
     let mut pair = Pair { member: member.clone(), current: None, ownership: None, former: None };
-    let Some(current) = stored(state, owner, &member.name, member.formerly.as_deref()) else {
+    let Some(current) = names.stored(&member.name, member.formerly.as_deref()) else {
         return Ok(pair);
     };
     if let Some(formerly) = &member.formerly
-        && let Some(other) = stored(state, owner, formerly, None)
+        && let Some(other) = names.stored(formerly, None)
         && other.id != current.id
         && !is_retired(state, other)
+        && !is_reused(names, formerly, current)
     {
         return Err(Refusal::BothExist(formerly.clone(), member.name.clone()));
     }
@@ -180,6 +222,15 @@ fn pair(state: &State, owner: &ScheduleKey, member: &Member) -> Result<Pair, Ref
         pair.former = former.map(|member| member.definition.clone());
     }
     Ok(pair)
+}
+
+/// Reports whether the owner has given the freed name of a schedule to another one. A kept set may still name it in `formerly`.
+fn is_reused(Names { state, owner, .. }: Names<'_>, formerly: &str, current: &Schedule) -> bool {
+    let kept = state.owner(owner).into_iter().flat_map(|owner| &owner.sets).flat_map(|set| &set.members);
+    let mut renames = kept.filter(|member| member.formerly.as_deref() == Some(formerly));
+    state.has(Feature::RunningSets)
+        && state.owner(owner).is_some_and(|owner| owner.member(formerly).is_some())
+        && renames.any(|member| current.is_called(&member.name))
 }
 
 fn is_retired(state: &State, schedule: &Schedule) -> bool {

@@ -58,6 +58,9 @@ impl Step<'_> {
                 self.repair(&namespace, *plan, &Verdict { actor, reason, at: now })
             }
             Action::Declare(declare) => self.declare(&declare),
+            Action::SetStanding { owner, expected, standing } => {
+                self.set_standing(&owner, expected, *standing)
+            }
             Action::RegisterArchive { key, folder, by_administrator } => {
                 self.register_archive(key, folder, by_administrator)
             }

@@ -1,13 +1,14 @@
 //! Reads `declare OWNER VERSION remove=a | NAME OPTIONS | …`, and plans it as a node does.
 //!
 //! A member has the options of `update`, and `formerly`. No edit survives. A version that the owner keeps is a roll-back.
+//! With `origin=executor` or `origin=switch` executors declare the set, and none serves a schedule that a switch retires.
 
 use std::sync::Arc;
 
 use belfry_core::command::Retime;
-use belfry_core::owner::planner::{Plan, Refusal};
-use belfry_core::owner::{Declare, Member, Put, Set};
-use belfry_core::{Action, Revision};
+use belfry_core::owner::planner::{Names, Plan, Refusal, freed_names};
+use belfry_core::owner::{Declare, Member, Origin, Put, Set, Terms};
+use belfry_core::{Action, Feature, Revision};
 
 use super::World;
 use super::declarations::{definition, with_items};
@@ -25,13 +26,28 @@ impl World {
         let version = words.words[3].parse().unwrap();
         let parts: Vec<_> = words.parts.iter().map(|part| Words::of(part)).collect();
         let members: Vec<_> = parts.iter().map(member).collect();
-        let plan = Plan::of(&self.state, &owner, &members)?;
+        let remove: Vec<_> = listed(words, "remove").map(String::from).collect();
         let stored = self.state.owner(&owner);
-        let set = if let Some(kept) = stored.and_then(|owner| owner.set(version)) {
+        let kept = stored.and_then(|owner| owner.set(version));
+        let mut terms = Terms::default();
+        if self.state.has(Feature::RunningSets) {
+            terms.origin = match (words.options.get("origin").copied(), kept) {
+                (Some("switch"), _) => Origin::Switch,
+                (Some(_), _) => Origin::Executor,
+                (None, Some(_)) => Origin::Person,
+                (None, None) => Origin::Version,
+            };
+            terms.running = listed(words, "running").map(|version| version.parse().unwrap()).collect();
+            if kept.is_none() {
+                terms.freed = freed_names(&self.state, &owner, &members, &remove);
+            }
+        }
+        let plan = Plan::of(Names { state: &self.state, owner: &owner, freed: &terms.freed }, &members)?;
+        let set = if let Some(kept) = kept {
             kept.clone()
         } else {
-            plan.check_removals(&listed(words, "remove").map(String::from).collect::<Vec<_>>())?;
-            Arc::new(Set { version, declared_at: at(words.words[0]), members })
+            plan.check_removals(&remove)?;
+            Arc::new(Set { version, declared_at: at(words.words[0]), members, digest: None })
         };
         let mut puts = Vec::new();
         for pair in plan.pairs {
@@ -49,9 +65,12 @@ impl World {
                 calendars: Revision(options.get("calendars").map_or(0, |it| it.parse().unwrap())),
             });
         }
-        let leaving = plan.leaving.iter().map(|it| it.id).collect();
+        let leaving: Vec<_> = plan.leaving.iter().map(|it| it.id).collect();
+        if terms.origin == Origin::Switch {
+            terms.withdrawn.clone_from(&leaving);
+        }
         let expected = stored.map(|owner| owner.revision);
-        Ok(Action::Declare(Box::new(Declare { owner, expected, set, puts, leaving })))
+        Ok(Action::Declare(Box::new(Declare { owner, expected, set, puts, leaving, terms })))
     }
 }
 

@@ -220,6 +220,9 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
         }
         Action::NoteSetBack(lost) => Wire::NoteSetBack(super::recovery::encode_lost(lost)),
         Action::ResumeCluster => Wire::ResumeCluster(true),
+        Action::SetStanding { owner, expected, standing } => {
+            Wire::SetStanding(owners::encode_set_standing(owner, *expected, **standing))
+        }
         Action::NoteSnapshot => Wire::NoteSnapshot(true),
         Action::DoChores { batch } => Wire::DoChores(*batch),
         Action::ChangeRoster(change) => Wire::ChangeRoster(pb::ChangeRoster {
@@ -430,6 +433,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
         Wire::ConfirmArchive(call) => archives::decode_confirmation(call),
         Wire::NoteSetBack(lost) => Action::NoteSetBack(Box::new(super::recovery::decode_lost(lost))),
         Wire::ResumeCluster(_) => Action::ResumeCluster,
+        Wire::SetStanding(given) => owners::decode_set_standing(given),
         Wire::NoteSnapshot(_) => Action::NoteSnapshot,
         Wire::DoChores(batch) => Action::DoChores { batch },
         Wire::ChangeRoster(change) => Action::ChangeRoster(belfry_core::each::RosterChange {

@@ -698,10 +698,19 @@ mod tests {
                 retime: Retime::From(Some(UnixMillis(9))),
                 calendars: Revision(0),
             };
-            let set = Set { version, declared_at: UnixMillis(5), members: vec![member] }.into();
+            let set =
+                Set { version, declared_at: UnixMillis(5), members: vec![member], digest: Some(version) }
+                    .into();
             let owner = ScheduleKey::new("default", "billing");
             let expected = (version > 1).then_some(Revision(version));
-            Action::Declare(Box::new(Declare { owner, expected, set, puts: vec![put], leaving }))
+            let origin = belfry_core::owner::Origin::Switch;
+            let terms = belfry_core::owner::Terms {
+                origin,
+                running: vec![1],
+                withdrawn: Vec::clone(&leaving),
+                freed: Vec::new(),
+            };
+            Action::Declare(Box::new(Declare { owner, expected, set, puts: vec![put], leaving, terms }))
         };
         let first = belfry_core::ScheduleId(1);
         let mut state = State::default();

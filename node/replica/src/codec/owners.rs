@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use belfry_core::command::Retime;
-use belfry_core::owner::{Declare, Member, Owner, Ownership, Put, Set};
-use belfry_core::{Revision, ScheduleId, ScheduleKey, UnixMillis};
+use belfry_core::owner::{Declare, Ignored, Member, Origin, Owner, Ownership, Put, Set, Standing, Terms};
+use belfry_core::{Action, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use belfry_internal as pb;
 
 use super::definition::{DefinitionDecoder, Stored};
@@ -17,6 +17,7 @@ pub(super) fn encode(owner: &Owner) -> pb::Owner {
         name: owner.key.name.to_string(),
         version: owner.version,
         sets: owner.sets.iter().map(|set| encode_set(set)).collect(),
+        standing: encode_standing(owner.standing),
     }
 }
 
@@ -25,7 +26,53 @@ pub(super) fn decode(owner: pb::Owner, revision: Revision) -> Result<Arc<Owner>,
     let sets =
         owner.sets.into_iter().map(|set| decode_set(set, &mut definitions)).collect::<Result<_, _>>()?;
     let key = ScheduleKey::new(owner.namespace, owner.name);
-    Ok(Arc::new(Owner { key, revision, version: owner.version, sets }))
+    Ok(Arc::new(Owner {
+        key,
+        revision,
+        version: owner.version,
+        sets,
+        standing: decode_standing(owner.standing),
+    }))
+}
+
+/// Leaves out the default, which is all that feature level 8 has.
+fn encode_standing(standing: Standing) -> Option<pb::Standing> {
+    let dated = |(version, at): (u64, UnixMillis)| pb::standing::Dated { version, unix_ms: at.0 };
+    (standing != Standing::default()).then(|| pb::Standing {
+        is_held: standing.is_held,
+        switched_from: standing.switched_from.map(dated),
+        ignored: standing.ignored.map(|it| dated((it.version, it.since))),
+        ignored_as_kept: standing.ignored.and_then(|it| it.kept),
+    })
+}
+
+fn decode_standing(standing: Option<pb::Standing>) -> Standing {
+    let pb::Standing { is_held, switched_from, ignored, ignored_as_kept: kept } =
+        standing.unwrap_or_default();
+    let dated = |it: pb::standing::Dated| (it.version, UnixMillis(it.unix_ms));
+    let ignored = ignored.map(dated).map(|(version, since)| Ignored { version, since, kept });
+    Standing { is_held, switched_from: switched_from.map(dated), ignored }
+}
+
+pub(super) fn encode_set_standing(
+    owner: &ScheduleKey,
+    expected: Revision,
+    standing: Standing,
+) -> pb::SetStanding {
+    pb::SetStanding {
+        namespace: owner.namespace.to_string(),
+        owner: owner.name.to_string(),
+        expected_revision: expected.0,
+        standing: encode_standing(standing),
+    }
+}
+
+pub(super) fn decode_set_standing(given: pb::SetStanding) -> Action {
+    Action::SetStanding {
+        owner: ScheduleKey::new(given.namespace, given.owner),
+        expected: Revision(given.expected_revision),
+        standing: Box::new(decode_standing(given.standing)),
+    }
 }
 
 pub(super) fn encode_ownership(ownership: &Ownership) -> pb::Ownership {
@@ -33,6 +80,8 @@ pub(super) fn encode_ownership(ownership: &Ownership) -> pb::Ownership {
         owner: ownership.owner.to_string(),
         retired_unix_ms: ownership.retired_at.map(|at| at.0),
         former_names: ownership.former_names.iter().map(ToString::to_string).collect(),
+        redefined_unix_ms: ownership.redefined_at.map(|at| at.0),
+        withdrawn_after_unix_ms: ownership.withdrawn_after.map(|at| at.0),
     }
 }
 
@@ -41,6 +90,8 @@ pub(super) fn decode_ownership(ownership: pb::Ownership) -> Arc<Ownership> {
         owner: ownership.owner.into(),
         retired_at: ownership.retired_unix_ms.map(UnixMillis),
         former_names: ownership.former_names.into_iter().map(Into::into).collect(),
+        redefined_at: ownership.redefined_unix_ms.map(UnixMillis),
+        withdrawn_after: ownership.withdrawn_after_unix_ms.map(UnixMillis),
     })
 }
 
@@ -52,6 +103,10 @@ pub(super) fn encode_declare(declare: &Declare) -> pb::Declare {
         set: Some(encode_set(&declare.set)),
         puts: declare.puts.iter().map(encode_put).collect(),
         leaving: declare.leaving.iter().map(|id| id.0).collect(),
+        origin: declare.terms.origin as i32,
+        running: declare.terms.running.clone(),
+        freed: declare.terms.freed.iter().map(ToString::to_string).collect(),
+        withdrawn: declare.terms.withdrawn.iter().map(|id| id.0).collect(),
     }
 }
 
@@ -59,7 +114,15 @@ pub(super) fn decode_declare(
     declare: pb::Declare,
     definitions: &mut DefinitionDecoder,
 ) -> Result<Declare, CodecError> {
+    let mut origins = [Origin::Version, Origin::Person, Origin::Executor, Origin::Switch].into_iter();
+    let terms = Terms {
+        origin: required(origins.find(|origin| *origin as i32 == declare.origin), "Declare", "origin")?,
+        running: declare.running,
+        freed: declare.freed.into_iter().map(Into::into).collect(),
+        withdrawn: declare.withdrawn.into_iter().map(ScheduleId).collect(),
+    };
     Ok(Declare {
+        terms,
         owner: ScheduleKey::new(declare.namespace, declare.owner),
         expected: declare.expected_revision.map(Revision),
         set: decode_set(required(declare.set, "Declare", "set")?, definitions)?,
@@ -103,7 +166,12 @@ fn encode_set(set: &Set) -> pb::DeclaredSet {
         formerly: member.formerly.as_ref().map(ToString::to_string),
         declared: member.definition.declaration.bytes.clone(),
     });
-    pb::DeclaredSet { version: set.version, declared_unix_ms: set.declared_at.0, members: members.collect() }
+    pb::DeclaredSet {
+        version: set.version,
+        declared_unix_ms: set.declared_at.0,
+        members: members.collect(),
+        digest: set.digest,
+    }
 }
 
 fn decode_set(set: pb::DeclaredSet, definitions: &mut DefinitionDecoder) -> Result<Arc<Set>, CodecError> {
@@ -116,5 +184,10 @@ fn decode_set(set: pb::DeclaredSet, definitions: &mut DefinitionDecoder) -> Resu
             definition,
         });
     }
-    Ok(Arc::new(Set { version: set.version, declared_at: UnixMillis(set.declared_unix_ms), members }))
+    Ok(Arc::new(Set {
+        version: set.version,
+        declared_at: UnixMillis(set.declared_unix_ms),
+        members,
+        digest: set.digest,
+    }))
 }

@@ -14,7 +14,7 @@ use crate::data::definition::Definition;
 use crate::data::each::RosterChange;
 use crate::data::ids::{BackfillId, DrawnId, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::object::{Declared, ObjectName};
-use crate::data::owner::Declare;
+use crate::data::owner::{Declare, Standing};
 use crate::data::recovery::LostHistory;
 use crate::data::repair::Plan;
 use crate::data::run::Resolution;
@@ -255,6 +255,15 @@ pub enum Action {
     ResumeCluster,
     /// Records that a snapshot was saved now.
     NoteSnapshot,
+    /// Replaces the standing of an owner. Feature level 9.
+    SetStanding {
+        /// The owner.
+        owner: ScheduleKey,
+        /// The revision that the proposer has read.
+        expected: Revision,
+        /// The new standing.
+        standing: Box<Standing>,
+    },
     /// Makes the rows of instants that have come.
     Fire(Vec<FireGroup>),
     /// Gives leases.
@@ -296,6 +305,7 @@ impl Action {
             | Action::NoteSetBack(_)
             | Action::ResumeCluster
             | Action::NoteSnapshot
+            | Action::SetStanding { .. }
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }
             | Action::AmendChannels(_)

@@ -55,6 +55,8 @@ pub enum Reason {
     NotNeeded = 42,
     /// The cluster was restored as paused. Feature level 9.
     ClusterPaused = 90,
+    /// A roll-back took the code of its schedule away. Feature level 9.
+    Withdrawn = 91,
 }
 
 impl Reason {
@@ -63,7 +65,7 @@ impl Reason {
     pub fn of_level_6(self) -> Reason {
         match self {
             Reason::After => Reason::Overlap,
-            Reason::AfterExcused | Reason::NotNeeded => Reason::Paused,
+            Reason::AfterExcused | Reason::NotNeeded | Reason::Withdrawn => Reason::Paused,
             older => older,
         }
     }
@@ -101,6 +103,7 @@ impl Reason {
             Reason::AfterExcused,
             Reason::NotNeeded,
             Reason::ClusterPaused,
+            Reason::Withdrawn,
         ]
         .into_iter()
         .find(|reason| *reason as u32 == number)

@@ -17,7 +17,7 @@ use crate::data::coverage::{Coverage, Stretch, Window};
 use crate::data::digest::{Canonical, Digest};
 use crate::data::ids::{RunId, UnixMillis};
 use crate::data::object::{Calendar, Object, ObjectKind};
-use crate::data::owner::{Owner, Ownership};
+use crate::data::owner::{Owner, Ownership, Standing};
 use crate::data::run::{Ending, Lease, Reason, Run, RunState, Series, Trigger, Verdict};
 use crate::data::schedule::Schedule;
 use crate::data::tables::ByDefinition;
@@ -309,7 +309,18 @@ fn write_details(out: Canonical, Details { mode, work, release }: &Details) -> C
 }
 
 fn write_owner(out: Canonical, owner: &Owner) -> Canonical {
+    let Standing { is_held, switched_from, ignored } = owner.standing;
+    let dated = |out: Canonical, it| {
+        Canonical::option(out, it, |out, (version, at): (u64, UnixMillis)| out.number(version).signed(at.0))
+    };
+    let out = out.unless_default(1, is_held, |out, _| out).unless_default(2, switched_from, dated);
+    let out = out.unless_default(3, ignored, |out, ignored| {
+        out.option(ignored, |out, it| {
+            out.number(it.version).signed(it.since.0).option(it.kept, Canonical::number)
+        })
+    });
     out.number(owner.version).each(owner.sets.iter(), |out, set| {
+        let out = out.unless_default(4, set.digest, |out, digest| out.option(digest, Canonical::number));
         out.number(set.version).signed(set.declared_at.0).each(set.members.iter(), |out, member| {
             let out = out.text(&member.name).option(member.formerly.as_deref(), Canonical::text);
             out.bytes(&member.definition.declaration.bytes)
@@ -317,7 +328,10 @@ fn write_owner(out: Canonical, owner: &Owner) -> Canonical {
     })
 }
 
-fn write_ownership(out: Canonical, Ownership { owner, retired_at, former_names }: &Ownership) -> Canonical {
+fn write_ownership(out: Canonical, ownership: &Ownership) -> Canonical {
+    let Ownership { owner, retired_at, former_names, redefined_at, withdrawn_after } = ownership;
+    let time = |out: Canonical, at: Option<UnixMillis>| out.option(at, |out, at| out.signed(at.0));
+    let out = out.unless_default(1, *redefined_at, time).unless_default(2, *withdrawn_after, time);
     let out = out.text(owner).option(*retired_at, |out, at| out.signed(at.0));
     out.each(former_names.iter(), |out, name| out.text(name))
 }

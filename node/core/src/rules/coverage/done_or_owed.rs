@@ -75,7 +75,9 @@ pub(super) fn booking_of(run: &Run, ending: Ending, schedule: &Schedule, facts: 
         Ending::Skipped(Reason::Paused) => Kind::Paused,
         Ending::Skipped(Reason::Blackout) => Kind::Frozen,
         Ending::Skipped(Reason::AfterExcused) | Ending::Cancelled(Reason::AfterExcused) => Kind::Upstream,
-        Ending::Cancelled(_) | Ending::Skipped(Reason::MaxRuns | Reason::NotNeeded) => Kind::Cancelled,
+        Ending::Cancelled(_) | Ending::Skipped(Reason::MaxRuns | Reason::NotNeeded | Reason::Withdrawn) => {
+            Kind::Cancelled
+        }
         Ending::Skipped(_) | Ending::Expired => Kind::Missed,
     };
     if schedule.is_deleted() {
@@ -94,7 +96,7 @@ pub(super) fn booking_of(run: &Run, ending: Ending, schedule: &Schedule, facts: 
 /// A person who cancels the hanging run of 18:00 wants it to stop. That does not let the closing go on without it.
 pub(super) fn fails_by_cancel(run: &Run, schedule: &Schedule, has_dependents: bool) -> bool {
     let definition = &schedule.definition;
-    run.state.ending() == Some(Ending::Cancelled(Reason::CancelRequested))
+    matches!(run.state.ending(), Some(Ending::Cancelled(Reason::CancelRequested | Reason::Withdrawn)))
         && run.attempt.0 > 0
         && (definition.liveness.owes == Owes::Each || definition.chain.is_some() || has_dependents)
 }

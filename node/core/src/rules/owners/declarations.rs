@@ -2,15 +2,17 @@
 //!
 //! - OWNER-1: a declaration changes all of its schedules or none. So every reason for which those rules could refuse is
 //!   checked first, in `set_checks.rs`.
+//! - OWNER-4: a roll-back stops the bad version. Runs that wait, and the retries of those under way, get the restored
+//!   definition. So do they for each set of executors. A set with a version of its own moves them only to a renamed handler.
 
 use std::sync::Arc;
 
 use arcstr::ArcStr;
 
 use crate::data::command::{Outcome, Rejection};
-use crate::data::ids::{ScheduleId, ScheduleKey};
+use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::object::{Object, ObjectKind, ObjectName};
-use crate::data::owner::{Declare, Owner, Ownership, Put};
+use crate::data::owner::{Declare, Origin, Owner, Ownership, Put, Standing};
 use crate::data::params::have_defaults;
 use crate::data::run::{Run, RunState, Trigger};
 use crate::data::schedule::Schedule;
@@ -25,11 +27,15 @@ impl Step<'_> {
         self.are_links_checked = true;
         let stand_ins: Vec<_> =
             declare.stored().filter_map(|(id, _)| Some((id, self.state.stand_in(declare, id)?.id))).collect();
+        declare.terms.freed.iter().for_each(|name| self.free_name(&declare.owner, name));
         // Names go first, because the new links use them.
         for (id, put) in declare.stored() {
             self.adopt(id, &declare.owner);
             if self.state.slots[&id].schedule.key.name != put.name {
                 self.rename_schedule(id, &put.name);
+            }
+            if declare.terms.origin != Origin::Version {
+                self.mark_redefined(id, put);
             }
         }
         for put in &declare.puts {
@@ -38,6 +44,7 @@ impl Step<'_> {
             }
         }
         declare.leaving.iter().for_each(|id| self.begin_retirement(*id));
+        declare.terms.withdrawn.iter().for_each(|id| self.end_withdrawn(*id));
         stand_ins.into_iter().for_each(|(id, stand_in)| self.pass_over_replaced(id, stand_in));
         // A schedule that returns is behind, and its downstream schedules could take no edit from then on.
         for (id, put) in declare.stored() {
@@ -45,7 +52,46 @@ impl Step<'_> {
                 self.end_retirement(id, put.retime, put.calendars);
             }
         }
-        Ok(self.store_owner(declare))
+        let owner = declare.owner_after(self.state.owner(&declare.owner), self.revision(), self.now);
+        Ok(self.store_owner(owner))
+    }
+
+    /// Replaces the standing of an owner.
+    pub(crate) fn set_standing(
+        &mut self,
+        key: &ScheduleKey,
+        expected: Revision,
+        standing: Standing,
+    ) -> Result<Outcome, Rejection> {
+        match self.state.owner(key) {
+            Some(owner) if owner.revision == expected => {
+                Ok(self.store_owner(Owner { revision: self.revision(), standing, ..owner.clone() }))
+            }
+            other => Err(Rejection::ObjectRevisionMismatch {
+                name: ObjectName::Owner(key.clone()),
+                current: other.map(|owner| owner.revision).unwrap_or_default(),
+            }),
+        }
+    }
+
+    /// Lets the open runs of a schedule follow the definition that it is about to get (OWNER-4).
+    fn mark_redefined(&mut self, id: ScheduleId, put: &Put) {
+        let schedule = &self.state.slots[&id].schedule;
+        let is_changed = schedule.definition != put.definition;
+        let has_former_runs = |it: &&Schedule| {
+            (is_changed && self.state.slots[&it.id].is_active()) || !it.rare().retired.is_empty()
+        };
+        let concerned: Vec<_> =
+            self.state.with_items(schedule).filter(has_former_runs).map(|it| it.id).collect();
+        let Some(ownership) = self.state.ownership(schedule).filter(|_| !concerned.is_empty()) else {
+            return;
+        };
+        let ownership = Ownership { redefined_at: Some(self.now), ..ownership.clone() };
+        self.set_ownership(id, Some(Arc::new(ownership)));
+        if !is_changed {
+            // No edit follows that would reconcile them.
+            concerned.into_iter().for_each(|id| self.reconcile(id));
+        }
     }
 
     fn put(&mut self, declare: &Declare, put: &Put) -> Result<(), Rejection> {
@@ -77,30 +123,30 @@ impl Step<'_> {
         self.state.weigh(Sign::Plus, id);
     }
 
-    fn store_owner(&mut self, declare: &Declare) -> Outcome {
-        let revision = self.revision();
-        let kind =
-            ObjectKind::Owner(Arc::new(declare.owner_after(self.state.owner(&declare.owner), revision)));
-        let name = ObjectName::Owner(declare.owner.clone());
-        let object = self.store_object(name, kind);
-        Outcome::Object(Box::new(object))
+    fn store_owner(&mut self, owner: Owner) -> Outcome {
+        let name = ObjectName::Owner(owner.key.clone());
+        Outcome::Object(Box::new(self.store_object(name, ObjectKind::Owner(Arc::new(owner)))))
     }
 
-    /// Gives the current definition to the waiting runs of an owned schedule that have its former handler.
+    /// Gives the current definition to the waiting runs of an owned schedule that must not keep theirs (OWNER-4).
     ///
     /// A deploy at 09:05 renames the handler. The run of 09:00 fails at 09:06 in an old process, which then ends. Its retry
     /// goes to the new handler, with the same window and idempotency key. The caller offers the runs again.
     pub(crate) fn redefine_waiting(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
+        if schedule.rare().retired.is_empty() {
+            return;
+        }
+        let Some(redefined_at) = self.state.ownership(schedule).map(|it| it.redefined_at) else { return };
         let mut in_use = schedule.rare().retired.iter();
         let has_new_handler =
             in_use.any(|(_, former)| former.target.handler != schedule.definition.target.handler);
-        if !has_new_handler || self.state.ownership(schedule).is_none() {
+        if !has_new_handler && redefined_at.is_none() {
             return;
         }
         let generation = schedule.generation;
         for run in self.state.active_runs(id).map(|run| run.id).collect::<Vec<_>>() {
-            if self.state.takes_current_definition(&self.state.runs[&run]) {
+            if self.state.takes_current_definition(&self.state.runs[&run], redefined_at) {
                 self.state.unwatch_deadline(run);
                 self.state.leave_lane(run);
                 self.state.annotate(run, |run| run.generation = generation);
@@ -113,15 +159,18 @@ impl Step<'_> {
 }
 
 impl State {
-    fn takes_current_definition(&self, run: &Run) -> bool {
+    fn takes_current_definition(&self, run: &Run, redefined_at: Option<UnixMillis>) -> bool {
         let slot = &self.slots[&run.schedule];
         let Schedule { key, definition, .. } = &slot.schedule;
         let former = slot.schedule.definition_of(run.generation);
+        // An attempt that follows the work of a receiver must ask the same receiver.
+        let is_redefined = run.generation != slot.schedule.generation
+            && Some(run.created_at) <= redefined_at
+            && self.report(run.id).is_none_or(|report| report.follow_at.is_none());
+        let is_outdated = is_redefined || former.target.handler != definition.target.handler;
         // An offer may be under way, so a run never moves to another pool or to other labels.
-        let is_renamed = former.target.handler != definition.target.handler
-            && former.pool == definition.pool
-            && former.executor_labels == definition.executor_labels;
-        if !is_renamed || !matches!(run.state, RunState::Due { .. }) {
+        let stays = former.pool == definition.pool && former.executor_labels == definition.executor_labels;
+        if !is_outdated || !stays || !matches!(run.state, RunState::Due { .. }) {
             return false;
         }
         // CATCH-1: under another misfire policy, this retry could become a second open recovery.

@@ -6,6 +6,7 @@ mod declarations;
 mod renames;
 mod retirement;
 mod set_checks;
+mod withdrawal;
 
 use std::collections::{BTreeMap, BTreeSet};
 

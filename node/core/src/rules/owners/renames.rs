@@ -1,6 +1,6 @@
 //! Renames. A schedule keeps its handle, so its rows, coverage and pause need no change.
 //!
-//! - OWNER-2: a former name leads to its schedule until that is deleted. If `pay` becomes `payments` at 10:00, and an old
+//! - OWNER-2: a former name leads to its schedule until a declaration frees it. If `pay` becomes `payments` at 10:00, and an old
 //!   process ensures `pay` at 10:05, there is still one schedule. Links keep the name that their definition has.
 
 use std::sync::Arc;
@@ -29,6 +29,15 @@ impl Step<'_> {
         {
             Arc::make_mut(ownership).former_names.push(old.name);
         }
+        self.set_ownership(id, ownership);
+    }
+
+    /// Lets a former name lead to no schedule.
+    pub(super) fn free_name(&mut self, owner: &ScheduleKey, name: &ArcStr) {
+        let key = ScheduleKey::new(owner.namespace.clone(), name.clone());
+        let Some(&id) = self.state.owners.former_names.get(&key) else { return };
+        let mut ownership = self.state.slots[&id].schedule.rare().ownership.clone();
+        ownership.iter_mut().for_each(|it| Arc::make_mut(it).former_names.retain(|former| former != name));
         self.set_ownership(id, ownership);
     }
 }

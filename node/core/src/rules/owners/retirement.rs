@@ -9,6 +9,7 @@ use std::sync::Arc;
 use crate::data::command::Retime;
 use crate::data::coverage::{Kind, Window};
 use crate::data::definition::{Owes, Timing};
+use crate::data::feature::Feature;
 use crate::data::ids::{Revision, ScheduleId, UnixMillis};
 use crate::data::owner::{Declare, Ownership, RETIRED_FOR, Set};
 use crate::data::schedule::Schedule;
@@ -34,9 +35,14 @@ impl Step<'_> {
     pub(super) fn end_retirement(&mut self, id: ScheduleId, retime: Retime, calendars: Revision) {
         let schedule = &self.state.slots[&id].schedule;
         let items: Vec<_> = self.state.listed_items_of(&schedule.key).map(|item| item.id).collect();
-        let ownership = self.state.ownership(schedule).map(|it| Ownership { retired_at: None, ..it.clone() });
+        let ownership = self.state.ownership(schedule).map(|it| Ownership {
+            retired_at: None,
+            withdrawn_after: None,
+            ..it.clone()
+        });
         let Timing { moves, fixed_delay, end_at, .. } = schedule.definition.timing;
         let watermark = schedule.watermark;
+        self.owe_withdrawn(id);
         self.set_ownership(id, ownership.map(Arc::new));
         match retime {
             Retime::From(next) if next.is_none_or(|next| next > watermark) => {
@@ -89,6 +95,7 @@ impl Step<'_> {
             // The instants that its group has had will not come again, so no downstream run may wait for their rows.
             self.pass_over(id, watermark);
         }
+        self.owe_withdrawn(id);
         self.set_ownership(id, None);
         if is_level {
             self.restart_timing(id, next_fire_at, timed_with);
@@ -139,24 +146,29 @@ impl Step<'_> {
 impl State {
     /// The schedule that seems to have taken the place of a returning one.
     ///
-    /// It has run since the retirement, has the same target or the same timing, and no set has had both.
+    /// It has run since the retirement, resembles it, and no set has had both.
     pub fn stand_in(&self, declare: &Declare, id: ScheduleId) -> Option<&Schedule> {
         let returning = self.schedule(id)?;
         let retired_at = returning.retired_at()?;
         let kept = self.owner(&declare.owner).map_or(&[][..], |owner| &owner.sets);
         let has = |set: &Set, it: &Schedule| set.members.iter().any(|member| it.is_called(&member.name));
         let own_sets: Vec<_> = kept.iter().filter(|set| has(set, returning)).collect();
-        let resembles = |other: &Schedule| {
-            other.definition.target == returning.definition.target
-                || self.timed_by(other).definition.timing == self.timed_by(returning).definition.timing
-        };
         let stood_in = |other: &&Schedule| {
             other.handed_until > retired_at.max(other.created_at)
-                && resembles(other)
+                && self.resemble(returning, other)
                 && declare.stored().all(|(staying, _)| staying != other.id)
                 && !own_sets.iter().any(|set| has(set, other))
         };
         self.owned_by(&declare.owner).filter(stood_in).max_by_key(|other| other.handed_until)
+    }
+
+    /// Reports whether two schedules have one target, or one timing and related names such as `pay` and `payments`.
+    fn resemble<'a>(&'a self, one: &'a Schedule, other: &'a Schedule) -> bool {
+        let are_unrelated = self.has(Feature::RunningSets)
+            && !one.key.name.contains(other.key.name.as_str())
+            && !other.key.name.contains(one.key.name.as_str());
+        let timing = |it| &self.timed_by(it).definition.timing;
+        one.definition.target == other.definition.target || (!are_unrelated && timing(one) == timing(other))
     }
 
     /// Reports whether the next window of an awaited item may have instants at which it was retired.

@@ -9,9 +9,9 @@ use crate::data::chain::{ChainProblem, DEPENDENTS_MAX};
 use crate::data::command::{Rejection, Retime};
 use crate::data::definition::{Definition, OverlapPolicy};
 use crate::data::feature::Feature;
-use crate::data::ids::ScheduleId;
+use crate::data::ids::{ScheduleId, ScheduleKey};
 use crate::data::object::ObjectName;
-use crate::data::owner::{CHANGED_ITEMS_MAX, Declare, FORMER_NAMES_MAX, MEMBERS_MAX, Put};
+use crate::data::owner::{CHANGED_ITEMS_MAX, Declare, FORMER_NAMES_MAX, MEMBERS_MAX, Put, Terms};
 use crate::data::params::have_defaults;
 use crate::data::schedule::Schedule;
 use crate::rules::items::{BOTH_HAVE_ITEMS, regroups};
@@ -124,6 +124,12 @@ impl State {
         if current != declare.expected || !declare.leaving.iter().all(|id| owned.contains(id)) {
             return Err(outdated);
         }
+        let Terms { freed, withdrawn, .. } = &declare.terms;
+        if !freed.iter().all(|name| self.may_free(&declare.owner, name))
+            || !withdrawn.iter().all(|id| declare.leaving.contains(id))
+        {
+            return Err(outdated);
+        }
         let mut ids: BTreeSet<_> = declare.leaving.iter().copied().collect();
         let mut names = BTreeSet::new();
         for put in &declare.puts {
@@ -133,7 +139,7 @@ impl State {
             if is_twice || key.item().is_some() || names.len() > MEMBERS_MAX {
                 return Err(Rejection::Malformed { why: "a set has an item, a schedule twice, or too many" });
             }
-            if self.id_named(&key).is_some_and(|named| Some(named) != id) {
+            if !freed.contains(&put.name) && self.id_named(&key).is_some_and(|named| Some(named) != id) {
                 return Err(Rejection::ScheduleExists { key });
             }
             if let Some((id, revision)) = put.current {
@@ -149,6 +155,16 @@ impl State {
             }
         }
         Ok(())
+    }
+
+    /// Reports whether a name is a former one of a schedule of an owner, and no stored link uses it.
+    pub(crate) fn may_free(&self, owner: &ScheduleKey, name: &str) -> bool {
+        let uses_it = |it: &Schedule| it.definition.links().iter().any(|link| link.schedule == name);
+        self.beside(owner, name).is_some_and(|schedule| {
+            schedule.key.name != name
+                && self.ownership(schedule).is_some_and(|it| it.owner == owner.name)
+                && !self.dependents(schedule.id).any(uses_it)
+        })
     }
 
     /// Checks one schedule without its links. Gives the number of schedules and items that it adds.
@@ -302,7 +318,7 @@ impl<'a> Links<'a> {
 
     fn upstream_of(&self, name: &str) -> Vec<&'a str> {
         let links = self.definition(name).into_iter().flat_map(Definition::links);
-        let names = links.map(|link| match self.state.beside(&self.declare.owner, &link.schedule) {
+        let names = links.map(|link| match self.beside(&link.schedule) {
             Some(stored) => self.new_names.get(&stored.id).copied().unwrap_or(stored.key.name.as_str()),
             None => link.schedule.as_str(),
         });
@@ -317,13 +333,18 @@ impl<'a> Links<'a> {
     }
 
     fn definition(&self, name: &str) -> Option<&'a Definition> {
-        let outside = || Some(&*self.state.beside(&self.declare.owner, name)?.definition);
+        let outside = || Some(&*self.beside(name)?.definition);
         self.members.get(name).copied().or_else(outside)
     }
 
     fn stored(&self, name: &str) -> Option<&'a Schedule> {
         let renamed = || self.state.schedule(*self.new_names.iter().find(|(_, new)| **new == name)?.0);
-        self.state.beside(&self.declare.owner, name).or_else(renamed)
+        self.beside(name).or_else(renamed)
+    }
+
+    fn beside(&self, name: &str) -> Option<&'a Schedule> {
+        let is_freed = self.declare.terms.freed.iter().any(|freed| freed == name);
+        if is_freed { None } else { self.state.beside(&self.declare.owner, name) }
     }
 
     fn is_gone(&self, outsider: &Schedule) -> bool {

@@ -7,6 +7,7 @@ mod deletion;
 mod edits;
 mod names;
 mod pauses;
+mod reminders;
 
 use std::collections::BTreeSet;
 

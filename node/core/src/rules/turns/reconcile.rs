@@ -37,6 +37,7 @@ impl Step<'_> {
         if self.state.open_repair(schedule).is_some() {
             self.advance_repair(schedule);
         }
+        self.cancel_moved(schedule);
         self.redefine_waiting(schedule);
         self.enqueue_ready(schedule);
         let declared = &self.state.slots[&schedule].schedule;
