@@ -4,7 +4,9 @@ use crate::steps;
 use belfry_core::Definition;
 use belfry_core::consequences::{Consequences, Fate, Work};
 use belfry_core::coverage::{self, Window};
+use belfry_core::owner::Origin;
 use belfry_core::repair::{Mode, Plan, Tally, Target};
+use belfry_core::run::RunState;
 use belfry_core::{Action, Feature, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::consequence::Kind;
@@ -117,6 +119,34 @@ pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
     let owes = state.items_under(schedule).chain([schedule]).any(has_debt);
     let name = names::short(&names::schedule_name(key));
     owes.then(|| format!("A trigger serves no owed period. `belfry repair {name} --reason …` does."))
+}
+
+/// The notes about the open runs that keep a former target after an edit or a declaration. `after` is the state right after it.
+///
+/// After a roll-back they also name the runs of the schedules that it retires.
+pub fn of_former_targets(after: &State, action: &Action) -> Vec<String> {
+    let (edited, is_roll_back): (Vec<_>, _) = match action {
+        Action::UpdateSchedule { key, .. } => (after.schedule_named(key).into_iter().collect(), false),
+        Action::Declare(declare) => {
+            (after.owned_by(&declare.owner).collect(), declare.terms.origin == Origin::Person)
+        }
+        _other => return Vec::new(),
+    };
+    let note = |declared: &Schedule| {
+        let is_withdrawn = is_roll_back && declared.is_retired();
+        let all = after.items_under(declared).chain([declared]);
+        let mut runs =
+            all.flat_map(|it| after.active_runs(it.id).map(move |run| (it, run))).filter(|(it, run)| {
+                let waits = matches!(run.state, RunState::Due { .. });
+                waits && (is_withdrawn || it.definition_of(run.generation).target != it.definition.target)
+            });
+        let (schedule, first) = runs.next()?;
+        let count = counted(1 + runs.count() as u64, "waiting run", "waiting runs");
+        let cancel = steps::cancel(&names::run_name(&schedule.key, first), "").command;
+        let fact = if is_withdrawn { "is retired, and still has" } else { "keeps its former target for" };
+        Some(format!("{} {fact} {count}. To stop that: `{cancel}`.", declared.key.name))
+    };
+    edited.into_iter().filter_map(note).take(NAMED_MAX).collect()
 }
 
 /// The work of one fate. It has at least one schedule.

@@ -29,6 +29,7 @@ pub mod names;
 pub mod now;
 pub mod output;
 pub mod overview;
+pub mod owners;
 pub mod periods;
 pub mod range;
 pub mod reminder;

@@ -297,6 +297,17 @@ pub(crate) fn use_other_version(state: &State, schedule: &Schedule) -> Option<St
     let declared = state.schedule(state.declared(schedule.id))?;
     let ownership = state.ownership(declared)?;
     let owner = state.owner(&ScheduleKey::new(declared.key.namespace.clone(), ownership.owner.clone()))?;
+    if declared.is_retired() {
+        let waiting = state.active_runs(schedule.id).next()?;
+        let text = format!(
+            "{} has retired {}. If its handler is gone for good, cancel the run",
+            ownership.owner, declared.key.name
+        );
+        return Some(cancel(&names::run_name(&schedule.key, waiting), &text));
+    }
+    if owner.follows_executors() {
+        return None;
+    }
     let handler = &owner.member(&declared.key.name)?.definition.target.handler;
     let lower = owner.sets.iter().rev().filter(|set| set.version < owner.version);
     let higher = owner.sets.iter().filter(|set| set.version > owner.version);

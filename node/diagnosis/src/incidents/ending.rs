@@ -372,10 +372,13 @@ fn without_schedules(key: &str) -> String {
         (Cause::ArchiveBehind, false) => {
             format!("archive {} is up to date, or was deleted", crate::names::short_archive(subject))
         }
+        (Cause::SetNotInForce, false) => {
+            format!("no other set of owner {} waits to come into force", crate::names::last_segment(subject))
+        }
         (Cause::WentBack, _) => "a person has checked the cluster that went back in time".to_owned(),
         (Cause::ClusterPaused, _) => "the cluster was resumed".to_owned(),
         (Cause::CertificateExpiring, false) => {
-            format!("node {subject} no longer reports a certificate that ends")
+            format!("node {subject} has a new certificate, or does not answer")
         }
         (Cause::ChannelFailing, false) => format!("channel {name} no longer fails"),
         // Some warnings end by their age, so these words promise no fix.

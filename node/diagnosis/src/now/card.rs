@@ -138,6 +138,7 @@ fn title(why: &Why) -> Option<String> {
             notice.node().map_or_else(|| "The cluster".to_owned(), |node| format!("Node {node}"))
         }
         Why::SettingsDiffer(differences) => format!("Node {}", differences.node),
+        Why::SetNotInForce(set) => format!("Owner {}", set.owner),
         Why::ArchiveBehind(archive) => format!("Archive {}", crate::names::short_archive(&archive.name)),
         Why::ChannelFailing { channel, .. } => format!("Channel {}", short(channel)),
         Why::CalendarEnding { calendar, .. } => format!("Calendar {}", short(calendar)),
@@ -229,6 +230,7 @@ fn wording(why: &Why, affected: &Affected<'_>) -> Card {
         }
         Why::Cluster(notice) => whole(notice.state()),
         Why::SettingsDiffer(_) => whole("Settings differ"),
+        Why::SetNotInForce(_) => whole("Not in force"),
         Why::ArchiveBehind(_) => whole("Behind"),
         Why::Dropped(_) => whole("Settings lost"),
         Why::CalendarEnding { has_ended, .. } => whole(if *has_ended { "Ended" } else { "Ends soon" }),

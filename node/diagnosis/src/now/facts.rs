@@ -73,6 +73,8 @@ pub struct Facts {
     pub channels: Vec<FailingChannel>,
     /// The archives that are behind.
     pub archives: Vec<LateArchive>,
+    /// The declared sets that are not in force.
+    pub sets: Vec<super::StrandedSet>,
     /// The calendars in use that have an end.
     pub calendars: Vec<EndingCalendar>,
     /// The token of each account that lasts longest. Empty unless the reader may know of accounts.

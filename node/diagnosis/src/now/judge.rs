@@ -172,6 +172,7 @@ pub(super) enum Why {
     Cluster(Notice),
     SettingsDiffer(Differences),
     ArchiveBehind(LateArchive),
+    SetNotInForce(super::StrandedSet),
     ChannelFailing {
         channel: String,
         error: String,
@@ -348,6 +349,7 @@ impl Why {
             Why::ChannelFailing { .. } => Cause::ChannelFailing,
             Why::Cluster(notice) => notice.cause(),
             Why::SettingsDiffer(_) => Cause::SettingsDiffer,
+            Why::SetNotInForce(_) => Cause::SetNotInForce,
             Why::ArchiveBehind(_) => Cause::ArchiveBehind,
             Why::Dropped(_) => Cause::SettingsDropped,
             Why::CalendarEnding { .. } => Cause::CalendarEnding,
@@ -412,6 +414,7 @@ impl Why {
             | Why::DiskSlow { node, .. } => node.to_string(),
             Why::Cluster(notice) => notice.node().map(|node| node.to_string()).unwrap_or_default(),
             Why::ChannelFailing { channel, .. } => channel.clone(),
+            Why::SetNotInForce(set) => set.name(),
             Why::ArchiveBehind(archive) => archive.name.clone(),
             Why::Dropped(dropped) => dropped.resource.clone(),
             Why::CalendarEnding { calendar, .. } => calendar.clone(),
@@ -482,6 +485,9 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
     }
     for differences in Differences::among(&facts.nodes) {
         all.entry(Why::SettingsDiffer(differences)).or_default();
+    }
+    for set in &facts.sets {
+        all.entry(Why::SetNotInForce(set.clone())).or_default().since = Some(set.since);
     }
     for archive in &facts.archives {
         all.entry(Why::ArchiveBehind(archive.clone())).or_default().since = archive.since;

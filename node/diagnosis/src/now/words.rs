@@ -163,6 +163,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         }
         Why::Cluster(notice) => notice.text(),
         Why::SettingsDiffer(differences) => differences.text(),
+        Why::SetNotInForce(set) => set.text(),
         Why::ArchiveBehind(archive) => archive.text(),
         Why::Dropped(dropped) => dropped.text(),
         Why::DoneTwice { .. } => suspect.and_then(|it| Some(it.doubled.as_ref()?.text())).unwrap_or_default(),
@@ -383,6 +384,7 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             "Compare the values of the nodes, make them equal, and restart the nodes that you have changed",
             "belfry node --config FILE --print-config",
         )],
+        Why::SetNotInForce(set) => set.steps(),
         Why::ArchiveBehind(archive) => archive.steps(),
         Why::Dropped(dropped) => vec![dropped.remedy()],
         Why::CalendarEnding { calendar, .. } => vec![

@@ -1,0 +1,42 @@
+//! Declarations and switches of owners in words.
+
+use belfry_core::owner::Owner;
+use belfry_core::{State, UnixMillis};
+use belfry_proto::v1 as pb;
+use pb::declaration::Action;
+
+use crate::items::listed;
+
+/// A sentence for each schedule that a declaration changes, and for each of its consequences.
+pub fn changes(declaration: &pb::Declaration) -> impl Iterator<Item = String> {
+    let changed = declaration.schedules.iter().filter(|entry| entry.action() != Action::Unchanged);
+    let changed = changed.map(|entry| {
+        let action = entry.action().as_str_name().to_lowercase();
+        let fields = entry.changed_fields.join(", ");
+        let fields = if fields.is_empty() { fields } else { format!(" ({fields})") };
+        format!("{}: {action}{fields}", entry.schedule_id)
+    });
+    let effects = declaration.consequences.iter().flat_map(|it| &it.effects);
+    changed.chain(effects.map(|effect| effect.text.clone()))
+}
+
+/// The time and the sentence of the switch that has put the set of an owner in force, if one has.
+pub fn switch(state: &State, owner: &Owner) -> Option<(UnixMillis, String)> {
+    let (former, at) = owner.standing.switched_from?;
+    let mut text = format!(
+        "{} has gone from version {former} of its schedules to version {}, because only that has executors",
+        owner.key, owner.version
+    );
+    let retired = || state.owned_by(&owner.key).filter(|it| it.retired_at() == Some(at));
+    let names = listed(retired().map(|it| it.key.name.as_str()));
+    if !names.is_empty() {
+        text += &format!(". That retires {names}");
+    }
+    let has_withdrawn = |it| state.items_under(it).chain([it]).any(|it| it.withdrawn().is_some());
+    let names = listed(retired().filter(|it| has_withdrawn(*it)).map(|it| it.key.name.as_str()));
+    if !names.is_empty() {
+        text +=
+            &format!(". The waiting runs of {names} have no handler, and run only if the schedule returns");
+    }
+    Some((at, text))
+}
