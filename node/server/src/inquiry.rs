@@ -17,8 +17,8 @@ use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMill
 use belfry_diagnosis::dropped::Dropped;
 use belfry_diagnosis::items;
 use belfry_diagnosis::now::{
-    self, Cluster, EndingCalendar, Facts, FailingChannel, LastToken, LateArchive, Node, Suspect, Unsettled,
-    Upstream,
+    self, Cluster, EndingCalendar, Facts, FailingChannel, LastToken, LateArchive, Node, StrandedSet, Suspect,
+    Unsettled, Upstream,
 };
 use belfry_diagnosis::range::ROW_GRACE;
 use belfry_internal::ChannelMemoryHead;
@@ -225,6 +225,20 @@ impl Inquiry {
             let seen =
                 state.archives_from(&ScheduleKey::new("", "")).filter(|(_, it)| sees(&it.key.namespace));
             seen.filter_map(|archive| LateArchive::of(state, archive, self.retention.rows_max, now)).collect()
+        })
+    }
+
+    /// The declared sets that are not in force, in the namespaces that `sees` accepts.
+    pub(crate) fn stranded_sets(&self, now: UnixMillis, sees: impl Fn(&str) -> bool) -> Vec<StrandedSet> {
+        let running = self.leader.declarations().running().clone();
+        self.replica.read(|state| {
+            let ignoring =
+                state.owners_from(&ScheduleKey::new("", "")).filter(|it| it.standing.ignored.is_some());
+            let keys: BTreeSet<_> = ignoring.map(|it| &it.key).chain(running.keys()).collect();
+            let judge = |key| {
+                StrandedSet::of(key, state.owner(key), running.get(key).map_or(&[], Vec::as_slice), now)
+            };
+            keys.into_iter().filter(|key| sees(&key.namespace)).filter_map(judge).collect()
         })
     }
 

@@ -404,7 +404,8 @@ impl Node {
         let runtime = runtimes.callers.clone();
         // Judging takes as long as a call does, so it runs on the threads of callers.
         tasks.spawn_on(owner.task("notifier", until(&serving, notifier.clone().run())), &runtime);
-        let server = api::server(parts, WINDOW_BYTES);
+        let (server, following) = api::server(parts, WINDOW_BYTES, config.dispatch.roll_back_after.0);
+        tasks.spawn_on(owner.task("running sets", until(&serving, following)), &runtime);
         if let Some(incoming) = web {
             let hosts = [config.web.all_hosts(), config.hosts()].concat();
             let web = web::Web::new(server.service(), hosts, config.limits.message_bytes_max, keyring);

@@ -95,6 +95,7 @@ async fn use_version(context: &Context, args: &UseArgs) -> Result<(), Failure> {
         reset: args.reset,
         request_id: args.request.id(),
         validate_only: args.check.dry_run,
+        explain: true,
     };
     show(context, &name, context.client()?.use_owner_version(request).await?)?;
     args.check.remark("changed");
@@ -113,9 +114,11 @@ async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), Failure> {
 }
 
 /// Prints the result of a declaration, or its plan.
-pub(super) fn show(context: &Context, owner: &str, declaration: pb::Declaration) -> Result<(), Failure> {
+pub(super) fn show(context: &Context, owner: &str, mut declaration: pb::Declaration) -> Result<(), Failure> {
+    let consequences = declaration.consequences.take();
     let view = DeclarationView::from(declaration);
     context.printer.one(&view, owner, |printer| view.table(printer))?;
+    super::consequences::say(consequences.as_ref());
     view.warnings.iter().for_each(|sentence| warning(sentence));
     if !view.applied {
         prose(&format!("this version is not new: {} stays at version {}", names::shown(owner), view.version));

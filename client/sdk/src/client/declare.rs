@@ -41,7 +41,7 @@ impl Client {
         schedules: impl IntoIterator<Item = Schedule>,
     ) -> Declare<'_> {
         let name = format!("namespaces/{}/owners/{}", self.namespace, owner.as_ref());
-        let request = pb::DeclareSchedulesRequest { name, version, ..Default::default() };
+        let request = pb::DeclareSchedulesRequest { name, version, explain: true, ..Default::default() };
         Declare { client: self, schedules: schedules.into_iter().collect(), request }
     }
 
@@ -79,7 +79,8 @@ impl<'a> IntoFuture for Declare<'a> {
             }
             client.needs_owners().await?;
             let declaration = client.declare_schedules(request).await?;
-            for warning in &declaration.warnings {
+            let notes = declaration.consequences.iter().flat_map(|it| &it.notes);
+            for warning in declaration.warnings.iter().chain(notes) {
                 tracing::warn!("{warning}");
             }
             Ok(declaration)

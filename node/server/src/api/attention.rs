@@ -58,8 +58,9 @@ impl Api {
                     belfry_core::archive::ALL_NAMESPACES => caller.may_on(Right::View, None).is_ok(),
                     it => namespace.is_none_or(|asked| asked == it) && caller.sees(it),
                 });
-                facts.calendars = inquiry
-                    .ending_calendars(|it| namespace.is_none_or(|asked| asked == it) && caller.sees(it));
+                let is_asked = |it: &str| namespace.is_none_or(|asked| asked == it) && caller.sees(it);
+                facts.calendars = inquiry.ending_calendars(is_asked);
+                facts.sets = inquiry.stranded_sets(facts.now, is_asked);
             }
             if caller.administers().is_ok() {
                 facts.tokens = inquiry.last_tokens();

@@ -13,6 +13,7 @@ use belfry_core::change::{Change, Note};
 use belfry_core::command::Prune;
 use belfry_core::ids::DrawnId;
 use belfry_core::object::{Declared, Object, ObjectKind, ObjectName, token_id};
+use belfry_core::owner::Origin;
 use belfry_core::{Action, Command, Revision, State};
 use belfry_diagnosis::audit::{ORDERED_WITHIN, add_details};
 use belfry_diagnosis::dropped::Dropped;
@@ -147,6 +148,12 @@ impl Api {
             Action::ResumeSchedule { key, .. } => ("ResumeSchedule", present_name(key)),
             Action::TriggerSchedule { key, .. } => ("TriggerSchedule", present_name(key)),
             Action::Downstream(action) => return self.note(permit, action),
+            // No caller has asked for it.
+            Action::Declare(declare) if declare.terms.origin == Origin::Switch => {
+                let note =
+                    Caller::anybody().is_known().note("FollowExecutors", names::owner_name(&declare.owner));
+                return Some(Note { caller: belfry_core::schedule::BELFRY.into(), ..note });
+            }
             Action::Declare(declare) => {
                 let is_kept = |state: &State| {
                     state.owner(&declare.owner).is_some_and(|it| it.set(declare.set.version).is_some())
@@ -230,6 +237,7 @@ impl Api {
             // SaveSnapshot has written the entry.
             Action::NoteSnapshot => return None,
             Action::EndPauses(_)
+            | Action::SetStanding { .. }
             | Action::AmendChannels(_)
             | Action::ChangeRoster(_)
             | Action::DoChores { .. }

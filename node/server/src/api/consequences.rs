@@ -10,7 +10,7 @@ use belfry_core::backfill::Backfill;
 use belfry_core::command::RequestKey;
 use belfry_core::consequences::{Consequences, Excerpt, Forecast, Timetable};
 use belfry_core::{Action, Run, State, UnixMillis};
-use belfry_diagnosis::consequences::{of_pause, of_repair, of_trigger, told};
+use belfry_diagnosis::consequences::{of_former_targets, of_pause, of_repair, of_trigger, told};
 use belfry_proto::v1 as pb;
 use belfry_timing::Budget;
 use tokio::time::Instant;
@@ -111,12 +111,14 @@ impl Api {
         if self.0.replica.read(|state| state.meets_no_work(action)) {
             return Some(Box::default());
         }
-        let consequences = match self.try_patiently(now, action, true, deadline, narrow).await {
-            Ok(forecast) => forecast.consequences,
+        let (consequences, notes) = match self.try_patiently(now, action, true, deadline, narrow).await {
+            Ok(forecast) => (forecast.consequences, of_former_targets(&forecast.state, action)),
             // The time is up, or the rules refuse a calendar or an upstream schedule that a check only assumes.
-            Err(_) => Consequences { is_incomplete: true, ..Consequences::default() },
+            Err(_) => (Consequences { is_incomplete: true, ..Consequences::default() }, Vec::new()),
         };
-        Some(Box::new(told(&consequences)))
+        let mut told = told(&consequences);
+        told.notes.extend(notes);
+        Some(Box::new(told))
     }
 
     pub(super) fn has_answered(&self, request: Option<&RequestKey>) -> bool {

@@ -162,8 +162,13 @@ pub struct ApiParts<E = ExecutorSessions> {
     pub notifier: Notifier,
 }
 
-/// Builds the API server of a node, with HTTP/2 windows of `window_bytes`.
-pub(crate) fn server<E: ExecutorService>(parts: ApiParts<E>, window_bytes: u32) -> Server {
+/// Builds the API server of a node, with HTTP/2 windows of `window_bytes`, and the task that keeps the sets of running
+/// executors in force.
+pub(crate) fn server<E: ExecutorService>(
+    parts: ApiParts<E>,
+    window_bytes: u32,
+    roll_back_after: std::time::Duration,
+) -> (Server, futures_util::future::BoxFuture<'static, ()>) {
     let leadership = parts.replica.leadership();
     let forward = Forward::new(parts.replica.node_id(), leadership, parts.stop.clone(), parts.dialer.clone())
         .unless(parts.replica.standing_down());
@@ -175,10 +180,12 @@ pub(crate) fn server<E: ExecutorService>(parts: ApiParts<E>, window_bytes: u32) 
     let streams_max = parts.limits.executors_max.saturating_add(parts.limits.request_concurrency_max);
     let streams_max = u32::try_from(streams_max).unwrap_or(u32::MAX);
     let keyring = parts.guard.keyring().cloned();
-    Server { service: edge.layer(routes(parts, edge.clients())), streams_max, window_bytes, keyring }
+    let (routes, api) = routes(parts, edge.clients());
+    let server = Server { service: edge.layer(routes), streams_max, window_bytes, keyring };
+    (server, Box::pin(api.follow_executors(roll_back_after)))
 }
 
-fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Routes {
+fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> (Routes, Api) {
     let max = parts.limits.message_bytes_max;
     let health = NodeHealth::new(
         parts.replica.leadership(),
@@ -236,7 +243,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Rou
     let accounts = AccountServiceServer::new(api.clone());
     let archives = ArchiveServiceServer::new(api.clone());
     let changes = AuditServiceServer::new(api.clone());
-    let cluster = ClusterServiceServer::new(api);
+    let cluster = ClusterServiceServer::new(api.clone());
     let executors = ExecutorServiceServer::new(executors);
     let routes = Routes::new(schedules)
         .add_service(runs.max_decoding_message_size(max).max_encoding_message_size(max))
@@ -265,10 +272,10 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Rou
     };
     let broken = "the descriptors were written by our own build";
     // Older tools speak the alpha version only.
-    routes
+    let routes = routes
         .add_service(reflection().build_v1().expect(broken))
-        .add_service(reflection().build_v1alpha().expect(broken))
-        .prepare()
+        .add_service(reflection().build_v1alpha().expect(broken));
+    (routes.prepare(), api)
 }
 
 /// The handlers. Cheap to clone.

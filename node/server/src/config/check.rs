@@ -200,6 +200,7 @@ fn check_retention_and_dispatch(config: &Config, check: &mut Check<'_>) {
     check.period("retention.changes_for", retention.changes_for, 60, 3660 * DAY);
     check.within("retention.changes_bytes_max", retention.changes_bytes_max, 0..=1 << 40);
     let dispatch = &config.dispatch;
+    check.millis("dispatch.roll_back_after", dispatch.roll_back_after, 1000, 3_600_000);
     check.millis("dispatch.offer_timeout", dispatch.offer_timeout, 100, 600_000);
     let catch_up = dispatch.catch_up_starts_per_second;
     check.within("dispatch.catch_up_starts_per_second", catch_up, 1..=1_000_000);

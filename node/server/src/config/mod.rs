@@ -337,6 +337,8 @@ section! {
         offer_timeout: Period = Period::from_secs(5),
         /// Catch-up and backfill starts, across all pools. On-time runs are unlimited and go first.
         catch_up_starts_per_second: u32 = 50,
+        /// Time without executors after which the declared schedules of a service give way to those of the release that runs.
+        roll_back_after: Period = Period::from_secs(60),
         /// Interval between executors' keep-alives.
         keep_alive: Period = Period::from_secs(1),
         /// Fires per log entry, and as many steps in chains.

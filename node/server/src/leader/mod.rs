@@ -19,6 +19,7 @@
 pub(crate) mod backfill;
 mod chores;
 mod commit;
+mod declarations;
 mod dispatch;
 mod dispatch_loop;
 mod endings;
@@ -74,6 +75,7 @@ use crate::tasks::{Owner, RESTART_AFTER};
 use crate::timings::Timings;
 use crate::traces::Traces;
 
+pub(crate) use declarations::{Brought, Declarations};
 pub use ledger::is_recovery;
 pub(crate) use outage::Outage;
 pub use session::ExecutorSessions;
@@ -129,6 +131,7 @@ pub struct Leader {
     elections: Mutex<Elections>,
     /// The last outage that a reign of this node has ended.
     outage: Mutex<Option<Outage>>,
+    declarations: Declarations,
 }
 
 /// One term of leadership, as sessions see it.
@@ -211,6 +214,7 @@ impl Leader {
         let (reign, owner, watchdog) = (watch::Sender::default(), Owner::restarting(), Arc::default());
         let elections = Mutex::default();
         Arc::new(Self {
+            declarations: Declarations::new(limits.executors_max),
             replica,
             clock,
             timings,
@@ -224,6 +228,11 @@ impl Leader {
             elections,
             outage: Mutex::default(),
         })
+    }
+
+    /// The declarations of the connected executors.
+    pub(crate) fn declarations(&self) -> &Declarations {
+        &self.declarations
     }
 
     /// Gives access to the changes of leader that this node has seen.

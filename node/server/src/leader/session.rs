@@ -22,7 +22,7 @@ use futures_util::{FutureExt as _, Stream, StreamExt};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::commit::{BeginBatch, CompletionBatch, ENTRY_BYTES_MAX};
@@ -32,7 +32,7 @@ use super::expiry;
 use super::hello::NAME_BYTES_MAX;
 use super::latest_notes::{Progress, lease_of};
 use super::refused::{self, Refusal};
-use super::{Leader, Reign};
+use super::{Declarations, Leader, Reign};
 use crate::access::{Caller, Guard, Purpose};
 use crate::errors::{self, ApiError};
 
@@ -138,7 +138,7 @@ impl ExecutorService for ExecutorSessions {
         };
         let caller = Caller::of(&request);
         let mut messages = request.into_inner();
-        let greeting = hello(&reign, &caller, &mut messages).await?;
+        let greeting = hello(&reign, self.leader.declarations(), &caller, &mut messages).await?;
         let mandate = Mandate { caller, guard: self.guard.clone(), judged_at: Instant::now() };
         let (outbox, receiver) = Outbox::open(reign.ended.child_token());
         let ended = outbox.ended.clone();
@@ -157,11 +157,16 @@ struct Greeting {
     held: Vec<pb::Held>,
     /// It answers questions for the output of its attempts.
     sends_output: bool,
+    /// The answer to its declaration.
+    declared: Option<pb::Declared>,
+    /// The executor counts for its declared set until this is dropped.
+    counts: DropGuard,
 }
 
 /// Reads the first message of a stream. A refusal is the answer to the call itself.
 async fn hello(
     reign: &Reign,
+    declarations: &Declarations,
     caller: &Caller,
     messages: &mut Streaming<pb::ExecutorMessage>,
 ) -> Result<Greeting, Status> {
@@ -186,6 +191,9 @@ async fn hello(
     if !matches!(tokio::time::timeout(HELLO_TIMEOUT, heard).await, Ok(Some(()))) {
         return Err(ApiError::DialAgain.status());
     }
+    let gone = reign.ended.child_token();
+    let counts = gone.clone().drop_guard();
+    let declared = declarations.bring(&hello, caller, &gone).await?;
     let mut executor = Executor::new(
         // An id belongs to its account: it is shown to others, and they could say it.
         caller.executor_id(pool, hello.executor_id).into(),
@@ -203,7 +211,7 @@ async fn hello(
     executor.takes_params = hello.takes_params;
     executor.takes_siblings = hello.takes_siblings;
     (executor.knows_items, executor.has_fixed_name) = (hello.knows_items, hello.has_fixed_name);
-    Ok(Greeting { executor, held: hello.held, sends_output: hello.sends_output })
+    Ok(Greeting { executor, held: hello.held, sends_output: hello.sends_output, declared, counts })
 }
 
 /// Remembers that an executor was turned away or cut off. It has an id if it was connected.
@@ -293,7 +301,7 @@ async fn serve(
     mut messages: Streaming<pb::ExecutorMessage>,
     outbox: Outbox,
 ) {
-    let Greeting { mut executor, held, sends_output } = greeting;
+    let Greeting { mut executor, held, sends_output, declared, counts } = greeting;
     let id = executor.executor_id.clone();
     let name = ArcStr::from(executor.display_name.as_str());
     let pool = executor.pool.clone();
@@ -333,6 +341,7 @@ async fn serve(
         }
     };
     let work = async {
+        let mut counts = (!began_expired).then_some(counts);
         let runs = held.iter().map(|held| held.run_id).collect();
         let lost = reign.shared.replica.read(|state| expiry::reported_elsewhere(state, &id, &runs));
         // Store the extensions before the executor counts as heard. From then on the leader gives up
@@ -349,6 +358,7 @@ async fn serve(
             attempt_max_ms: u64::try_from(ATTEMPT_MAX.as_millis()).expect("a day fits"),
             knows_details: reign.shared.replica.read(|state| state.has(Feature::AttemptDetails)),
             refusal: executor.refusal.clone(),
+            declared,
         };
         reign.shared.marks.renew(&reign.shared.replica, reign.shared.clock.now());
         outbox.send_marked(pb::executor_reply::Message::Welcome(welcome), reign.shared.marks.newest());
@@ -373,6 +383,9 @@ async fn serve(
                 break;
             }
             reign.shared.liveness.hear(&id, Instant::now());
+            if matches!(message.message, Some(pb::executor_message::Message::Drain(_))) {
+                drop(counts.take());
+            }
             let handled = handle(&reign, session, &mandate, (&id, &name), &outbox, message);
             if heard_meanwhile(&reign, &id, handled).await.is_none() {
                 break;

@@ -10,7 +10,7 @@ use belfry_proto::v1 as pb;
 use belfry_schedule::selector::Selector;
 use tokio::time::{Instant, sleep};
 
-use super::{Notifier, outage, runs};
+use super::{Notifier, outage, runs, switches};
 use crate::channels;
 use crate::inquiry::Question;
 
@@ -81,6 +81,12 @@ impl Notifier {
         facts.channels.retain(|other| other.name != shown.name);
         if selector.is_empty() {
             facts.calendars = inquiry.ending_calendars(covers);
+            facts.sets = inquiry.stranded_sets(facts.now, covers);
+            if !shown.urgent_only {
+                inquiry
+                    .replica
+                    .read(|state| switches::report(memory, watch.uid, state, namespace, watch.edited_at));
+            }
         } else {
             inquiry.add_upstream(&question, &mut facts);
         }

@@ -127,7 +127,7 @@ impl Letter<'_> {
         let ends_at = match notice.kind() {
             Kind::Opened | Kind::Updated | Kind::Reminder => now.plus(ALERT_FOR),
             Kind::Resolved => UnixMillis(notice.unix_ms).max(starts_at),
-            Kind::Run | Kind::Dropped | Kind::Late | Kind::Outage | Kind::Summary => {
+            Kind::Run | Kind::Dropped | Kind::Late | Kind::Outage | Kind::Switch | Kind::Summary => {
                 UnixMillis(notice.unix_ms).plus(ALERT_FOR)
             }
             Kind::Test => now.plus(TEST_ALERT_FOR),
@@ -167,6 +167,7 @@ impl Letter<'_> {
             Kind::Summary => "channel.summary",
             Kind::Late => "deadline.missed",
             Kind::Outage => "cluster.outage",
+            Kind::Switch => "owner.switched",
         };
         let body = json!({
             "id": notice.id,
@@ -237,6 +238,7 @@ impl Letter<'_> {
             | Kind::Dropped
             | Kind::Late
             | Kind::Outage
+            | Kind::Switch
             | Kind::Summary
             | Kind::Test => "",
         };
@@ -257,6 +259,7 @@ impl Letter<'_> {
             | Kind::Dropped
             | Kind::Late
             | Kind::Outage
+            | Kind::Switch
             | Kind::Summary
             | Kind::Test => String::new(),
         };
@@ -330,6 +333,7 @@ impl Letter<'_> {
             | Kind::Dropped
             | Kind::Late
             | Kind::Outage
+            | Kind::Switch
             | Kind::Summary => "warning",
         }
     }

@@ -18,6 +18,7 @@ mod outbox;
 mod resends;
 mod runs;
 mod summary;
+mod switches;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};

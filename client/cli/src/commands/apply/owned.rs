@@ -64,7 +64,14 @@ impl OwnerArgs {
             return Err(Failure::usage(format!("--formerly: no document defines {unused}; write NEW=OLD")));
         }
         let remove = self.remove.clone();
-        Ok(Some(pb::DeclareSchedulesRequest { name, version, schedules, remove, ..Default::default() }))
+        Ok(Some(pb::DeclareSchedulesRequest {
+            name,
+            version,
+            schedules,
+            remove,
+            explain: true,
+            ..Default::default()
+        }))
     }
 }
 

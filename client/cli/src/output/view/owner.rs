@@ -17,7 +17,11 @@ impl OwnerView {
             vec![("Owner", self.name.as_str().into()), ("Version", self.version_cell())];
         for (index, kept) in self.versions.iter().enumerate() {
             let declared = ago(kept.declare_time.as_ref(), now);
-            let text = format!("{}: {} schedule(s), declared {declared}", kept.version, kept.schedule_count);
+            let mut text =
+                format!("{}: {} schedule(s), declared {declared}", kept.version, kept.schedule_count);
+            if kept.executor_count > 0 {
+                text += &format!(", {} executor(s)", kept.executor_count);
+            }
             facts.push((if index == 0 { "Kept" } else { "" }, text.into()));
         }
         let row = |entry: &pb::owner::Entry| {

@@ -2,15 +2,22 @@
 //!
 //! The command names the revisions that its plan has read. After a concurrent change it is planned again.
 
+mod following;
 mod planning;
+mod presence;
 mod sets;
 mod views;
 
 use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
+use belfry_core::coverage::Window;
+use belfry_core::definition::MisfirePolicy;
 use belfry_core::object::ObjectName;
-use belfry_core::owner::{Declare, Set};
-use belfry_core::{Action, Feature, Rejection, Revision, ScheduleKey, UnixMillis};
+use belfry_core::owner::{Declare, Origin, Owner, Set, Standing, Terms};
+use belfry_core::repair;
+use belfry_core::{
+    Action, Feature, Rejection, Revision, Schedule, ScheduleId, ScheduleKey, State, UnixMillis,
+};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::owner_service_server::OwnerService;
 use belfry_schedule::Violations;
@@ -39,16 +46,44 @@ impl OwnerService for Api {
 struct Call {
     permit: Permit,
     owner: ScheduleKey,
-    version: u64,
     source: Source,
     request: Option<RequestKey>,
     validate_only: bool,
+    explain: bool,
 }
 
 /// The origin of the set.
 enum Source {
-    Given { schedules: Vec<pb::DeclaredSchedule>, remove: Vec<String> },
-    Kept { reset: bool },
+    /// A caller has numbered it.
+    Given {
+        schedules: Vec<pb::DeclaredSchedule>,
+        remove: Vec<String>,
+        version: u64,
+    },
+    /// Executors declare it.
+    Running {
+        schedules: Vec<pb::DeclaredSchedule>,
+        remove: Vec<String>,
+        digest: u64,
+        origin: Origin,
+    },
+    Kept {
+        version: u64,
+        reset: bool,
+    },
+}
+
+impl Source {
+    /// The version of the set. That of executors keeps its number, or gets the next one.
+    fn version(&self, owner: Option<&Owner>) -> u64 {
+        match (self, owner) {
+            (Self::Given { version, .. } | Self::Kept { version, .. }, _) => *version,
+            (Self::Running { .. }, None) => 1,
+            (Self::Running { digest, .. }, Some(owner)) => owner
+                .set_of_digest(*digest)
+                .map_or(owner.highest_version().saturating_add(1), |set| set.version),
+        }
+    }
 }
 
 impl Api {
@@ -58,13 +93,17 @@ impl Api {
         mut given: pb::DeclareSchedulesRequest,
     ) -> Result<pb::Declaration, ApiError> {
         let mut found = Violations::default();
+        let explain = std::mem::take(&mut given.explain);
         let request = request_key(&mut given, caller, &mut found);
+        if given.version == 0 {
+            found.add("version", "is required: give a number from 1 that rises with each release");
+        }
         sets::check_bounds(&given, &mut found);
         let pb::DeclareSchedulesRequest { name, version, schedules, remove, validate_only, .. } = given;
         let owner = self.owner_key(&name, found)?;
         let permit = caller.may(Right::Edit, &owner.namespace)?;
-        let source = Source::Given { schedules, remove };
-        self.put_in_force(&Call { permit, owner, version, source, request, validate_only }).await
+        let source = Source::Given { schedules, remove, version };
+        self.put_in_force(&Call { permit, owner, source, request, validate_only, explain }).await
     }
 
     async fn use_version(
@@ -73,12 +112,13 @@ impl Api {
         mut given: pb::UseOwnerVersionRequest,
     ) -> Result<pb::Declaration, ApiError> {
         let mut found = Violations::default();
+        let explain = std::mem::take(&mut given.explain);
         let request = request_key(&mut given, caller, &mut found);
         let pb::UseOwnerVersionRequest { name, version, reset, validate_only, .. } = given;
         let owner = self.owner_key(&name, found)?;
         let permit = caller.may(Right::Edit, &owner.namespace)?;
-        let source = Source::Kept { reset };
-        self.put_in_force(&Call { permit, owner, version, source, request, validate_only }).await
+        let source = Source::Kept { version, reset };
+        self.put_in_force(&Call { permit, owner, source, request, validate_only, explain }).await
     }
 
     async fn forget_owner(&self, caller: &Caller, mut given: pb::DeleteOwnerRequest) -> Result<(), ApiError> {
@@ -120,23 +160,97 @@ impl Api {
         let now = self.0.clock.now();
         if !call.validate_only && self.has_answered(call.request.as_ref()) {
             self.propose(&call.permit, now, call.request.clone(), repetition(call, now)).await?;
-            let version = owner.map_or(call.version, |owner| owner.version);
+            let version = owner.map_or_else(|| call.source.version(None), |owner| owner.version);
             return Ok(pb::Declaration { applied: true, version, ..Default::default() });
         }
         if let Some(owner) = &owner
-            && let Source::Given { schedules, .. } = &call.source
-            && call.version <= owner.highest_version()
+            && let Source::Given { schedules, version, .. } = &call.source
+            && *version <= owner.highest_version()
         {
-            return Ok(self.ignored(owner, call.version, schedules).await);
+            let (answer, ignored) = self.ignored(owner, *version, schedules, now).await;
+            if !call.validate_only && self.has_running_sets() {
+                self.set_standing(owner, Standing { ignored, ..owner.standing }).await;
+            }
+            return Ok(answer);
         }
+        let mut consequences = None;
+        if call.explain {
+            // A forecast can take long, so the declaration itself is planned anew.
+            let action = Action::Declare(Box::new(self.plan_declaration(call, owner.as_ref(), now).await?.0));
+            consequences = Box::pin(self.explain_edit(now, None, &action, None, |excerpt| excerpt)).await;
+        }
+        let now = self.0.clock.now();
         let (declare, answer) = self.plan_declaration(call, owner.as_ref(), now).await?;
         if call.validate_only {
             self.0.replica.read(|state| state.check_declare(&declare))?;
         } else {
+            let withdrawn = self.0.replica.read(|state| withdrawn(state, &declare));
             self.propose(&call.permit, now, call.request.clone(), Action::Declare(Box::new(declare))).await?;
+            Box::pin(self.run_withdrawn(call, withdrawn)).await;
         }
-        Ok(answer)
+        Ok(pb::Declaration { consequences: consequences.map(|told| *told), ..answer })
     }
+
+    fn has_running_sets(&self) -> bool {
+        self.0.replica.read(|state| state.has(Feature::RunningSets))
+    }
+
+    /// Changes the standing of an owner. A failure is no error of any call: the next occasion tries again.
+    async fn set_standing(&self, owner: &Owner, standing: Standing) {
+        if standing == owner.standing {
+            return;
+        }
+        let action = Action::SetStanding {
+            owner: owner.key.clone(),
+            expected: owner.revision,
+            standing: standing.into(),
+        };
+        if let Err(error) =
+            self.propose(&Caller::anybody().is_known(), self.0.clock.now(), None, action).await
+        {
+            tracing::debug!(owner = %owner.key, %error, "the standing of an owner was not changed");
+        }
+    }
+
+    /// Runs the withdrawn periods of schedules that have returned (OWNER-5). After a failure they stay owed.
+    async fn run_withdrawn(&self, call: &Call, withdrawn: Vec<(ScheduleId, Window)>) {
+        let Some(range) = withdrawn
+            .iter()
+            .map(|(_, window)| *window)
+            .reduce(|all, one| Window::new(all.start.min(one.start), all.end.max(one.end)))
+        else {
+            return;
+        };
+        let request = repair::Request { range: Some(range), ..Default::default() };
+        let plan =
+            self.0.replica.read(|state| state.plan_repair(&request, withdrawn.iter().map(|(id, _)| *id)));
+        if !plan.has_work() {
+            return;
+        }
+        let action = Action::Repair {
+            namespace: call.owner.namespace.clone(),
+            plan: Box::new(plan),
+            actor: belfry_core::schedule::BELFRY.into(),
+            reason: "the schedule has returned after a roll-back".into(),
+        };
+        if let Err(error) = self.propose(&call.permit, self.0.clock.now(), None, action).await {
+            tracing::warn!(owner = %call.owner, %error, "the withdrawn periods of a returned schedule stay owed");
+        }
+    }
+}
+
+/// The returning schedules whose withdrawn runs may run late, each with a time of those runs.
+fn withdrawn(state: &State, declare: &Declare) -> Vec<(ScheduleId, Window)> {
+    let may_run_late = declare.puts.iter().filter(|put| {
+        let policies = &put.definition.policies;
+        policies.start_deadline.is_none() && !matches!(policies.misfire, MisfirePolicy::Skip { .. })
+    });
+    let stored = may_run_late.filter_map(|put| state.schedule(put.current?.0));
+    let first = |it: &Schedule| {
+        let windows = state.items_under(it).chain([it]).filter_map(Schedule::withdrawn);
+        Some((it.id, windows.min_by_key(|window| window.start)?))
+    };
+    stored.filter(|it| it.is_retired()).filter_map(first).collect()
 }
 
 /// An action that cannot succeed. It asks for the first answer to a request id, which refuses an id that is reused.
@@ -144,9 +258,11 @@ fn repetition(call: &Call, now: UnixMillis) -> Action {
     Action::Declare(Box::new(Declare {
         owner: call.owner.clone(),
         expected: Some(Revision(0)),
-        set: Set { version: call.version, declared_at: now, members: Vec::new() }.into(),
+        set: Set { version: call.source.version(None), declared_at: now, members: Vec::new(), digest: None }
+            .into(),
         puts: Vec::new(),
         leaving: Vec::new(),
+        terms: Terms::default(),
     }))
 }
 

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use belfry_core::command::Retime;
-use belfry_core::owner::planner::{Pair, Plan};
-use belfry_core::owner::{Declare, Owner, Put, Set};
+use belfry_core::owner::planner::{Names, Pair, Plan, freed_names};
+use belfry_core::owner::{Declare, Origin, Owner, Put, Set, Terms};
 use belfry_core::schedule::Pause;
 use belfry_core::{Definition, Revision, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_diagnosis::items::serves;
 use belfry_proto::v1 as pb;
 use belfry_schedule::settings::{differences, with_edits};
 use belfry_schedule::{CRON_JOB, INVALID_FIELD, Violations};
@@ -27,18 +28,43 @@ impl Api {
         owner: Option<&Owner>,
         now: UnixMillis,
     ) -> Result<(Declare, pb::Declaration), ApiError> {
+        let version = call.source.version(owner);
+        let mut terms = self.terms(call, owner);
         let (set, mut pauses) = match &call.source {
-            Source::Given { schedules, remove } => {
-                let (members, pauses) = self.read_members(&call.owner, schedules, remove).await?;
-                (Arc::new(Set { version: call.version, declared_at: now, members }), pauses)
+            Source::Given { schedules, remove, .. } | Source::Running { schedules, remove, .. } => {
+                let (mut members, mut pauses) =
+                    self.read_members(&call.owner, schedules, remove, &[]).await?;
+                if self.has_running_sets() {
+                    terms.freed =
+                        self.0.replica.read(|state| freed_names(state, &call.owner, &members, remove));
+                }
+                if !terms.freed.is_empty() {
+                    // A member with such a name is new, so it has its own pause and its own values of `H`.
+                    (members, pauses) =
+                        self.read_members(&call.owner, schedules, remove, &terms.freed).await?;
+                }
+                let digest =
+                    if let Source::Running { digest, .. } = call.source { Some(digest) } else { None };
+                let declared_at =
+                    owner.and_then(|owner| owner.set(version)).map_or(now, |kept| kept.declared_at);
+                (Arc::new(Set { version, declared_at, members, digest }), pauses)
             }
-            Source::Kept { .. } => (kept_set(call, owner)?, Pauses::new()),
+            Source::Kept { .. } => (kept_set(&call.owner, owner, version)?, Pauses::new()),
         };
-        let plan = self.0.replica.read(|state| Plan::of(state, &call.owner, &set.members))?;
-        if let Source::Given { remove, .. } = &call.source {
-            plan.check_removals(remove)?;
+        let plan = self
+            .0
+            .replica
+            .read(|state| Plan::of(Names { state, owner: &call.owner, freed: &terms.freed }, &set.members))?;
+        match &call.source {
+            Source::Running { origin: Origin::Switch, .. } => {
+                let executors = self.0.leader.executors();
+                let unserved = plan.leaving.iter().filter(|it| !executors.iter().any(serves(it, true)));
+                terms.withdrawn = unserved.map(|it| it.id).collect();
+            }
+            Source::Given { remove, .. } | Source::Running { remove, .. } => plan.check_removals(remove)?,
+            Source::Kept { .. } => {}
         }
-        let mut answer = pb::Declaration { applied: true, version: call.version, ..Default::default() };
+        let mut answer = pb::Declaration { applied: true, version, ..Default::default() };
         let mut puts = Vec::new();
         for pair in &plan.pairs {
             breathe().await;
@@ -67,11 +93,27 @@ impl Api {
         }));
         let leaving = plan.leaving.iter().map(|schedule| schedule.id).collect();
         let expected = owner.map(|owner| owner.revision);
-        let declare = Declare { owner: call.owner.clone(), expected, set, puts, leaving };
+        let declare = Declare { owner: call.owner.clone(), expected, set, puts, leaving, terms };
         for pair in plan.pairs.iter().filter(|pair| pair.restores()) {
             answer.warnings.extend(self.0.replica.read(|state| gap_warning(state, &declare, &plan, pair)));
         }
         Ok((declare, answer))
+    }
+
+    /// The origin of a declaration, and the versions that have executors. Feature level 8 knows neither.
+    fn terms(&self, call: &Call, owner: Option<&Owner>) -> Terms {
+        if !self.has_running_sets() {
+            return Terms::default();
+        }
+        let running = self.0.leader.declarations().running().get(&call.owner).cloned().unwrap_or_default();
+        let running =
+            running.iter().filter_map(|set| Some(owner?.set_of_digest(set.digest)?.version)).collect();
+        let origin = match call.source {
+            Source::Given { .. } => Origin::Version,
+            Source::Running { origin, .. } => origin,
+            Source::Kept { .. } => Origin::Person,
+        };
+        Terms { origin, running, ..Terms::default() }
     }
 
     /// The pause of a schedule that a roll-back creates again. Any former pause has gone with the deletion.
@@ -97,8 +139,10 @@ impl Api {
             return Err(ApiError::Adopted { key });
         }
         let definition = match call.source {
-            Source::Kept { reset: true } => pair.member.definition.clone(),
-            Source::Kept { reset: false } | Source::Given { .. } => self.keep_edits(pair, warnings)?,
+            Source::Kept { reset: true, .. } => pair.member.definition.clone(),
+            Source::Kept { reset: false, .. } | Source::Given { .. } | Source::Running { .. } => {
+                self.keep_edits(pair, warnings)?
+            }
         };
         if pair.restores() || current.is_none_or(|it| it.definition != definition) {
             self.check_pool(&call.permit, &key, &definition)?;
@@ -203,12 +247,11 @@ fn gap_warning(state: &State, declare: &Declare, plan: &Plan, pair: &Pair) -> Op
     Some(format!("{name}: catches up on the time since its retirement, even if {other} has done that work"))
 }
 
-fn kept_set(call: &Call, owner: Option<&Owner>) -> Result<Arc<Set>, ApiError> {
-    let owner = owner.ok_or_else(|| ApiError::OwnerNotFound { key: call.owner.clone() })?;
-    owner.set(call.version).cloned().ok_or_else(|| {
+fn kept_set(key: &ScheduleKey, owner: Option<&Owner>, version: u64) -> Result<Arc<Set>, ApiError> {
+    let owner = owner.ok_or_else(|| ApiError::OwnerNotFound { key: key.clone() })?;
+    owner.set(version).cloned().ok_or_else(|| {
         let kept: Vec<_> = owner.sets.iter().map(|set| set.version.to_string()).collect();
-        let why =
-            format!("{} is not kept: use one of {}, or declare a higher one", call.version, kept.join(", "));
+        let why = format!("{version} is not kept: use one of {}, or declare a higher one", kept.join(", "));
         Violations::one("version", why, INVALID_FIELD).into()
     })
 }

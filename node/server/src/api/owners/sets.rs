@@ -1,10 +1,13 @@
 //! Reads the set of a request, and compares an ignored one with the set in force.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use belfry_core::ScheduleKey;
-use belfry_core::owner::{MEMBERS_MAX, Member, Owner, planner};
+use arcstr::ArcStr;
+use belfry_core::owner::planner::Names;
+use belfry_core::owner::{Ignored, MEMBERS_MAX, Member, Owner, Set};
 use belfry_core::schedule::Pause;
+use belfry_core::{ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
 use belfry_schedule::{Reader, Violations};
@@ -25,9 +28,6 @@ const REMOVE_MAX: usize = 4 * MEMBERS_MAX;
 pub(super) type Pauses = BTreeMap<String, Pause>;
 
 pub(super) fn check_bounds(request: &pb::DeclareSchedulesRequest, found: &mut Violations) {
-    if request.version == 0 {
-        found.add("version", "is required: give a number from 1 that rises with each release");
-    }
     found.limit("schedules", request.schedules.len(), MEMBERS_MAX, "schedules");
     found.limit(
         "schedules",
@@ -38,12 +38,21 @@ pub(super) fn check_bounds(request: &pb::DeclareSchedulesRequest, found: &mut Vi
     found.limit("remove", request.remove.len(), REMOVE_MAX, "names");
 }
 
+/// The digest of a set, whatever the order of its lists and maps. It sorts the lists.
+pub(super) fn digest(request: &mut pb::DeclareSchedulesRequest) -> u64 {
+    request.schedules.sort_by(|one, other| one.schedule_id.cmp(&other.schedule_id));
+    request.remove.sort();
+    request.request_id.clear();
+    xxhash_rust::xxh3::xxh3_64(&request.encode_to_vec())
+}
+
 impl Api {
     pub(super) async fn read_members(
         &self,
         owner: &ScheduleKey,
         schedules: &[pb::DeclaredSchedule],
         remove: &[String],
+        freed: &[ArcStr],
     ) -> Result<(Vec<Member>, Pauses), ApiError> {
         let mut all_found = Violations::default();
         let mut members = Vec::new();
@@ -64,7 +73,7 @@ impl Api {
                     found.add(field, format_args!("`{name:.80}` is in `remove`, too: keep it or remove it"));
                 }
             }
-            let (key, known) = self.known_as(owner, id, formerly);
+            let (key, known) = self.known_as(owner, freed, id, formerly);
             let schedule = self.read_owned(&key, &known, with_timing(given, &mut found), &mut found);
             if let Some(pause) = given.schedule.as_ref().and_then(|it| it.pause.as_ref())
                 && known == pb::Schedule::default()
@@ -91,11 +100,12 @@ impl Api {
     fn known_as(
         &self,
         owner: &ScheduleKey,
+        freed: &[ArcStr],
         name: &str,
         formerly: Option<&str>,
     ) -> (ScheduleKey, pb::Schedule) {
         let known = self.0.replica.read(|state| {
-            let stored = planner::stored(state, owner, name, formerly)?;
+            let stored = Names { state, owner, freed }.stored(name, formerly)?;
             let first_name = state.ownership(stored).and_then(|it| it.former_names.first());
             let member = state.owner(owner).and_then(|owner| owner.member(&stored.key.name));
             let definition = member.map_or(&stored.definition, |member| &member.definition);
@@ -127,32 +137,46 @@ impl Api {
         Reader { now: None, ..self.reader(key, &stored) }.schedule(given, found)
     }
 
-    /// Answers a version that is not the highest. Even an invalid set is no error: an old process must be able to start.
+    /// Answers a version that is not the highest, and tells whether its set differs from the one in force. Even an invalid set
+    /// is no error: an old process must be able to start.
     pub(super) async fn ignored(
         &self,
         owner: &Owner,
         version: u64,
         schedules: &[pb::DeclaredSchedule],
-    ) -> pb::Declaration {
+        now: UnixMillis,
+    ) -> (pb::Declaration, Option<Ignored>) {
         let mut answer = pb::Declaration { version: owner.version, ..Default::default() };
-        let is_in_force =
-            |new: &Member| owner.member(&new.name).is_some_and(|it| it.definition == new.definition);
-        if let Ok((members, _)) = self.read_members(&owner.key, schedules, &[]).await
-            && members.len() == owner.members().len()
-            && members.iter().all(is_in_force)
-        {
-            return answer;
+        let members =
+            self.read_members(&owner.key, schedules, &[], &[]).await.ok().map(|(members, _)| members);
+        let is_given = |set: &&Arc<Set>| {
+            let has = |new: &Member| {
+                set.members.iter().any(|it| it.name == new.name && it.definition == new.definition)
+            };
+            members
+                .as_ref()
+                .is_some_and(|members| members.len() == set.members.len() && members.iter().all(has))
+        };
+        if owner.set(owner.version).filter(is_given).is_some() {
+            return (answer, None);
         }
-        let remedy = if version != owner.version && owner.set(version).is_some() {
-            format!("if this version is meant to run, give `belfry owner use {} {version}`", owner.key)
-        } else {
-            format!("to apply them, declare a version above {}", owner.highest_version())
+        let kept = owner
+            .set(version)
+            .into_iter()
+            .chain(owner.sets.iter().rev())
+            .find(is_given)
+            .map(|set| set.version);
+        let remedy = match kept {
+            Some(kept) => {
+                format!("if this version is meant to run, give `belfry owner use {} {kept}`", owner.key)
+            }
+            None => format!("to apply them, declare a version above {}", owner.highest_version()),
         };
         answer.warnings.push(format!(
             "version {version} of {} is ignored, and its schedules differ from those in force (version {}): {remedy}",
             owner.key, owner.version
         ));
-        answer
+        (answer, Some(Ignored { version, since: owner.standing.ignored.map_or(now, |it| it.since), kept }))
     }
 }
 

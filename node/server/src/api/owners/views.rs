@@ -49,7 +49,7 @@ impl Api {
         }
         let schedules =
             entries.into_iter().map(|(name, entry)| Entry { schedule_id: name.to_string(), ..entry });
-        Ok(pb::Owner { schedules: schedules.collect(), ..encode(&owner) })
+        Ok(pb::Owner { schedules: schedules.collect(), ..self.show_owner(&owner) })
     }
 
     pub(super) async fn read_owners(
@@ -74,24 +74,30 @@ impl Api {
             let mut inside = state
                 .owners_from(&from)
                 .take_while(|it| namespace.is_none_or(|name| it.key.namespace == name));
-            let owners: Vec<_> = inside.by_ref().take(size).map(encode).collect();
+            let owners: Vec<_> = inside.by_ref().take(size).map(|it| self.show_owner(it)).collect();
             let next = inside.next().map(|next| pages::token(&list, &Place::Schedule(next.key.clone())));
             pb::ListOwnersResponse { owners, next_page_token: next.unwrap_or_default() }
         }))
     }
-}
 
-fn encode(owner: &Owner) -> pb::Owner {
-    let versions = owner.sets.iter().rev().map(|set| Version {
-        version: set.version,
-        declare_time: Some(timestamp(set.declared_at)),
-        schedule_count: set.members.len() as u32,
-    });
-    pb::Owner {
-        name: names::owner_name(&owner.key),
-        version: owner.version,
-        highest_version: owner.highest_version(),
-        versions: versions.collect(),
-        schedules: Vec::new(),
+    fn show_owner(&self, owner: &Owner) -> pb::Owner {
+        let running = self.0.leader.declarations().running().get(&owner.key).cloned().unwrap_or_default();
+        let versions = owner.sets.iter().rev().map(|set| Version {
+            version: set.version,
+            declare_time: Some(timestamp(set.declared_at)),
+            schedule_count: set.members.len() as u32,
+            executor_count: running
+                .iter()
+                .find(|it| Some(it.digest) == set.digest)
+                .map_or(0, |it| it.executors),
+        });
+        pb::Owner {
+            name: names::owner_name(&owner.key),
+            version: owner.version,
+            highest_version: owner.highest_version(),
+            versions: versions.collect(),
+            schedules: Vec::new(),
+            follows_executors: owner.follows_executors(),
+        }
     }
 }

@@ -1,0 +1,279 @@
+//! Keeps that set of each owner in force whose executors run. `presence.rs` decides, and this task declares.
+
+use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
+use std::time::Duration;
+
+use belfry_core::account::Right;
+use belfry_core::owner::{Origin, Owner, RUNNING_SETS_MAX, Standing};
+use belfry_core::{Feature, ScheduleKey, UnixMillis};
+use belfry_diagnosis::now::RunningSet;
+use belfry_proto::v1 as pb;
+use belfry_schedule::{INVALID_FIELD, Violations};
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use prost::Message as _;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tonic::{Code, Status};
+
+use super::presence::{Move, Presence};
+use super::{Call, Source, sets};
+use crate::access::{Caller, Purpose};
+use crate::api::{Api, weight};
+use crate::errors::{self, ApiError};
+use crate::leader::Brought;
+
+/// Time between two rounds.
+const PERIOD: Duration = Duration::from_millis(250);
+
+/// Time until a set that could not be applied is tried again.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+const METHOD: &str = "/belfry.v1.OwnerService/DeclareSchedules";
+
+/// The executors of one owner.
+struct Service {
+    presence: Presence,
+    sets: BTreeMap<u64, Running>,
+}
+
+/// A set that has executors.
+struct Running {
+    /// Its declaration, which is decoded again for a switch.
+    bytes: Bytes,
+    since: UnixMillis,
+    executors: Vec<(Caller, CancellationToken)>,
+    /// The new processes that wait for their Welcome.
+    waiting: Vec<oneshot::Sender<Result<pb::Declared, Status>>>,
+    /// The last failure to put it in force, with its time.
+    refusal: Option<(Status, Instant)>,
+}
+
+impl Api {
+    /// Follows the executors of all owners, for as long as the node serves. `wait` is `dispatch.roll_back_after`.
+    pub(in crate::api) async fn follow_executors(self, wait: Duration) {
+        let leader = &self.0.leader;
+        let (mut services, mut reign) = (BTreeMap::new(), None::<CancellationToken>);
+        loop {
+            let brought = tokio::select! {
+                biased;
+                brought = leader.declarations().next() => brought,
+                () = tokio::time::sleep(PERIOD), if !services.is_empty() => Vec::new(),
+            };
+            if reign.as_ref().is_none_or(CancellationToken::is_cancelled) {
+                // RUNNING-2.
+                services.clear();
+                reign = leader.reign_ended();
+            }
+            for brought in brought.into_iter().filter(|it| !it.gone.is_cancelled()) {
+                self.admit_executor(&mut services, brought);
+                tokio::task::yield_now().await;
+            }
+            services.retain(|_, service| service.drop_gone(wait));
+            self.publish(&services);
+            for (key, service) in &mut services {
+                self.follow(key, service, wait).await;
+            }
+        }
+    }
+
+    /// Counts an executor for its set, or refuses its declaration.
+    fn admit_executor(&self, services: &mut BTreeMap<ScheduleKey, Service>, brought: Brought) {
+        let Brought { bytes, caller, gone, first } = brought;
+        let checked = self.identify(&caller, &bytes).and_then(|(key, digest)| {
+            let others = services.get(&key).into_iter().flat_map(|it| it.sets.keys());
+            if others.filter(|other| **other != digest).count() >= RUNNING_SETS_MAX {
+                let why = format!(
+                    "the executors of {key} declare {RUNNING_SETS_MAX} different sets: make them equal in all processes of a release"
+                );
+                return Err(Violations::one("schedules", why, INVALID_FIELD).into());
+            }
+            Ok((key, digest))
+        });
+        let (key, digest) = match checked {
+            Ok(found) => found,
+            Err(error) => {
+                tracing::warn!(%error, "the declaration of an executor is refused");
+                return first.into_iter().for_each(|first| drop(first.send(Err(refusal(&error)))));
+            }
+        };
+        let (now, since) = (Instant::now(), self.0.clock.now());
+        let is_kept = self.owner(&key).is_some_and(|owner| owner.set_of_digest(digest).is_some());
+        let service = services
+            .entry(key)
+            .or_insert_with(|| Service { presence: Presence::new(now), sets: BTreeMap::new() });
+        service.presence.join(digest, first.is_some() && !is_kept, now);
+        let new = || Running { bytes, since, executors: Vec::new(), waiting: Vec::new(), refusal: None };
+        let running = service.sets.entry(digest).or_insert_with(new);
+        running.executors.push((caller, gone));
+        running.waiting.extend(first);
+    }
+
+    /// The owner and the digest of a declaration that a caller may make.
+    fn identify(&self, caller: &Caller, bytes: &Bytes) -> Result<(ScheduleKey, u64), ApiError> {
+        self.needs(Feature::RunningSets, "an executor that declares schedules")?;
+        let mut request = decode(bytes)?;
+        let mut found = Violations::default();
+        if request.version != 0 {
+            found.add("version", "must be unset: the cluster numbers the sets of executors");
+        }
+        sets::check_bounds(&request, &mut found);
+        let key = self.owner_key(&request.name, found)?;
+        caller.may(Right::Edit, &key.namespace)?;
+        Ok((key, sets::digest(&mut request)))
+    }
+
+    /// Takes the step that is due for an owner, and answers its new processes.
+    async fn follow(&self, key: &ScheduleKey, service: &mut Service, wait: Duration) {
+        let owner = self.owner(key);
+        let step = service.presence.decide(owner.as_ref(), wait, Instant::now());
+        if let (Some(Move::Release), Some(owner)) = (step, &owner) {
+            self.set_standing(owner, Standing { is_held: false, ..owner.standing }).await;
+        }
+        let mut told = None;
+        for (digest, running) in &mut service.sets {
+            let Some(Move::Declare(_, origin)) =
+                step.filter(|step| matches!(step, Move::Declare(own, _) if own == digest))
+            else {
+                running.refusal = None;
+                continue;
+            };
+            if running.waiting.is_empty()
+                && running.refusal.as_ref().is_some_and(|(_, at)| at.elapsed() < RETRY_AFTER)
+            {
+                continue;
+            }
+            // A set that breaks the planner must not end this node, and then the next leader.
+            let tried = AssertUnwindSafe(Box::pin(self.bring_into_force(key, *digest, running, origin)))
+                .catch_unwind();
+            match tried.await.unwrap_or(Err(ApiError::WrongOutcome)) {
+                Ok(declaration) => (running.refusal, told) = (None, Some((*digest, declaration))),
+                Err(error) => running.refusal = Some((refusal(&error), Instant::now())),
+            }
+        }
+        let owner = self.owner(key);
+        for (own, running) in &mut service.sets {
+            let told = told.as_ref().filter(|(digest, _)| digest == own).map(|(_, told)| told);
+            for first in std::mem::take(&mut running.waiting) {
+                // The session may have stopped waiting.
+                drop(first.send(answer(key, owner.as_ref(), (*own, running), told)));
+            }
+        }
+    }
+
+    /// Declares a running set, with the present rights of one of its executors.
+    async fn bring_into_force(
+        &self,
+        key: &ScheduleKey,
+        digest: u64,
+        running: &Running,
+        origin: Origin,
+    ) -> Result<pb::Declaration, ApiError> {
+        let permits = running.executors.iter().rev().map(|(caller, _)| {
+            Ok(self.0.guard.again(caller, Purpose::Call)?.may(Right::Edit, &key.namespace)?)
+        });
+        let permit = permits.reduce(|first: Result<_, ApiError>, next| first.or(next));
+        let pb::DeclareSchedulesRequest { schedules, remove, .. } = decode(&running.bytes)?;
+        let call = Call {
+            permit: permit.unwrap_or(Err(ApiError::DialAgain))?,
+            owner: key.clone(),
+            source: Source::Running { schedules, remove, digest, origin },
+            request: None,
+            validate_only: false,
+            explain: origin == Origin::Executor,
+        };
+        let declaration = self.put_in_force(&call).await?;
+        tracing::info!(owner = %key, version = declaration.version, ?origin, "the set of running executors is in force");
+        declaration.warnings.iter().for_each(|warning| tracing::warn!(owner = %key, "{warning}"));
+        Ok(declaration)
+    }
+
+    fn owner(&self, key: &ScheduleKey) -> Option<Owner> {
+        self.0.replica.read(|state| state.owner(key).cloned())
+    }
+
+    /// Shows the running sets to the judge, to readers of owners, and to declarations.
+    fn publish(&self, services: &BTreeMap<ScheduleKey, Service>) {
+        let shown = |(digest, running): (&u64, &Running)| RunningSet {
+            digest: *digest,
+            executors: u32::try_from(running.executors.len()).unwrap_or(u32::MAX),
+            since: running.since,
+            refusal: running.refusal.as_ref().map(|(status, _)| status.message().to_owned()),
+        };
+        let all =
+            services.iter().map(|(key, service)| (key.clone(), service.sets.iter().map(shown).collect()));
+        *self.0.leader.declarations().running() = all.collect();
+    }
+}
+
+impl Service {
+    /// Forgets the executors that are gone. Returns false once there is nothing left to remember.
+    fn drop_gone(&mut self, wait: Duration) -> bool {
+        self.sets.retain(|digest, running| {
+            running.executors.retain(|(_, gone)| !gone.is_cancelled());
+            if running.executors.is_empty() {
+                self.presence.leave(*digest);
+            }
+            !running.executors.is_empty()
+        });
+        !self.presence.is_over(wait, Instant::now())
+    }
+}
+
+fn decode(bytes: &Bytes) -> Result<pb::DeclareSchedulesRequest, Violations> {
+    weight::check(METHOD, bytes)?;
+    pb::DeclareSchedulesRequest::decode(bytes.clone()).map_err(|error| {
+        Violations::one("hello.declaration", format!("is no DeclareSchedulesRequest: {error}"), INVALID_FIELD)
+    })
+}
+
+/// The status of an error. A mistake that waiting cannot end gets a code that ends a new executor.
+fn refusal(error: &ApiError) -> Status {
+    match error {
+        ApiError::SetRefused(_) | ApiError::FeatureLevel { .. } | ApiError::Adopted { .. } => {
+            errors::invalid_argument("hello.declaration", &error.to_string())
+        }
+        _ => error.status(),
+    }
+}
+
+/// The answer to a new process. `told` is the declaration that its set has just made.
+fn answer(
+    key: &ScheduleKey,
+    owner: Option<&Owner>,
+    (digest, running): (u64, &Running),
+    told: Option<&pb::Declaration>,
+) -> Result<pb::Declared, Status> {
+    let own = owner.and_then(|owner| Some((owner, owner.set_of_digest(digest)?.version)));
+    let mut declared = pb::Declared::default();
+    match (own, &running.refusal) {
+        (None, Some((status, _))) if matches!(status.code(), Code::InvalidArgument | Code::PermissionDenied) => {
+            return Err(status.clone());
+        }
+        (None, Some((status, _))) => declared.warnings.push(format!(
+            "the declared schedules of {key} are not in force yet, and the cluster tries on: {}",
+            status.message()
+        )),
+        (None, None) => declared.notes.push(format!("the declared schedules of {key} wait behind a newer set")),
+        (Some((owner, version)), _) if version == owner.version => {
+            declared.notes.push(format!("the declared schedules of {key} are in force, as version {version}"));
+        }
+        (Some((owner, version)), _) if owner.follows_executors() => declared.notes.push(format!(
+            "the declared schedules of {key} are version {version}, and come into force once the executors of version {} are gone",
+            owner.version
+        )),
+        (Some((owner, version)), _) => declared.warnings.push(format!(
+            "the declared schedules of {key} are version {version}, and version {} was put in force by a command: \
+             to change that, give `belfry owner use {key} {version}`",
+            owner.version
+        )),
+    }
+    if let Some(told) = told {
+        declared.notes.extend(belfry_diagnosis::owners::changes(told));
+        declared.warnings.extend(told.warnings.iter().cloned());
+        declared.warnings.extend(told.consequences.iter().flat_map(|it| it.notes.iter().cloned()));
+    }
+    Ok(declared)
+}
