@@ -86,6 +86,10 @@ async fn main() -> Result<(), ExecutorError> {
     if std::env::var_os("BELFRY_CONFORMANCE_LATE_SUCCESS").is_some() {
         executor = executor.accept_late_success();
     }
+    if std::env::var_os("BELFRY_CONFORMANCE_DECLARE").is_some() {
+        let nightly = belfry_sdk::Schedule::cron("0 2 * * *").handler("succeed", &()).named("nightly");
+        executor = executor.declare("conformance", [nightly]);
+    }
     let executor = executor
         .handler("succeed", |run| told(run, async |_, _| Outcome::Succeeded))
         .handler("fail", |run| {

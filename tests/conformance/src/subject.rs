@@ -54,6 +54,9 @@ impl Subject {
         if need == Some(Need::LateSuccess) {
             command.env("BELFRY_CONFORMANCE_LATE_SUCCESS", "1");
         }
+        if matches!(need, Some(Need::Declaration { .. })) {
+            command.env("BELFRY_CONFORMANCE_DECLARE", "1");
+        }
         let mut child = command
             .args(arguments)
             .env("BELFRY_ENDPOINT", format!("{},{}", nodes[0], nodes[1]))

@@ -19,7 +19,7 @@ const SDK: &str = env!("CARGO_BIN_EXE_conformance-executor");
 const BARE: &str = env!("CARGO_BIN_EXE_bare-executor");
 
 /// For each rule a scenario that notices when it is broken.
-const NOTICED: [(&str, &str); 40] = [
+const NOTICED: [(&str, &str); 42] = [
     ("DIAL-1", "redirected"),
     ("DIAL-2", "leadership_moves"),
     ("DIAL-3", "leadership_moves"),
@@ -27,6 +27,8 @@ const NOTICED: [(&str, &str); 40] = [
     ("DIAL-5", "newer_leader"),
     ("DIAL-6", "replaced_cluster"),
     ("DIAL-7", "mark_comes_back"),
+    ("DECLARE-1", "declares"),
+    ("DECLARE-2", "declares_to_old_cluster"),
     ("TOKEN-1", "tls_and_token"),
     ("TOKEN-2", "tls_of_another_cluster"),
     ("TOKEN-3", "token_replaced"),

@@ -1,6 +1,7 @@
 //! The scenarios, in the order in which they are played.
 
 mod cancels;
+mod declarations;
 mod drains;
 mod extensions;
 mod flood;
@@ -35,6 +36,10 @@ pub(crate) enum Need {
     Handler(&'static str),
     /// The handler `table`, in an executor that is told to accept late successes.
     LateSuccess,
+    /// An executor that is told to declare schedules, and a first leader that takes them or not.
+    Declaration {
+        is_taken: bool,
+    },
     Namespaces,
     Output,
     /// The nodes of such a scenario have a cluster key.
@@ -50,6 +55,7 @@ impl Need {
                 (!hello.handlers.iter().any(|offered| offered == name), format!("has no handler `{name}`"))
             }
             Self::LateSuccess => return Self::Handler("table").lacking_in(stage),
+            Self::Declaration { .. } => (hello.declaration.is_empty(), "declares no schedules".to_owned()),
             Self::Namespaces => (hello.namespaces.is_empty(), "names no namespaces".to_owned()),
             Self::Output => (!hello.sends_output, "does not set `sends_output`".to_owned()),
             Self::Tls => {
@@ -110,6 +116,8 @@ scenarios! {
     // Executors that were written before marks have no handler `key` either.
     leaders::mark_comes_back [Need::Handler("key")]: "the next leader gets the last mark",
     leaders::silent_leader: "a silent leader is given up",
+    declarations::declares [Need::Declaration { is_taken: true }]: "each Hello has the declared schedules",
+    declarations::declares_to_old_cluster [Need::Declaration { is_taken: false }]: "a cluster that ignores them is an error",
     cancels::cancelled: "a cancel reaches the code",
     cancels::cancelled_by_next_leader: "a cancel by the next leader reaches the code",
     cancels::cancelled_before_begin: "a run that is cancelled before its lease does not start",

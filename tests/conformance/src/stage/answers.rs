@@ -30,6 +30,8 @@ impl Stage {
             restored_unix_ms,
             refusal: String::new(),
             knows_details: true,
+            declared: (self.manners.takes_declarations && !self.book.hello.declaration.is_empty())
+                .then(Default::default),
         };
         self.say(Reply::Welcome(welcome));
         Ok(())

@@ -26,7 +26,7 @@ use crate::scenarios::Need;
 use crate::subject::{Event, Program, Subject};
 
 /// Longest wait for anything that an executor does at once. Loaded machines and interpreters need some of it.
-const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 /// Longest wait for the first Hello: virtual machines start slowly.
 const START_PATIENCE: Duration = Duration::from_secs(30);
 /// Interval at which silence is measured. It is counted in ticks, so that a judge that stood still blames nobody.
@@ -63,6 +63,8 @@ pub(crate) struct Manners {
     pub(crate) restored_unix_ms: i64,
     /// The longest attempt with extensions, for streams that begin from now on. Zero: no extensions.
     pub(crate) attempt_max: Duration,
+    /// Welcome answers a declaration, as from feature level 9 on.
+    pub(crate) takes_declarations: bool,
 }
 
 const POLITE: Manners = Manners {
@@ -72,6 +74,7 @@ const POLITE: Manners = Manners {
     keep_alive: Duration::from_secs(1),
     restored_unix_ms: 0,
     attempt_max: ATTEMPT_MAX,
+    takes_declarations: true,
 };
 
 pub(crate) struct Stage {
@@ -116,7 +119,10 @@ impl Stage {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Ok(Self {
             book: Book::default(),
-            manners: POLITE,
+            manners: Manners {
+                takes_declarations: need != Some(Need::Declaration { is_taken: false }),
+                ..POLITE
+            },
             door,
             subject: Subject::start(program, &addresses, folder.path(), lock.as_deref(), need)?,
             lock,
@@ -374,6 +380,11 @@ impl Stage {
     pub(crate) fn drain(&mut self) {
         self.may_exit = true;
         self.say(Reply::DrainRequest(pb::DrainRequest {}));
+    }
+
+    /// Lets the process end by itself.
+    pub(crate) fn may_exit(&mut self) {
+        self.may_exit = true;
     }
 
     /// Plays on until the process has ended. Returns false if it has not.

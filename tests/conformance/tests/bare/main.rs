@@ -59,6 +59,8 @@ struct Executor {
     draining: bool,
     /// The last mark of a leader.
     mark: Vec<u8>,
+    /// A leader has answered the declaration.
+    has_declared: bool,
     outbound: Option<mpsc::Sender<pb::ExecutorMessage>>,
     ends: Ends,
 }
@@ -72,6 +74,7 @@ struct Session {
     /// The origin of its cluster, and the time of its restore.
     cluster: (String, i64),
     mark: Vec<u8>,
+    is_declared: bool,
 }
 
 /// Ends the process when the judge is gone: stdin ends then.
@@ -97,6 +100,7 @@ async fn main() {
         attempt_max: Duration::ZERO,
         draining: false,
         mark: Vec::new(),
+        has_declared: false,
         outbound: None,
         ends,
     };
@@ -110,6 +114,9 @@ async fn main() {
         tokio::select! {
             dialled = &mut dialling, if session.is_none() => match dialled {
                 Ok(opened) if executor.breaks("DIAL-6") || !is_replaced(&opened.cluster, &served) => {
+                    executor.has_declared |= opened.is_declared;
+                    let is_too_old = !executor.has_declared && !declaration().is_empty();
+                    assert!(!is_too_old || executor.breaks("DECLARE-2"), "the cluster is too old to take schedules");
                     served.clone_from(&opened.cluster);
                     executor.mark.clone_from(&opened.mark);
                     (dials, silent, keep_alive_at) = (0, 0, Instant::now() + opened.keep_alive);
@@ -200,12 +207,46 @@ async fn dial(node: String, hello: pb::Hello, wait: Duration) -> Result<Session,
                 let keep_alive = Duration::from_millis(welcome.keep_alive_ms.into());
                 let cluster = (welcome.origin_cluster_id, welcome.restored_unix_ms);
                 let attempt_max = Duration::from_millis(welcome.attempt_max_ms);
-                Ok(Session { outbound, inbound, keep_alive, attempt_max, cluster, mark: mark.into() })
+                Ok(Session {
+                    outbound,
+                    inbound,
+                    keep_alive,
+                    attempt_max,
+                    cluster,
+                    mark: mark.into(),
+                    is_declared: welcome.declared.is_some(),
+                })
             }
             other => Err(Status::unavailable(format!("no welcome: {other:?}"))),
         }
     };
     timeout(Duration::from_secs(5), open).await.unwrap_or_else(|_| Err(Status::unavailable("no answer")))
+}
+
+/// The schedules that the judge asks for, as Hello carries them. Empty if it asks for none.
+fn declaration() -> Vec<u8> {
+    if std::env::var_os("BELFRY_CONFORMANCE_DECLARE").is_none() {
+        return Vec::new();
+    }
+    let cron = pb::rule::Rule::Cron(pb::Cron { expression: "0 2 * * *".into(), ..Default::default() });
+    let handler =
+        pb::target::Target::Handler(pb::HandlerTarget { handler: "succeed".into(), ..Default::default() });
+    let schedule = pb::Schedule {
+        timing: Some(pb::Timing { include: vec![pb::Rule { rule: Some(cron) }], ..Default::default() }),
+        target: Some(pb::Target { target: Some(handler) }),
+        ..Default::default()
+    };
+    let nightly = pb::DeclaredSchedule {
+        schedule_id: "nightly".into(),
+        schedule: Some(schedule),
+        ..Default::default()
+    };
+    let name = format!("namespaces/{NAMESPACE}/owners/conformance");
+    prost::Message::encode_to_vec(&pb::DeclareSchedulesRequest {
+        name,
+        schedules: vec![nightly],
+        ..Default::default()
+    })
 }
 
 fn random_id() -> String {
@@ -240,6 +281,8 @@ impl Executor {
             held: if self.breaks("DIAL-3") { Vec::new() } else { held.collect() },
             sends_output: self.breaks("OUTPUT-1"),
             mark: self.mark.clone().into(),
+            declaration: declaration().into(),
+            has_declared: self.has_declared && !self.breaks("DECLARE-1"),
             ..Default::default()
         }
     }
