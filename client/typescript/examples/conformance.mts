@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { existsSync, writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Executor, NoRetry, NotStarted, ResultUnknown, type Run, Unanswered } from "belfry-sdk";
+import { Executor, NoRetry, NotStarted, ResultUnknown, type Run, schedule, Unanswered } from "belfry-sdk";
 
 const acceptLateSuccess = "BELFRY_CONFORMANCE_LATE_SUCCESS" in process.env;
 const executor = new Executor({ slots: 8, grace: "10s", namespaces: ["conformance"], acceptLateSuccess });
@@ -71,6 +71,10 @@ async function* pages() {
 // The shape of an Observable of RxJS.
 const observable = { subscribe: () => undefined, "@@observable": (): unknown => observable };
 executor.handler("lazy", told((name) => (name === "lazy:generator" ? pages() : observable)));
+
+if ("BELFRY_CONFORMANCE_DECLARE" in process.env) {
+  executor.declare("conformance", [schedule("nightly", { cron: "0 2 * * *", handler: "succeed" })]);
+}
 
 // The judge is gone when stdin ends.
 process.stdin.on("end", () => process.exit(1)).resume();

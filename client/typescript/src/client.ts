@@ -97,6 +97,7 @@ export class Client {
   /**
    * Stores all schedules of a service, or none of them. Settings that are left out return to their defaults, and the
    * owner's other schedules are retired. An old or repeated version changes nothing. Needs feature level 8.
+   * A service that has an executor needs no version with `Executor.declare`.
    */
   async declare(owner: string, schedules: Iterable<NamedSchedule>, options: DeclareOptions): Promise<api.Declaration> {
     const { version, remove, dryRun } = { ...options };
@@ -131,8 +132,8 @@ export class Client {
   }
 
   /**
-   * Runs a handler once, at once if `at` has passed. A second call with its key moves the reminder. After a failure, a call
-   * with the same instant runs it only with `again`.
+   * Runs a handler once, at once if `at` has passed. A second call with its key moves the reminder, and cancels the waiting
+   * run or retry of the former instant. After a failure, a call with the same instant runs it only with `again`.
    */
   remind<Payload>(
     key: string, at: Date, handler: string | Handler<Payload>, payload?: NoInfer<Payload>, settings: ReminderSettings = {},

@@ -51,7 +51,9 @@ function wireMessage(type: Type, message: unknown, prefix: string): Fields {
     const rival = field.partOf?.oneof.find((other) => other in wire);
     if (rival) throw invalid(path, `cannot be combined with \`${rival}\``);
     if (field.map) {
-      wire[name] = Object.fromEntries(fieldsOf(value, path).map(([key, one]) => [key, wireValue(field, one, `${path}.${key}`)]));
+      // Equal maps give equal bytes, in whatever order the program has filled them.
+      const entries = fieldsOf(value, path).sort(([one], [other]) => (one < other ? -1 : 1));
+      wire[name] = Object.fromEntries(entries.map(([key, one]) => [key, wireValue(field, one, `${path}.${key}`)]));
     } else if (field.repeated) {
       if (!Array.isArray(value)) throw invalid(path, "must be an array");
       wire[name] = value.map((one, index) => wireValue(field, one, `${path}[${index}]`));

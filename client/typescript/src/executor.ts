@@ -3,8 +3,10 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
+import type { DeclareOptions } from "./client.js";
 import { contract, encode, millis, type Span } from "./codec.js";
 import { VERSION } from "./contract.js";
+import { Declaration, declarations, namespaceAmong } from "./declaration.js";
 import * as errors from "./errors.js";
 import { atExit, atSignal } from "./exit.js";
 import { CONSOLE, type Logger } from "./logger.js";
@@ -13,16 +15,16 @@ import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
 import { withNodeOptions, withoutPreloads } from "./preloads.js";
 import { invalid, refuseUnknown } from "./refusal.js";
 import { type Around, Attempt, type Code, type Facts, factsOf, type Run, type Schema } from "./run.js";
-import { bytesOf, type Handler } from "./settings.js";
+import { bytesOf, type Handler, type NamedSchedule } from "./settings.js";
 import { Cell, type Ending, hasTimedOut, type LinkData, now, type Report, type ToLink, type ToMain } from "./threads.js";
 
 export interface ExecutorOptions extends Connection {
   /** The most runs at once. Default: 1. */
   slots?: number | undefined;
   pool?: string | undefined;
-  /** Takes only the runs of the namespace in BELFRY_NAMESPACE, or else of `default`. */
+  /** Takes only the runs of the namespace in BELFRY_NAMESPACE, or else of `default`. `declare` implies it. */
   ownNamespace?: boolean | undefined;
-  /** Takes only the runs of these namespaces. Default: those of every namespace that uses the pool. */
+  /** Takes only the runs of these namespaces. Default: its own with `declare`, or else all that use the pool. */
   namespaces?: readonly string[] | undefined;
   /** Default: host and process. With a name it joins the rosters of `each.executors`, so keep the name across restarts. */
   name?: string | undefined;
@@ -31,8 +33,8 @@ export interface ExecutorOptions extends Connection {
   /** The time that runs have when the executor stops. Default: 30 seconds. */
   grace?: Span | undefined;
   /**
-   * A handler that returns after its attempt timeout has succeeded. By default the attempt is TIMED_OUT and retries
-   * apply, because the handler may have returned half done.
+   * A handler that returns after its attempt timeout has succeeded. If false, the attempt is TIMED_OUT and retries
+   * apply, because the handler may have returned half done. Default: true with `declare`, and otherwise false.
    */
   acceptLateSuccess?: boolean | undefined;
   /** Wraps each attempt, for a span or a database session: `(run, work) => storage.run(session, work)`. */
@@ -101,16 +103,36 @@ export class Executor {
   }
 
   /**
+   * Makes these the schedules of an owner, usually the service, for as long as this code runs. It sends nothing: `run` does.
+   * A new set comes into force when its first executor connects, and after a roll-back the former set returns by itself.
+   * All processes of a release must give the same set, so take no value from the clock or the host. Needs feature level 9.
+   *
+   * The executor takes only the runs of its own namespace, and accepts late successes.
+   */
+  declare(owner: string, schedules: Iterable<NamedSchedule>, options: Pick<DeclareOptions, "remove"> = {}): void {
+    refuseUnknown(options, ["remove"]);
+    if (declarations.has(this)) throw invalid("declare", "an executor declares one set: give all schedules in one call");
+    if (this.#serving) throw invalid("declare", "comes too late: declare the schedules before `run`");
+    if (this.#options.ownNamespace === false && !this.#options.namespaces) {
+      throw invalid("ownNamespace", "is false, but an executor that declares cannot serve all namespaces: give `namespaces`");
+    }
+    // A mistake shows now. `run` reads BELFRY_NAMESPACE again, because a program may load its variables in between.
+    namespaceAmong(this.#namedNamespaces());
+    declarations.set(this, new Declaration(owner, [...schedules], options.remove));
+  }
+
+  /**
    * Takes runs until SIGTERM, SIGINT, `stop` or a drain by the cluster, and then until its runs have ended. A second
    * signal ends the process. With `signals: false` it leaves the signals to the program.
    *
-   * Throws if the cluster refuses it at its start, and if it ends with runs that it could not report.
+   * Throws if the cluster refuses it or its schedules at its start, and if it ends with runs that it could not report.
    */
   async run(options: { signals?: boolean | undefined } = {}): Promise<void> {
     refuseUnknown(options, ["signals"]);
     if (this.#serving) throw new Error("an executor runs only once: make a new one");
-    if (this.#options.ownNamespace) this.#checkNamespace(ownNamespace());
+    if (this.#options.ownNamespace ?? declarations.has(this)) this.#checkNamespace(ownNamespace());
     this.#serving = this.#serve(this.#linkData());
+    void declarations.get(this)?.checkPayloads((warning) => { this.#logger.warn(warning); });
     const undos = [atExit(() => { this.#logAbandoned(); })];
     if (options.signals ?? true) undos.push(atSignal(() => { this.#stopped.abort(); }));
     try {
@@ -165,18 +187,25 @@ export class Executor {
     this.#logger.warn(warning);
   }
 
+  #namedNamespaces(): string[] {
+    return [...(this.#options.ownNamespace ? [ownNamespace()] : []), ...(this.#options.namespaces ?? [])];
+  }
+
   #linkData(): LinkData {
     const { slots = 1, pool, labels, name = `${hostname()}-${process.pid}`, grace = "30s", namespaces } = this.#options;
     if (namespaces?.length === 0) {
       throw invalid("namespaces", "is empty: name at least one, or leave it out to take the runs of all");
     }
     const limited = [...this.#handlers].flatMap(([name, { slots }]) => (slots === undefined ? [] : [[name, slots] as const]));
+    const declaration = declarations.get(this);
+    const named = this.#namedNamespaces();
     const hello = {
       executorId: randomUUID(), displayName: name, version: VERSION, pool, labels, slots,
       sendsOutput: true, takesParams: true, knowsItems: true, hasFixedName: this.#options.name !== undefined,
       handlers: [...this.#handlers.keys()],
       handlerSlots: Object.fromEntries(limited),
-      namespaces: [...(this.#options.ownNamespace ? [ownNamespace()] : []), ...(namespaces ?? [])],
+      namespaces: declaration && named.length === 0 ? [ownNamespace()] : named,
+      ...(declaration && { declaration: declaration.encodedFor(namespaceAmong(named)) }),
     };
     // A mistake would otherwise show only in the link thread, as a broken stream.
     encode(contract.lookupType("belfry.v1.Hello"), hello);
@@ -260,7 +289,7 @@ export class Executor {
     this.#checkNamespace(attempt.run.namespace);
     const { error, ...ending } = await attempt.carryOut(code, this.#options.around);
     this.#attempts.delete(runId);
-    const { acceptLateSuccess = false } = this.#options;
+    const { acceptLateSuccess = declarations.has(this) } = this.#options;
     report({ kind: "ended", ending, acceptLateSuccess });
     const cause = Atomics.load(cell, 0);
     const result = hasTimedOut(cause, ending.result, acceptLateSuccess) ? "timed out" : ending.result;

@@ -6,7 +6,9 @@ import type { BatchResult, Transport } from "./calls.js";
 import { Client } from "./client.js";
 import { contract, decode, encode, type Given } from "./codec.js";
 import type * as api from "./contract.js";
+import { checkComplete, declarations, REQUEST } from "./declaration.js";
 import { BelfryError, NotFound } from "./errors.js";
+import type { Executor } from "./executor.js";
 import { invalid } from "./refusal.js";
 
 /**
@@ -19,6 +21,16 @@ import { invalid } from "./refusal.js";
 export class FakeClient extends Client {
   protected static override transport(): Transport {
     return new Memory();
+  }
+
+  /** Stores the schedules that an executor declares, in this client's namespace, as a cluster does when it connects. */
+  async declareFor(executor: Executor): Promise<void> {
+    const declaration = declarations.get(executor);
+    if (!declaration) throw invalid("executor", "declares no schedules: call its `declare` first");
+    const request = decode(REQUEST, declaration.encodedFor(this.namespace)) as api.DeclareSchedulesRequest;
+    // The memory ignores a set without a version, and answers with the version in force.
+    const { version } = await this.call("DeclareSchedules", request);
+    await this.call("DeclareSchedules", { ...request, version: version + 1 });
   }
 
   /** The JSON payload of a schedule or a reminder. */
@@ -103,7 +115,7 @@ class Memory implements Transport {
     }
     const prefix = name.replace(/owners\/[^/]*$/, "schedules/");
     const declared = schedules.map(({ scheduleId, schedule, formerly, byHand }) => {
-      check({ ...schedule }, { byHand });
+      checkComplete({ ...schedule }, { byHand });
       const former = this.#schedules.get(prefix + scheduleId) ?? this.#schedules.get(prefix + formerly);
       return { ...schedule, name: prefix + scheduleId, uid: former?.uid ?? randomUUID(), status: former?.status };
     });
@@ -120,7 +132,7 @@ class Memory implements Transport {
       const path = masked.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
       merged = withValue(merged, path, valueAt(schedule, path));
     }
-    check(merged);
+    checkComplete(merged);
     return this.#store(merged);
   }
 
@@ -152,11 +164,6 @@ class Memory implements Transport {
   #get(name: string): api.Schedule {
     return complete("Schedule", this.#schedules.get(name) ?? missing(name, "SCHEDULE_NOT_FOUND")) as api.Schedule;
   }
-}
-
-function check({ timing, after, target }: Given<api.Schedule>, { byHand = false } = {}): void {
-  if (!byHand && !timing?.include?.length && !after?.length) throw invalid("schedule.timing.include", "needs a rule");
-  if (!target) throw invalid("schedule.target", "is required");
 }
 
 /** A copy of a message as its receiver reads it: checked, and with all fields. */

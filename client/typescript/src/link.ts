@@ -23,6 +23,8 @@ const ANSWER_MS = 30_000;
 /** The time after the grace period in which code ends and its completion is delivered. */
 const LAST_WORDS_MS = 15_000;
 
+const TOO_OLD = "the cluster is too old to take schedules from an executor: upgrade it, or declare them with a version";
+
 const { cluster, hello, graceMs } = workerData as LinkData;
 const [MESSAGE, REPLY] = [contract.lookupType("belfry.v1.ExecutorMessage"), contract.lookupType("belfry.v1.ExecutorReply")];
 const tellMain = (message: ToMain) => { parentPort?.postMessage(message); };
@@ -32,12 +34,22 @@ const lookout = new Lookout(cluster);
 let served: api.Welcome | undefined;
 /** The last mark of a leader. By it a cluster notices that its data is an older copy. */
 let mark: Uint8Array | undefined;
+/** The last answer of a leader to the declaration. */
+let declared: api.Declared | undefined;
 const complainedAt = { warn: -Infinity, error: -Infinity };
 
 function complain(level: "warn" | "error", text: string): void {
   if (performance.now() - complainedAt[level] < COMPLAIN_AGAIN_MS) return;
   complainedAt[level] = performance.now();
   tellMain({ kind: "log", level, text });
+}
+
+/** Logs the sentences that the former answer lacked. */
+function noteDeclared(answer: api.Declared): void {
+  for (const [level, kind] of [["info", "notes"], ["warn", "warnings"]] as const) {
+    for (const text of answer[kind]) if (!declared?.[kind].includes(text)) tellMain({ kind: "log", level, text });
+  }
+  declared = answer;
 }
 
 function endIfDrained(): void {
@@ -65,7 +77,7 @@ async function session(node: Address, since: number, detour?: Detour): Promise<E
     (bytes) => decode(REPLY, bytes),
     metadata,
   );
-  call.write({ hello: { ...hello, held: leases.held(), mark } });
+  call.write({ hello: { ...hello, held: leases.held(), mark, hasDeclared: !!declared } });
   return new Promise((resolve) => {
     let [wasWelcomed, isOver, silent] = [false, false, 0];
     /** The times of the KeepAlives without an answer. The leader answers each, in order (ALIVE-2). */
@@ -85,6 +97,12 @@ async function session(node: Address, since: number, detour?: Detour): Promise<E
     const leave = (error: Detour) => { close({ error, retryAfter: 0 }); };
     let stopLooking = lookout.begin({ node, client, since }, leave);
     const welcomed = (welcome: api.Welcome) => {
+      // DECLARE-2. The cluster would not know that the schedules of this program exist.
+      if (hello.declaration && !declared && !welcome.declared) {
+        close({ error: new InvalidArgument(TOO_OLD), retryAfter: 0 });
+        return;
+      }
+      if (welcome.declared) noteDeclared(welcome.declared);
       [served, wasWelcomed] = [welcome, true];
       clearTimeout(timer);
       // Silence is counted, not timed: a process that was itself stopped has asked only once.

@@ -6,8 +6,8 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { Client, Executor, OtherCluster, PermissionDenied, Unauthenticated, Unreachable } from "belfry-sdk";
-import { BELFRY, Cluster, exec, folder, QUIET, serve } from "./surroundings.mjs";
+import { Client, Executor, OtherCluster, PermissionDenied, schedule, Unauthenticated, Unreachable } from "belfry-sdk";
+import { BELFRY, Cluster, exec, folder, QUIET, serve, until } from "./surroundings.mjs";
 
 const cluster = await Cluster.start(1, { hasKey: true });
 const { endpoints } = cluster;
@@ -37,6 +37,20 @@ test("an executor that is refused at its start ends with the cause", async () =>
   await assert.rejects(executorWith(editor).run(), PermissionDenied);
   await assert.rejects(executorWith(foreign).run(), OtherCluster);
   await assert.rejects(executorWith(runner.replace(/_.{26}_/, `_${"0".repeat(26)}_`)).run(), Unauthenticated);
+});
+
+test("an executor that declares needs the right to edit, too", async (t) => {
+  const declaring = (token: string) => {
+    const executor = executorWith(token);
+    executor.declare("shop", [schedule("declared", { byHand: true, handler: "work" })]);
+    return executor;
+  };
+  await assert.rejects(declaring(runner).run(), PermissionDenied);
+  const token = await cluster.token("service", "--edit", "default", "--execute", "default");
+  serve(t, declaring(token));
+  const client = new Client({ endpoints, token });
+  await until("the schedule is there", () => client.findSchedule("declared"));
+  assert.equal((await client.trigger("declared").wait({ timeout: "1m" })).output, "done");
 });
 
 test("wrong credentials are named", async () => {

@@ -1,31 +1,15 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { cpSync, rmSync } from "node:fs";
-import { createServer } from "node:http2";
-import { createRequire } from "node:module";
-import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Client, Executor, InvalidArgument } from "belfry-sdk";
-import type * as Codec from "../dist/codec.js";
-import type * as api from "../dist/contract.js";
-import { Cluster, HOST, own, QUIET, serve, until } from "./surroundings.mjs";
-
-const { contract, decode, encode } = createRequire(import.meta.url)(own("dist/codec.js")) as typeof Codec;
-const [MESSAGE, REPLY] = [contract.lookupType("belfry.v1.ExecutorMessage"), contract.lookupType("belfry.v1.ExecutorReply")];
-/** The bytes before a message of gRPC: a flag, and its length. */
-const HEAD = 5;
-
-function framed(reply: Codec.Given<api.ExecutorReply>): Buffer {
-  const frame = Buffer.concat([Buffer.alloc(HEAD), encode(REPLY, reply)]);
-  frame.writeUInt32BE(frame.length - HEAD, 1);
-  return frame;
-}
+import { type Reply, scriptedLeader } from "./leader.mjs";
+import { Cluster, QUIET, serve, until } from "./surroundings.mjs";
 
 test("each Hello has the last mark, but not that of a replaced cluster", async (t) => {
   const welcome = (restoredUnixMs: number) => ({ originClusterId: "first", restoredUnixMs, keepAliveMs: 60_000 });
   // The replies of each stream, which then ends.
-  const streams: Codec.Given<api.ExecutorReply>[][] = [
+  const streams: Reply[][] = [
     [{ welcome: welcome(2), mark: "of the welcome" }],
     [{ welcome: welcome(2), mark: "earlier" }, { keepAlive: {}, mark: "later" }, { keepAlive: {} }],
     [{ welcome: welcome(1), mark: "replaced" }, { keepAlive: {}, mark: "replaced" }],
@@ -34,29 +18,13 @@ test("each Hello has the last mark, but not that of a replaced cluster", async (
     // A later release may add kinds of messages.
     [{ welcome: welcome(2) }, { mark: "of an unknown message" }],
   ];
-  const marks: string[] = [];
-  const server = createServer().on("session", (session) => {
-    t.after(() => { session.destroy(); });
-    session.on("stream", (stream, headers) => {
-      stream.on("error", () => undefined).resume();
-      if (!headers[":path"]?.endsWith("/Session")) return;
-      stream.once("data", (frame: Buffer) => {
-        const { hello } = decode(MESSAGE, frame.subarray(HEAD)) as api.ExecutorMessage;
-        const replies = streams[marks.length] ?? [];
-        marks.push(Buffer.from(hello?.mark ?? []).toString());
-        stream.respond({ "content-type": "application/grpc" }, { waitForTrailers: true });
-        stream.on("wantTrailers", () => { stream.sendTrailers({ "grpc-status": "0" }); });
-        stream.end(Buffer.concat(replies.map(framed)));
-      });
-    });
-  });
-  await once(server.listen(0, HOST).unref(), "listening");
-  const executor = new Executor({ endpoints: `${HOST}:${(server.address() as AddressInfo).port}`, logger: QUIET });
+  const { endpoints, hellos } = await scriptedLeader(t, streams);
+  const executor = new Executor({ endpoints, logger: QUIET });
   executor.handler("idle", () => undefined);
   serve(t, executor);
-  await until("all streams have ended", () => marks.length > streams.length);
+  await until("all streams have ended", () => hellos.length > streams.length);
   const expected = ["", "of the welcome", "later", "later", "", "of an unknown message"];
-  assert.deepEqual(marks.slice(0, expected.length), expected);
+  assert.deepEqual(hellos.slice(0, expected.length).map(({ mark }) => Buffer.from(mark).toString()), expected);
 });
 
 test("a node that is set back notices it, and only a repair with `restored` runs that work again", async (t) => {

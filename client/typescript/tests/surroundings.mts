@@ -74,12 +74,13 @@ export class Cluster {
     this.endpoints = addresses.filter((_, index) => index % 3 === 0).join();
   }
 
-  static async start(nodes: number, { hasKey = false } = {}): Promise<Cluster> {
+  /** `settings` is more text for the configuration. */
+  static async start(nodes: number, { hasKey = false, settings = "" } = {}): Promise<Cluster> {
     const cluster = new Cluster(await freeAddresses(3 * nodes), hasKey);
     const ids = Array.from({ length: nodes }, (_, index) => index + 1);
     const members = ids.map((id) => `{ id = ${id}, api = "${cluster.#address(id, 0)}", peer = "${cluster.#address(id, 1)}" }`);
     const security = hasKey ? '[security]\nkey_file = "cluster.key"\n' : "";
-    const config = `[cluster]\nbootstrap = true\nmembers = [${members.join()}]\n${security}`;
+    const config = `[cluster]\nbootstrap = true\nmembers = [${members.join()}]\n${security}${settings}`;
     writeFileSync(join(cluster.folder, "cluster.toml"), config);
     await exec(BELFRY, ["key", "new", "cluster.key"], { cwd: cluster.folder });
     for (const id of ids) cluster.startNode(id);
