@@ -1,7 +1,7 @@
-import { Client, Executor, NoRetry, schedule } from "belfry-sdk";
+import { Executor, NoRetry, schedule } from "belfry-sdk";
 import { z } from "zod";
 
-const executor = new Executor({ slots: 8, ownNamespace: true, acceptLateSuccess: true });
+const executor = new Executor({ slots: 8 });
 
 const Order = z.object({ customer: z.number() });
 const invoice = executor.handler("invoice", { input: Order }, (run, order) => {
@@ -10,5 +10,5 @@ const invoice = executor.handler("invoice", { input: Order }, (run, order) => {
 });
 
 const daily = schedule("invoice", { cron: "0 9 * * 1-5", tz: "Europe/Berlin", handler: invoice, payload: { customer: 7 } });
-await new Client().declare("shop", [daily], { version: 1 });
+executor.declare("shop", [daily]);
 await executor.run();

@@ -55,6 +55,32 @@ test("a corrected reminder runs only with again, and once", async (t) => {
   assert.deepEqual(sent, ["wrong", "right"]);
 });
 
+test("a moved reminder cancels the run that waits for a deploy, and the one that waits for a retry", async (t) => {
+  const { client, executor } = service("moved");
+  const sent: string[] = [];
+  const mail = executor.handler("mail", { input: z.string() }, (_, day) => {
+    sent.push(day);
+    if (day === "Wednesday") throw new Error("the mailer is down");
+  });
+  const start = Date.now() - 60_000;
+  const settings = { retries: 1, retryBackoff: "1h", retryMaxBackoff: "1h" } as const;
+  const move = (seconds: number, day: string) => client.remind("visit-7", new Date(start + 1000 * seconds), mail, day, settings);
+  const waiting = (attempt: number) => until(`a run waits after ${attempt} attempts`, async () => {
+    for await (const run of client.runs("visit-7", { states: ["DUE"] })) if (run.attempt === attempt) return run.name;
+    return undefined;
+  });
+  await move(0, "Tuesday");
+  const first = await waiting(0);
+  await move(1, "Wednesday");
+  assert.equal((await client.findRun(first))?.state, "CANCELLED");
+  serve(t, executor);
+  const second = await waiting(1);
+  await move(2, "Friday");
+  assert.equal((await client.findRun(second))?.state, "CANCELLED");
+  await until("it is sent and gone", async () => !(await client.findSchedule("visit-7")));
+  assert.deepEqual(sent, ["Wednesday", "Friday"]);
+});
+
 test("resume with a reason leaves an operator's pause", async () => {
   const { client } = service("pauses");
   await client.ensure("bill", { at: FAR, handler: "h" });

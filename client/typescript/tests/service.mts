@@ -58,6 +58,9 @@ export class Service {
 
   /** Starts a run, and holds it in its request. `finish` lets it go on, and expects one request and a success. */
   async hold() {
+    await this.#until("it has declared its schedule", () => this.client.findSchedule("digest"));
+    // Its own run would be one more request.
+    await this.client.pause("digest", "a test counts the requests");
     const index = this.requests.length;
     const schedule = `digest-${index}`;
     await this.client.ensure(schedule, { handler: "digest" });
