@@ -40,19 +40,21 @@ cpython() {
     echo "$own/bin/python"
 }
 
-# Runs the tests on CPython $1. They start elsewhere: their programs would import the package from this folder.
+# Runs pytest on CPython $1, with the other arguments. The tests start elsewhere: their programs would import the package from this folder.
 tests() (
     BELFRY_BINARY=$("$root/tests/belfry.sh")
     cd "$pythons"
     # The tests start many programs, and each would compile its imports again.
     unset PYTHONDONTWRITEBYTECODE
-    export BELFRY_BINARY PYTHONPYCACHEPREFIX=$pythons/bytecode
+    export BELFRY_BINARY PYTHONPYCACHEPREFIX=$pythons/bytecode UWSGI=$pythons/uwsgi/bin/uwsgi
     "tests-$1/bin/python" -V
-    timeout --kill-after 10 2400 "tests-$1/bin/pytest" --durations=5 -c "$here/pyproject.toml" --rootdir "$here" "$here/tests" "${@:2}"
+    timeout --kill-after 10 2400 "tests-$1/bin/pytest" --durations=5 -c "$here/pyproject.toml" --rootdir "$here" "${@:2}"
 )
 
 build() {
     local tools=$work/bin wheel version python
+    python3 -c 'import os, sys, sysconfig; sys.exit(not os.path.exists(sysconfig.get_path("include") + "/Python.h"))' ||
+        fail "needed to build uWSGI: the headers of python3, which Debian has in python3-dev"
     # After a build that fails, no test may run with the former wheel.
     rm -rf "$work/wheel" "$work/unpacked" "$pythons"/tests-*/lib/*/site-packages/belfry
     environment python3 "$work" requirements.txt
@@ -69,6 +71,7 @@ build() {
         environment "$python" "$pythons/tests-$version" requirements-test.txt
         "$pythons/tests-$version/bin/pip" install -q --no-compile --force-reinstall "$wheel"
     done
+    environment python3 "$pythons/uwsgi" requirements-uwsgi.txt
 
     # As users see it: the types come from the installed package, not from this folder.
     "$tools/mypy" --cache-dir "$work/mypy-users" --python-executable "$pythons/tests-$oldest/bin/python" tests examples
@@ -83,8 +86,8 @@ newest=$(tail -1 <<<"$versions")
 for part in "$@"; do
     case $part in
         build) build ;;
-        newest) tests "$newest" ;;
-        oldest) tests "$oldest" --ignore "$here/tests/test_services.py" --ignore "$here/tests/test_late_annotations.py" ;;
+        newest) tests "$newest" "$here/tests" ;;
+        oldest) tests "$oldest" "$here/tests" --ignore="$here"/tests/test_{services,late_annotations,uwsgi}.py ;;
         *) fail "usage: client/python/check.sh [build | oldest | newest]" ;;
     esac
 done

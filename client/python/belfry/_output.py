@@ -6,6 +6,7 @@ Streams and the log are shared by all threads. The context variable of the run t
 from __future__ import annotations
 
 import logging
+import os
 import sys
 import threading
 from collections.abc import Iterable, Iterator
@@ -75,7 +76,8 @@ def _handlers(record: logging.LogRecord) -> Iterator[logging.Handler]:
         logger = logger.parent if logger.propagate else None
 
 
-_lock = threading.Lock()
+# The lock by process id: a thread of the parent may have held its own at the fork.
+_locks: dict[int, threading.Lock] = {}
 _users = 0
 _restore: ExitStack | None = None
 
@@ -84,23 +86,26 @@ _restore: ExitStack | None = None
 def captured() -> Iterator[None]:
     """Passes output on to runs until the end of the block. Several executors share this."""
     global _users, _restore
-    with _lock:
+    with _lock():
         _users += 1
         if _users == 1:
             _restore = _install()
     try:
         yield
     finally:
-        with _lock:
+        with _lock():
             _users -= 1
             if _users == 0 and _restore is not None:
                 _restore.close()
 
 
 def forked() -> None:
-    """Replaces the lock, which a thread of the parent may have held."""
-    global _lock
-    _lock = threading.Lock()
+    """Forgets the locks of the ancestors, because one of them may have had the id of this process."""
+    _locks.clear()
+
+
+def _lock() -> threading.Lock:
+    return _locks.setdefault(os.getpid(), threading.Lock())
 
 
 def _install() -> ExitStack:

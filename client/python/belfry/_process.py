@@ -21,13 +21,18 @@ from belfry import _belfry, _output
 from belfry._serving import Serving
 from belfry.run import current
 
-# The executors that run, each with whether it drains at the exit. The others keep the process alive themselves.
-_running: dict[Serving, bool] = {}
+# The executors by process id. A fork in C, as uWSGI makes it, calls no hook that could remove those of the parent.
+_by_process: dict[int, dict[Serving, bool]] = {}
 
 # The handlers of signals that this module has set, each with the one before it.
 _replaced: dict[int, tuple[object, signal._HANDLER]] = {}
 
 _ENDING = (signal.SIGTERM, signal.SIGINT)
+
+
+def _running() -> dict[Serving, bool]:
+    """The executors of this process, each with whether it drains at the exit. The others keep the process alive."""
+    return _by_process.setdefault(os.getpid(), {})
 
 
 def refuse_green_threads() -> None:
@@ -43,7 +48,7 @@ def refuse_green_threads() -> None:
 def begin(serving: Serving, *, drains_at_exit: bool) -> None:
     if drains_at_exit:
         _hook_before_pools()
-    _running[serving] = drains_at_exit
+    _running()[serving] = drains_at_exit
     try:
         serving.begin()
     except BaseException:
@@ -53,11 +58,11 @@ def begin(serving: Serving, *, drains_at_exit: bool) -> None:
 
 def end(serving: Serving) -> None:
     """Ends an executor, unless this process was forked from its own."""
-    if serving in _running:
+    if serving in _running():
         try:
             serving.end()
         finally:
-            _running.pop(serving, None)
+            _running().pop(serving, None)
 
 
 @contextlib.contextmanager
@@ -66,10 +71,15 @@ def signals(serving: Serving) -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    is_stopping = False
+    is_stopping, process = False, os.getpid()
 
     def hear(number: int, _: FrameType | None) -> None:
         nonlocal is_stopping
+        if os.getpid() != process:
+            # A fork without hooks has left this handler in the child.
+            _put_back()
+            signal.raise_signal(number)
+            return
         if is_stopping:
             serving.abandon()
             raise KeyboardInterrupt if number == signal.SIGINT else SystemExit(128 + number)
@@ -96,6 +106,12 @@ def is_under_uvicorn() -> bool:
     return str(getattr(signal.getsignal(signal.SIGTERM), "__module__", "")).startswith("uvicorn")
 
 
+def is_uwsgi_master() -> bool:
+    """True in the master of uWSGI. It forks without the interpreter lock, and runs no exit hook."""
+    master = getattr(sys.modules.get("uwsgi"), "masterpid", None)
+    return master is not None and bool(master() == os.getpid())
+
+
 def _terminated(number: int, _: FrameType | None) -> None:
     def die() -> None:
         for serving in draining:
@@ -108,7 +124,7 @@ def _terminated(number: int, _: FrameType | None) -> None:
         os._exit(128 + number)
 
     signal.signal(number, signal.SIG_DFL)
-    for serving in (draining := list(_running)):
+    for serving in (draining := list(_running())):
         serving.engine.stop()
     # The main thread goes on, because it may hold a lock that a run needs. If it exits, the exit drains.
     with contextlib.suppress(RuntimeError):
@@ -123,7 +139,7 @@ def _put_back() -> None:
 
 
 def _stop_background() -> list[Serving]:
-    draining = [serving for serving, drains in list(_running.items()) if drains]
+    draining = [serving for serving, drains in list(_running().items()) if drains]
     for serving in draining:
         serving.engine.stop()
     return draining
@@ -170,7 +186,7 @@ def _exit() -> None:
     try:
         _drain()
     finally:
-        for serving in list(_running):
+        for serving in list(_running()):
             end(serving)  # SHUTDOWN-2
 
 
@@ -180,7 +196,7 @@ _forking = threading.local()
 
 def _before_fork() -> None:
     # A signal that reaches the child before its handlers are reset would be lost.
-    _forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _ENDING) if _running else None
+    _forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _ENDING) if _running() else None
 
 
 def _after_fork() -> None:
@@ -192,7 +208,7 @@ def _forked() -> None:
     """The child has none of its parent's threads, executors and runs. SIGTERM ends it, as a pool expects."""
     _belfry.forked()
     _output.forked()
-    _running.clear()
+    _by_process.clear()
     _put_back()
     if current.get() is not None:
         # The handlers of the web server around the run would keep the child alive, or tell the parent of its signals.

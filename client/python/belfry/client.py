@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
+import os
 import select
 import selectors
 import weakref
@@ -108,7 +109,10 @@ class Client(_Base):
         payload: object = None,
         **settings: Unpack[ReminderSettings],
     ) -> ScheduleInfo:
-        """Runs a handler once, at once if ``at`` has passed. A second call with its key moves the reminder."""
+        """Runs a handler once, at once if ``at`` has passed.
+
+        A second call with its key and another instant moves the reminder, and cancels its waiting run or retry.
+        """
         return self.ensure(key, **_reminder(at, handler, payload, settings))
 
     def forget(self, name: str) -> None:
@@ -289,7 +293,10 @@ class AsyncClient(_Base):
         payload: object = None,
         **settings: Unpack[ReminderSettings],
     ) -> ScheduleInfo:
-        """Runs a handler once, at once if ``at`` has passed. A second call with its key moves the reminder."""
+        """Runs a handler once, at once if ``at`` has passed.
+
+        A second call with its key and another instant moves the reminder, and cancels its waiting run or retry.
+        """
         return await self.ensure(key, **_reminder(at, handler, payload, settings))
 
     async def forget(self, name: str) -> None:
@@ -423,7 +430,8 @@ async def _answer(call: _belfry.Call) -> Any:
     """Makes a call without a thread that waits for it."""
     loop = asyncio.get_running_loop()
     answers = _answers.get(loop)
-    if answers is None:
+    # A loop that is used before and after a fork must not share its inbox with other processes.
+    if answers is None or answers.process != os.getpid():
         answers = _answers[loop] = _Answers()
     return await answers.of(call)
 
@@ -432,6 +440,7 @@ class _Answers:
     """Answers for one event loop, which reads them while calls are under way."""
 
     def __init__(self) -> None:
+        self.process = os.getpid()
         self._inbox = _belfry.Inbox()
         self._waiting: dict[int, asyncio.Future[Any]] = {}
         self._keys = itertools.count()

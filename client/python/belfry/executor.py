@@ -147,6 +147,12 @@ class Executor:
                 "uvicorn exits without waiting for an executor that start() has started, so runs can become UNKNOWN: "
                 "use `async with executor:` in the lifespan, or give the executor a process of its own",
             )
+        if _process.is_uwsgi_master():
+            serving.log(
+                logging.WARNING,
+                "the master of uWSGI exits without waiting for an executor, so runs can become UNKNOWN: "
+                "start it in a postfork hook, or give it a process of its own",
+            )
 
     def join(self) -> Summary:
         """Waits until the executor has ended. Raises the error that ended it, if there was one."""

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use belfry_sdk::{
@@ -29,6 +29,14 @@ pub(crate) struct Client {
     options: ClientOptions,
     namespace: String,
     connected: Mutex<Option<(Generation, SdkClient)>>,
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        let connected = self.connected.get_mut().unwrap_or_else(PoisonError::into_inner);
+        // FORK-1: dropping the client of the parent could wait for a lock that one of its threads held.
+        std::mem::forget(connected.take_if(|(generation, _)| *generation != Generation::current()));
+    }
 }
 
 impl Client {
@@ -384,7 +392,19 @@ enum Source {
 
 /// A stream of answers, read one by one.
 #[pyclass(frozen)]
-pub(crate) struct Pages(std::sync::Arc<tokio::sync::Mutex<Source>>);
+pub(crate) struct Pages {
+    generation: Generation,
+    source: Arc<tokio::sync::Mutex<Source>>,
+}
+
+impl Drop for Pages {
+    fn drop(&mut self) {
+        if self.generation != Generation::current() {
+            // FORK-1: the stream is the parent's, and one more reference keeps it from being dropped here.
+            std::mem::forget(Arc::clone(&self.source));
+        }
+    }
+}
 
 impl Pages {
     pub(crate) fn ready(page: Answered) -> Self {
@@ -392,7 +412,7 @@ impl Pages {
     }
 
     fn new(source: Source) -> Self {
-        Self(std::sync::Arc::new(tokio::sync::Mutex::new(source)))
+        Self { generation: Generation::current(), source: Arc::new(tokio::sync::Mutex::new(source)) }
     }
 }
 
@@ -400,9 +420,10 @@ impl Pages {
 impl Pages {
     /// The next page, or `None` after the last one.
     #[pyo3(name = "next")]
-    fn next_page(&self) -> Call {
-        let source = std::sync::Arc::clone(&self.0);
-        Call::new(async move {
+    fn next_page(&self) -> PyResult<Call> {
+        self.generation.check()?;
+        let source = Arc::clone(&self.source);
+        Ok(Call::new(async move {
             Ok(match &mut *source.lock().await {
                 Source::Ready(page) => page.take().unwrap_or(Ok(Answer::Nothing))?,
                 Source::Runs(changes) => match changes.next().await.transpose()? {
@@ -416,6 +437,6 @@ impl Pages {
                     None => Answer::Nothing,
                 },
             })
-        })
+        }))
     }
 }

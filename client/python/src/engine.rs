@@ -124,11 +124,11 @@ impl Engine {
     }
 
     /// Begins to take runs. `level` is the lowest level of the log that Python wants.
-    fn start(&self, level: u8) -> PyResult<()> {
+    fn start(&self, py: Python<'_>, level: u8) -> PyResult<()> {
         self.generation.check()?;
         let executor = lock(&self.executor).take();
         let executor = executor.ok_or_else(|| PyRuntimeError::new_err("the executor was already started"))?;
-        log::listen(&self.log, level);
+        log::listen(py, &self.log, level);
         let (shutdown, ended) = (self.shutdown.clone(), Arc::clone(&self.ended));
         let events = Arc::clone(&self.events);
         let running = runtime()?.spawn(async move {

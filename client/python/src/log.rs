@@ -8,7 +8,7 @@ use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, Weak};
 
-use pyo3::{IntoPyObject, Py, PyAny};
+use pyo3::{IntoPyObject, Py, PyAny, Python};
 use tracing::level_filters::LevelFilter;
 use tracing::{Level, Metadata};
 use tracing_subscriber::filter::Targets;
@@ -17,13 +17,14 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::mailbox::Mailbox;
+use crate::process::PerProcess;
 
 /// Most lines that wait for Python. The oldest ones make room.
 const WAITING_MAX: usize = 1000;
 /// Python's level of warnings. Lines below it fill at most half of the queue, so that they do not push failures out.
 const WARNING: u8 = 30;
 
-static LISTENERS: Mutex<Vec<Weak<Log>>> = Mutex::new(Vec::new());
+static LISTENERS: PerProcess<Mutex<Vec<Weak<Log>>>> = PerProcess::new();
 static INSTALLED: Once = Once::new();
 
 /// A line with its level as Python counts them, or `None` for the end of the log.
@@ -73,8 +74,8 @@ impl Log {
 }
 
 /// Passes the log on to this queue. The first call sets the lowest level, as Python counts them.
-pub(crate) fn listen(log: &Arc<Log>, level: u8) {
-    listeners().push(Arc::downgrade(log));
+pub(crate) fn listen(py: Python<'_>, log: &Arc<Log>, level: u8) {
+    lock(LISTENERS.get_or_default(py)).push(Arc::downgrade(log));
     INSTALLED.call_once(|| {
         let filter = match level {
             0..=10 => LevelFilter::DEBUG,
@@ -102,12 +103,14 @@ pub(crate) fn listen(log: &Arc<Log>, level: u8) {
 
 /// Ends this log after its last line. The executor that was started before takes over.
 pub(crate) fn close(log: &Arc<Log>) {
-    listeners().retain(|listener| listener.as_ptr() != Arc::as_ptr(log));
+    if let Some(listeners) = LISTENERS.get() {
+        lock(listeners).retain(|listener| listener.as_ptr() != Arc::as_ptr(log));
+    }
     log.push(None);
 }
 
-fn listeners() -> MutexGuard<'static, Vec<Weak<Log>>> {
-    LISTENERS.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(listeners: &Mutex<T>) -> MutexGuard<'_, T> {
+    listeners.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 struct Lines;
@@ -149,7 +152,7 @@ impl io::Write for Line {
 
 impl Drop for Line {
     fn drop(&mut self) {
-        let listener = listeners().iter().rev().find_map(Weak::upgrade);
+        let listener = LISTENERS.get().and_then(|all| lock(all).iter().rev().find_map(Weak::upgrade));
         if let Some(log) = listener {
             let text = String::from_utf8_lossy(&self.text).trim_end().to_owned();
             log.push(Some((self.level, Content::Text(text))));
