@@ -4,7 +4,20 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, final
 
-__all__ = ["Attempt", "Call", "Client", "Engine", "Inbox", "Memory", "Overdue", "Pages", "Repair", "Seat", "forked"]
+__all__ = [
+    "Attempt",
+    "Call",
+    "Client",
+    "DeclaredSet",
+    "Engine",
+    "Inbox",
+    "Memory",
+    "Overdue",
+    "Pages",
+    "Repair",
+    "Seat",
+    "forked",
+]
 
 def forked() -> None: ...
 
@@ -84,6 +97,12 @@ class Seat:
     def next(self, thread: int) -> Attempt | None: ...
 
 @final
+class DeclaredSet:
+    def __new__(
+        cls, owner: str, schedules: list[dict[str, Any]], remove: list[str], namespace: str | None
+    ) -> DeclaredSet: ...
+
+@final
 class Engine:
     def __new__(
         cls,
@@ -98,6 +117,7 @@ class Engine:
         own_namespace: bool,
         namespaces: Sequence[str],
         accept_late_success: bool,
+        declared: DeclaredSet | None,
     ) -> Engine: ...
     def is_connected(self) -> bool: ...
     def check_process(self) -> None: ...
@@ -180,6 +200,7 @@ class Repair:
 @final
 class Memory:
     def __new__(cls, namespace: str | None) -> Memory: ...
+    def declare_set(self, set: DeclaredSet) -> Call: ...
     def is_connected(self) -> Call: ...
     def declare(
         self, owner: str, version: int, schedules: list[dict[str, Any]], remove: list[str], dry_run: bool

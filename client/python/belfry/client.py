@@ -83,6 +83,8 @@ class Client(_Base):
     ) -> Declaration:
         """Makes these the schedules of an owner, all or nothing. Its other schedules are retired.
 
+        A service with an executor uses :meth:`belfry.Executor.declare` instead, which needs no version.
+
         ``version`` is a number from 1 that rises with each release of the service. A repeated or lower one changes
         nothing, so every process may call this when it starts. Settings that are not named return to their defaults.
         A pause stays, and an operator's edit stays until the code changes that field.

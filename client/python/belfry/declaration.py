@@ -13,7 +13,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Schedule:
-    """One schedule for :meth:`belfry.Client.declare`. :func:`belfry.schedule` makes it."""
+    """One schedule for :meth:`belfry.Executor.declare` or :meth:`belfry.Client.declare`.
+
+    :func:`belfry.schedule` makes it.
+    """
 
     name: str
     settings: Settings
@@ -24,7 +27,7 @@ class Schedule:
 def schedule(
     name: str, *, formerly: str | None = None, by_hand: bool = False, **settings: Unpack[Settings]
 ) -> Schedule:
-    """Describes a schedule for :meth:`belfry.Client.declare`. It needs a rule, ``after`` or ``by_hand=True``.
+    """Describes a schedule for :meth:`belfry.Executor.declare`. It needs a rule, ``after`` or ``by_hand=True``.
 
     ``formerly`` renames the schedule of that name, which keeps its runs and its coverage. ``each=[]`` runs nothing.
     """

@@ -7,21 +7,30 @@ import contextlib
 import inspect
 import logging
 import threading
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+import time
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from contextvars import copy_context
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from belfry import _process
 from belfry._attempts import Around, End, Result, carry_out, carry_out_async
-from belfry._belfry import Engine
+from belfry._belfry import DeclaredSet, Engine
 from belfry._handlers import Handler
 from belfry._output import captured
 from belfry._serving import Serving
+from belfry.client import _list, _to_declare
+from belfry.declaration import Schedule
 from belfry.errors import BelfryError
 from belfry.run import Run, encode
 
 Function = TypeVar("Function", bound="Callable[..., None] | Callable[..., Coroutine[Any, Any, None]]")
+
+# Seconds for which a start waits for the answer to a declaration. That outlasts an election, and is far below the 30
+# seconds that gunicorn gives a worker.
+_ANSWER_WAIT = 5.0
+# Seconds between two looks for that answer.
+_ANSWER_POLL = 0.01
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,11 +66,12 @@ class Executor:
     time in seconds that runs have when the executor stops.
 
     With ``own_namespace`` it takes only the runs of the namespace in BELFRY_NAMESPACE, or else of ``default``, and with
-    ``namespaces`` those of the named ones. Without either it takes the runs of every namespace that uses its pool,
-    and warns at the first run outside its own.
+    ``namespaces`` those of the named ones. Without either, an executor that declares schedules takes the runs of its
+    own namespace. Any other takes those of every namespace that uses its pool, and warns at the first foreign run.
 
     With ``accept_late_success`` a handler that returns after its attempt timeout has succeeded. Without it the attempt
-    is TIMED_OUT and retries apply, because the handler may have returned half done.
+    is TIMED_OUT and retries apply, because the handler may have returned half done. It is on by default if the
+    executor declares schedules.
 
     ``around`` is called with each run, and gives a context manager that goes around its attempt. For coroutines it may
     be an asynchronous one.
@@ -78,7 +88,7 @@ class Executor:
         name: str | None = None,
         labels: Mapping[str, str] | None = None,
         grace: float = 30.0,
-        accept_late_success: bool = False,
+        accept_late_success: bool | None = None,
         token: str | None = None,
         token_file: str | None = None,
         ca: str | None = None,
@@ -101,6 +111,7 @@ class Executor:
             raise TypeError("around is a generator: add @contextlib.contextmanager or @contextlib.asynccontextmanager")
         self._around = around
         self._handlers: list[Handler] = []
+        self._declared: DeclaredSet | None = None
         self._serving: Serving | None = None
         self._task: asyncio.Task[None] | None = None
         self._is_stopped = False
@@ -121,6 +132,23 @@ class Executor:
 
         return add
 
+    def declare(self, owner: str, schedules: Iterable[Schedule], *, remove: str | Iterable[str] = ()) -> None:
+        """Makes these the schedules of an owner, usually the service, for as long as this code runs.
+
+        Call it once, before the start. It needs no cluster, and raises :class:`belfry.InvalidArgument` for a mistake
+        that it can find without one. A new set comes into force when its first executor connects, and the owner's other
+        schedules are retired. After a roll-back the former set returns by itself.
+
+        ``remove`` confirms that schedules go: it is needed if the set is empty, or if a new schedule has the target of
+        one that goes.
+        """
+        if self._declared is not None:
+            raise RuntimeError("the executor has declared its schedules already: give all of them in one call")
+        if self._serving is not None:
+            raise RuntimeError("the executor was started already: call declare() before the start")
+        described = [_to_declare(one) for one in schedules]
+        self._declared = DeclaredSet(owner, described, _list(remove), self._only_namespace())
+
     def run(self) -> Summary:
         """Takes runs until :meth:`stop`, or in the main thread until SIGTERM or Ctrl-C, and then ends within the grace.
 
@@ -135,7 +163,8 @@ class Executor:
     def start(self) -> None:
         """Takes runs in the background until :meth:`stop` or the exit of the process, which waits for running runs.
 
-        If the program has no handler for SIGTERM, that signal waits for them, too.
+        If the program has no handler for SIGTERM, that signal waits for them, too. An executor that declares
+        schedules waits up to 5 seconds for the cluster's answer, and raises a refusal.
         """
         serving = self._make()
         _process.begin(serving, drains_at_exit=True)
@@ -153,6 +182,13 @@ class Executor:
                 "the master of uWSGI exits without waiting for an executor, so runs can become UNKNOWN: "
                 "start it in a postfork hook, or give it a process of its own",
             )
+        until = time.monotonic() + _ANSWER_WAIT
+        try:
+            while self._awaits_answer(serving, until):
+                serving.ended.wait(_ANSWER_POLL)
+        except BaseException:
+            serving.engine.stop()
+            raise
 
     def join(self) -> Summary:
         """Waits until the executor has ended. Raises the error that ended it, if there was one."""
@@ -179,10 +215,19 @@ class Executor:
 
     async def __aenter__(self) -> Executor:
         """Takes runs, with coroutines in this event loop. The end of the block waits for them, within the grace."""
-        self._task = asyncio.create_task(_serve(self._make()), name="belfry")
+        serving = self._make()
+        self._task = asyncio.create_task(_serve(serving), name="belfry")
         _process.drain_at_sigterm()
-        # The task takes its first step.
-        await asyncio.sleep(0)
+        until = time.monotonic() + _ANSWER_WAIT
+        try:
+            # The task takes its first step.
+            await asyncio.sleep(0)
+            while self._awaits_answer(serving, until):
+                await asyncio.sleep(_ANSWER_POLL)
+        except BaseException:
+            serving.engine.stop()
+            await self._task
+            raise
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -228,6 +273,21 @@ class Executor:
             raise ValueError(f"there is no handler {name!r}: the executor has {known or 'none'}")
         return found
 
+    def _only_namespace(self) -> str | None:
+        """The namespace of the declared schedules, or None if it is that of the environment."""
+        return self._namespaces[0] if len(set(self._namespaces)) == 1 and not self._own_namespace else None
+
+    def _awaits_answer(self, serving: Serving, until: float) -> bool:
+        """True while a start waits for the answer to its declaration. Raises the error that has ended the executor."""
+        if self._declared is None:
+            return False
+        if serving.ended.is_set():
+            if serving.failure is not None:
+                raise serving.failure
+            return False
+        # A refusal is raised once the executor has ended, so that the program can start it again.
+        return serving.failure is not None or (not serving.engine.is_connected() and time.monotonic() < until)
+
     def _make(self) -> Serving:
         _process.refuse_green_threads()
         before = self._serving
@@ -237,6 +297,7 @@ class Executor:
         functions = [handler.name for handler in self._handlers if not handler.is_coroutine]
         if functions and self._around and inspect.isasyncgenfunction(inspect.unwrap(self._around)):
             raise TypeError(f"around is asynchronous, and the handler {functions[0]!r} is not: use a plain hook")
+        accepts_late = self._declared is not None if self._accept_late_success is None else self._accept_late_success
         engine = Engine(
             self._connection,
             [(handler.name, handler.slots, handler.is_coroutine) for handler in self._handlers],
@@ -247,9 +308,10 @@ class Executor:
             grace=self._grace,
             own_namespace=self._own_namespace,
             namespaces=self._namespaces,
-            accept_late_success=self._accept_late_success,
+            accept_late_success=accepts_late,
+            declared=self._declared,
         )
-        self._serving = Serving(engine, list(self._handlers), self._around, self._accept_late_success)
+        self._serving = Serving(engine, list(self._handlers), self._around, accepts_late)
         # A stop may come before the first start, from another thread. A later start is a new life.
         if self._is_stopped and before is None:
             engine.stop()

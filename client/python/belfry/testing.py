@@ -11,12 +11,15 @@ with ``downstream`` raise :class:`NotImplementedError`.
 
 from __future__ import annotations
 
-from typing import Any, cast
+from typing import Any, TypeVar, cast
 
 from belfry import _belfry
 from belfry.client import AsyncClient, Client, _Base
+from belfry.executor import Executor
 
 __all__ = ["FakeAsyncClient", "FakeClient"]
+
+Fake = TypeVar("Fake", bound="_Fake")
 
 
 class _Calls:
@@ -34,6 +37,15 @@ class _Calls:
 
 
 class _Fake(_Base):
+    @classmethod
+    def of(cls: type[Fake], executor: Executor) -> Fake:
+        """A stand-in with the schedules that an executor declares, in their namespace."""
+        if executor._declared is None:
+            raise ValueError("the executor declares no schedules: call executor.declare() first")
+        fake = cls(namespace=executor._only_namespace())
+        cast(_belfry.Memory, fake._client).declare_set(executor._declared).wait()
+        return fake
+
     def _open(self, connection: dict[str, Any], namespace: str | None, timeout: float) -> _belfry.Client:
         return cast(_belfry.Client, _Calls(namespace))
 

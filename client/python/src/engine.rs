@@ -18,6 +18,7 @@ use crate::mailbox::Mailbox;
 use crate::options::Connection;
 use crate::pool::{Pool, Seat};
 use crate::process::{Generation, runtime};
+use crate::schedule::DeclaredSet;
 
 /// Most messages that the event loop takes at once. In between it serves the coroutines that run already.
 const MESSAGES_AT_ONCE: usize = 256;
@@ -52,7 +53,7 @@ pub(crate) struct Engine {
 impl Engine {
     /// `handlers` are a name, a limit of its own, and whether it is a coroutine function.
     #[new]
-    #[pyo3(signature = (connection, handlers, *, slots, pool, name, labels, grace, own_namespace, namespaces, accept_late_success))]
+    #[pyo3(signature = (connection, handlers, *, slots, pool, name, labels, grace, own_namespace, namespaces, accept_late_success, declared))]
     #[expect(clippy::too_many_arguments, reason = "they are Python's keywords")]
     fn new(
         connection: Connection,
@@ -65,6 +66,7 @@ impl Engine {
         own_namespace: bool,
         namespaces: Vec<String>,
         accept_late_success: bool,
+        declared: Option<&DeclaredSet>,
     ) -> PyResult<Self> {
         let mailbox = |error: std::io::Error| PyOSError::new_err(format!("no socket can be opened: {error}"));
         let events = Arc::new(Mailbox::new().map_err(mailbox)?);
@@ -88,8 +90,13 @@ impl Engine {
         if own_namespace {
             builder = builder.own_namespace();
         }
-        if accept_late_success {
-            builder = builder.accept_late_success();
+        builder =
+            if accept_late_success { builder.accept_late_success() } else { builder.refuse_late_success() };
+        if let Some(set) = declared {
+            builder = builder.declare(&set.owner, set.schedules.clone());
+            for name in &set.remove {
+                builder = builder.removed(name);
+            }
         }
         for namespace in namespaces {
             builder = builder.namespace(namespace);

@@ -33,6 +33,7 @@ pub(crate) fn of_client(py: Python<'_>, error: &ClientError) -> PyErr {
 pub(crate) fn of_executor(py: Python<'_>, error: &ExecutorError) -> PyErr {
     let kind = match error {
         ExecutorError::Refused { status, .. } => match status.code() {
+            Code::InvalidArgument => "InvalidArgument",
             Code::Unauthenticated => "Unauthenticated",
             Code::PermissionDenied => "PermissionDenied",
             _other => "BelfryError",

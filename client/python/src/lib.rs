@@ -48,4 +48,6 @@ mod _belfry {
     use crate::process::forked;
     #[pymodule_export]
     use crate::repair::Repair;
+    #[pymodule_export]
+    use crate::schedule::DeclaredSet;
 }

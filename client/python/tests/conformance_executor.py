@@ -18,6 +18,8 @@ if sys.version_info < (3, 11):
 executor = belfry.Executor(
     slots=8, grace=10, namespaces="conformance", accept_late_success="BELFRY_CONFORMANCE_LATE_SUCCESS" in os.environ
 )
+if "BELFRY_CONFORMANCE_DECLARE" in os.environ:
+    executor.declare("conformance", [belfry.schedule("nightly", cron="0 2 * * *", handler="succeed")])
 
 
 @contextmanager

@@ -20,7 +20,7 @@ use pyo3::{Bound, PyResult, Python, pyclass, pymethods};
 use crate::answer::Answer;
 use crate::call::{Answered, Call};
 use crate::client::{Pages, namespace_or_default, of_run, of_schedule, states_of};
-use crate::schedule::{Declared, Ensured, instant};
+use crate::schedule::{Declared, DeclaredSet, Ensured, instant};
 
 /// Stands in for [`Client`](crate::client::Client), with the same signatures.
 #[pyclass(frozen)]
@@ -65,6 +65,14 @@ impl Memory {
                 *kept = after;
             }
             Ok(Answer::Declaration(declaration))
+        }))
+    }
+
+    /// Takes the set of an executor, as a cluster does that has no set of its owner.
+    fn declare_set(&self, py: Python<'_>, set: &DeclaredSet) -> PyResult<Call> {
+        let now = now(py)?;
+        Ok(self.answer(|kept| {
+            kept.declare(&set.owner, 1, set.schedules.clone(), &set.remove, now).map(Answer::Declaration)
         }))
     }
 

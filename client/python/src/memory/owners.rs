@@ -1,11 +1,11 @@
 //! `declare` in memory: versions, renames and retirement. It keeps no edits and no aliases.
 
-use belfry_schedule::names::{check_segment, last};
-use belfry_schedule::{Limits, Violations};
+use belfry_schedule::names::last;
 use belfry_sdk::{ClientError, Schedule, names, pb};
 use pb::declaration::{Action, Entry};
 
 use super::{Kept, ownership, refusal};
+use crate::schedule::mistakes_of_set;
 
 impl Kept {
     /// Carries out a declaration. An error leaves it half done, so the caller works on a copy.
@@ -19,7 +19,11 @@ impl Kept {
     ) -> Result<pb::Declaration, ClientError> {
         let set = schedules.into_iter().map(|schedule| schedule.into_declared(&self.namespace));
         let set: Vec<_> = set.collect::<Result<_, _>>()?;
-        check(owner, version, &set, remove)?;
+        let mut found = mistakes_of_set(owner, &set, remove);
+        if version == 0 {
+            found.add("version", "must be at least 1");
+        }
+        found.check().map_err(ClientError::invalid)?;
         let highest = self.versions.entry(owner.to_owned()).or_default();
         if version <= *highest {
             return Ok(pb::Declaration { version: *highest, ..Default::default() });
@@ -137,31 +141,6 @@ impl Kept {
         }
         Ok(entries)
     }
-}
-
-fn check(
-    owner: &str,
-    version: u64,
-    set: &[pb::DeclaredSchedule],
-    remove: &[String],
-) -> Result<(), ClientError> {
-    let mut found = Violations::default();
-    found.take("name", check_segment("owner", owner, Limits::DEFAULT.name_bytes_max));
-    if version == 0 {
-        found.add("version", "must be at least 1");
-    }
-    for (index, one) in set.iter().enumerate() {
-        if set[..index].iter().any(|other| other.schedule_id == one.schedule_id) {
-            found.add("schedules", format_args!("has {} twice", one.schedule_id));
-        }
-        if remove.contains(&one.schedule_id) {
-            found.add("remove", format_args!("has {}, which is in the set", one.schedule_id));
-        }
-        if one.schedule.as_ref().is_some_and(|it| it.completion_action() == pb::CompletionAction::Delete) {
-            found.add("schedule.completion_action", "must be KEEP in a declared schedule");
-        }
-    }
-    found.check().map_err(ClientError::invalid)
 }
 
 fn refused(why: String) -> ClientError {

@@ -1,12 +1,65 @@
-//! The schedules of `Client.declare`.
+//! The schedules of `Executor.declare` and `Client.declare`.
 
-use belfry_schedule::{INVALID_FIELD, Violations};
-use belfry_sdk::{ClientError, Schedule};
+use belfry_schedule::names::check_segment;
+use belfry_schedule::{INVALID_FIELD, Limits, Violations};
+use belfry_sdk::{ClientError, Schedule, pb};
 use pyo3::types::{PyDict, PyDictMethods as _};
-use pyo3::{Bound, FromPyObject, PyResult};
+use pyo3::{Bound, FromPyObject, PyResult, Python, pyclass, pymethods};
 
 use super::{RULES, has_timing, rules, schedule};
+use crate::client::namespace_or_default;
 use crate::errors;
+
+/// The schedules that an executor declares, without the mistakes that can be found without a cluster.
+#[pyclass(frozen)]
+pub(crate) struct DeclaredSet {
+    pub(crate) owner: String,
+    pub(crate) schedules: Vec<Schedule>,
+    pub(crate) remove: Vec<String>,
+}
+
+#[pymethods]
+impl DeclaredSet {
+    #[new]
+    fn new(
+        py: Python<'_>,
+        owner: String,
+        schedules: Vec<Declared<'_>>,
+        remove: Vec<String>,
+        namespace: Option<String>,
+    ) -> PyResult<Self> {
+        let schedules = schedules.into_iter().map(Declared::read).collect::<PyResult<_>>()?;
+        let set = Self { owner, schedules, remove };
+        set.check(&namespace_or_default(namespace)).map_err(|error| errors::of_client(py, &error))?;
+        Ok(set)
+    }
+}
+
+impl DeclaredSet {
+    fn check(&self, namespace: &str) -> Result<(), ClientError> {
+        let set = self.schedules.iter().map(|schedule| schedule.clone().into_declared(namespace));
+        let set: Vec<_> = set.collect::<Result<_, _>>()?;
+        mistakes_of_set(&self.owner, &set, &self.remove).check().map_err(ClientError::invalid)
+    }
+}
+
+/// The mistakes of a set that its single schedules do not show.
+pub(crate) fn mistakes_of_set(owner: &str, set: &[pb::DeclaredSchedule], remove: &[String]) -> Violations {
+    let mut found = Violations::default();
+    found.take("name", check_segment("owner", owner, Limits::DEFAULT.name_bytes_max));
+    for (index, one) in set.iter().enumerate() {
+        if set[..index].iter().any(|other| other.schedule_id == one.schedule_id) {
+            found.add("schedules", format_args!("has {} twice", one.schedule_id));
+        }
+        if remove.contains(&one.schedule_id) {
+            found.add("remove", format_args!("has {}, which is in the set", one.schedule_id));
+        }
+        if one.schedule.as_ref().is_some_and(|it| it.completion_action() == pb::CompletionAction::Delete) {
+            found.add("schedule.completion_action", "must be KEEP in a declared schedule");
+        }
+    }
+    found
+}
 
 /// A `belfry.Schedule`, with its settings prepared for Rust.
 #[derive(FromPyObject)]

@@ -14,7 +14,7 @@ use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::types::{PyAnyMethods as _, PyDict, PyDictMethods as _};
 use pyo3::{Bound, FromPyObject, PyAny, PyErr, PyResult};
 
-pub(crate) use self::declared::Declared;
+pub(crate) use self::declared::{Declared, DeclaredSet, mistakes_of_set};
 pub(crate) use self::ensured::Ensured;
 pub(crate) use self::stored::keywords;
 
