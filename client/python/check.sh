@@ -6,6 +6,7 @@
 #   client/python/check.sh                    everything
 #   client/python/check.sh build              lints, types, and the wheel in an environment for each CPython
 #   client/python/check.sh oldest | newest    the tests on one CPython, with the wheel of the last `build`
+#   client/python/check.sh level-8            the tests with a released node: BELFRY_BINARY names its program
 set -euo pipefail
 cd "$(dirname "$0")"
 here=$PWD
@@ -88,7 +89,8 @@ for part in "$@"; do
         build) build ;;
         newest) tests "$newest" "$here/tests" ;;
         oldest) tests "$oldest" "$here/tests" --ignore="$here"/tests/test_{services,late_annotations,uwsgi}.py ;;
-        *) fail "usage: client/python/check.sh [build | oldest | newest]" ;;
+        level-8) tests "$newest" "$here/tests/with_level_8.py" ;;
+        *) fail "usage: client/python/check.sh [build | oldest | newest | level-8]" ;;
     esac
 done
 echo "the Python SDK: checked $*"

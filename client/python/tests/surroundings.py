@@ -68,17 +68,17 @@ class Postgres:
 
 
 class Cluster:
-    """Three nodes, each in a process of its own."""
+    """Nodes, each in a process of its own. ``settings`` are those of ``--set``."""
 
-    def __init__(self, folder: Path) -> None:
-        self._folder, self._key = folder, folder / "cluster.key"
+    def __init__(self, folder: Path, *settings: str, nodes: int = 3) -> None:
+        self._folder, self._key, self._settings = folder, folder / "cluster.key", settings
         subprocess.run([BELFRY, "key", "new", self._key], check=True, capture_output=True)
         # Other tests bind no port of this loopback address, so a node that was killed gets its ports back.
         host = ".".join(map(str, (127, *(os.getpid() | 1 << 23).to_bytes(3, "big"))))
         with ExitStack() as held:
-            ports = [held.enter_context(socket.create_server((host, 0))).getsockname()[1] for _ in range(9)]
+            ports = [held.enter_context(socket.create_server((host, 0))).getsockname()[1] for _ in range(3 * nodes)]
         self._addresses = {
-            node: {kind: f"{host}:{ports.pop()}" for kind in ("api", "peer", "admin")} for node in (1, 2, 3)
+            node: {kind: f"{host}:{ports.pop()}" for kind in ("api", "peer", "admin")} for node in range(1, nodes + 1)
         }
         members = ", ".join(
             f'{{ id = {node}, api = "{own["api"]}", peer = "{own["peer"]}" }}' for node, own in self._addresses.items()
@@ -94,6 +94,7 @@ class Cluster:
     def start(self, node: int) -> None:
         command = [str(BELFRY), "node", "--config=cluster.toml", f"--id={node}", f"--data={node}", "--set=listen.web="]
         command += [f"--set=listen.{kind}={address}" for kind, address in self._addresses[node].items()]
+        command += [f"--set={setting}" for setting in self._settings]
         with (self._folder / f"{node}.log").open("a") as log:
             self._processes[node] = subprocess.Popen(command, cwd=self._folder, stdout=log, stderr=log)
 

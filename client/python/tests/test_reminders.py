@@ -1,10 +1,10 @@
-"""Reminders that failed."""
+"""Reminders that failed or are moved."""
 
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 
 import pytest
 from conftest import Node, executor_with, serving
-from surroundings import until
+from surroundings import PATIENCE, until
 
 import belfry
 
@@ -27,3 +27,28 @@ def test_a_corrected_reminder_warns_and_runs_with_again(node: Node, caplog: pyte
         until("it is sent", lambda: client.runs(states=["SUCCEEDED"]))
     assert sent == ["ada@example.org"]
     assert caplog.text.count("this call runs nothing") == 1
+
+
+@pytest.mark.parametrize("waits_for", ["executor", "retry"])
+def test_a_moved_reminder_cancels_its_waiting_run(node: Node, waits_for: str) -> None:
+    namespace = f"moved-{waits_for}"
+    client = belfry.Client(namespace=namespace)
+    due = datetime.now(timezone.utc)
+    tried = []
+
+    def mail(day: str) -> None:
+        tried.append(day)
+        if day == "Tuesday":
+            raise ConnectionError("the mail server is down")
+
+    executor = executor_with(mail, namespaces=namespace)
+    client.remind("visit", due - timedelta(seconds=1), mail, "Tuesday", retries=1, retry_backoff=600)
+    (first,) = until("it is due", client.runs)
+    if waits_for == "retry":
+        with executor:
+            until("it has failed once", lambda: tried)
+    client.remind("visit", due, mail, "Friday")
+    assert client.wait(first.name, PATIENCE).state == "CANCELLED"
+    with executor:
+        until("it is sent", lambda: client.runs(states=["SUCCEEDED"]))
+    assert tried == (["Tuesday", "Friday"] if waits_for == "retry" else ["Friday"])
