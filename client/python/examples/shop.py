@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import belfry
 
-executor = belfry.Executor(slots=8, own_namespace=True, accept_late_success=True)
+executor = belfry.Executor(slots=8)
 
 
 @executor.handler("invoice")
@@ -21,8 +21,9 @@ async def report(run: belfry.Run) -> None:
     print("report from", run.window_start, "to", run.nominal_time)
 
 
+daily = belfry.schedule("invoice", cron="0 9 * * 1-5", tz="Europe/Berlin", handler=invoice, payload={"customer": 7})
+hourly = belfry.schedule("report", every=timedelta(hours=1), handler=report)
+executor.declare("shop", [daily, hourly])
+
 if __name__ == "__main__":
-    daily = belfry.schedule("invoice", cron="0 9 * * 1-5", tz="Europe/Berlin", handler=invoice, payload={"customer": 7})
-    hourly = belfry.schedule("report", every=timedelta(hours=1), handler=report)
-    belfry.Client().declare("shop", [daily, hourly], version=1)
     executor.run()

@@ -15,6 +15,7 @@ import pytest
 from conftest import Node, Start
 
 import belfry
+from belfry.testing import FakeClient
 
 ROOT = Path(__file__).parents[3]
 EXAMPLES = ROOT / "client/python/examples"
@@ -27,6 +28,12 @@ def test_an_invoice_needs_a_customer() -> None:
     trial = shop.executor.trial("invoice", {"customer": 0})
     assert trial.result == "failed for good"
     assert trial.message == "there is no customer 0"
+
+
+def test_invoices_follow_the_clocks_of_berlin() -> None:
+    invoice = FakeClient.of(shop.executor).find_schedule("invoice")
+    assert invoice is not None
+    assert invoice.tz == "Europe/Berlin"
 
 
 def test_the_last_attempt_of_a_monthly_report() -> None:

@@ -106,12 +106,12 @@ class Service:
         """Causes a run of each handler, as the service's users do. Gives back the names of their schedules."""
         raise NotImplementedError
 
-    def spawn(self, *arguments: str) -> subprocess.Popen[bytes]:
+    def spawn(self, *arguments: str, **variables: str) -> subprocess.Popen[bytes]:
         with self.log.open("a") as log:
             process = subprocess.Popen(
                 [sys.executable, *arguments],
                 cwd=self.source,
-                env=self._variables,
+                env=self._variables | variables,
                 stdout=log,
                 stderr=log,
             )
@@ -194,7 +194,7 @@ class Service:
         assert self.client.runs("steady", states=["SUCCEEDED"])
         witnessed = Counter(self.sql("SELECT key FROM witness"))
         assert [key for key, count in witnessed.items() if count > 1] == [], "these ran twice"
-        writers = [run for run in runs if "/set-reminders/" not in run["name"]]
+        writers = [run for run in runs if not re.search("/(set-reminders|analyze)/", run["name"])]
         keys = {state: {run["idempotency_key"] for run in writers if run["state"] == state} for state in ENDS}
         # A query may have been committed although its answer was lost.
         assert keys["SUCCEEDED"] <= set(witnessed) <= keys["SUCCEEDED"] | keys["FAILED"]
@@ -210,16 +210,23 @@ class Service:
 class Django(Service):
     name, table = "django", "clinic_message"
     source = EXAMPLES / "django_service"
-    declaring = "declare_schedules"
     handler, payload = "remind-patient", {"patient": "steady", "time": NOW}
     reloadable: ClassVar[list[str]] = ["--preload"]
     limited: ClassVar[list[str]] = ["--workers=1", f"--max-requests={REQUESTS_MAX}"]
 
     def deploy(self) -> None:
-        for command in (["migrate", "--run-syncdb"], [self.declaring]):
-            assert self.spawn("manage.py", *command).wait(PATIENCE) == 0, self.log.read_text()
+        self.manage("migrate", "--run-syncdb")
+        self.declare()
         if self.client.find_schedule("set-reminders") is not None:
             self.client.pause("set-reminders", "its test triggers it")
+
+    def declare(self) -> None:
+        self.spawn("manage.py", "run_executor")
+        until("the schedules are declared", lambda: self.client.find_schedule("set-reminders"))
+        self.stop()
+
+    def manage(self, *command: str) -> None:
+        assert self.spawn("manage.py", *command).wait(PATIENCE) == 0, self.log.read_text()
 
     def server(self) -> list[str]:
         return ["-m", "gunicorn", f"--bind=unix:{self.socket}"]
@@ -254,7 +261,9 @@ class FastAPI(Service):
 class ReleasedDjango(Django):
     name = "released_django"
     source = RELEASED / "level_7/django_service"
-    declaring = "ensure_schedules"
+
+    def declare(self) -> None:
+        self.manage("ensure_schedules")
 
 
 class ReleasedFastAPI(FastAPI):
@@ -265,6 +274,9 @@ class ReleasedFastAPI(FastAPI):
 class Level8Django(Django):
     name = "level_8_django"
     source = RELEASED / "level_8/django_service"
+
+    def declare(self) -> None:
+        self.manage("declare_schedules")
 
 
 class Level8FastAPI(FastAPI):
@@ -280,7 +292,7 @@ def postgres() -> Iterator[Postgres]:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with contextlib.closing(Cluster(tmp_path_factory.mktemp("cluster"))) as nodes:
+    with contextlib.closing(Cluster(tmp_path_factory.mktemp("cluster"), "dispatch.roll_back_after=2s")) as nodes:
         yield nodes
 
 
@@ -403,11 +415,35 @@ def test_a_reminder_is_sent_although_its_process_died_after_the_commit(service: 
     until("a steady run has succeeded", lambda: service.client.runs("steady", states=["SUCCEEDED"]))
 
 
+def test_a_server_whose_schedules_are_refused_does_not_start(service: Service) -> None:
+    # The token may not edit this namespace.
+    server = service.spawn(*service.server(), BELFRY_NAMESPACE="foreign")
+    assert server.wait(PATIENCE) != 0
+    assert "belfry.errors.PermissionDenied" in service.log.read_text()
+    service.start()
+    until("a steady run has succeeded", lambda: service.client.runs("steady", states=["SUCCEEDED"]))
+
+
+@pytest.mark.parametrize("service", [Django], indirect=True)
+def test_a_timing_follows_the_configuration_there_and_back(service: Service) -> None:
+    def has_the_timing(cron: str) -> bool:
+        agenda = service.client.find_schedule("agenda")
+        return agenda is not None and agenda.settings["cron"] == cron
+
+    service.spawn("manage.py", "run_executor", AGENDA_CRON="30 6 1 1 *")
+    until("the new timing is in force", lambda: has_the_timing("30 6 1 1 *"))
+    service.stop()
+    service.start()
+    until("the former timing is in force", lambda: has_the_timing("0 7 * * 1-5"))
+    service.works()
+
+
 @pytest.mark.parametrize("service", [FastAPI], indirect=True)
 def test_the_probe_follows_the_executor(service: Service) -> None:
     service.start()
     service.works()
     assert service.request("GET", "/ready")[0] == 204
+    assert service.client.trigger("analyze").wait(PATIENCE).succeeded
     assert "19.90" in json.loads(service.request("GET", "/customers/Ada/invoices")[1])
     for executor in service.cluster.ready_executors():
         service.cluster("executor", "drain", executor)

@@ -15,7 +15,8 @@ logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name
 
 # The pool has more connections than the executor has slots, so that runs cannot starve requests.
 pool = AsyncConnectionPool(min_size=1, max_size=8, check=AsyncConnectionPool.check_connection, open=False)
-executor = belfry.Executor(slots=4, own_namespace=True, accept_late_success=True)
+executor = belfry.Executor(slots=4)
+executor.declare("billing", [belfry.schedule("analyze", cron="@daily", handler="analyze")])
 client = belfry.AsyncClient()
 
 
@@ -42,6 +43,12 @@ async def invoice(run: belfry.Run, order: Order) -> None:
             "INSERT INTO invoices (key, customer, amount) VALUES (%s, %s, %s) ON CONFLICT (key) DO NOTHING",
             (run.period_key, order.customer, order.amount),
         )
+
+
+@executor.handler("analyze")
+async def analyze() -> None:
+    async with pool.connection() as connection:
+        await connection.execute("ANALYZE invoices")
 
 
 @app.put("/orders/{number}", status_code=204)

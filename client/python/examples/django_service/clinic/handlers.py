@@ -3,13 +3,19 @@
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from django.conf import settings
 from django.db import transaction
 from django.utils.timezone import localdate, localtime
 
 import belfry
 from clinic.models import Appointment, Message
 
-executor = belfry.Executor(slots=4, own_namespace=True, accept_late_success=True)
+daily = belfry.schedule(
+    "agenda", cron=settings.AGENDA_CRON, tz=settings.TIME_ZONE, handler="agenda", retries=8, retry_backoff=1
+)
+reminders = belfry.schedule("set-reminders", every=60, handler="set-reminders")
+executor = belfry.Executor(slots=4)
+executor.declare("clinic", [daily, reminders])
 client = belfry.Client()
 
 

@@ -8,6 +8,7 @@ INSTALLED_APPS = ["clinic"]
 ROOT_URLCONF = "clinic.urls"
 TIME_ZONE = "Europe/Berlin"
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
+AGENDA_CRON = os.environ.get("AGENDA_CRON", "0 7 * * 1-5")
 
 DATABASES = {
     "default": {
