@@ -1,17 +1,30 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.concurrent.TimeUnit.SECONDS;
 
 import com.google.gson.*;
 import com.sun.net.httpserver.*;
 import java.io.IOException;
 import java.security.*;
 import java.util.*;
-import java.util.concurrent.Executor;
+import java.util.concurrent.*;
+import java.util.function.*;
 import javax.crypto.Mac;
 import javax.crypto.spec.SecretKeySpec;
 import org.springframework.jdbc.core.JdbcTemplate;
 
-/** Serves /jobs and /jobs/status. Let the workers finish before the process ends. */
-record Jobs(String key, JdbcTemplate database, Executor workers) implements HttpHandler {
+/** Serves /jobs and /jobs/status. `find` returns null to refuse a schedule. Let the workers finish before the process ends. */
+record Jobs(String key, JdbcTemplate database, Executor workers, Function<String, Task> find) implements HttpHandler {
+    interface Task {
+        /** Returns true when the work is done, or false if it stopped because `cancelled` was true. */
+        boolean run(JsonObject data, BooleanSupplier cancelled) throws Exception;
+    }
+
+    private static final ScheduledExecutorService HEARTBEATS = Executors.newSingleThreadScheduledExecutor(task -> {
+        var thread = new Thread(task, "heartbeats");
+        thread.setDaemon(true);
+        return thread;
+    });
+
     public void handle(HttpExchange exchange) throws IOException {
         try (exchange) {
             byte[] body = exchange.getRequestBody().readNBytes(1 << 20);
@@ -25,33 +38,51 @@ record Jobs(String key, JdbcTemplate database, Executor workers) implements Http
             var id = data.get("period_key").getAsString();
             exchange.getResponseHeaders().set("Retry-After", "1");
             if (!type.equals("run.start")) {
-                if (type.equals("run.cancel")) database.update("UPDATE job_runs SET cancel = true WHERE id = ?", id);
-                var rows = database.queryForList("SELECT state, message FROM job_runs WHERE id = ?", id);
-                exchange.sendResponseHeaders(rows.isEmpty() ? 404 : 200, 0);
-                if (!rows.isEmpty()) exchange.getResponseBody().write(new Gson().toJson(rows.get(0)).getBytes(UTF_8));
-            } else if (data.get("schedule").getAsString().equals("pay")) {
-                if (database.queryForObject("SELECT claim_run(?, ?)", Boolean.class, id, data.get("fencing_token").getAsString())) {
-                    workers.execute(() -> work(id, data));
-                }
-                exchange.getResponseHeaders().set("Location", "/jobs/status");
-                exchange.sendResponseHeaders(202, -1);
-            } else {
-                exchange.sendResponseHeaders(400, -1);
+                var report = database.queryForObject("SELECT report_run(?, ?)", String.class, id, type);
+                exchange.sendResponseHeaders(report == null ? 404 : 200, 0);
+                if (report != null) exchange.getResponseBody().write(report.getBytes(UTF_8));
+                return;
             }
+            var task = find.apply(data.get("schedule").getAsString());
+            if (task == null) {
+                exchange.sendResponseHeaders(400, -1);
+                return;
+            }
+            var token = data.get("fencing_token").getAsString();
+            if (database.queryForObject("SELECT claim_run(?, ?)", Boolean.class, id, token)) {
+                var work = CompletableFuture.runAsync(() -> perform(task, data, id, token), workers);
+                // The heartbeat also covers the wait for a free worker.
+                var heartbeat = HEARTBEATS.scheduleWithFixedDelay(() -> write("SELECT renew_run(?, ?)", id, token), 5, 5, SECONDS);
+                work.whenComplete((result, error) -> {
+                    heartbeat.cancel(false);
+                    if (error != null) error.printStackTrace();
+                });
+            }
+            exchange.getResponseHeaders().set("Location", "/jobs/status");
+            exchange.sendResponseHeaders(202, -1);
         } catch (GeneralSecurityException error) {
             throw new IOException(error);
         }
     }
 
-    private void work(String id, JsonObject data) {
+    private void perform(Task task, JsonObject data, String id, String token) {
         String state = "failed", message = "";
         try {
-            var cancel = "SELECT cancel FROM job_runs WHERE id = ?";
-            state = Work.pay(data, () -> database.queryForObject(cancel, Boolean.class, id)) ? "succeeded" : "cancelled";
+            BooleanSupplier cancelled = () -> database.queryForObject("SELECT must_stop_run(?, ?)", Boolean.class, id, token);
+            state = task.run(data, cancelled) ? "succeeded" : "cancelled";
         } catch (Exception error) {
             message = error.toString();
         }
-        database.update("UPDATE job_runs SET state = ?, message = ? WHERE id = ?", state, message, id);
+        write("SELECT finish_run(?, ?, ?, ?)", id, token, state, message);
+    }
+
+    /** Only logs an error, because an exception would end all further heartbeats of the run. */
+    private void write(String sql, Object... values) {
+        try {
+            database.queryForList(sql, values);
+        } catch (RuntimeException error) {
+            System.err.println(Arrays.toString(values) + " was not stored: " + error);
+        }
     }
 
     private boolean isSigned(Headers headers, byte[] body) throws GeneralSecurityException {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"database/sql"
@@ -19,9 +20,13 @@ import (
 // Jobs serves /jobs and /jobs/status. Call Wait after the server's Shutdown.
 type Jobs struct {
 	sync.WaitGroup
-	DB  *sql.DB
-	Key string // whsec_…
+	DB   *sql.DB
+	Key  string                     // whsec_…
+	Find func(schedule string) Work // nil refuses the schedule
 }
+
+// Work returns true when it is done, or false if it stopped because cancelled() was true.
+type Work func(run Run, cancelled func() bool) (bool, error)
 
 type Run struct {
 	ID             string `json:"period_key"`
@@ -41,32 +46,36 @@ func (j *Jobs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Retry-After", "1")
-	run, claimed, report := event.Data, false, ""
+	run, claimed, report := event.Data, false, sql.NullString{}
 	if event.Type != "run.start" {
-		err = j.DB.QueryRow(`UPDATE job_runs SET cancel = cancel OR $2 WHERE id = $1
-			RETURNING json_build_object('state', state, 'message', message)`, run.ID, event.Type == "run.cancel").Scan(&report)
-	} else if run.Schedule != "pay" {
+		err = j.DB.QueryRow("SELECT report_run($1, $2)", run.ID, event.Type).Scan(&report)
+		if err == nil && !report.Valid {
+			w.WriteHeader(http.StatusNotFound)
+		}
+	} else if work := j.Find(run.Schedule); work == nil {
 		w.WriteHeader(http.StatusBadRequest)
 	} else if err = j.DB.QueryRow("SELECT claim_run($1, $2)", run.ID, run.Token).Scan(&claimed); err == nil {
+		if claimed {
+			j.Add(1)
+			go j.perform(work, run)
+		}
 		w.Header().Set("Location", "/jobs/status")
 		w.WriteHeader(http.StatusAccepted)
 	}
-	if claimed {
-		j.Add(1)
-		go j.work(run)
-	} else if err == sql.ErrNoRows {
-		w.WriteHeader(http.StatusNotFound)
-	} else if err != nil {
+	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	}
-	io.WriteString(w, report)
+	io.WriteString(w, report.String)
 }
 
-func (j *Jobs) work(run Run) {
+func (j *Jobs) perform(work Work, run Run) {
 	defer j.Done()
-	finished, err := pay(run, func() (cancel bool) {
-		j.DB.QueryRow("SELECT cancel FROM job_runs WHERE id = $1", run.ID).Scan(&cancel)
-		return cancel
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	go j.heartbeat(ctx, run)
+	finished, err := work(run, func() (cancelled bool) {
+		j.DB.QueryRow("SELECT must_stop_run($1, $2)", run.ID, run.Token).Scan(&cancelled)
+		return cancelled
 	})
 	state, message := "succeeded", ""
 	if err != nil {
@@ -74,8 +83,21 @@ func (j *Jobs) work(run Run) {
 	} else if !finished {
 		state = "cancelled"
 	}
-	if _, err := j.DB.Exec("UPDATE job_runs SET state = $2, message = $3 WHERE id = $1", run.ID, state, message); err != nil {
+	if _, err := j.DB.Exec("SELECT finish_run($1, $2, $3, $4)", run.ID, run.Token, state, message); err != nil {
 		log.Printf("run %s has %s, which was not stored: %v", run.ID, state, err)
+	}
+}
+
+func (j *Jobs) heartbeat(ctx context.Context, run Run) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(5 * time.Second):
+			if _, err := j.DB.Exec("SELECT renew_run($1, $2)", run.ID, run.Token); err != nil {
+				log.Printf("run %s has missed a heartbeat: %v", run.ID, err)
+			}
+		}
 	}
 }
 

@@ -1,13 +1,34 @@
 <?php
 // Route /jobs and /jobs/status to this script. It needs PHP-FPM, and the work occupies one of its children.
+
+function call(PDO $database, string $function, string ...$values): mixed
+{
+    $statement = $database->prepare("SELECT $function(" . implode(', ', array_fill(0, count($values), '?')) . ')');
+    $statement->execute($values);
+    return $statement->fetchColumn();
+}
+
+// The heartbeat. FPM has no threads, so the child starts this script as a process. Its input closes when the work ends or dies.
+if (PHP_SAPI === 'cli') {
+    for ($input = [STDIN], $none = null; stream_select($input, $none, $none, 5) === 0; $input = [STDIN]) {
+        try {
+            call($database ??= new PDO(getenv('DATABASE_DSN')), 'renew_run', $argv[1], $argv[2]);
+        } catch (PDOException $error) {
+            error_log("run $argv[1] has missed a heartbeat: {$error->getMessage()}");
+            $database = null;
+        }
+    }
+    exit;
+}
+
 require 'work.php';
 
-function answer(int $status, array $report = []): void
+function answer(int $status, string $report = ''): void
 {
     http_response_code($status);
     header('Content-Type: application/json');
     header('Retry-After: 1');
-    echo json_encode($report);
+    echo $report;
     fastcgi_finish_request();
 }
 
@@ -28,28 +49,25 @@ http_response_code(500); // With display_errors, PHP would answer a crash with 2
 ['type' => $type, 'data' => $data] = json_decode($body, true);
 $id = $data['period_key'];
 $database = new PDO(getenv('DATABASE_DSN'));
-$row = function (string $sql, ...$values) use ($database) {
-    $statement = $database->prepare($sql);
-    $statement->execute($values);
-    return $statement->fetch(PDO::FETCH_ASSOC);
-};
 
 if ($type !== 'run.start') {
-    if ($type === 'run.cancel') $row('UPDATE job_runs SET cancel = true WHERE id = ?', $id);
-    $report = $row('SELECT state, message FROM job_runs WHERE id = ?', $id);
+    $report = call($database, 'report_run', $id, $type);
     return $report ? answer(200, $report) : answer(404);
 }
-if ($data['schedule'] !== 'pay') return answer(400);
+$work = find_work($data['schedule']);
+if (!$work) return answer(400);
 ignore_user_abort(true);
 set_time_limit(0);
-$claimed = $row('SELECT claim_run(?, ?)', $id, $data['fencing_token'])['claim_run'];
+$token = $data['fencing_token'];
+$claimed = call($database, 'claim_run', $id, $token);
 header('Location: /jobs/status');
 answer(202);
 if (!$claimed) return;
 try {
-    $finished = pay($data, fn () => $row('SELECT cancel FROM job_runs WHERE id = ?', $id)['cancel']);
+    $heartbeat = proc_open([PHP_BINDIR . '/php', __FILE__, $id, $token], [['pipe', 'r']], $pipes, null, getenv());
+    $finished = $work($data, fn () => call($database, 'must_stop_run', $id, $token));
     [$state, $message] = [$finished ? 'succeeded' : 'cancelled', ''];
 } catch (Throwable $error) {
     [$state, $message] = ['failed', $error->getMessage()];
 }
-$row('UPDATE job_runs SET state = ?, message = ? WHERE id = ?', $state, $message, $id);
+call($database, 'finish_run', $id, $token, $state, $message);

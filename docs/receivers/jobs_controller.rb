@@ -3,21 +3,31 @@ class JobsController < ActionController::API
   KEY = ENV.fetch("SIGNING_KEY").delete_prefix("whsec_").unpack1("m")
   raise "SIGNING_KEY is too short" if KEY.bytesize < 24
 
-  class Run < ActiveRecord::Base
-    self.table_name = "job_runs"
+  # Calls the functions of schema.sql. It has its own pool, so that a heartbeat finds a connection when jobs hold all others.
+  class Runs < ActiveRecord::Base
+    self.abstract_class = true
+    establish_connection
+
+    def self.call(function, *values)
+      sql = sanitize_sql(["SELECT #{function}(?)", values])
+      connection_pool.with_connection { |database| database.uncached { database.select_value(sql) } }
+    end
   end
 
   class Job < ActiveJob::Base
     def perform(data)
-      run = Run.where(id: data["period_key"], token: data["fencing_token"])
-      return if run.where(taken: false).update_all(taken: true).zero?
+      run = data.values_at("period_key", "fencing_token")
+      return unless Runs.call(:take_run, *run)
 
+      heartbeat = Concurrent::TimerTask.execute(execution_interval: 5) { Runs.call(:renew_run, *run) }
       begin
-        finished = Work.pay(data, -> { Run.uncached { run.pick(:cancel) } })
+        finished = Work.find(data["schedule"]).call(data, -> { Runs.call(:must_stop_run, *run) })
       rescue StandardError => error
-        return run.update_all(state: "failed", message: error.message)
+        return Runs.call(:finish_run, *run, "failed", error.message)
       end
-      run.update_all(state: finished ? "succeeded" : "cancelled")
+      Runs.call(:finish_run, *run, finished ? "succeeded" : "cancelled", "")
+    ensure
+      heartbeat&.shutdown
     end
   end
 
@@ -29,14 +39,13 @@ class JobsController < ActionController::API
     id = data["period_key"]
     response.set_header("Retry-After", "1")
     if type == "run.start"
-      return head :bad_request unless data["schedule"] == "pay"
+      return head :bad_request unless Work.find(data["schedule"])
 
-      claim = Run.sanitize_sql(["SELECT claim_run(?, ?)", id, data["fencing_token"]])
-      Job.perform_later(data) if Run.connection.select_value(claim)
+      Job.perform_later(data) if Runs.call(:claim_run, id, data["fencing_token"], true)
       return head :accepted, location: "/jobs/status"
     end
-    Run.where(id: id).update_all(cancel: true) if type == "run.cancel"
-    render json: Run.find(id).slice(:state, :message)
+    report = Runs.call(:report_run, id, type)
+    report ? render(json: report) : head(:not_found)
   end
 
   private

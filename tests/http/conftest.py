@@ -29,7 +29,8 @@ def until(is_so: Callable[[], object]) -> None:
 @contextmanager
 def running(*command: str | Path, **options: Any) -> Iterator[subprocess.Popen[str]]:
     """A process that is killed with its children at the end."""
-    with subprocess.Popen(command, text=True, process_group=0, stdin=subprocess.DEVNULL, **options) as process:
+    options.setdefault("stdin", subprocess.DEVNULL)
+    with subprocess.Popen(command, text=True, process_group=0, **options) as process:
         try:
             yield process
         finally:
@@ -42,6 +43,7 @@ class Payment:
 
     The work in apps/ gets the folder as its body. It notes `began` and `paid` in the file `witness`,
     and waits between the two for a file such as `1.pay` or `1.fail`, named after its attempt.
+    With `1.block` it does not ask whether it is cancelled. Its process id is in the file `pid`.
     """
 
     def __init__(self, endpoint: str, folder: Path, stack: ExitStack) -> None:
@@ -79,6 +81,17 @@ class Payment:
 
     def cancel(self) -> None:
         self.belfry("run", "cancel", self.name, "--reason=test", "--yes")
+
+    def repair(self) -> None:
+        """Settles the UNKNOWN run as failed, and goes on with the run of its repair."""
+        self.belfry("run", "resolve", self.name, "--failed", "--reason=test")
+        known = self.names()
+        self.belfry("repair", "pay", "--reason=test", "--yes")
+        until(lambda: self.names() - known)
+        (self.name,) = self.names() - known
+
+    def names(self) -> set[str]:
+        return {run["name"] for run in self.belfry("run", "list", "pay")["runs"]}
 
     def witness(self) -> str:
         return " ".join((self.folder / "witness").read_text().split())

@@ -42,10 +42,15 @@ def postgres() -> Iterator[int]:
         control("start", "-o", f"-h 127.0.0.1 -k {folder} -p {port} -F")
         try:
             address = f"host={folder} port={port} user=postgres"
-            subprocess.run([programs / "psql", "-f", RECEIVERS / "schema.sql", address], check=True)
+            subprocess.run(["psql", "-qv", "ON_ERROR_STOP=1", "-f", RECEIVERS / "schema.sql", address], check=True)
             yield port
         finally:
             control("stop", "--mode=immediate")
+
+
+def sql(database: int, statement: str) -> str:
+    address = f"host=127.0.0.1 port={database} user=postgres"
+    return subprocess.check_output(["psql", "-XAtqc", statement, address], text=True).strip()
 
 
 class Service:
@@ -57,7 +62,10 @@ class Service:
         self.folder = folder
         self.stack = stack
         self.port = free_port()
+        self.reminders = folder / "reminders"
+        self.reminders.touch()
         self.environment = os.environ | {
+            "REMINDERS": str(self.reminders),
             "PORT": str(self.port),
             "SIGNING_KEY": KEY,
             "DATABASE_URL": f"postgresql://127.0.0.1:{database}/postgres?user=postgres&sslmode=disable",
@@ -86,6 +94,12 @@ class Service:
         script = f"fastcgi_param SCRIPT_FILENAME {self.folder}/jobs.php;"
         return self.nginx(f"include /etc/nginx/fastcgi_params; {script} fastcgi_pass 127.0.0.1:{self.port};")
 
+    def balancer(self, first: str, second: str) -> str:
+        """Sends starts to the first instance while that lives, and all else to the second."""
+        other = f"location /jobs/status {{ proxy_pass {second}/status; }}"
+        fallback = f"location @second {{ proxy_pass {second.removesuffix('/jobs')}; }}"
+        return self.nginx(f"proxy_pass {first}; proxy_intercept_errors on; error_page 502 = @second;", other + fallback)
+
     def build(self, *command: str) -> None:
         subprocess.run(command, cwd=self.folder, env=self.environment, check=True)
 
@@ -95,11 +109,14 @@ class Service:
         assert self.process.poll() is None
         return f"http://127.0.0.1:{self.port}/jobs"
 
-    def nginx(self, location: str) -> str:
+    def nginx(self, location: str, others: str = "") -> str:
         port = free_port()
         (self.folder / "nginx.conf").write_text(f"""
             daemon off; master_process off; pid nginx.pid; error_log stderr; events {{}}
-            http {{ access_log access.log; server {{ listen 127.0.0.1:{port}; location /jobs {{ {location} }} }} }}
+            http {{
+                access_log access.log;
+                server {{ listen 127.0.0.1:{port}; location /jobs {{ {location} }} {others} }}
+            }}
         """)
         self.stack.enter_context(running("/usr/sbin/nginx", "-p", self.folder, "-c", "nginx.conf"))
         until(lambda: listens(port))

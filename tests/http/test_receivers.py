@@ -1,6 +1,8 @@
 """The receivers of the manual do each payment once, and the ledger agrees with their witness file."""
 
 import json
+import os
+import signal
 from collections.abc import Iterator
 from contextlib import ExitStack
 from datetime import datetime, timedelta, timezone
@@ -11,7 +13,7 @@ import pytest
 from standardwebhooks.webhooks import Webhook
 
 from conftest import KEY, WRONG_KEY, Payment, until
-from servers import Service, postgres
+from servers import Service, postgres, sql
 
 RETRIES = ("--retries=9", "--retry-backoff=1s")
 
@@ -23,14 +25,49 @@ def database() -> Iterator[int]:
 
 
 @pytest.fixture(scope="module", params=["rails", "java", "go", "php"])
-def url(request: pytest.FixtureRequest, database: int, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+def language(request: pytest.FixtureRequest) -> str:
+    return str(request.param)
+
+
+@pytest.fixture(scope="module")
+def shared(database: int, language: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
     with ExitStack() as stack:
-        yield getattr(Service(tmp_path_factory.mktemp("service"), database, stack), request.param)()
+        yield Service(tmp_path_factory.mktemp(language), database, stack)
+
+
+@pytest.fixture(scope="module")
+def url(shared: Service, language: str) -> str:
+    return str(getattr(shared, language)())
 
 
 @pytest.fixture
 def service(payment: Payment, database: int) -> Service:
     return Service(payment.folder / "service", database, payment.stack)
+
+
+@pytest.fixture
+def pair(payment: Payment, database: int, service: Service, language: str, url: str) -> str:
+    """The URL of two instances. `service` does the work, and the shared one answers the polls."""
+    return Service(payment.folder / "front", database, payment.stack).balancer(getattr(service, language)(), url)
+
+
+class Row:
+    """The row of the payment that began last."""
+
+    def __init__(self, payment: Payment, database: int) -> None:
+        until(payment.witness)
+        self.database = database
+        self.id = sql(database, "SELECT id FROM job_runs ORDER BY created_at DESC LIMIT 1")
+
+    def get(self, column: str) -> str:
+        return sql(self.database, f"SELECT {column} FROM job_runs WHERE id = '{self.id}'")
+
+    def set(self, assignment: str) -> None:
+        sql(self.database, f"UPDATE job_runs SET {assignment} WHERE id = '{self.id}'")
+
+    def skip_the_wait(self) -> None:
+        """Makes the last heartbeat 30 seconds older."""
+        self.set("heartbeat_at = heartbeat_at - interval '30 seconds'")
 
 
 def test_a_failure_after_202_is_a_failure(payment: Payment, url: str) -> None:
@@ -90,6 +127,89 @@ def test_a_repair_does_failed_work_again_and_done_work_not(payment: Payment, url
     payment.belfry("run", "resolve", lost, "--failed", "--reason=a wrong verdict")
     payment.belfry("repair", "pay", "--reason=test", "--yes", "--wait")
     assert payment.witness() == "began began paid"
+
+
+def test_killed_work_is_unknown_until_a_person_decides(payment: Payment, database: int, pair: str) -> None:
+    payment.start(pair, "--on-unknown=retry", "--retries=2", "--retry-backoff=1s")
+    row = Row(payment, database)
+    os.kill(int((payment.folder / "pid").read_text()), signal.SIGKILL)
+    row.skip_the_wait()
+    assert f"'{row.id}' of job_runs has had no heartbeat" in payment.ends("UNKNOWN", "began")["message"]
+
+    # A verdict in Belfry alone starts nothing.
+    for attempt in (1, 2, 3):
+        payment.order(f"{attempt}.pay")
+    payment.repair()
+    payment.ends("UNKNOWN", "began")
+    row.set("state = 'failed'")
+    payment.repair()
+    payment.ends("SUCCEEDED", "began began paid")
+
+
+def test_slow_work_is_not_given_up(payment: Payment, database: int, url: str) -> None:
+    payment.order("1.block")
+    payment.start(url)
+    row = Row(payment, database)
+    # Each round is like an outage of the database. Together they last for more than the ten polls of schema.sql.
+    for _ in range(3):
+        row.skip_the_wait()
+        until(lambda: row.get("heartbeat_at > now() - interval '30 seconds'") == "t")
+    payment.order("1.pay")
+    payment.ends("SUCCEEDED", "began paid")
+
+
+def test_work_that_ends_after_a_stall_is_not_done_again(
+    payment: Payment, database: int, service: Service, pair: str
+) -> None:
+    payment.order("1.block")
+    payment.start(pair)
+    row = Row(payment, database)
+    payment.shows("is working")
+    os.killpg(service.process.pid, signal.SIGSTOP)
+    row.skip_the_wait()
+    payment.ends("UNKNOWN", "began")
+
+    # The person is wrong: the work is still alive.
+    row.set("state = 'failed'")
+    payment.order("1.pay")
+    os.killpg(service.process.pid, signal.SIGCONT)
+    until(lambda: row.get("state") == "succeeded")
+    payment.repair()
+    payment.ends("SUCCEEDED", "began paid")
+
+
+def test_an_attempt_that_was_given_up_stops_and_only_its_success_counts(database: int) -> None:
+    def ask(call: str) -> str:
+        return sql(database, f"SELECT {call}")
+
+    assert ask("claim_run('stalled', '1')") == "t"
+    sql(database, "UPDATE job_runs SET state = 'failed' WHERE id = 'stalled'")
+    assert ask("claim_run('stalled', '2')") == "t"
+    assert ask("must_stop_run('stalled', '1'), must_stop_run('stalled', '2')") == "t|f"
+    assert ask("renew_run('stalled', '1'), finish_run('stalled', '1', 'cancelled', '')") == "|"
+    assert ask("finish_run('stalled', '1', 'succeeded', '')") == "t"
+    assert ask("must_stop_run('stalled', '2')") == "t"
+    ask("finish_run('stalled', '2', 'cancelled', '')")
+    assert json.loads(ask("report_run('stalled', 'run.status')"))["state"] == "succeeded"
+
+
+def test_work_in_a_queue_needs_no_heartbeat_and_a_cancel_withdraws_it(database: int) -> None:
+    def ask(call: str) -> str:
+        return sql(database, f"SELECT {call}")
+
+    assert ask("claim_run('queued', '1', true)") == "t"
+    sql(database, "UPDATE job_runs SET heartbeat_at = '2000-01-01', polls = 99 WHERE id = 'queued'")
+    assert json.loads(ask("report_run('queued', 'run.status')"))["state"] == "running"
+    assert json.loads(ask("report_run('queued', 'run.cancel')"))["state"] == "cancelled"
+    assert ask("take_run('queued', '1')") == ""
+    assert ask("claim_run('queued', '2', true)") == "t"
+    assert [ask(f"take_run('queued', '{token}')") for token in (1, 2, 2)] == ["", "t", ""]
+
+
+def test_the_name_of_the_schedule_chooses_the_work(payment: Payment, shared: Service, url: str) -> None:
+    payment.start(url, schedule="appointment-7")
+    payment.ends("SUCCEEDED")
+    assert shared.reminders.read_text() == f"appointment-7 {payment.folder}\n"
 
 
 def test_a_wrong_schedule_or_key_starts_nothing(payment: Payment, url: str) -> None:

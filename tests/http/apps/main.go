@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -21,12 +23,32 @@ func main() {
 	}
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
-	jobs := &Jobs{DB: db, Key: os.Getenv("SIGNING_KEY")}
+	jobs := &Jobs{DB: db, Key: os.Getenv("SIGNING_KEY"), Find: find}
 	server := http.Server{Addr: "127.0.0.1:" + os.Getenv("PORT"), Handler: jobs}
 	go server.ListenAndServe()
 	<-stop
 	server.Shutdown(context.Background())
 	jobs.Wait()
+}
+
+func find(schedule string) Work {
+	switch {
+	case schedule == "pay":
+		return pay
+	case strings.HasPrefix(schedule, "appointment-"):
+		return remind
+	}
+	return nil
+}
+
+func remind(run Run, _ func() bool) (bool, error) {
+	witness, err := os.OpenFile(os.Getenv("REMINDERS"), os.O_APPEND|os.O_WRONLY, 0)
+	if err != nil {
+		return false, err
+	}
+	defer witness.Close()
+	_, err = fmt.Fprintln(witness, run.Schedule, run.Body)
+	return true, err
 }
 
 func pay(run Run, cancelled func() bool) (bool, error) {
@@ -39,12 +61,13 @@ func pay(run Run, cancelled func() bool) (bool, error) {
 		_, err := os.Stat(fmt.Sprintf("%s/%d.%s", run.Body, run.Attempt, order))
 		return err == nil
 	}
+	os.WriteFile(run.Body+"/pid", []byte(strconv.Itoa(os.Getpid())), 0o644)
 	fmt.Fprintln(witness, "began")
 	for !ordered("pay") {
 		if ordered("fail") {
 			return false, errors.New("no funds")
 		}
-		if cancelled() {
+		if !ordered("block") && cancelled() {
 			return false, nil
 		}
 		time.Sleep(200 * time.Millisecond)
