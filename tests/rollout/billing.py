@@ -1,9 +1,13 @@
-"""The Django service of test_rollout.py, and its settings for gunicorn. VERSION chooses among its three versions."""
+"""The Django service of the tests in this folder, and its settings for gunicorn.
+
+VERSION chooses among its versions: 1 to 3 declare with their number, and in 4 and 5 the executor declares.
+"""
 
 import json
 import os
 import random
 import time
+from typing import NoReturn
 
 from django.conf import settings
 from django.core.wsgi import get_wsgi_application
@@ -13,34 +17,84 @@ from django.urls import path
 import belfry
 
 VERSION = int(os.environ["VERSION"])
-executor = belfry.Executor(slots=16, own_namespace=True)
+TENANTS = os.environ["TENANTS"].split()
+CRASH = os.environ.get("CRASH")
+executor = belfry.Executor(slots=16, own_namespace=True) if VERSION <= 3 else belfry.Executor(slots=16)
 
 
-def work(run: belfry.Run, name: str) -> None:
+def work(run: belfry.Run, name: str, payload: str = "") -> None:
     def note(event: str) -> None:
-        line = [event, name, run.item or "", run.window_start.timestamp(), run.nominal_time.timestamp(), VERSION]
+        period = [run.window_start.timestamp(), run.nominal_time.timestamp()]
         with open(os.environ["WITNESS"], "a") as witness:
-            witness.write(json.dumps(line) + "\n")
+            witness.write(json.dumps([event, name, run.item or "", *period, VERSION, payload]) + "\n")
 
+    if CRASH:
+        # The run waits for a database that the process never gets.
+        time.sleep(3600)
     note("began")
     time.sleep(random.uniform(0.1, 1.2))
     note("ended")
 
 
-executor.handler("work")(work)
-if VERSION == 1:
-    executor.handler("pay")(work)
-    payments = belfry.schedule("pay", every=1, handler="pay", payload="pay", overlap="buffer-all")
+def numbered_set() -> list[belfry.Schedule]:
+    def named(run: belfry.Run, name: str) -> None:
+        work(run, name)
+
+    executor.handler("work")(named)
+    if VERSION == 1:
+        executor.handler("pay")(named)
+        payments = belfry.schedule("pay", every=1, handler="pay", payload="pay", overlap="buffer-all")
+    else:
+        executor.handler("charge")(named)
+        payments = belfry.schedule(
+            "payments", every=1, handler="charge", payload="pay", overlap="buffer-all", formerly="pay"
+        )
+    if VERSION < 3:
+        cities = ["berlin", "lyon"]
+        report = belfry.schedule("report", every=1, handler="work", payload="report", each=cities, retries=3)
+    else:
+        report = belfry.schedule("report", every=1, handler="work", payload="report", each=["berlin"])
+    return [payments, report, belfry.schedule("load", every=1, handler="work", payload="load", each=TENANTS)]
+
+
+def running_set() -> list[belfry.Schedule]:
+    def common(handler: str, name: str, payload: str = "", every: int = 1) -> belfry.Settings:
+        @executor.handler(handler)
+        def carry_out(run: belfry.Run, payload: str) -> None:
+            work(run, name, payload)
+
+        # A process that crashes loses its runs. Without `on_unknown` a person would have to settle them.
+        return {
+            "handler": handler,
+            "payload": payload,
+            "every": every,
+            "on_unknown": "retry",
+            "lease": 15,
+            "retries": 50,
+            "retry_backoff": 1,
+            "retry_max_backoff": 1,
+        }
+
+    def schedule(name: str, settings: belfry.Settings, formerly: str | None = None) -> belfry.Schedule:
+        return belfry.schedule(name, formerly=formerly, **settings)
+
+    every = int(os.environ.get("REPORT_EVERY", "1"))
+    report = common("report", "report", "csv" if VERSION == 4 else "pdf", every)
+    kept = [
+        schedule("report", report | {"each": ["berlin", "lyon"]}),
+        schedule("load", common("load", "load") | {"each": TENANTS}),
+    ]
+    if VERSION == 4:
+        pay = schedule("pay", common("pay", "pay", every=3) | {"overlap": "buffer-all"})
+        return [*kept, pay, schedule("cleanup", common("cleanup", "cleanup"))]
+    payments = schedule("payments", common("charge", "pay", every=3) | {"overlap": "buffer-all"}, formerly="pay")
+    return [*kept, payments, schedule("digest", common("digest", "digest"))]
+
+
+if VERSION <= 3:
+    schedules = numbered_set()
 else:
-    executor.handler("charge")(work)
-    payments = belfry.schedule(
-        "payments", every=1, handler="charge", payload="pay", overlap="buffer-all", formerly="pay"
-    )
-if VERSION < 3:
-    report = belfry.schedule("report", every=1, handler="work", payload="report", each=["berlin", "lyon"], retries=3)
-else:
-    report = belfry.schedule("report", every=1, handler="work", payload="report", each=["berlin"])
-load = belfry.schedule("load", every=1, handler="work", payload="load", each=os.environ["TENANTS"].split())
+    executor.declare("billing", running_set())
 
 
 def ready(request: HttpRequest) -> HttpResponse:
@@ -58,6 +112,21 @@ graceful_timeout = 50
 timeout = 50
 
 
+def crash() -> NoReturn:
+    with open(f"{os.environ['WITNESS']}.crashes", "a") as crashes:
+        crashes.write(f"{CRASH}\n")
+    os._exit(1)
+
+
 def post_worker_init(worker: object) -> None:
-    belfry.Client(timeout=40).declare("billing", [payments, report, load], version=VERSION)
+    if VERSION <= 3:
+        belfry.Client(timeout=40).declare("billing", schedules, version=VERSION)
+    if CRASH == "unconnected":
+        time.sleep(1)
+        crash()
     executor.start()
+    if CRASH == "connected":
+        while not executor.is_connected():
+            time.sleep(0.05)
+        time.sleep(random.uniform(0.2, 1))
+        crash()
