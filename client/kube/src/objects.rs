@@ -29,6 +29,33 @@ pub struct JobSpec {
     pub parallelism: Option<u32>,
     pub manual_selector: bool,
     pub suspend: bool,
+    /// Its pods, before admission has added to them.
+    pub template: PodTemplate,
+}
+
+/// The `spec.template` of a Job.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct PodTemplate {
+    /// Its `spec`.
+    pub spec: TemplateSpec,
+}
+
+/// The `spec` of the pods of a Job.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct TemplateSpec {
+    /// The containers that do the work.
+    #[serde(deserialize_with = "or_default")]
+    pub containers: Box<[Named]>,
+}
+
+/// A container of which only the name is read.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Named {
+    /// Its name.
+    pub name: String,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

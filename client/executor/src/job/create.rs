@@ -140,7 +140,7 @@ impl Creation<'_> {
     fn done_before(&self, job: Arc<Job>) -> Outcome {
         let message = "an earlier attempt had succeeded after all: nothing was started again".to_owned();
         let outcome = Outcome::SucceededWith { exit_code: 0, message };
-        settle_once_reported(self.site, self.run, &outcome, Created::found(job));
+        settle_once_reported(self.site, self.run, &outcome, job.end().is_none(), Created::found(job));
         outcome
     }
 

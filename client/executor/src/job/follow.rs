@@ -30,6 +30,8 @@ use super::verdict::{Stage, Wait};
 use super::waits::Waits;
 use crate::cronjob::ownership;
 
+/// Time for a container that was added to a pod to end by itself after the work. A log shipper sends its last lines meanwhile.
+const PROXY_ENDS_WITHIN: Duration = Duration::from_secs(10);
 /// Limits of reading the rest of the logs: for a Job that is over, and for one that was told to end.
 const LOGS_FOR: Duration = Duration::from_secs(20);
 const LAST_LOGS_FOR: Duration = Duration::from_secs(4);
@@ -65,7 +67,8 @@ pub(crate) async fn follow(site: &Site, run: &RunContext, created: Created) -> O
     let logs = Logs::new(&site.api, &created.job, &run.output);
     let mut follower = Follower { site, run, created: &created, tracker, logs, waits: Waits::default() };
     let outcome = follower.until_the_end().await;
-    settle_once_reported(site, run, &outcome, created);
+    let is_outlived = follower.tracker.seen().outlived().is_some();
+    settle_once_reported(site, run, &outcome, is_outlived, created);
     outcome
 }
 
@@ -86,9 +89,21 @@ fn patience(site: &Site, run: &RunContext) -> Duration {
 impl Follower<'_> {
     async fn until_the_end(&mut self) -> Outcome {
         let mut start_by = Instant::now() + self.site.limits.start_timeout;
+        let mut proxy_ends_by = None;
         loop {
             let seen = self.tracker.seen();
             self.logs.note(&seen);
+            if let Some(outcome) = seen.outlived() {
+                self.run.extend();
+                let wait = PROXY_ENDS_WITHIN.min(self.run.time_left() / 2);
+                let until = *proxy_ends_by.get_or_insert_with(|| Instant::now() + wait);
+                let changed =
+                    self.run.cancelled.run_until_cancelled(timeout_at(until, self.tracker.changed()));
+                if !matches!(changed.await, Some(Ok(()))) {
+                    return self.with_logs(outcome).await;
+                }
+                continue;
+            }
             if seen.job.spec.suspend || ownership::is_adopted(&seen.job) {
                 // A queue such as Kueue holds the Job, and a new one would lose its place. A CronJob that is given back
                 // would get no new one.
@@ -286,6 +301,9 @@ pub(super) async fn delete(site: Site, job: Arc<Job>) -> Deletion {
 async fn delete_once(site: &Site, tracker: &mut Tracker) -> Result<Option<Deletion>, ApiError> {
     tracker.refresh().await?;
     let seen = tracker.seen();
+    if let Some(outcome) = seen.outlived() {
+        return Ok(Some(Deletion::Needless(outcome)));
+    }
     match seen.stage() {
         Stage::Over(outcome @ Outcome::SucceededWith { .. }) => Ok(Some(Deletion::Needless(outcome))),
         Stage::Waits(_) if seen.seems_done() => Ok(None),

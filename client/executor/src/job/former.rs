@@ -50,6 +50,9 @@ impl Former<'_> {
             let mut tracker = Tracker::new(self.site, Arc::new(job));
             tracker.refresh().await?;
             let seen = tracker.seen();
+            if seen.outlived().is_some() {
+                return Ok(Attempts::Succeeded(seen.job));
+            }
             match seen.stage() {
                 // An evicted pod that exits with 0 completes its Job, too. So only the pod proves a success.
                 Stage::Over(Outcome::SucceededWith { .. }) if seen.seems_done() => {

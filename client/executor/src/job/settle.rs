@@ -30,15 +30,24 @@ pub(crate) enum Ending {
     CutShort,
     /// It never began, and the next try of the attempt needs its name. The cluster has recorded nothing yet.
     HandedBack,
+    /// Its work has succeeded, and a container that was added to its pod would run for ever.
+    Outlived,
 }
 
 /// Settles a Job once the cluster has answered the report of this outcome.
-pub(super) fn settle_once_reported(site: &Site, run: &RunContext, outcome: &Outcome, created: Created) {
+pub(super) fn settle_once_reported(
+    site: &Site,
+    run: &RunContext,
+    outcome: &Outcome,
+    is_outlived: bool,
+    created: Created,
+) {
     let is_late = matches!(run.cancellation(), Some(Cancellation::AttemptTimeout { .. }));
     let may_be_retried = is_late && run.attempt < run.max_attempts;
     let ending = match outcome {
         // The cluster knows only a timeout. The next attempt finds the Job, and that nothing is left to do.
         Outcome::SucceededWith { .. } if may_be_retried => return,
+        Outcome::SucceededWith { .. } if is_outlived => Ending::Outlived,
         Outcome::SucceededWith { .. } if is_late => Ending::Failed,
         // The name belongs to the Job of the next try.
         Outcome::NotStarted { .. } if !is_late => return,
@@ -93,7 +102,7 @@ pub(super) async fn make_room(site: &Site, new: &Metadata) {
 
 async fn settle_once(site: &Site, job: &Job, ending: Ending) -> Result<(), ApiError> {
     if ownership::is_adopted(job) {
-        if ending == Ending::HandedBack {
+        if matches!(ending, Ending::HandedBack | Ending::Outlived) {
             site.api.delete(job).await?;
         }
         return ownership::release(site, job).await;
@@ -102,7 +111,9 @@ async fn settle_once(site: &Site, job: &Job, ending: Ending) -> Result<(), ApiEr
     let kept_as = match ending {
         Ending::Failed => "failed",
         Ending::Succeeded if ttl.is_some() => "succeeded",
-        Ending::Succeeded | Ending::CutShort | Ending::HandedBack => return site.api.delete(job).await,
+        Ending::Succeeded | Ending::CutShort | Ending::HandedBack | Ending::Outlived => {
+            return site.api.delete(job).await;
+        }
     };
     let patch = json!({
         "metadata": {"uid": job.metadata.uid, "labels": {KEPT: kept_as}, "annotations": {CLAIM: null}},

@@ -1,7 +1,7 @@
 //! The meaning of a Job and its pods for the run, in words for people. Pure.
 //!
 //! - JOB-4: a run is over when its Job is over and no pod of it may still be at work. Another attempt must
-//!   not meet the former one.
+//!   not meet the former one. A container that the manifest lacks, such as the proxy of a mesh, does no work.
 
 use std::sync::Arc;
 
@@ -103,6 +103,27 @@ impl Seen {
     /// pod. Until then the Job must not be deleted.
     pub(super) fn seems_done(&self) -> bool {
         !self.pods.iter().any(|pod| pod.is_active()) && self.pods.iter().any(|pod| has_done_its_work(pod))
+    }
+
+    /// The success of a Job that cannot complete: all containers of its manifest have ended with 0, and an injected one goes on.
+    pub(super) fn outlived(&self) -> Option<Outcome> {
+        let mut active = self.pods.iter().filter(|pod| pod.is_active());
+        let (pod, None) = (active.next()?, active.next()) else { return None };
+        let own = &self.job.spec.template.spec.containers;
+        let statuses = || pod.status.container_statuses.iter();
+        let has_succeeded = |name: &str| {
+            statuses().any(|it| {
+                it.name == name && it.state.terminated.as_ref().is_some_and(|end| end.exit_code == 0)
+            })
+        };
+        let is_done = !own.is_empty()
+            && own.iter().all(|it| has_succeeded(&it.name))
+            && self.job.spec.completions <= Some(1)
+            && interference(pod).is_none();
+        let remaining = statuses().find(|it| is_done && it.state.running.is_some())?;
+        let message =
+            format!("its containers have ended with 0; {} was added to its pod, and went on", remaining.name);
+        Some(Outcome::SucceededWith { exit_code: 0, message })
     }
 
     /// Returns false only if no container of the Job has started.
@@ -453,6 +474,28 @@ mod tests {
         assert!(matches!(of(None, json!([])), Stage::Waits(wait) if wait.cause == "no pod yet"));
         let working = pod("Running", json!({"running": {}}));
         assert_eq!(of(None, json!([working])), Stage::Works { place: "pod p on n1".to_owned() });
+    }
+
+    #[test]
+    fn the_proxy_of_a_mesh_does_no_work() {
+        let outlived = |pay: Value, own: &[&str], metadata: Value| {
+            let own: Vec<_> = own.iter().map(|name| json!({"name": name})).collect();
+            let statuses =
+                json!([{"name": "pay", "state": pay}, {"name": "proxy", "state": {"running": {}}}]);
+            let pod =
+                json!({"metadata": metadata, "status": {"phase": "Running", "containerStatuses": statuses}});
+            seen(json!({"spec": {"template": {"spec": {"containers": own}}}}), json!([pod])).outlived()
+        };
+        let ended = |code: i32| json!({"terminated": {"exitCode": code}});
+        let found = outlived(ended(0), &["pay"], json!({}));
+        assert!(
+            matches!(&found, Some(Outcome::SucceededWith { message, .. }) if message.contains("proxy")),
+            "{found:?}"
+        );
+        assert_eq!(outlived(ended(1), &["pay"], json!({})), None);
+        assert_eq!(outlived(json!({"running": {}}), &["pay"], json!({})), None);
+        assert_eq!(outlived(ended(0), &["pay", "proxy"], json!({})), None);
+        assert_eq!(outlived(ended(0), &["pay"], json!({"deletionTimestamp": "2027-01-01T00:00:00Z"})), None);
     }
 
     #[test]
