@@ -1,5 +1,7 @@
 //! The handlers that an executor offers, with the guards of its host. They hold whatever the cluster says.
 
+use std::path::PathBuf;
+
 use belfry_schedule::{CRON_JOB, SIGNED_FOLLOW, SIGNED_HTTP};
 use belfry_sdk::executor::{ExecutorBuilder, Handler, Outcome, RunContext};
 
@@ -62,10 +64,17 @@ impl Offer {
 
     /// The kinds of work that could read the signing keys of another namespace than their own.
     pub fn work_near_foreign_keys(&self) -> Vec<&'static str> {
-        if self.signed.is_none() || self.namespaces.len() == 1 {
+        if self.signed.is_none() || (self.namespaces.len() == 1 && self.foreign_keys().is_empty()) {
             return Vec::new();
         }
         self.work_on_the_host()
+    }
+
+    /// The folders with signing keys of the namespaces that this executor does not serve.
+    pub fn foreign_keys(&self) -> Vec<PathBuf> {
+        let folders =
+            self.signed.iter().filter(|_| !self.namespaces.is_empty()).flat_map(SignedHandler::key_folders);
+        folders.filter(|folder| !self.namespaces.iter().any(|served| folder.ends_with(served))).collect()
     }
 
     fn work_on_the_host(&self) -> Vec<&'static str> {
@@ -213,6 +222,16 @@ mod tests {
         assert_eq!(offer.work_near_foreign_keys(), ["commands"]);
         offer.namespaces.push("shop".to_owned());
         assert!(offer.work_near_foreign_keys().is_empty());
+        for namespace in ["shop", "billing", "..data", "empty"] {
+            std::fs::create_dir(folder.path().join(namespace)).unwrap();
+            if namespace != "empty" {
+                std::fs::write(folder.path().join(namespace).join("jobs"), "").unwrap();
+            }
+        }
+        assert_eq!(
+            (offer.work_near_foreign_keys(), offer.foreign_keys()),
+            (vec!["commands"], vec![folder.path().join("billing")])
+        );
         offer.namespaces.push("billing".to_owned());
         assert_eq!(offer.work_near_foreign_keys(), ["commands"]);
     }

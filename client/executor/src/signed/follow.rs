@@ -123,7 +123,8 @@ impl Polls<'_> {
 /// The outcome that a receiver has stated, if it has. Its output becomes that of the run.
 pub(super) fn stated_outcome(run: &RunContext, stated: Poll) -> Option<Outcome> {
     let (outcome, output) = match stated {
-        Poll::Unknown { message, output } => (run.unknown(message), output),
+        Poll::Unknown { message, output, is_final: false } => (run.unknown(message), output),
+        Poll::Unknown { message, output, is_final: true } => (run.unknown(message).non_retryable(), output),
         Poll::Ended { outcome, output } => (outcome, output),
         Poll::Running | Poll::Unclear | Poll::Lost => return None,
     };

@@ -39,8 +39,8 @@ pub(super) enum Poll {
     Unclear,
     /// The receiver has lost the run.
     Lost,
-    /// The receiver says that it does not know the result.
-    Unknown { message: String, output: String },
+    /// The receiver says that it does not know the result. If that is final, a retry would only get the same answer.
+    Unknown { message: String, output: String, is_final: bool },
     /// The receiver gives the result.
     Ended { outcome: Outcome, output: String },
 }
@@ -133,9 +133,10 @@ fn of_report(report: &Value, asked: Option<Cause>) -> Poll {
     if message.is_empty() {
         message = format!("the receiver reports: {state}");
     }
+    let is_final = report["retry"].as_bool() == Some(false);
     let mut outcome = match (state.as_str(), asked) {
         ("running", _) => return Poll::Running,
-        ("unknown", _) => return Poll::Unknown { message, output },
+        ("unknown", _) => return Poll::Unknown { message, output, is_final },
         ("succeeded", _) => Outcome::SucceededWith { exit_code: 200, message },
         ("failed", _) | ("cancelled" | "canceled", None) => Outcome::failed(message),
         ("cancelled" | "canceled", Some(Cause::Cancel)) => Outcome::cancelled(message),
@@ -144,7 +145,7 @@ fn of_report(report: &Value, asked: Option<Cause>) -> Poll {
         }
         _ => return Poll::Unclear,
     };
-    if report["retry"].as_bool() == Some(false) {
+    if is_final {
         outcome = outcome.non_retryable();
     }
     Poll::Ended { outcome, output }
@@ -251,6 +252,8 @@ mod tests {
     fn the_table_of_states() {
         let ended = |outcome| Poll::Ended { outcome, output: "[1]".to_owned() };
         let succeeded = || ended(Outcome::SucceededWith { exit_code: 200, message: "m".to_owned() });
+        let unknown =
+            |is_final| Poll::Unknown { message: "m".to_owned(), output: "[1]".to_owned(), is_final };
         let timed_out = Outcome::TimedOut { message: "stopped for the attempt timeout: m".to_owned() };
         for (state, retry, asked, expected) in [
             ("succeeded", true, None, succeeded()),
@@ -261,7 +264,8 @@ mod tests {
             ("cancelled", true, None, ended(Outcome::failed("m"))),
             ("canceled", true, Some(Cause::Cancel), ended(Outcome::cancelled("m"))),
             ("cancelled", true, Some(Cause::Timeout), ended(timed_out)),
-            ("unknown", true, None, Poll::Unknown { message: "m".to_owned(), output: "[1]".to_owned() }),
+            ("unknown", true, None, unknown(false)),
+            ("unknown", false, None, unknown(true)),
             ("running", true, None, Poll::Running),
             ("done", true, None, Poll::Unclear),
         ] {

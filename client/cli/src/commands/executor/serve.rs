@@ -271,8 +271,14 @@ fn offer(
     };
     let readers = offer.work_near_foreign_keys().join(" and ");
     if !readers.is_empty() {
+        let fix = match offer.foreign_keys().first() {
+            Some(folder) if offer.namespaces.len() == 1 => {
+                format!("take {} away from this executor", folder.display())
+            }
+            Some(_) | None => "give exactly one --allow-namespace, and only its keys".to_owned(),
+        };
         return Err(Failure::usage(format!(
-            "{readers} could read the signing keys of other namespaces: offer only requests (--offer http), or give exactly one --allow-namespace"
+            "{readers} could read the signing keys of other namespaces: offer only requests (--offer http), or {fix}"
         )));
     }
     Ok(offer)
