@@ -246,8 +246,9 @@ impl Chains {
 
 impl ResolvesServerCert for Chains {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let is_of_cluster = |name: &str| name == EVERY_NODE[0] || key_in(name).is_some();
         match &self.own {
-            Some(OwnCertificate(own)) if hello.server_name().and_then(key_in).is_none() => Some(own.clone()),
+            Some(OwnCertificate(own)) if !hello.server_name().is_some_and(is_of_cluster) => Some(own.clone()),
             Some(_) | None => Some(self.asked_for(hello.server_name()).certified.clone()),
         }
     }
@@ -317,6 +318,28 @@ mod tests {
         let accepted = accepted.await.unwrap();
         assert_eq!(accepted, proven);
         proven
+    }
+
+    #[tokio::test]
+    async fn the_name_of_all_nodes_gets_the_certificate_of_the_cluster_beside_an_own_one() {
+        let own = rcgen::generate_simple_self_signed(["belfry.example".to_owned()]).unwrap();
+        let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der()).into();
+        let certified = CertifiedKey::from_der(vec![own.cert.der().clone()], key, &provider()).unwrap();
+        let keys = ClusterKeys::generate();
+        let node = NodeTls::new(&keys, &[], Some(OwnCertificate(Arc::new(certified))));
+        let of_cluster = authority(&keys.all()[0]).1;
+        for (name, trusted) in [(EVERY_NODE[0], of_cluster), ("belfry.example", own.cert.der().clone())] {
+            let mut roots = rustls::RootCertStore::empty();
+            roots.add(trusted).unwrap();
+            let config =
+                rustls::ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+            let config = config.unwrap().with_root_certificates(roots).with_no_client_auth();
+            let (near, far) = duplex(64 * 1024);
+            let connected =
+                tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name.try_into().unwrap(), near);
+            let (connected, _) = tokio::join!(connected, node.accept(far));
+            assert!(connected.is_ok(), "{name}: {connected:?}");
+        }
     }
 
     #[tokio::test]
