@@ -183,3 +183,28 @@ async fn a_spoilt_key_file_leaves_the_key_in_force() {
         assert_eq!(told(client(&cluster, node, &token).list_schedules(schedules).await), "done");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_editor_can_apply_their_own_export() {
+    let (cluster, _) = secured::cluster().await.unwrap();
+    cluster.wait_for_level().await.unwrap();
+    for line in [
+        "namespace set default --strict-clients",
+        "pool set default --slots 9",
+        "schedule create a --cron @yearly -- true",
+    ] {
+        cluster.cli(&[1], &line.split(' ').collect::<Vec<_>>()).await.unwrap().ok().unwrap();
+    }
+    let (token, file) = (cluster.folder().join("token"), cluster.folder().join("export.yaml"));
+    std::fs::write(&token, account(&cluster, "editor", "edit").await).unwrap();
+    let as_editor = async |arguments: &[&str]| {
+        cluster.cli(&[1], &[arguments, &["--token-file", token.to_str().unwrap()]].concat()).await.unwrap()
+    };
+    let export = as_editor(&["export"]).await.ok().unwrap();
+    std::fs::write(&file, &export).unwrap();
+    for verb in ["diff", "apply"] {
+        as_editor(&[verb, "-f", file.to_str().unwrap()]).await.ok().unwrap();
+    }
+    std::fs::write(&file, export.replace("strict_clients: true", "strict_clients: false")).unwrap();
+    assert!(as_editor(&["apply", "-f", file.to_str().unwrap()]).await.stderr.contains("administrator"));
+}

@@ -143,8 +143,8 @@ async fn declare(
     mode: &Mode,
 ) -> Result<Document, ClientError> {
     let (validate_only, request_id) = (mode.is_check(), String::new());
-    // An export has the channels of the cluster, too, which an editor may read and not put.
-    if let Some(before @ Document::Channel(_)) = before
+    // An export has namespaces, pools and the channels of the cluster, too, which an editor may read and not put.
+    if let Some(before @ (Document::Channel(_) | Document::Namespace(_) | Document::Pool(_))) = before
         && exported(before) == exported(&document)
     {
         return Ok(before.clone());

@@ -87,6 +87,13 @@ impl Context {
         let of_variable = |token: &str| {
             Credentials::token(token).map_err(|error| Failure::usage(format!("BELFRY_TOKEN: {error}")))
         };
+        // A flag goes before a variable: the shell of an administrator must not give its key to an executor.
+        let is_flag = |file: &Option<std::path::PathBuf>, variable| {
+            file.is_some() && *file != std::env::var_os(variable).map(Into::into)
+        };
+        let key_file = key_file
+            .as_ref()
+            .filter(|_| is_flag(key_file, "BELFRY_KEY_FILE") || !is_flag(token_file, "BELFRY_TOKEN_FILE"));
         let given = match (key_file, token_file, token) {
             (Some(file), _, _) => Some(Credentials::key_file(file)),
             (None, Some(file), _) => Some(Credentials::token_file(file)),
