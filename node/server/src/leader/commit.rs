@@ -31,6 +31,9 @@ use super::session::Outbox;
 use super::{Shared, pace};
 use crate::raft::{BulkTurn, Haste};
 
+/// Time between two looks at whether runs may begin again.
+const PROOF_LOOK_EVERY: std::time::Duration = std::time::Duration::from_millis(50);
+
 /// Approximate bytes of one log entry. An entry must always fit a message between nodes.
 pub(super) const ENTRY_BYTES_MAX: usize = 1 << 20;
 
@@ -73,6 +76,10 @@ pub(super) async fn run_begins(
     events: mpsc::Sender<Event>,
 ) {
     while let Some(taken) = batches.take().await {
+        // MARK-3: an executor may ask for an offer of the lost history.
+        while !shared.marks.let_offer() {
+            tokio::time::sleep(PROOF_LOOK_EVERY).await;
+        }
         let pace = pace::BEGINS.begin();
         let size = taken.iter().map(|batch| batch.begins.len()).sum();
         let max = shared.limits.begin_batch_max;

@@ -5,7 +5,7 @@
 //!
 //! - MARK-1: the cluster key signs each mark. So an executor can prove a set-back, and cannot invent one.
 //! - MARK-2: a leader that a newer one has replaced signs no entry of that one, and draws no conclusion from its marks.
-//! - MARK-3: no run is offered while a proof waits, nor in the first seconds of a cluster that comes up with old work. An
+//! - MARK-3: no run is offered or begun while a proof waits, nor in the first seconds of a cluster that comes up with old work. An
 //!   executor that has restarted has no mark, and must not get that work before one with a mark has dialled.
 
 use std::cmp::Ordering;

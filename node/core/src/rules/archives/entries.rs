@@ -13,17 +13,17 @@ impl Step<'_> {
             self.state.enter_rows(&self.changes.runs);
         }
     }
+
+    /// Gives new entries to the rows that ended after a set-back. An archive may have passed their numbers in the lost history.
+    pub(crate) fn enter_rows_ended_after(&mut self, since: UnixMillis) {
+        if self.state.has_archives() {
+            let ended = self.state.runs.values().filter(|run| run.state.ended_at() > Some(since));
+            ended.map(|run| run.id).collect::<Vec<_>>().into_iter().for_each(|id| self.touch_run(id));
+        }
+    }
 }
 
 impl State {
-    /// Gives new entries to the rows that ended after a set-back. An archive may have passed their numbers in the lost history.
-    pub(crate) fn enter_rows_ended_after(&mut self, since: UnixMillis) {
-        if self.has_archives() {
-            let ended = self.runs.values().filter(|run| run.state.ended_at() > Some(since));
-            self.enter_rows(&ended.map(|run| run.id).collect::<Vec<_>>());
-        }
-    }
-
     fn enter_rows(&mut self, ids: &[RunId]) {
         let first = self.totals.next_entry;
         for id in ids {

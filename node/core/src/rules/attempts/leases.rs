@@ -44,6 +44,9 @@ impl Step<'_> {
                 RunEvent::LoseLease(loss.token, loss.reason)
             }
             UnknownOutcomePolicy::Fail => RunEvent::Fail(loss.token, loss.reason),
+            UnknownOutcomePolicy::Retry if self.state.may_be_retried_elsewhere(run) => {
+                RunEvent::LoseLease(loss.token, loss.reason)
+            }
             UnknownOutcomePolicy::Retry => match self.next_attempt_at(self.now, run, None) {
                 Some(at) => RunEvent::Retry(loss.token, at, loss.reason),
                 None => RunEvent::LoseLease(loss.token, loss.reason),

@@ -30,7 +30,7 @@ impl Step<'_> {
         self.budget = usize::MAX;
         self.take_over(skip_until, false, self.passed_instants(since));
         let doubled = self.mark_begun_again(since, lost.seen_at);
-        self.state.enter_rows_ended_after(since);
+        self.enter_rows_ended_after(since);
         let from = (lost.from <= lost.seen_at).then_some(lost.from);
         self.change_recovery(|recovery| {
             let former = recovery.set_back.unwrap_or(SetBack { from, until, doubled: 0 });

@@ -7,7 +7,7 @@
 //!   that says so. None of them begins, and each counts for `max_runs`. Their time is blurred, and so is all time
 //!   that a remedy of the former cluster may have served. An operator who knows better reprocesses it.
 //! - RESTORE-2: rows that were RUNNING stay so, because their executors may still report. If none does within
-//!   the lease, the policy for unknown outcomes decides.
+//!   the lease, the policy for unknown outcomes decides, except that it gives no retry.
 //! - RESTORE-3: tokens, and the handles of runs, schedules, objects and changes, jump to the time of the restore. So no
 //!   former cluster can have handed them out, not even one that was restored from the same snapshot. Idempotency keys
 //!   rest on this: they contain the handle of a backfill or a repeat, and the uid of an item follows from its handle.
@@ -118,6 +118,18 @@ impl State {
             None => Restore { origin: former_cluster.clone(), at: now },
         });
         self.lose_former_cluster(unknown.start, now);
+    }
+
+    /// Reports whether the former cluster may have begun the next attempt of a running row (RESTORE-2). An executor that has
+    /// done so would decline that attempt for ever.
+    pub(crate) fn may_be_retried_elsewhere(&self, run: &Run) -> bool {
+        self.has(Feature::Recovery)
+            && self.totals.restored_until.is_some()
+            && run
+                .state
+                .lease()
+                .zip(self.last_restore())
+                .is_some_and(|(lease, restore)| lease.begun_at < restore.at)
     }
 
     /// The restore that made this cluster, if there was one.
