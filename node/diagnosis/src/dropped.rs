@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belfry_core::change::Change;
-use belfry_core::{Schedule, State, UnixMillis};
+use belfry_core::{Schedule, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::level;
 
@@ -16,6 +16,12 @@ const REPORTED_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 const LOOKED_AT_MAX: usize = 20_000;
 const NAMED_MAX: usize = 200;
 
+/// The name of the loss if a signed request becomes another target. Its signature is part of a payload, and no field.
+pub const SIGNATURE: &str = "signature";
+
+/// The name of the loss if a schedule is deleted that its owner declares.
+pub const DECLARATION: &str = "declaration";
+
 /// The settings that one write dropped.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Dropped {
@@ -25,6 +31,8 @@ pub struct Dropped {
     pub parts: String,
     /// The time of the write.
     pub at: UnixMillis,
+    /// The owner whose version in force has the deleted schedule, with that version.
+    pub owner: Option<(ScheduleKey, u64)>,
 }
 
 impl Dropped {
@@ -35,6 +43,7 @@ impl Dropped {
             resource: note.resource.to_string(),
             parts: note.dropped.to_string(),
             at: change.at,
+            owner: None,
         })
     }
 
@@ -57,7 +66,16 @@ impl Dropped {
         is_about: impl Fn(&Schedule) -> bool,
         sees: impl Fn(&str) -> bool,
     ) -> Vec<Self> {
-        let lasts = |change: &&Change| {
+        let deleted = |change: &Change| {
+            let key = names::parse_schedule(&change.note.resource, usize::MAX).ok()?;
+            let owners = state.owners_from(&ScheduleKey::new(key.namespace.clone(), ""));
+            let mut owners = owners.take_while(|owner| owner.key.namespace == key.namespace);
+            let owner = owners.find(|owner| owner.member(&key.name).is_some())?;
+            let lasts = sees(&key.namespace) && state.schedule_named(&key).is_none();
+            Some(Self { owner: Some((owner.key.clone(), owner.version)), ..Self::by(change)? })
+                .filter(|_| lasts)
+        };
+        let lasts = |change: &Change| {
             if let Ok(key) = names::parse_schedule(&change.note.resource, usize::MAX) {
                 return state
                     .schedule_named(&key)
@@ -67,11 +85,15 @@ impl Dropped {
             sees(&key.namespace)
                 && state.calendar(&key).is_some_and(|(calendar, _)| calendar.complete_until.is_empty())
         };
+        let lasting = |change: &Change| match change.note.dropped.as_str() {
+            DECLARATION => deleted(change),
+            _settings => lasts(change).then(|| Self::by(change))?,
+        };
         let within = state
             .dropping_changes(prefix.into())
             .take_while(|change| change.note.resource.starts_with(prefix));
         let recent = within.take(LOOKED_AT_MAX).filter(|change| now.since(change.at) < REPORTED_FOR);
-        let mut all: Vec<_> = recent.filter(lasts).filter_map(Self::by).take(NAMED_MAX).collect();
+        let mut all: Vec<_> = recent.filter_map(lasting).take(NAMED_MAX).collect();
         // A loss that was repaired and happened again is named once, by its last time.
         all.reverse();
         all.dedup_by(|older, newer| older.resource == newer.resource && older.parts == newer.parts);
@@ -89,6 +111,12 @@ impl Dropped {
     }
 
     pub(crate) fn text(&self) -> String {
+        if let Some((owner, _)) = &self.owner {
+            let name = names::short(&self.resource);
+            return format!(
+                "{name} was deleted by a client that may not know owners, although {owner} declares it"
+            );
+        }
         format!(
             "{} lost settings in a write by a client that may not know them: {}",
             names::short(&self.resource),
@@ -98,6 +126,13 @@ impl Dropped {
 
     pub(crate) fn remedy(&self) -> pb::Step {
         let name = names::short(&self.resource);
+        if let Some((owner, version)) = &self.owner {
+            let command = format!("belfry owner use {owner} {version}");
+            return steps::advice(
+                "If that was not intended, create it again with an up-to-date CLI, and resume it",
+                command,
+            );
+        }
         let command = match self.resource.split('/').nth(2) {
             Some("schedules") => {
                 format!("belfry schedule set {name} --as-of {}", belfry_timing::format_time(self.at.0 - 1))
@@ -112,6 +147,9 @@ impl Dropped {
 /// Reports whether a schedule still lacks a setting that a change dropped from it.
 fn lacks(schedule: &Schedule, change: &Change) -> bool {
     let parts = level::parts("Schedule", &schedule.definition.declaration.bytes);
-    let has = |name: &str| parts.iter().any(|part| part.name == name && part.needed > level::OLDEST);
+    let has = |name: &str| match name {
+        SIGNATURE => schedule.definition.target.handler == belfry_schedule::SIGNED_HTTP,
+        field => parts.iter().any(|part| part.name == field && part.needed > level::OLDEST),
+    };
     change.at >= schedule.created_at && !change.note.dropped.split(", ").all(has)
 }

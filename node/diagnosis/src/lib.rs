@@ -24,6 +24,7 @@ pub mod incidents;
 pub mod items;
 pub mod late_notices;
 pub mod left_out;
+pub mod level_7;
 mod likeness;
 pub mod names;
 pub mod now;

@@ -26,12 +26,20 @@ pub struct Caller {
     address: Option<IpAddr>,
     /// The name of the call.
     method: &'static str,
-    /// The feature level that its client has stated.
-    level: Option<u32>,
+    client: Client,
     /// The place among its accounts of the one that has the right for this call.
     acting: u16,
     /// The state, for a caller with a login.
     replica: Option<Replica>,
+}
+
+/// The facts about the program of a caller that its headers give.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Client {
+    /// The feature level that it has stated.
+    pub(crate) level: Option<u32>,
+    /// For a call over REST: the paths of the newer fields that its body names with an empty value, separated by commas.
+    pub(crate) named: Option<ArcStr>,
 }
 
 #[derive(Clone, Debug)]
@@ -90,19 +98,19 @@ impl Caller {
         Self { address, method, ..self }
     }
 
-    /// Adds the feature level that its client has stated.
-    pub(crate) fn knowing(self, level: Option<u32>) -> Self {
-        Self { level, ..self }
+    /// Adds the facts about its program.
+    pub(crate) fn knowing(self, client: Client) -> Self {
+        Self { client, ..self }
     }
 
-    /// The feature level that its client has stated.
-    pub(crate) fn level(&self) -> Option<u32> {
-        self.level
+    /// The facts about its program.
+    pub(crate) fn client(&self) -> &Client {
+        &self.client
     }
 
     /// The caller of the same call as a former one.
     pub(crate) fn like(self, former: &Self) -> Self {
-        self.at(former.address, former.method).knowing(former.level)
+        self.at(former.address, former.method).knowing(former.client.clone())
     }
 
     /// This caller as one that came without a token just now. `None` if it has shown something.
@@ -326,7 +334,7 @@ impl Caller {
 
 impl From<Identity> for Caller {
     fn from(identity: Identity) -> Self {
-        Self { identity, address: None, method: "", level: None, acting: 0, replica: None }
+        Self { identity, address: None, method: "", client: Client::default(), acting: 0, replica: None }
     }
 }
 
@@ -341,9 +349,9 @@ impl Permit {
         self.caller.token().is_some_and(|token| token.hash == *hash)
     }
 
-    /// The feature level that the caller's client has stated.
-    pub(crate) fn level(&self) -> Option<u32> {
-        self.caller.level
+    /// The facts about the caller's program.
+    pub(crate) fn client(&self) -> &Client {
+        &self.caller.client
     }
 
     /// This permit for a change that drops settings which the client may not know.

@@ -30,6 +30,7 @@ use http::header::AUTHORIZATION;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
+pub(crate) use self::caller::Client;
 pub use self::caller::{Caller, Permit};
 use self::force::Shown;
 use self::refusals::Refusals;

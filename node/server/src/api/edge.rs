@@ -26,7 +26,7 @@ use super::body;
 use super::failures::{Failure, Failures};
 use super::forward::{Forward, FromLeader, caller_of, disbelieve, is_stale};
 use super::methods::{self, Kind, Method, Needs, Place};
-use super::older_clients::stated_level;
+use super::older_clients::{client_of, stated_level};
 use super::recent_clients::{Client, RecentClients};
 use crate::access::{Caller, Guard, Purpose};
 use crate::config::Limits;
@@ -442,8 +442,7 @@ impl Call {
         if self.method.needs == Needs::Admin {
             caller.administers()?;
         }
-        let caller =
-            caller.at(caller_of(request), self.method.name()).knowing(stated_level(request.headers())?);
+        let caller = caller.at(caller_of(request), self.method.name()).knowing(client_of(request.headers())?);
         guard.note_stranger(&caller);
         request.extensions_mut().insert(caller);
         Ok(())

@@ -125,6 +125,7 @@ const QUESTIONS_MAX: u32 = 3_000_000;
 pub(crate) use self::allowance::Allowance;
 pub use self::archives::Reader as ArchiveReader;
 pub(crate) use self::edge::EdgeService;
+pub(crate) use self::older_clients::NAMED_HEADER;
 pub(crate) use self::propose::ANY_ETAG;
 pub(crate) use self::serve::{Runtimes, Server};
 

@@ -5,8 +5,13 @@
 //!   newest field in its request shows its level: the status has `words` whenever the schedule has a newer setting.
 //! - SENDER-3: any other sender without the header may drop settings up to level 7, because a correct pipeline sends the same
 //!   bytes. The loss is reported, and a namespace with `strict_clients` refuses it.
+//! - SENDER-4: two things of level 8 are no fields: the signature of a request, and the owner of a schedule. A write of a lower
+//!   level that drops one is a loss as in SENDER-3.
+//! - SENDER-5: a body of REST knows each field that it names, also with an empty value.
+//! - SENDER-6: a client of level 7 gets the steps of level 7. REST without the header gets those of both levels.
 
-use belfry_core::Feature;
+use belfry_core::{Feature, State};
+use belfry_diagnosis::level_7::{Lowering, Newer};
 use belfry_proto::LEVEL_HEADER;
 use belfry_proto::v1 as pb;
 use belfry_schedule::level::{self, Hidden};
@@ -14,9 +19,12 @@ use belfry_schedule::{INVALID_FIELD, Mask, Violations};
 use http::HeaderMap;
 use prost::Message;
 
-use super::Api;
-use crate::access::Permit;
+use super::{Api, Freshness};
+use crate::access::{Caller, Client, Permit};
 use crate::errors::ApiError;
+
+/// The header by which REST passes on the newer fields that a body names with an empty value.
+pub(crate) const NAMED_HEADER: &str = "belfry-named";
 
 /// The level of the last release whose clients send no header.
 const WITHOUT_HEADER: u32 = 7;
@@ -34,6 +42,17 @@ pub(super) fn stated_level(headers: &HeaderMap) -> Result<Option<u32>, Violation
     }
 }
 
+/// Reads what the headers of a call say about its client.
+pub(super) fn client_of(headers: &HeaderMap) -> Result<Client, Violations> {
+    let named = headers.get(NAMED_HEADER).map(|paths| paths.to_str().unwrap_or_default().into());
+    Ok(Client { level: stated_level(headers)?, named })
+}
+
+/// Reports whether a client may be older than a feature.
+fn may_lack(client: &Client, feature: Feature) -> bool {
+    client.level.unwrap_or(WITHOUT_HEADER) < feature.level()
+}
+
 /// The levels that the sender of a write may have.
 #[derive(Clone, Debug)]
 pub(super) struct Sender {
@@ -44,19 +63,21 @@ pub(super) struct Sender {
 }
 
 impl Sender {
-    /// The sender of a request of the type `message`. `stated` is the value of its header.
-    pub(super) fn of(stated: Option<u32>, message: &str, request: &impl Message) -> Self {
-        if let Some(level) = stated {
-            return Self { least: level, most: level, mask: Vec::new() };
+    /// The sender of a request of the type `message`.
+    pub(super) fn of(client: &Client, message: &str, request: &impl Message) -> Self {
+        let named = client.named.iter().flat_map(|paths| paths.split_terminator(','));
+        let mask = named.map(str::to_owned).collect();
+        if let Some(level) = client.level {
+            return Self { least: level, most: level, mask };
         }
         let shown = level::parts(message, &request.encode_to_vec()).into_iter().map(|part| part.known);
         let least = shown.fold(level::OLDEST, u32::max).min(WITHOUT_HEADER);
-        Self { least, most: WITHOUT_HEADER, mask: Vec::new() }
+        Self { least, most: WITHOUT_HEADER, mask }
     }
 
     /// The sender of an update of a schedule (SENDER-2).
-    pub(super) fn of_update(stated: Option<u32>, request: &pb::UpdateScheduleRequest) -> Self {
-        let mut sender = Self::of(stated, "UpdateScheduleRequest", request);
+    pub(super) fn of_update(client: &Client, request: &pb::UpdateScheduleRequest) -> Self {
+        let mut sender = Self::of(client, "UpdateScheduleRequest", request);
         for path in request.update_mask.iter().flat_map(|mask| &mask.paths) {
             let level = Mask::level_of(path);
             if level > 0 && !sender.mask.contains(path) {
@@ -108,12 +129,81 @@ impl Api {
         written: M,
     ) -> Result<(M, String), ApiError> {
         let (written, dropped) = sender.protect(message, stored, written)?;
-        if !dropped.is_empty()
-            && self.0.replica.read(|state| state.namespace(namespace).is_some_and(|it| it.strict_clients))
-        {
-            return Err(ApiError::StrictClients { namespace: namespace.to_owned(), parts: dropped });
-        }
+        self.may_drop(namespace, &dropped)?;
         Ok((written, dropped))
+    }
+
+    /// Adds a loss of SENDER-4 to the names of the dropped settings, if the client may not know of it.
+    pub(super) fn protect_unmarked(
+        &self,
+        client: &Client,
+        namespace: &str,
+        part: &str,
+        dropped: &mut String,
+    ) -> Result<(), ApiError> {
+        if may_lack(client, Feature::Owners) {
+            *dropped += &if dropped.is_empty() { part.to_owned() } else { format!(", {part}") };
+        }
+        self.may_drop(namespace, dropped)
+    }
+
+    fn may_drop(&self, namespace: &str, dropped: &str) -> Result<(), ApiError> {
+        let is_strict = |state: &State| state.namespace(namespace).is_some_and(|it| it.strict_clients);
+        if !dropped.is_empty() && self.0.replica.read(is_strict) {
+            return Err(ApiError::StrictClients {
+                namespace: namespace.to_owned(),
+                parts: dropped.to_owned(),
+            });
+        }
+        Ok(())
+    }
+
+    pub(super) async fn report_for_client(
+        &self,
+        caller: &Caller,
+        request: pb::ReportRunsRequest,
+        freshness: Freshness,
+    ) -> Result<pb::ReportRunsResponse, ApiError> {
+        let mut answer = self.report(caller, request, freshness).await?;
+        for report in answer.schedules.iter_mut().filter(|it| !it.discrepancies.is_empty()) {
+            self.lower_steps(caller, |lowering| lowering.report(report));
+        }
+        Ok(answer)
+    }
+
+    pub(super) async fn explain_for_client(
+        &self,
+        caller: &Caller,
+        request: pb::ExplainRunRequest,
+        freshness: Freshness,
+    ) -> Result<pb::RunExplanation, ApiError> {
+        let mut answer = self.explain(caller, request, freshness).await?;
+        self.lower_steps(caller, |lowering| lowering.explanation(&mut answer));
+        Ok(answer)
+    }
+
+    pub(super) async fn attention_for_client(
+        &self,
+        caller: &Caller,
+        request: pb::GetAttentionRequest,
+        freshness: Freshness,
+    ) -> Result<pb::Attention, ApiError> {
+        let mut answer = self.attention(caller, request, freshness).await?;
+        self.lower_steps(caller, |lowering| {
+            lowering.concerns(&mut answer.concerns);
+            lowering.concerns(&mut answer.past_concerns);
+        });
+        Ok(answer)
+    }
+
+    /// Gives an answer the steps that its caller can take (SENDER-6).
+    fn lower_steps(&self, caller: &Caller, lower: impl FnOnce(Lowering<'_>)) {
+        let client = caller.client();
+        if may_lack(client, Feature::Repairs) {
+            let newer =
+                if client.level.is_none() && client.named.is_some() { Newer::Kept } else { Newer::Replaced };
+            self.0.replica.read(|state| lower(Lowering { state, newer }));
+        }
     }
 
     /// A permit whose entry in the audit names dropped settings. Members of an older release would not store them.

@@ -6,11 +6,11 @@ use belfry_core::account::Right;
 use belfry_core::command::{Command, Fire, FireGroup, Outcome, RequestKey, Retime};
 use belfry_core::definition::Definition;
 use belfry_core::{Action, Feature, Rejection, Revision, Schedule, ScheduleKey, UnixMillis};
-use belfry_diagnosis::dropped::Dropped;
+use belfry_diagnosis::dropped::{Dropped, SIGNATURE};
 use belfry_diagnosis::reminder::Work;
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
-use belfry_schedule::{CRON_JOB, Mask, RUNS_NOTHING, Violations};
+use belfry_schedule::{CRON_JOB, Mask, RUNS_NOTHING, SIGNED_HTTP, Violations};
 use tokio::time::Instant;
 
 use super::batch::Single;
@@ -191,7 +191,7 @@ impl Api {
         next_times: usize,
     ) -> Result<Update, ApiError> {
         let mut found = Violations::default();
-        let sender = Sender::of_update(caller.level(), &request);
+        let sender = Sender::of_update(caller.client(), &request);
         let past = Past::take(&mut request.allow_past);
         if request.again && past == Past::Refused {
             found.add("again", "needs allow_past");
@@ -485,7 +485,7 @@ impl Api {
     fn merge(&self, update: &Update, current: &Definition) -> Result<(Arc<Definition>, String), ApiError> {
         let (stored, mut found) = (declared(current), Violations::default());
         let merged = update.mask.merged(&stored, &update.given);
-        let (merged, dropped) =
+        let (merged, mut dropped) =
             self.protect(&update.sender, &update.key.namespace, "Schedule", &stored, merged)?;
         let merged = update.past.read(self.reader(&update.key, &stored), merged, &mut found);
         found.check()?;
@@ -495,14 +495,19 @@ impl Api {
                 return Err(ApiError::Adopted { key: update.key.clone() });
             }
         }
-        Ok((self.define(merged)?, dropped))
+        let definition = self.define(merged)?;
+        if current.target.handler == SIGNED_HTTP && definition.target.handler != SIGNED_HTTP {
+            self.protect_unmarked(update.permit.client(), &update.key.namespace, SIGNATURE, &mut dropped)?;
+        }
+        Ok((definition, dropped))
     }
 }
 
 /// Adds the warning about dropped settings to an answer. The audit has none after a dry run, or in an older cluster.
 fn warned(mut schedule: pb::Schedule, dropped: &str, at: UnixMillis) -> pb::Schedule {
     if !dropped.is_empty() {
-        let warning = Dropped { resource: schedule.name.clone(), parts: dropped.to_owned(), at }.warning();
+        let warning =
+            Dropped { resource: schedule.name.clone(), parts: dropped.to_owned(), at, owner: None }.warning();
         let warnings = &mut schedule.status.get_or_insert_default().warnings;
         if !warnings.contains(&warning) {
             warnings.push(warning);
@@ -532,7 +537,7 @@ mod tests {
             permit: Caller::anybody().is_known(),
             key: key.clone(),
             mask: Mask::read(None, &mut Violations::default()),
-            sender: Sender::of_update(None, &Default::default()),
+            sender: Sender::of_update(&Default::default(), &Default::default()),
             given: pb::Schedule::default(),
             etag,
             request: None,

@@ -22,6 +22,7 @@ mod guard;
 mod headers;
 mod ignored;
 mod login;
+mod named;
 mod openapi;
 mod patch;
 mod read;

@@ -234,7 +234,7 @@ impl Api {
             return Err(ApiError::FeatureLevel { what: part.name, level, needed: part.needed });
         }
         let Some(stored) = stored.and_then(Object::channel) else { return Ok(given.clone()) };
-        let sender = Sender::of(permit.level(), "Channel", given);
+        let sender = Sender::of(permit.client(), "Channel", given);
         // Channels came with level 7, so a sender without the header drops nothing by mistake.
         let (kept, _) =
             self.protect(&sender, &stored.key.namespace, "Channel", &channels::shown(stored), given.clone())?;

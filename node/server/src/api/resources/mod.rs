@@ -92,7 +92,7 @@ impl From<bool> for Listed {
 impl Api {
     /// Writes a document, and returns it. With `validate_only` it has no revision.
     async fn put(&self, putting: Putting) -> Result<Object, ApiError> {
-        let is_of_older = putting.permit.level().is_none_or(|level| level < belfry_proto::LEVEL);
+        let is_of_older = putting.permit.client().level.is_none_or(|level| level < belfry_proto::LEVEL);
         let may_hide =
             is_of_older && matches!(putting.declared, Declared::Calendar(_) | Declared::Namespace(_));
         let mut races = 0;
@@ -124,11 +124,11 @@ impl Api {
 
     /// A write with the stored settings that its sender cannot know (SENDER-1). Channels are protected before they are sealed.
     fn protected(&self, putting: &Putting, stored: Option<Object>) -> Result<Putting, ApiError> {
-        let stated = putting.permit.level();
+        let client = putting.permit.client();
         let (declared, dropped) = match (&putting.declared, stored.map(|stored| stored.kind)) {
             (Declared::Calendar(given), Some(ObjectKind::Calendar(stored))) => {
                 let written = normal::calendar(given);
-                let sender = Sender::of(stated, "Calendar", &written);
+                let sender = Sender::of(client, "Calendar", &written);
                 let (kept, dropped) = self.protect(
                     &sender,
                     &given.key.namespace,
@@ -144,7 +144,7 @@ impl Api {
             }
             (Declared::Namespace(given), Some(ObjectKind::Namespace(stored))) => {
                 let written = namespaces::declared(given);
-                let sender = Sender::of(stated, "Namespace", &written);
+                let sender = Sender::of(client, "Namespace", &written);
                 let (kept, dropped) =
                     self.protect(&sender, &given.name, "Namespace", &namespaces::declared(&stored), written)?;
                 (Declared::Namespace(namespaces::read(given.name.clone(), kept)), dropped)

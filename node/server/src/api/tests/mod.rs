@@ -68,6 +68,8 @@ use belfry_proto::v1::cluster_service_client::ClusterServiceClient;
 use belfry_proto::v1::run_service_client::RunServiceClient;
 use belfry_proto::v1::schedule_service_client::ScheduleServiceClient;
 use tempfile::TempDir;
+use tonic::service::Interceptor;
+use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
@@ -182,8 +184,12 @@ impl Alone {
         ScheduleServiceClient::new(self.channel.clone())
     }
 
-    fn runs(&self) -> RunServiceClient<Channel> {
-        RunServiceClient::new(self.channel.clone())
+    /// A client that states its level, and so gets today's steps.
+    fn runs(&self) -> RunServiceClient<InterceptedService<Channel, impl Interceptor + Clone + use<>>> {
+        RunServiceClient::with_interceptor(self.channel.clone(), |mut request: tonic::Request<()>| {
+            request.metadata_mut().insert(belfry_proto::LEVEL_HEADER, belfry_proto::LEVEL.into());
+            Ok(request)
+        })
     }
 
     fn cluster(&self) -> ClusterServiceClient<Channel> {

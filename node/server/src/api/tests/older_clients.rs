@@ -1,4 +1,4 @@
-//! Writes by clients of older releases (SENDER-1 to SENDER-3).
+//! Writes by clients of older releases (SENDER-1 to SENDER-6).
 
 use pb::calendar_service_client::CalendarServiceClient;
 use pb::namespace_service_client::NamespaceServiceClient;
@@ -196,4 +196,103 @@ fn the_dashboard_states_the_level_of_its_node() {
         include_str!("../../../../page/api.js")
             .contains(&format!("const LEVEL = \"{}\";", belfry_proto::LEVEL))
     );
+}
+
+#[belfry_limit::test(paused)]
+async fn a_signature_and_a_declared_schedule_are_protected_like_fields() {
+    let alone = Alone::start().await;
+    let payload = r#"{"url": "https://shop.example/jobs", "key": "jobs"}"#.into();
+    let signed = pb::HandlerTarget { handler: belfry_schedule::SIGNED_HTTP.into(), payload };
+    let plain = pb::Schedule { name: NAME.into(), ..schedule() };
+    let signed = pb::Schedule {
+        target: Some(pb::Target { target: Some(pb::target::Target::Handler(signed)) }),
+        ..plain.clone()
+    };
+    write(&alone, Some("9"), signed).await.unwrap();
+    let fees =
+        pb::DeclaredSchedule { schedule_id: "fees".into(), schedule: Some(schedule()), ..Default::default() };
+    let name = "namespaces/team/owners/shop".into();
+    let set = pb::DeclareSchedulesRequest { name, version: 4, schedules: vec![fees], ..Default::default() };
+    pb::owner_service_client::OwnerServiceClient::new(alone.channel.clone())
+        .declare_schedules(set)
+        .await
+        .unwrap();
+    let delete = async || {
+        let request =
+            pb::DeleteScheduleRequest { name: "namespaces/team/schedules/fees".into(), ..Default::default() };
+        alone.schedules().delete_schedule(request).await
+    };
+
+    put_namespace(&alone, Some("9"), true).await;
+    assert!(write(&alone, None, plain.clone()).await.unwrap_err().message().contains("signature"));
+    assert!(delete().await.unwrap_err().message().contains("declaration"));
+
+    put_namespace(&alone, Some("9"), false).await;
+    write(&alone, Some("7"), plain).await.unwrap();
+    delete().await.unwrap();
+    let said: Vec<_> =
+        concerns(&alone).await.into_iter().map(|it| format!("{} {}", it.text, it.steps[0].command)).collect();
+    assert!(
+        said.iter().any(|it| it.contains("signature belfry schedule set team/payday --as-of")),
+        "{said:?}"
+    );
+    assert!(said.iter().any(|it| it.ends_with("declares it belfry owner use team/shop 4")), "{said:?}");
+    alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_client_of_level_7_gets_the_steps_of_level_7() {
+    use pb::step::Action::{Repair, RepeatRun, Settle};
+    let mut site = super::done::Site::with(
+        ["a", "b"].map(|id| super::done::declared(id, "0 2 * * *", &[], None)).into(),
+    )
+    .await;
+    site.at(0, 2, 0).await;
+    let leases = site.begin(2).await;
+    site.hand.fail(&leases[..1], "disk full").await;
+    site.hand.report_unknown(&leases[1]).await;
+    site.at(0, 2, 5).await;
+    for (level, named, wanted) in [
+        (Some("8"), false, &[Repair][..]),
+        (Some("7"), true, &[RepeatRun, Settle]),
+        (None, false, &[RepeatRun, Settle]),
+        (None, true, &[RepeatRun, Settle, Repair]),
+    ] {
+        let remedies = |steps: Vec<pb::Step>| -> Vec<_> {
+            [RepeatRun, Settle, Repair]
+                .into_iter()
+                .filter(|action| steps.iter().any(|step| step.action() == *action))
+                .collect()
+        };
+        let mut runs = pb::run_service_client::RunServiceClient::with_interceptor(
+            site.alone.channel.clone(),
+            |mut request: Request<()>| {
+                if named {
+                    request.metadata_mut().insert(crate::api::NAMED_HEADER, "".parse().unwrap());
+                }
+                Ok(request)
+            },
+        );
+        let request = pb::GetAttentionRequest { parent: "namespaces/team".into(), ..Default::default() };
+        let concerns = runs.get_attention(stating(level, request)).await.unwrap().into_inner().concerns;
+        assert_eq!(
+            concerns.iter().any(|it| it.remedy.contains("belfry repair")),
+            wanted.contains(&Repair),
+            "{concerns:?}"
+        );
+        assert_eq!(remedies(concerns.into_iter().flat_map(|it| it.steps).collect()), wanted, "{level:?}");
+        let request =
+            pb::ReportRunsRequest { parent: "namespaces/team/schedules/-".into(), ..Default::default() };
+        let reports = runs.report_runs(stating(level, request)).await.unwrap().into_inner().schedules;
+        let steps = reports.into_iter().flat_map(|it| it.discrepancies).flat_map(|it| it.steps);
+        assert_eq!(remedies(steps.collect()), wanted, "{level:?}");
+        let mut steps = Vec::new();
+        for id in ["a", "b"] {
+            let request =
+                pb::ExplainRunRequest { name: format!("namespaces/team/schedules/{id}"), at: String::new() };
+            steps.extend(runs.explain_run(stating(level, request)).await.unwrap().into_inner().steps);
+        }
+        assert_eq!(remedies(steps), wanted, "{level:?}");
+    }
+    site.alone.stop().await;
 }
