@@ -30,7 +30,7 @@ use belfry_core::repair;
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, RunState, Series};
 use belfry_core::schedule::Pause;
 use belfry_core::{
-    AttemptNo, BackfillId, Changes, FEATURE_LEVEL, FencingToken, Generation, LogPosition,
+    AttemptNo, BackfillId, Changes, FEATURE_LEVEL, Feature, FencingToken, Generation, LogPosition,
     OLDEST_FEATURE_LEVEL, Revision, Run, RunId, ScheduleId, ScheduleKey, State, UnixMillis,
 };
 use proptest::prelude::*;

@@ -105,7 +105,13 @@ impl Inquiry {
         let leadership = self.replica.leadership().borrow().clone();
         let (unsettled, is_whole) = self.unsettled(question);
         let is_partial = !is_whole || suspects.len() >= LOOKED_AT_MAX;
-        let suspects = self.suspects(question, suspects);
+        let mut suspects = self.suspects(question, suspects);
+        let switching = self.leader.declarations().switching();
+        if !switching.is_empty() {
+            self.replica.read(|state| {
+                suspects.iter_mut().for_each(|suspect| suspect.await_switch(state, &switching))
+            });
+        }
         let executors = self.leader.known_executors();
         let full_rosters = self.full_rosters(question);
         Facts {

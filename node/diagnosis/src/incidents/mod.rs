@@ -572,10 +572,16 @@ fn worded(found: &[&Finding], notice: Notice) -> Notice {
     }
 }
 
-/// The first step that changes something, or else the first one.
+/// The first step that changes something, or else the first one. A program that a deploy has taken away cannot be started,
+/// so the step for that case follows.
 pub fn next_step(concern: &pb::Concern) -> String {
     let acts = concern.steps.iter().find(|step| step.action() != pb::step::Action::Inspect);
-    acts.or(concern.steps.first()).map(words::step).unwrap_or_default()
+    let is_after_deploy = |step: &&pb::Step| {
+        acts.is_some_and(|first| first.action() == pb::step::Action::StartExecutor)
+            && (step.action() == pb::step::Action::CancelRun || step.command.starts_with("belfry owner use "))
+    };
+    let steps = acts.or(concern.steps.first()).into_iter().chain(concern.steps.iter().find(is_after_deploy));
+    words::steps(&steps.cloned().collect::<Vec<_>>())
 }
 
 /// Ascending numbers as their distances, which take a byte or two each.

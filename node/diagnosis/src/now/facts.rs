@@ -474,6 +474,12 @@ impl Suspect {
     pub(super) fn has_waited(&self, now: UnixMillis) -> bool {
         self.waits.as_ref().is_some_and(|waits| waits.may_begin && now.since(waits.since) >= super::GRACE)
     }
+
+    /// Takes its waiting runs for no cause if its owner is among those whose set is about to switch. That serves or ends them.
+    pub fn await_switch(&mut self, state: &State, owners: &[belfry_core::ScheduleKey]) {
+        let owner = state.schedule(self.id).and_then(|schedule| state.owner_of(schedule));
+        self.waits.take_if(|_| owner.is_some_and(|owner| owners.contains(&owner.key)));
+    }
 }
 
 /// Reports whether a schedule is worth judging although its timing has no fault. It reads no row of a healthy schedule.

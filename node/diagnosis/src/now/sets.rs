@@ -23,6 +23,8 @@ pub struct RunningSet {
     pub executors: u32,
     /// The time since which this leader has seen some.
     pub since: UnixMillis,
+    /// The executors of the set in force are gone, so it comes into force in a minute.
+    pub is_next: bool,
     /// The reason why it could not be put in force.
     pub refusal: Option<String>,
 }
@@ -107,7 +109,7 @@ impl StrandedSet {
             ),
             Trouble::Held => {
                 format!(
-                    "The executors of {owner} declare {other}, but a command has put version {in_force} in force"
+                    "The executors of {owner} declare {other}, but a command or a declaration keeps version {in_force} in force"
                 )
             }
             Trouble::Mixed => format!(
@@ -125,7 +127,10 @@ impl StrandedSet {
             self.kept.map(|kept| use_version("If those schedules are meant to run, put them in force", kept));
         match self.trouble {
             Trouble::Refused(_) => {
-                vec![steps::advice("Remove that obstacle. The cluster tries on by itself", "")]
+                vec![steps::advice(
+                    "Do what that message says. The set then comes into force without a deploy",
+                    "",
+                )]
             }
             Trouble::Ignored(_) => vec![
                 meant.unwrap_or_else(|| {
@@ -171,8 +176,13 @@ mod tests {
             sets: vec![set(1).into(), set(2).into()],
             standing: Standing { is_held, ..Standing::default() },
         };
-        let running =
-            |digest: &u64| RunningSet { digest: *digest, executors: 1, since: UnixMillis(0), refusal: None };
+        let running = |digest: &u64| RunningSet {
+            digest: *digest,
+            executors: 1,
+            since: UnixMillis(0),
+            is_next: false,
+            refusal: None,
+        };
         let running: Vec<_> = versions.iter().map(running).collect();
         let found = StrandedSet::of(&owner.key, Some(&owner), &running, UnixMillis(minutes * 60_000))?;
         Some((found.text(), found.steps().remove(0).command))

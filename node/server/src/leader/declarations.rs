@@ -84,6 +84,16 @@ impl Declarations {
         all
     }
 
+    /// The owners whose set in force is about to give way to another one.
+    pub(crate) fn switching(&self) -> Vec<ScheduleKey> {
+        let running = self.running();
+        running
+            .iter()
+            .filter(|(_, sets)| sets.iter().any(|set| set.is_next))
+            .map(|(key, _)| key.clone())
+            .collect()
+    }
+
     /// The sets that have executors, by owner.
     pub(crate) fn running(&self) -> MutexGuard<'_, BTreeMap<ScheduleKey, Vec<RunningSet>>> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)

@@ -24,7 +24,7 @@ pub(super) fn report(
         memory.outbox.push(Notice {
             text,
             next_step: format!(
-                "If no roll-back was meant, look at the deploy, and at `belfry owner get {}`",
+                "If no deploy or roll-back was meant, look at the processes of the service, and at `belfry owner get {}`",
                 owner.key
             ),
             ..outbox::single(Kind::Switch, format!("{uid}-{}-switch-{}", at.0, owner.revision.0), at)

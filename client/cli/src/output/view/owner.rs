@@ -38,6 +38,13 @@ impl OwnerView {
     }
 
     fn version_cell(&self) -> Cell {
+        let other = self.versions.iter().find(|kept| kept.version != self.version && kept.executor_count > 0);
+        if let Some(other) = other.filter(|_| !self.follows_executors) {
+            return Cell::new(
+                format!("{} (held, although executors declare {})", self.version, other.version),
+                Tone::Open,
+            );
+        }
         if self.version < self.highest_version {
             return Cell::new(
                 format!("{} (rolled back from {})", self.version, self.highest_version),

@@ -96,7 +96,7 @@ pub(super) fn booking_of(run: &Run, ending: Ending, schedule: &Schedule, facts: 
 /// A person who cancels the hanging run of 18:00 wants it to stop. That does not let the closing go on without it.
 pub(super) fn fails_by_cancel(run: &Run, schedule: &Schedule, has_dependents: bool) -> bool {
     let definition = &schedule.definition;
-    matches!(run.state.ending(), Some(Ending::Cancelled(Reason::CancelRequested | Reason::Withdrawn)))
+    run.state.ending() == Some(Ending::Cancelled(Reason::CancelRequested))
         && run.attempt.0 > 0
         && (definition.liveness.owes == Owes::Each || definition.chain.is_some() || has_dependents)
 }

@@ -91,6 +91,13 @@ impl Step<'_> {
     }
 }
 
+impl Rejection {
+    /// Reports whether a declaration is refused for work or a pause that can end while the set stays as it is.
+    pub fn is_for_open_work(&self) -> bool {
+        matches!(self, Self::Items { why: UNFINISHED | UNEVEN | PAUSED_ALONE, .. } | Self::NotCaughtUp { .. })
+    }
+}
+
 impl State {
     /// Refuses to regroup a schedule if work or a pause would be lost.
     pub(crate) fn may_regroup(&self, schedule: &Schedule, new: &Definition) -> Result<(), Rejection> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use belfry_core::account::Right;
 use belfry_core::owner::{Origin, Owner, RUNNING_SETS_MAX, Standing};
-use belfry_core::{Feature, ScheduleKey, UnixMillis};
+use belfry_core::{Feature, OLDEST_FEATURE_LEVEL, ScheduleKey, UnixMillis};
 use belfry_diagnosis::now::RunningSet;
 use belfry_proto::v1 as pb;
 use belfry_schedule::{INVALID_FIELD, Violations};
@@ -44,11 +44,20 @@ struct Running {
     /// Its declaration, which is decoded again for a switch.
     bytes: Bytes,
     since: UnixMillis,
-    executors: Vec<(Caller, CancellationToken)>,
+    /// Oldest first.
+    executors: Vec<Connected>,
     /// The new processes that wait for their Welcome.
     waiting: Vec<oneshot::Sender<Result<pb::Declared, Status>>>,
     /// The last failure to put it in force, with its time.
     refusal: Option<(Status, Instant)>,
+    /// It comes into force after the wait that has begun.
+    is_next: bool,
+}
+
+struct Connected {
+    caller: Caller,
+    since: Instant,
+    gone: CancellationToken,
 }
 
 impl Api {
@@ -68,19 +77,24 @@ impl Api {
                 reign = leader.reign_ended();
             }
             for brought in brought.into_iter().filter(|it| !it.gone.is_cancelled()) {
-                self.admit_executor(&mut services, brought);
+                self.admit_executor(&mut services, brought, wait);
                 tokio::task::yield_now().await;
             }
-            services.retain(|_, service| service.drop_gone(wait));
+            services.retain(|_, service| service.drop_gone());
             self.publish(&services);
             for (key, service) in &mut services {
-                self.follow(key, service, wait).await;
+                self.follow(key, service).await;
             }
         }
     }
 
     /// Counts an executor for its set, or refuses its declaration.
-    fn admit_executor(&self, services: &mut BTreeMap<ScheduleKey, Service>, brought: Brought) {
+    fn admit_executor(
+        &self,
+        services: &mut BTreeMap<ScheduleKey, Service>,
+        brought: Brought,
+        wait: Duration,
+    ) {
         let Brought { bytes, caller, gone, first } = brought;
         let checked = self.identify(&caller, &bytes).and_then(|(key, digest)| {
             let others = services.get(&key).into_iter().flat_map(|it| it.sets.keys());
@@ -103,11 +117,20 @@ impl Api {
         let is_kept = self.owner(&key).is_some_and(|owner| owner.set_of_digest(digest).is_some());
         let service = services
             .entry(key)
-            .or_insert_with(|| Service { presence: Presence::new(now), sets: BTreeMap::new() });
-        service.presence.join(digest, first.is_some() && !is_kept, now);
-        let new = || Running { bytes, since, executors: Vec::new(), waiting: Vec::new(), refusal: None };
+            .or_insert_with(|| Service { presence: Presence::new(wait, now), sets: BTreeMap::new() });
+        if first.is_some() && !is_kept {
+            service.presence.bring(digest);
+        }
+        let new = || Running {
+            bytes,
+            since,
+            executors: Vec::new(),
+            waiting: Vec::new(),
+            refusal: None,
+            is_next: false,
+        };
         let running = service.sets.entry(digest).or_insert_with(new);
-        running.executors.push((caller, gone));
+        running.executors.push(Connected { caller, since: now, gone });
         running.waiting.extend(first);
     }
 
@@ -126,14 +149,17 @@ impl Api {
     }
 
     /// Takes the step that is due for an owner, and answers its new processes.
-    async fn follow(&self, key: &ScheduleKey, service: &mut Service, wait: Duration) {
+    async fn follow(&self, key: &ScheduleKey, service: &mut Service) {
         let owner = self.owner(key);
-        let step = service.presence.decide(owner.as_ref(), wait, Instant::now());
+        let oldest =
+            service.sets.iter().filter_map(|(digest, set)| Some((*digest, set.executors.first()?.since)));
+        let step = service.presence.decide(owner.as_ref(), &oldest.collect(), Instant::now());
         if let (Some(Move::Release), Some(owner)) = (step, &owner) {
             self.set_standing(owner, Standing { is_held: false, ..owner.standing }).await;
         }
         let mut told = None;
         for (digest, running) in &mut service.sets {
+            running.is_next = step == Some(Move::Await(*digest));
             let Some(Move::Declare(_, origin)) =
                 step.filter(|step| matches!(step, Move::Declare(own, _) if own == digest))
             else {
@@ -171,7 +197,7 @@ impl Api {
         running: &Running,
         origin: Origin,
     ) -> Result<pb::Declaration, ApiError> {
-        let permits = running.executors.iter().rev().map(|(caller, _)| {
+        let permits = running.executors.iter().rev().map(|Connected { caller, .. }| {
             Ok(self.0.guard.again(caller, Purpose::Call)?.may(Right::Edit, &key.namespace)?)
         });
         let permit = permits.reduce(|first: Result<_, ApiError>, next| first.or(next));
@@ -200,6 +226,7 @@ impl Api {
             digest: *digest,
             executors: u32::try_from(running.executors.len()).unwrap_or(u32::MAX),
             since: running.since,
+            is_next: running.is_next,
             refusal: running.refusal.as_ref().map(|(status, _)| status.message().to_owned()),
         };
         let all =
@@ -210,15 +237,12 @@ impl Api {
 
 impl Service {
     /// Forgets the executors that are gone. Returns false once there is nothing left to remember.
-    fn drop_gone(&mut self, wait: Duration) -> bool {
-        self.sets.retain(|digest, running| {
-            running.executors.retain(|(_, gone)| !gone.is_cancelled());
-            if running.executors.is_empty() {
-                self.presence.leave(*digest);
-            }
+    fn drop_gone(&mut self) -> bool {
+        self.sets.retain(|_, running| {
+            running.executors.retain(|executor| !executor.gone.is_cancelled());
             !running.executors.is_empty()
         });
-        !self.presence.is_over(wait, Instant::now())
+        !self.sets.is_empty() || !self.presence.is_over(Instant::now())
     }
 }
 
@@ -232,10 +256,24 @@ fn decode(bytes: &Bytes) -> Result<pb::DeclareSchedulesRequest, Violations> {
 /// The status of an error. A mistake that waiting cannot end gets a code that ends a new executor.
 fn refusal(error: &ApiError) -> Status {
     match error {
-        ApiError::SetRefused(_) | ApiError::FeatureLevel { .. } | ApiError::Adopted { .. } => {
-            errors::invalid_argument("hello.declaration", &error.to_string())
+        // A new cluster has that level until all of its nodes have answered.
+        ApiError::FeatureLevel { level: ..=OLDEST_FEATURE_LEVEL, .. } => {
+            let again = errors::dial_again();
+            Status::with_details(again.code(), error.to_string(), Bytes::copy_from_slice(again.details()))
         }
-        _ => error.status(),
+        ApiError::Rejected(rejection) if rejection.is_for_open_work() || super::lost_race(error) => {
+            error.status()
+        }
+        _ => match error.status() {
+            status if matches!(status.code(), Code::FailedPrecondition | Code::NotFound) => {
+                Status::with_details(
+                    Code::InvalidArgument,
+                    status.message(),
+                    Bytes::copy_from_slice(status.details()),
+                )
+            }
+            status => status,
+        },
     }
 }
 
@@ -260,12 +298,16 @@ fn answer(
         (Some((owner, version)), _) if version == owner.version => {
             declared.notes.push(format!("the declared schedules of {key} are in force, as version {version}"));
         }
+        (Some((_, version)), Some((status, _))) => declared.warnings.push(format!(
+            "the declared schedules of {key} are version {version}, and cannot come into force: {}",
+            status.message()
+        )),
         (Some((owner, version)), _) if owner.follows_executors() => declared.notes.push(format!(
             "the declared schedules of {key} are version {version}, and come into force once the executors of version {} are gone",
             owner.version
         )),
         (Some((owner, version)), _) => declared.warnings.push(format!(
-            "the declared schedules of {key} are version {version}, and version {} was put in force by a command: \
+            "the declared schedules of {key} are version {version}, and version {} stays in force, because a command or a declaration has named it: \
              to change that, give `belfry owner use {key} {version}`",
             owner.version
         )),

@@ -128,6 +128,10 @@ impl Api {
         let permit = caller.may(Right::Edit, &key.namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
         self.needs(Feature::Owners, "owner delete")?;
+        if self.0.leader.declarations().running().get(&key).is_some_and(|sets| !sets.is_empty()) {
+            let why = format!("executors declare {key}, and would create it again: stop them first");
+            return Err(Violations::one("name", why, belfry_schedule::INVALID_FIELD).into());
+        }
         let name = ObjectName::Owner(key);
         if given.validate_only {
             return Ok(self.0.replica.read(|state| state.deletable(&name, None).map(drop))?);

@@ -4,8 +4,8 @@
 //!   old process can restart during a rollout.
 //! - RUNNING-2: another set replaces the one in force only after that has had no executors for a whole wait in which
 //!   others ran. A leader counts from its own beginning.
-//! - RUNNING-3: executors count once their set has had some for a sixth of the wait without a gap. So a release that crashes
-//!   at each start neither keeps its set in force nor brings it back.
+//! - RUNNING-3: an executor counts once it has been connected for a sixth of the wait. So a release that crashes at each start
+//!   neither keeps its set in force nor brings it back, however its processes overlap.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,14 +13,16 @@ use std::time::Duration;
 use belfry_core::owner::{Origin, Owner};
 use tokio::time::Instant;
 
-/// The part of the wait for which a set must have had executors (RUNNING-3).
+/// The part of the wait for which an executor must have been connected (RUNNING-3).
 const STEADY_PART: u32 = 6;
+
+/// The sets that have executors, by digest, each with the time since which its oldest one is connected.
+pub(super) type Sets = BTreeMap<u64, Instant>;
 
 /// The executors of one owner, as a leader has seen them.
 #[derive(Debug)]
 pub(super) struct Presence {
-    /// The sets that have executors, by digest, each with the time since which it has had some.
-    since: BTreeMap<u64, Instant>,
+    wait: Duration,
     /// The sets that new processes have brought and the owner lacks, the oldest first.
     new: Vec<u64>,
     /// The version in force at the last round.
@@ -36,68 +38,71 @@ pub(super) struct Presence {
 pub(super) enum Move {
     /// The set of a digest comes into force.
     Declare(u64, Origin),
+    /// The set of a digest comes into force after the wait, unless an executor of the present one comes.
+    Await(u64),
     /// The hold of a person ends, because only the held set has executors.
     Release,
 }
 
 impl Presence {
-    pub(super) fn new(now: Instant) -> Self {
-        Self { since: BTreeMap::new(), new: Vec::new(), version: None, served_at: now, seen_at: now }
+    pub(super) fn new(wait: Duration, now: Instant) -> Self {
+        Self { wait, new: Vec::new(), version: None, served_at: now, seen_at: now }
     }
 
-    /// Notes an executor. `is_new` if its process has just started, and the owner lacks its set.
-    pub(super) fn join(&mut self, digest: u64, is_new: bool, now: Instant) {
-        self.since.entry(digest).or_insert(now);
-        if is_new && !self.new.contains(&digest) {
+    /// Notes that a process has just started with a set that the owner lacks.
+    pub(super) fn bring(&mut self, digest: u64) {
+        if !self.new.contains(&digest) {
             self.new.push(digest);
         }
     }
 
-    /// Notes that the last executor of a set is gone.
-    pub(super) fn leave(&mut self, digest: u64) {
-        self.since.remove(&digest);
-        self.new.retain(|new| *new != digest);
-    }
-
     /// Reports whether no set has had executors for a while. The wait then begins anew with the next one.
-    pub(super) fn is_over(&self, wait: Duration, now: Instant) -> bool {
-        self.since.is_empty() && now - self.seen_at >= wait / STEADY_PART
+    pub(super) fn is_over(&self, now: Instant) -> bool {
+        now - self.seen_at >= self.wait / STEADY_PART
     }
 
     /// The step that is due now.
-    pub(super) fn decide(&mut self, owner: Option<&Owner>, wait: Duration, now: Instant) -> Option<Move> {
-        if !self.since.is_empty() {
-            self.seen_at = now;
-        }
+    pub(super) fn decide(&mut self, owner: Option<&Owner>, sets: &Sets, now: Instant) -> Option<Move> {
+        self.new.retain(|digest| sets.contains_key(digest));
+        let youngest = *sets.iter().max_by_key(|(_, since)| **since)?.0;
+        self.seen_at = now;
         let Some(owner) = owner else {
-            let any = self.new.last().or(self.since.keys().next());
-            return any.map(|digest| Move::Declare(*digest, Origin::Executor));
+            return Some(Move::Declare(self.new.last().copied().unwrap_or(youngest), Origin::Executor));
         };
         // A set that has come into force overtakes the older ones that still wait.
         let overtaken = self.new.iter().rposition(|digest| owner.set_of_digest(*digest).is_some());
         self.new.drain(..overtaken.map_or(0, |place| place + 1));
-        let is_steady = |since: &Instant| now - *since >= wait / STEADY_PART;
-        let in_force = owner.digest().and_then(|digest| self.since.get(&digest));
-        if self.version.replace(owner.version) != Some(owner.version) || in_force.is_some_and(is_steady) {
+        let steady_after = self.wait / STEADY_PART;
+        let is_steady = |since: &Instant| now - *since >= steady_after;
+        let in_force = owner.digest().and_then(|digest| sets.get(&digest));
+        let is_served = in_force.is_some_and(is_steady);
+        if self.version.replace(owner.version) != Some(owner.version) || is_served {
             self.served_at = now;
         }
         if let Some(newest) = self.new.last() {
             return Some(Move::Declare(*newest, Origin::Executor));
         }
         if owner.standing.is_held {
-            let is_alone = self.since.len() == 1 && in_force.is_some_and(is_steady);
-            return is_alone.then_some(Move::Release);
+            return (is_served && sets.len() == 1).then_some(Move::Release);
         }
-        if !owner.follows_executors() || in_force.is_some() || now - self.served_at < wait {
+        if !owner.follows_executors() || is_served {
             return None;
         }
         // The owner lacks a set after a restore, which makes it newer than the kept ones.
-        let version = |digest: &u64| owner.set_of_digest(*digest).map_or(u64::MAX, |set| set.version);
-        let steady = self.since.iter().filter(|(_, since)| is_steady(since));
-        steady
-            .map(|(digest, _)| *digest)
-            .max_by_key(version)
-            .map(|digest| Move::Declare(digest, Origin::Switch))
+        let version = |digest: u64| owner.set_of_digest(digest).map_or(u64::MAX, |set| set.version);
+        let others = sets.iter().filter(|(digest, _)| Some(**digest) != owner.digest());
+        let (next, since) = others.max_by_key(|(digest, since)| (is_steady(since), version(**digest)))?;
+        let wait = match in_force {
+            // That executor may be about to count.
+            Some(_) => self.wait + steady_after,
+            None if version(*next) == u64::MAX => steady_after,
+            None => self.wait,
+        };
+        let is_due = is_steady(since) && now - self.served_at >= wait;
+        match (is_due, now - self.served_at < self.wait + 2 * steady_after) {
+            (true, _) => Some(Move::Declare(*next, Origin::Switch)),
+            (false, is_soon) => is_soon.then_some(Move::Await(*next)),
+        }
     }
 }
 
@@ -123,19 +128,20 @@ mod tests {
         }
     }
 
-    /// The first step within five minutes, with its second. `runs` tells whether a set has executors in a second.
+    /// The first change within five minutes, with its second. `runs` tells whether a set has an executor in a second.
     fn first_move(owner: &Owner, runs: impl Fn(u64, u64) -> bool) -> Option<(u64, Move)> {
         let start = Instant::now();
-        let mut presence = Presence::new(start);
+        let (mut presence, mut sets) = (Presence::new(WAIT, start), Sets::new());
         (0..300).find_map(|second| {
             let now = start + Duration::from_secs(second);
-            if presence.is_over(WAIT, now) {
-                presence = Presence::new(now);
+            if presence.is_over(now) {
+                presence = Presence::new(WAIT, now);
             }
             for set in 1..=4 {
-                if runs(set, second) { presence.join(set, false, now) } else { presence.leave(set) }
+                if runs(set, second) { _ = sets.entry(set).or_insert(now) } else { _ = sets.remove(&set) }
             }
-            Some((second, presence.decide(Some(owner), WAIT, now)?))
+            let step = presence.decide(Some(owner), &sets, now);
+            Some((second, step.filter(|step| !matches!(step, Move::Await(_)))?))
         })
     }
 
@@ -166,10 +172,10 @@ mod tests {
     }
 
     #[test]
-    fn a_set_that_a_restore_has_lost_comes_by_the_same_wait() {
+    fn a_set_that_a_restore_has_lost_comes_once_it_counts() {
         assert_eq!(
             first_move(&owner(3), |set, _| set == 2 || set == 4),
-            Some((60, Move::Declare(4, Origin::Switch)))
+            Some((10, Move::Declare(4, Origin::Switch)))
         );
     }
 
@@ -184,15 +190,37 @@ mod tests {
     }
 
     #[test]
+    fn processes_that_crash_in_turn_hold_nothing() {
+        let start = Instant::now();
+        let mut presence = Presence::new(WAIT, start);
+        let mut at = |second| {
+            let now = start + Duration::from_secs(second);
+            presence.decide(
+                Some(&owner(2)),
+                &[(1, start), (2, now - Duration::from_secs(second.min(1)))].into(),
+                now,
+            )
+        };
+        assert_eq!(
+            [0, 69, 70].map(&mut at),
+            [Move::Await(1), Move::Await(1), Move::Declare(1, Origin::Switch)].map(Some)
+        );
+    }
+
+    #[test]
     fn a_new_set_that_waits_is_overtaken_by_a_newer_one() {
         let now = Instant::now();
-        let (mut presence, mut owner) = (Presence::new(now), owner(2));
+        let (mut presence, mut owner, sets) =
+            (Presence::new(WAIT, now), owner(2), [(3, now), (4, now)].into());
         let third = owner.sets.pop().unwrap();
-        presence.join(4, true, now);
-        assert_eq!(presence.decide(Some(&owner), WAIT, now), Some(Move::Declare(4, Origin::Executor)));
-        presence.join(3, true, now);
-        assert_eq!(presence.decide(Some(&owner), WAIT, now), Some(Move::Declare(3, Origin::Executor)));
+        for digest in [4, 3] {
+            presence.bring(digest);
+            assert_eq!(
+                presence.decide(Some(&owner), &sets, now),
+                Some(Move::Declare(digest, Origin::Executor))
+            );
+        }
         owner.sets.push(third);
-        assert_eq!(presence.decide(Some(&Owner { version: 3, ..owner }), WAIT, now), None);
+        assert_eq!(presence.decide(Some(&Owner { version: 3, ..owner }), &sets, now), Some(Move::Await(4)));
     }
 }

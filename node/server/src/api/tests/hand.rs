@@ -68,6 +68,11 @@ impl Hand {
         }
     }
 
+    /// Asks for no more offers.
+    pub(super) async fn drain(&self) {
+        self.say(Message::Drain(pb::Drain {})).await;
+    }
+
     /// Gives credit for `count` runs.
     pub(super) async fn give_credit(&self, count: u32) {
         self.say(Message::Credits(pb::Credits { count })).await;

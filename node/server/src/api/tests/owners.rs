@@ -1,5 +1,7 @@
 //! Owners: the rules of docs/declare.md.
 
+mod running;
+
 use belfry_proto::v1::account::Right;
 use pb::declaration::Action::{self, Adopted, Created, Renamed, Restored, Retired, Unchanged, Updated};
 use pb::owner_service_client::OwnerServiceClient;
@@ -559,9 +561,10 @@ async fn an_item_that_the_replacement_lacked_catches_up() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_replacement_may_have_another_handler_and_a_sibling_is_none() {
-    let other = with("other", |it| it.target = Some(handler("unoffered")));
-    for (first, hours) in [(vec![daily("pay")], 24), (vec![daily("pay"), other.clone()], 0)] {
+async fn a_replacement_with_another_handler_has_a_related_name_and_is_no_sibling() {
+    for (id, is_sibling, hours) in [("payments", false, 24), ("payments", true, 0), ("score", false, 0)] {
+        let other = with(id, |it| it.target = Some(handler("unoffered")));
+        let first: Vec<_> = [daily("pay")].into_iter().chain(is_sibling.then(|| other.clone())).collect();
         let mut service = Service::start(&first).await;
         service.site.at(0, 2, 0).await;
         let served = service.work().await.nominal_time.unwrap();
