@@ -51,6 +51,8 @@ fn flags(cause: Cause) -> Option<&'static str> {
         | Cause::DiskLow => return None,
         // The tests of history have these.
         Cause::ArchiveBehind | Cause::SettingsDiffer => return None,
+        // The tests of owners have this one.
+        Cause::SetNotInForce => return None,
         // tests/accidents has these.
         Cause::WentBack
         | Cause::ClusterPaused

@@ -428,7 +428,7 @@ impl Faults {
         let range = match self.workload {
             Workload::Requests => 65_000..150_000,
             // The operators may have to make up for each instant by a request of its own.
-            Workload::Periods => 5_000..25_000,
+            Workload::Periods | Workload::Service => 5_000..25_000,
         };
         let missed = i64::try_from(self.chance.within(range)).expect("small");
         self.say(sim, &format!("FAULT the whole cluster is away for {missed} ms"));

@@ -229,6 +229,7 @@ fn many(args: &Args) -> anyhow::Result<ExitCode> {
     let missing: Vec<_> = faults::KINDS
         .iter()
         .chain(&keeper::DEEDS)
+        .chain(&belfry_sim::users::service::DEEDS)
         .chain(&["started_after", "chain_worked_once", "pause_link", "trigger_downstream"])
         .chain(&["item_worked_once", "forget_executor", "trigger_items", "pause_items"])
         .filter(|kind| !tally.counts.contains_key(**kind))

@@ -62,6 +62,7 @@ pub fn config(id: u64, founders: u64, disk: &SimDisk) -> Config {
         config.cluster.members.push(member(id));
     }
     config.dispatch.offer_timeout = Period::from_secs(2);
+    config.dispatch.roll_back_after = Period(crate::users::service::ROLL_BACK_AFTER);
     config
 }
 

@@ -33,8 +33,8 @@ const EXECUTORS: u64 = 2;
 /// The host of all users.
 const USERS: &str = "users";
 /// The step of the simulation in milliseconds, one of these by seed. It is the grain of messages, crashes and
-/// looks. Steps take half of the time of a simulation, even if nothing happens. So [`Workload::Periods`] takes
-/// only long ones.
+/// looks. Steps take half of the time of a simulation, even if nothing happens. So only [`Workload::Requests`]
+/// takes short ones.
 const TICKS_MS: [u64; 4] = [1, 3, 5, 5];
 /// Interval between looks at the invariants.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -96,7 +96,7 @@ pub fn run(options: Options, record: &Record) -> Verdict {
     let mut chance = Chance::new(seed, "network");
     let link_ms_max = chance.within(2..30);
     let workload = Workload::of(seed);
-    let ticks_ms = if workload == Workload::Periods { &TICKS_MS[2..] } else { &TICKS_MS };
+    let ticks_ms = if workload == Workload::Requests { &TICKS_MS[..] } else { &TICKS_MS[2..] };
     let tick = Duration::from_millis(*chance.pick(ticks_ms));
     let mut builder = turmoil::Builder::new();
     builder
@@ -115,7 +115,7 @@ pub fn run(options: Options, record: &Record) -> Verdict {
     let healed_for_min = match workload {
         Workload::Requests if has_spares => HEALED_FOR_MIN_WITH_SPARES,
         Workload::Requests => HEALED_FOR_MIN,
-        Workload::Periods => Duration::ZERO,
+        Workload::Periods | Workload::Service => Duration::ZERO,
     };
     let mut invariants = Invariants::new(clocks.clone(), workload);
     let mut faults = Faults::new(seed, world, link_ms_max);

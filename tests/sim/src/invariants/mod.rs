@@ -248,7 +248,7 @@ impl Invariants {
                     }
                 }
                 Workload::Periods if newest.read(has_dropped_rows) => record.count("rows_dropped"),
-                Workload::Periods => {}
+                Workload::Periods | Workload::Service => {}
             }
         }
         if record.lock().phase == Phase::Progress {

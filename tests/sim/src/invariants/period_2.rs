@@ -19,14 +19,17 @@ pub fn clean(record: &Record, schedule: &str, range: Window, mut excused: Vec<Wi
 }
 
 /// Reports a schedule that the remedies do not make clean.
-pub fn never_clean(record: &Record, report: &pb::ScheduleReport) {
+pub fn never_clean(record: &Record, report: &pb::ScheduleReport, oldest_open: Option<&pb::Run>) {
     let (name, open) = (&report.schedule, report.open_count);
     let first = report.discrepancies.first().map(|one| &one.sentence);
-    record.violation("PERIOD-2", format!("the remedies do not make {name} clean: {first:?}, {open} open"));
+    record.violation(
+        "PERIOD-2",
+        format!("the remedies do not make {name} clean: {first:?}, {open} open, from {oldest_open:?}"),
+    );
 }
 
 /// The oldest part of a range that lies in none of the windows.
-pub(super) fn first_gap(range: Window, mut windows: Vec<Window>) -> Option<Window> {
+pub(crate) fn first_gap(range: Window, mut windows: Vec<Window>) -> Option<Window> {
     windows.retain(|window| !window.within(range).is_empty());
     windows.sort_by_key(|window| window.start);
     let mut reached = range.start;

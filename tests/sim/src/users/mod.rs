@@ -13,6 +13,7 @@ mod operator;
 mod reader;
 pub mod request;
 mod runs;
+pub mod service;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,6 +48,7 @@ pub fn finishing(workload: Workload) -> usize {
     match workload {
         Workload::Requests => USERS + 3,
         Workload::Periods => KEEPERS + 1,
+        Workload::Service => 1,
     }
 }
 
@@ -115,6 +117,11 @@ pub async fn all(seed: u64, nodes: u64, founders: u64, record: Record) -> turmoi
             _ = tokio::join!(join_all(users), reader, operator, Box::pin(items), Box::pin(chain), archivist)
         }
         Workload::Periods => _ = tokio::join!(join_all(keepers), operator, archivist),
+        Workload::Service => {
+            let mut chance = Chance::new(seed, "service");
+            let client = connect(&mut chance);
+            Box::pin(service::deploy(chance, nodes, client, record.clone())).await;
+        }
     }
     std::future::pending().await
 }

@@ -157,10 +157,18 @@ impl Keeper {
             let horizon = if self.plan.once_at.is_some() && has_passed { until } else { self.horizon() };
             let (report, is_judged) = self.report(horizon).await;
             if is_judged && horizon >= until {
-                return;
+                // A backfill that a restore has paused needs no attention once its time is settled.
+                return self.cancel_paused_backfill().await;
             }
             if self.record.lock().now > give_up_at {
-                return period_2::never_clean(&self.record, &report);
+                let waiting = self
+                    .runs(pb::ListRunsRequest {
+                        states: vec![pb::run::State::Due.into(), pb::run::State::Running.into()],
+                        page_size: 1000,
+                        ..Default::default()
+                    })
+                    .await;
+                return period_2::never_clean(&self.record, &report, waiting.last());
             }
             if report.discrepancy_count > 0 {
                 self.settle().await;
@@ -321,7 +329,7 @@ fn window_of(run: &pb::Run) -> Window {
     Window::new(instant(run.window_start_time.or(run.nominal_time)), instant(run.nominal_time))
 }
 
-fn instant(time: Option<Timestamp>) -> UnixMillis {
+pub(super) fn instant(time: Option<Timestamp>) -> UnixMillis {
     UnixMillis(time.map_or(0, |time| time.seconds * 1000 + i64::from(time.nanos) / 1_000_000))
 }
 
