@@ -1,7 +1,7 @@
 //! Belfry for programs: schedules, and the code that they run.
 //!
 //! ```no_run
-//! use belfry_sdk::{Client, Executor, RunContext, Schedule};
+//! use belfry_sdk::{Executor, RunContext, Schedule};
 //!
 //! async fn invoice(run: RunContext, customer: u64) -> anyhow::Result<()> {
 //!     run.output.line(&format!("invoice of {} for customer {customer}", run.nominal_time));
@@ -11,13 +11,12 @@
 //! #[tokio::main]
 //! async fn main() -> anyhow::Result<()> {
 //!     let daily = Schedule::cron("0 9 * * 1-5").tz("Europe/Berlin").handler("invoice", &4711);
-//!     Client::from_env()?.declare("shop", 1, [daily]).await?; // Raise the version with each change.
-//!     Executor::from_env().own_namespace().handler("invoice", invoice).build()?.run_until_signal().await?;
+//!     Executor::from_env().handler("invoice", invoice).declare("shop", [daily]).build()?.run_until_signal().await?;
 //!     Ok(())
 //! }
 //! ```
 //!
-//! - [`Schedule`] declares when something runs, and by which rules. [`Client::declare`] stores all those of a service.
+//! - [`Schedule`] declares when something runs, and by which rules. [An executor declares](executor::ExecutorBuilder::declare) all those of a service.
 //! - [`Executor`] takes runs for its handlers and reports how they ended. The code of a run starts at most once,
 //!   whatever happens to the network or to the leader meanwhile.
 //! - [`Client`] also triggers runs, waits for them, and makes every other call of the contract. It speaks to any node,
