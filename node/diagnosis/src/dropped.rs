@@ -111,10 +111,10 @@ impl Dropped {
     }
 
     pub(crate) fn text(&self) -> String {
-        if let Some((owner, _)) = &self.owner {
+        if self.parts == DECLARATION {
             let name = names::short(&self.resource);
             return format!(
-                "{name} was deleted by a client that may not know owners, although {owner} declares it"
+                "{name} was deleted by a client that may not know owners, although its owner declares it"
             );
         }
         format!(
@@ -126,8 +126,11 @@ impl Dropped {
 
     pub(crate) fn remedy(&self) -> pb::Step {
         let name = names::short(&self.resource);
-        if let Some((owner, version)) = &self.owner {
-            let command = format!("belfry owner use {owner} {version}");
+        if self.parts == DECLARATION {
+            let command = self.owner.as_ref().map_or_else(
+                || "belfry owner use OWNER VERSION".to_owned(),
+                |(owner, version)| format!("belfry owner use {owner} {version}"),
+            );
             return steps::advice(
                 "If that was not intended, create it again with an up-to-date CLI, and resume it",
                 command,

@@ -24,15 +24,21 @@ pub fn changes(declaration: &pb::Declaration) -> impl Iterator<Item = String> {
 pub fn switch(state: &State, owner: &Owner) -> Option<(UnixMillis, String)> {
     let (former, at) = owner.standing.switched_from?;
     let mut text = format!(
-        "{} has gone from version {former} of its schedules to version {}, because only that has executors",
+        "{} has gone from version {former} of its schedules to version {}, because the executors of version {former} are gone",
         owner.key, owner.version
     );
+    let had =
+        |name: &str| owner.set(former).is_none_or(|set| set.members.iter().any(|member| member.name == name));
+    let names = listed(owner.members().iter().map(|member| member.name.as_str()).filter(|name| !had(name)));
+    if !names.is_empty() {
+        text += &format!(". That brings back {names}");
+    }
     let retired = || state.owned_by(&owner.key).filter(|it| it.retired_at() == Some(at));
     let names = listed(retired().map(|it| it.key.name.as_str()));
     if !names.is_empty() {
         text += &format!(". That retires {names}");
     }
-    let has_withdrawn = |it| state.items_under(it).chain([it]).any(|it| it.withdrawn().is_some());
+    let has_withdrawn = |it| state.items_under(it).chain([it]).any(|it| !it.withdrawn().is_empty());
     let names = listed(retired().filter(|it| has_withdrawn(*it)).map(|it| it.key.name.as_str()));
     if !names.is_empty() {
         text +=

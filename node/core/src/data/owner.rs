@@ -145,8 +145,8 @@ pub struct Ownership {
     pub former_names: Vec<ArcStr>,
     /// The runs that were made up to this time get the current definition while they wait (OWNER-4). Feature level 9.
     pub redefined_at: Option<UnixMillis>,
-    /// The start of the periods whose runs its retirement has ended (OWNER-5). Feature level 9.
-    pub withdrawn_after: Option<UnixMillis>,
+    /// The time whose runs its retirement has ended, in ascending order (OWNER-5). Feature level 9.
+    pub withdrawn: Vec<Window>,
 }
 
 impl Schedule {
@@ -163,8 +163,8 @@ impl Schedule {
     }
 
     /// The time whose runs the retirement of this schedule or item has ended.
-    pub fn withdrawn(&self) -> Option<Window> {
-        Some(Window::new(self.rare().ownership.as_ref()?.withdrawn_after?, self.handed_until))
+    pub fn withdrawn(&self) -> &[Window] {
+        self.rare().ownership.as_ref().map_or(&[], |it| &it.withdrawn)
     }
 
     /// Reports whether this is its name, or a former one.

@@ -73,7 +73,9 @@ impl StrandedSet {
             return Some(found(Trouble::Refused(why), since, None));
         }
         let owner = owner?;
-        if let Some(Ignored { version, since, kept }) = owner.standing.ignored {
+        // Beside executors of the set in force, an ignored set is that of an old process.
+        let is_served = running.iter().any(|set| Some(set.digest) == owner.digest());
+        if let Some(Ignored { version, since, kept }) = owner.standing.ignored.filter(|_| !is_served) {
             return Some(found(Trouble::Ignored(version), since, kept));
         }
         let (in_force, others): (Vec<_>, Vec<_>) =

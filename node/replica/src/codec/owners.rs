@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use belfry_core::command::Retime;
+use belfry_core::coverage::Window;
 use belfry_core::owner::{Declare, Ignored, Member, Origin, Owner, Ownership, Put, Set, Standing, Terms};
 use belfry_core::{Action, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use belfry_internal as pb;
@@ -81,7 +82,11 @@ pub(super) fn encode_ownership(ownership: &Ownership) -> pb::Ownership {
         retired_unix_ms: ownership.retired_at.map(|at| at.0),
         former_names: ownership.former_names.iter().map(ToString::to_string).collect(),
         redefined_unix_ms: ownership.redefined_at.map(|at| at.0),
-        withdrawn_after_unix_ms: ownership.withdrawn_after.map(|at| at.0),
+        withdrawn_unix_ms: ownership
+            .withdrawn
+            .iter()
+            .flat_map(|window| [window.start.0, window.end.0])
+            .collect(),
     }
 }
 
@@ -91,7 +96,11 @@ pub(super) fn decode_ownership(ownership: pb::Ownership) -> Arc<Ownership> {
         retired_at: ownership.retired_unix_ms.map(UnixMillis),
         former_names: ownership.former_names.into_iter().map(Into::into).collect(),
         redefined_at: ownership.redefined_unix_ms.map(UnixMillis),
-        withdrawn_after: ownership.withdrawn_after_unix_ms.map(UnixMillis),
+        withdrawn: ownership
+            .withdrawn_unix_ms
+            .chunks_exact(2)
+            .map(|it| Window::new(UnixMillis(it[0]), UnixMillis(it[1])))
+            .collect(),
     })
 }
 

@@ -37,7 +37,7 @@ impl Step<'_> {
         let items: Vec<_> = self.state.listed_items_of(&schedule.key).map(|item| item.id).collect();
         let ownership = self.state.ownership(schedule).map(|it| Ownership {
             retired_at: None,
-            withdrawn_after: None,
+            withdrawn: Vec::new(),
             ..it.clone()
         });
         let Timing { moves, fixed_delay, end_at, .. } = schedule.definition.timing;

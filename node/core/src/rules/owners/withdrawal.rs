@@ -2,70 +2,108 @@
 //!
 //! - OWNER-5: such a run ends and is excused, and its period is owed again when the schedule returns. Release 42 adds `score`,
 //!   and its processes end at 10:00. The run of 10:00:30 ends at 10:01, when 41 returns. If 43 has `score`, it is owed.
+//!   No other period changes: a failure stays owed, and a person's cancel holds.
 
 use std::sync::Arc;
 
 use crate::data::backfill::BackfillVerb;
 use crate::data::coverage::{Kind, Window};
-use crate::data::ids::{ScheduleId, UnixMillis};
-use crate::data::owner::Ownership;
-use crate::data::run::{Reason, Run, RunEvent, RunState, Series, Verdict};
+use crate::data::ids::ScheduleId;
+use crate::data::run::{Reason, Run, RunEvent, RunState, Series, Trigger, Verdict};
 use crate::data::schedule::BELFRY;
-use crate::rules::Step;
+use crate::rules::{State, Step};
 
 impl Step<'_> {
     /// Ends the waiting work of a retired schedule and its items, except that which a person has asked for.
     pub(super) fn end_withdrawn(&mut self, id: ScheduleId) {
         let all = self.state.with_items(&self.state.slots[&id].schedule).map(|it| it.id);
         for id in all.collect::<Vec<_>>() {
-            let starts = [self.end_late_runs(id), self.end_timed_runs(id)];
-            if let Some(ownership) = &self.state.slots[&id].schedule.rare().ownership {
-                let withdrawn_after = starts.into_iter().flatten().min();
-                self.set_ownership(
-                    id,
-                    Some(Arc::new(Ownership { withdrawn_after, ..Ownership::clone(ownership) })),
-                );
+            let ended = [self.end_late_runs(id), self.end_timed_runs(id)].concat();
+            if let Some(mut ownership) = self.state.slots[&id].schedule.rare().ownership.clone() {
+                let withdrawn = &mut Arc::make_mut(&mut ownership).withdrawn;
+                withdrawn.extend(ended);
+                join(withdrawn);
+                self.set_ownership(id, Some(ownership));
             }
             self.reconcile(id);
         }
     }
 
-    /// Ends the waiting runs of the timing. Gives the start of their time.
-    fn end_timed_runs(&mut self, id: ScheduleId) -> Option<UnixMillis> {
-        let waits = |run: &&Run| {
-            matches!(run.state, RunState::Due { .. }) && run.series() == Series::Timing && !run.is_remedy()
-        };
-        let waiting = self.state.active_runs(id).filter(waits);
-        let waiting: Vec<_> = waiting.map(|run| (run.id, run.attempt.0, self.state.own_start(run))).collect();
+    /// Ends the waiting runs of the timing. Gives their periods.
+    fn end_timed_runs(&mut self, id: ScheduleId) -> Vec<Window> {
+        let waits = |run: &&Run| is_due(run) && run.series() == Series::Timing && !run.is_remedy();
+        let own = |run: &Run| (run.id, run.attempt.0, Window::new(self.state.own_start(run), run.nominal_at));
+        let waiting: Vec<_> = self.state.active_runs(id).filter(waits).map(own).collect();
         for (run, attempts, _) in &waiting {
             let end = if *attempts == 0 { RunEvent::Skip } else { RunEvent::Cancel };
             self.end_waiting(*run, &end(Reason::Withdrawn));
         }
-        waiting.into_iter().map(|(.., start)| start).min()
+        waiting.into_iter().map(|(.., window)| window).collect()
     }
 
-    /// Stops the repair by which an earlier return runs withdrawn periods, and excuses the rest again. Gives its start.
-    fn end_late_runs(&mut self, id: ScheduleId) -> Option<UnixMillis> {
-        let repair =
-            self.state.backfill(self.state.open_repair(id)?).filter(|it| it.created.actor == BELFRY)?;
-        let (repair, range) = (repair.id, Window::of_range(repair.from_at, repair.until_at));
+    /// Stops the repair by which an earlier return runs withdrawn periods. Excuses and gives those that it has not begun.
+    fn end_late_runs(&mut self, id: ScheduleId) -> Vec<Window> {
+        let repair = self.state.open_repair(id).and_then(|repair| self.state.backfill(repair));
+        let Some(repair) = repair.filter(|it| it.created.actor == BELFRY) else { return Vec::new() };
+        let is_its = |run: &&Run| is_due(run) && run.trigger == Trigger::Backfill(repair.id);
+        let rows: Vec<_> =
+            self.state.active_runs(id).filter(is_its).map(|run| (run.id, run.window())).collect();
+        let left = repair.repair.iter().flat_map(|windows| &windows.owed).copied();
+        let (repair, mut left): (_, Vec<_>) =
+            (repair.id, left.chain(rows.iter().map(|(_, window)| *window)).collect());
+        for (run, _) in rows {
+            self.end_waiting(run, &RunEvent::Cancel(Reason::Withdrawn));
+        }
         let verdict =
             Verdict { actor: BELFRY.into(), reason: "a roll-back took its code away".into(), at: self.now };
-        self.control_backfill(repair, BackfillVerb::Cancel, verdict).ok()?;
-        let periods = self.state.periods_alone(id);
-        let owed: Vec<_> =
-            periods.ending_in(range).filter(|span| span.kind.is_owed()).map(|span| span.window()).collect();
-        self.rebook(id, &owed, |_| Some(Kind::Cancelled));
-        owed.first().map(|window| window.start)
+        self.control_backfill(repair, BackfillVerb::Cancel, verdict).expect("it was just found");
+        join(&mut left);
+        let unbegun = self.state.time_of_kind(id, &left, Kind::Missed);
+        self.rebook(id, &unbegun, |_| Some(Kind::Cancelled));
+        unbegun
     }
 
-    /// Makes the withdrawn periods of a returning schedule or item owed.
+    /// Makes the withdrawn periods of a returning schedule or item owed. Those of a paused one count with its pause.
     pub(super) fn owe_withdrawn(&mut self, id: ScheduleId) {
-        let Some(window) = self.state.slots[&id].schedule.withdrawn() else { return };
-        let periods = self.state.periods_alone(id);
-        let excused = periods.spans(window).filter(|span| span.kind == Kind::Cancelled);
-        let excused: Vec<Window> = excused.map(|span| span.window().within(window)).collect();
-        self.rebook(id, &excused, |_| Some(Kind::Missed));
-        self.owe_downstream(id, &excused);
+        let schedule = &self.state.slots[&id].schedule;
+        let excused = self.state.time_of_kind(id, schedule.withdrawn(), Kind::Cancelled);
+        if excused.is_empty() {
+            return;
+        }
+        if schedule.pause.is_some() {
+            self.rebook(id, &excused, |_| Some(Kind::Paused));
+        } else {
+            self.rebook(id, &excused, |_| Some(Kind::Missed));
+            self.owe_downstream(id, &excused);
+        }
     }
+}
+
+impl State {
+    /// The parts of some ascending windows that have a kind in the coverage of a schedule.
+    pub fn time_of_kind(&self, id: ScheduleId, windows: &[Window], kind: Kind) -> Vec<Window> {
+        if windows.is_empty() {
+            return Vec::new();
+        }
+        let periods = self.periods_alone(id);
+        let parts = windows.iter().flat_map(|window| {
+            periods.spans(*window).filter(|span| span.kind == kind).map(|span| span.window().within(*window))
+        });
+        parts.filter(|part| !part.is_empty()).collect()
+    }
+}
+
+fn is_due(run: &Run) -> bool {
+    matches!(run.state, RunState::Due { .. })
+}
+
+/// Sorts windows, and makes one of those that touch.
+fn join(windows: &mut Vec<Window>) {
+    windows.retain(|window| !window.is_empty());
+    windows.sort_by_key(|window| window.start);
+    windows.dedup_by(|next, former| {
+        let touches = next.start <= former.end;
+        former.end = if touches { former.end.max(next.end) } else { former.end };
+        touches
+    });
 }

@@ -180,6 +180,14 @@ impl Api {
             }
         }
         let owner = self.owner(key);
+        if let Some(owner) = &owner
+            && owner
+                .digest()
+                .and_then(|digest| service.sets.get(&digest))
+                .is_some_and(|set| !set.waiting.is_empty())
+        {
+            self.set_standing(owner, Standing { ignored: None, ..owner.standing }).await;
+        }
         for (own, running) in &mut service.sets {
             let told = told.as_ref().filter(|(digest, _)| digest == own).map(|(_, told)| told);
             for first in std::mem::take(&mut running.waiting) {

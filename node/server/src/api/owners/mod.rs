@@ -5,19 +5,15 @@
 mod following;
 mod planning;
 mod presence;
+mod returns;
 mod sets;
 mod views;
 
 use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
-use belfry_core::coverage::Window;
-use belfry_core::definition::MisfirePolicy;
 use belfry_core::object::ObjectName;
 use belfry_core::owner::{Declare, Origin, Owner, Set, Standing, Terms};
-use belfry_core::repair;
-use belfry_core::{
-    Action, Feature, Rejection, Revision, Schedule, ScheduleId, ScheduleKey, State, UnixMillis,
-};
+use belfry_core::{Action, Feature, Rejection, Revision, ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::owner_service_server::OwnerService;
 use belfry_schedule::Violations;
@@ -188,7 +184,7 @@ impl Api {
         if call.validate_only {
             self.0.replica.read(|state| state.check_declare(&declare))?;
         } else {
-            let withdrawn = self.0.replica.read(|state| withdrawn(state, &declare));
+            let withdrawn = self.0.replica.read(|state| returns::withdrawn(state, &declare));
             self.propose(&call.permit, now, call.request.clone(), Action::Declare(Box::new(declare))).await?;
             Box::pin(self.run_withdrawn(call, withdrawn)).await;
         }
@@ -215,46 +211,6 @@ impl Api {
             tracing::debug!(owner = %owner.key, %error, "the standing of an owner was not changed");
         }
     }
-
-    /// Runs the withdrawn periods of schedules that have returned (OWNER-5). After a failure they stay owed.
-    async fn run_withdrawn(&self, call: &Call, withdrawn: Vec<(ScheduleId, Window)>) {
-        let Some(range) = withdrawn
-            .iter()
-            .map(|(_, window)| *window)
-            .reduce(|all, one| Window::new(all.start.min(one.start), all.end.max(one.end)))
-        else {
-            return;
-        };
-        let request = repair::Request { range: Some(range), ..Default::default() };
-        let plan =
-            self.0.replica.read(|state| state.plan_repair(&request, withdrawn.iter().map(|(id, _)| *id)));
-        if !plan.has_work() {
-            return;
-        }
-        let action = Action::Repair {
-            namespace: call.owner.namespace.clone(),
-            plan: Box::new(plan),
-            actor: belfry_core::schedule::BELFRY.into(),
-            reason: "the schedule has returned after a roll-back".into(),
-        };
-        if let Err(error) = self.propose(&call.permit, self.0.clock.now(), None, action).await {
-            tracing::warn!(owner = %call.owner, %error, "the withdrawn periods of a returned schedule stay owed");
-        }
-    }
-}
-
-/// The returning schedules whose withdrawn runs may run late, each with a time of those runs.
-fn withdrawn(state: &State, declare: &Declare) -> Vec<(ScheduleId, Window)> {
-    let may_run_late = declare.puts.iter().filter(|put| {
-        let policies = &put.definition.policies;
-        policies.start_deadline.is_none() && !matches!(policies.misfire, MisfirePolicy::Skip { .. })
-    });
-    let stored = may_run_late.filter_map(|put| state.schedule(put.current?.0));
-    let first = |it: &Schedule| {
-        let windows = state.items_under(it).chain([it]).filter_map(Schedule::withdrawn);
-        Some((it.id, windows.min_by_key(|window| window.start)?))
-    };
-    stored.filter(|it| it.is_retired()).filter_map(first).collect()
 }
 
 /// An action that cannot succeed. It asks for the first answer to a request id, which refuses an id that is reused.

@@ -71,7 +71,12 @@ impl Api {
             let put = self.plan_put(call, pair, now, &mut answer.warnings)?;
             answer.schedules.push(entry(pair, &put.definition));
             let mut pause = pauses.remove(put.name.as_str());
-            if pair.current.is_none() && matches!(call.source, Source::Kept { .. }) {
+            let was_paused = |state: &State| {
+                let key = ScheduleKey::new(call.owner.namespace.clone(), put.name.clone());
+                state.deleted_named(&key).next().is_some_and(|deleted| deleted.pause.is_some())
+            };
+            let may_have_had_pause = terms.origin == Origin::Switch && self.0.replica.read(was_paused);
+            if pair.current.is_none() && (may_have_had_pause || matches!(call.source, Source::Kept { .. })) {
                 pause = Some(self.pause_of_recreated());
                 answer.warnings.push(format!(
                     "{0}: was deleted, and begins paused: run `belfry schedule resume {1}/{0}` if it should run",

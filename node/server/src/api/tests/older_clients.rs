@@ -110,7 +110,10 @@ async fn sender_1_an_older_client_changes_only_what_it_can_see() {
     assert_eq!(fields(&write(&alone, Some("new"), payday()).await.unwrap_err()), ["belfry-level"]);
     let status =
         alone.cluster().get_cluster_status(pb::GetClusterStatusRequest {}).await.unwrap().into_inner();
-    assert_eq!(status.clients.iter().map(|client| client.level).collect::<Vec<_>>(), [0, 5, 6]);
+    assert_eq!(
+        status.clients.iter().map(|client| client.level).collect::<Vec<_>>(),
+        [0, 5, 6, belfry_proto::LEVEL]
+    );
     alone.stop().await;
 }
 

@@ -162,6 +162,75 @@ async fn a_withdrawn_retry_outlasts_two_roll_backs() {
     service.stop().await;
 }
 
+#[belfry_limit::test(paused)]
+async fn a_return_runs_neither_a_failed_period_nor_one_that_a_person_has_cancelled() {
+    let service = Service::empty().await;
+    let _old = service.process("old", &[daily("pay")]).await;
+    let release = |id| {
+        let score = with("score", |it| {
+            (it.target, it.description) = (Some(handler("score")), String::from(id));
+            it.liveness.as_mut().unwrap().set_owes(pb::Owes::Each);
+        });
+        let mail = with("mail", |it| it.target = Some(handler("unoffered")));
+        pb::Hello { handlers: vec!["score".into()], ..hello(id, &[daily("pay"), score, mail]) }
+    };
+    let mut first = Hand::dial_with(service.site.alone.channel.clone(), release("first")).await;
+    service.site.at(0, 2, 0).await;
+    let grants = first.take(1).await;
+    let leases = first.begin(&grants).await;
+    first.fail(&leases, "broken").await;
+    for day in 1..=3 {
+        service.site.at(day, 2, 0).await;
+        if day == 2 {
+            let request = pb::CancelRunRequest {
+                name: service.newest_run("score").await.name,
+                reason: "done by hand".into(),
+                ..Default::default()
+            };
+            service.site.alone.runs().cancel_run(request).await.unwrap();
+        }
+    }
+    drop(first);
+    sleep(MINUTE).await;
+    drop(Hand::dial_with(service.site.alone.channel.clone(), release("crashes")).await);
+    sleep(MINUTE).await;
+    let mut last = Hand::dial_with(service.site.alone.channel.clone(), release("last")).await;
+    for day in [1, 3] {
+        let late = last.take(1).await;
+        assert_eq!(late[0].nominal_unix_ms - grants[0].nominal_unix_ms, day * 86_400_000);
+        let leases = last.begin(&late).await;
+        last.succeed(&leases).await;
+    }
+    let request = pb::ListOwedPeriodsRequest { parent: name("score"), ..Default::default() };
+    let owed = service.site.alone.schedules().list_owed_periods(request).await.unwrap().into_inner().periods;
+    assert_eq!(
+        owed.iter().map(|it| it.end_time.unwrap().seconds * 1000).collect::<Vec<_>>(),
+        [grants[0].nominal_unix_ms]
+    );
+    service.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_switch_creates_a_deleted_schedule_with_the_pause_that_it_had() {
+    let service = Service::empty().await;
+    let _old = service.process("old", &[paying("pay", ""), paying("harm", ""), paying("tidy", "")]).await;
+    service.site.at(0, 2, 0).await;
+    let request =
+        pb::PauseScheduleRequest { name: name("harm"), reason: "it does harm".into(), ..Default::default() };
+    service.site.alone.schedules().pause_schedule(request).await.unwrap();
+    drop(service.process("new", &[paying("pay", "")]).await);
+    for id in ["harm", "tidy"] {
+        let request = pb::DeleteScheduleRequest { name: name(id), ..Default::default() };
+        service.site.alone.schedules().delete_schedule(request).await.unwrap();
+    }
+    sleep(MINUTE).await;
+    assert_eq!(
+        (service.get("harm").await.pause.is_some(), service.get("tidy").await.pause.is_some()),
+        (true, false)
+    );
+    service.stop().await;
+}
+
 #[belfry_limit::test]
 async fn a_channel_hears_of_a_switch() {
     let alone = Alone::start_with(|config| {
@@ -174,7 +243,7 @@ async fn a_channel_hears_of_a_switch() {
     let _old = service.process("old", &[paying("pay", "")]).await;
     drop(service.process("new", &[paying("pay", ""), paying("score", "")]).await);
     let told = event(&hook).await;
-    let text = "team/billing has gone from version 2 of its schedules to version 1, because only that has executors. That retires score";
+    let text = "team/billing has gone from version 2 of its schedules to version 1, because the executors of version 2 are gone. That retires score";
     assert_eq!((&told["event"], &told["text"]), (&"owner.switched".into(), &text.into()));
     service.stop().await;
 }

@@ -1,0 +1,61 @@
+//! Runs the withdrawn periods of schedules that return. Upholds OWNER-5: after a failure here they stay owed.
+
+use std::collections::BTreeMap;
+
+use belfry_core::coverage::{Kind, Window};
+use belfry_core::definition::MisfirePolicy;
+use belfry_core::owner::Declare;
+use belfry_core::repair::{Plan, Request, Windows};
+use belfry_core::{Action, ScheduleId, State};
+
+use super::Call;
+use crate::api::Api;
+
+/// The withdrawn time of schedules and items.
+pub(super) type Withdrawn = BTreeMap<ScheduleId, Vec<Window>>;
+
+/// The withdrawn time that a declaration makes owed, and whose policies allow a late run.
+pub(super) fn withdrawn(state: &State, declare: &Declare) -> Withdrawn {
+    let may_run_late = declare.puts.iter().filter(|put| {
+        let policies = &put.definition.policies;
+        policies.start_deadline.is_none() && !matches!(policies.misfire, MisfirePolicy::Skip { .. })
+    });
+    let stored = may_run_late.filter_map(|put| state.schedule(put.current?.0));
+    let all = stored.flat_map(|it| state.items_under(it).chain([it]));
+    all.filter(|it| !it.withdrawn().is_empty()).map(|it| (it.id, it.withdrawn().to_vec())).collect()
+}
+
+impl Api {
+    pub(super) async fn run_withdrawn(&self, call: &Call, withdrawn: Withdrawn) {
+        let Some(plan) = self.0.replica.read(|state| plan(state, &withdrawn)) else { return };
+        let action = Action::Repair {
+            namespace: call.owner.namespace.clone(),
+            plan: Box::new(plan),
+            actor: belfry_core::schedule::BELFRY.into(),
+            reason: "the schedule has returned after a roll-back".into(),
+        };
+        if let Err(error) = self.propose(&call.permit, self.0.clock.now(), None, action).await {
+            tracing::warn!(owner = %call.owner, %error, "the withdrawn periods of a returned schedule stay owed");
+        }
+    }
+}
+
+/// A repair of the withdrawn time alone, and of the downstream runs that were skipped for it. A failure beside it is a person's.
+fn plan(state: &State, withdrawn: &Withdrawn) -> Option<Plan> {
+    let windows = withdrawn.values().flatten().copied();
+    let range = windows.reduce(|all, one| Window::new(all.start.min(one.start), all.end.max(one.end)))?;
+    let heads = withdrawn.keys().map(|id| state.declared(*id)).collect::<std::collections::BTreeSet<_>>();
+    let mut plan = state.plan_repair(&Request { range: Some(range), ..Request::default() }, heads);
+    for target in &mut plan.targets {
+        let is_downstream = state.schedule(target.schedule).is_some_and(|it| it.definition.chain.is_some());
+        let own = withdrawn.get(&target.schedule).map_or(&[][..], Vec::as_slice);
+        let allowed = if is_downstream { &target.windows.owed } else { own };
+        let planned =
+            |window: &Window| target.windows.owed.iter().map(|owed| owed.within(*window)).collect::<Vec<_>>();
+        let owed: Vec<_> = allowed.iter().flat_map(planned).filter(|window| !window.is_empty()).collect();
+        target.windows =
+            Windows { owed: state.time_of_kind(target.schedule, &owed, Kind::Missed), stale: Vec::new() };
+        (target.triggers, target.replaced, target.resumes) = (Vec::new(), Vec::new(), false);
+    }
+    plan.has_work().then_some(plan)
+}
