@@ -28,3 +28,8 @@ pub(crate) async fn repair_of_items_times_links() {
     let figures = Box::pin(limits::run(Trial::Repair, Scale::SMALL)).await.unwrap();
     assert_eq!((figures.refused, figures.runs), (0, 2 * 40 + 4));
 }
+
+pub(crate) async fn running_sets_times_items() {
+    let figures = Box::pin(limits::run(Trial::RunningSets, Scale::SMALL)).await.unwrap();
+    assert_eq!((figures.accepted, figures.refused), (12, 0));
+}

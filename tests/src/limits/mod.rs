@@ -64,7 +64,10 @@ pub struct Figures {
 pub async fn run(trial: Trial, scale: Scale) -> anyhow::Result<Figures> {
     let receiver = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let hook = receiver.local_addr()?;
-    let config = format!("[dispatch]\nfire_batch_max = {}\n[notify]\nhosts = [\"{hook}\"]", scale.of(4096));
+    let config = format!(
+        "[dispatch]\nroll_back_after = \"3s\"\nfire_batch_max = {}\n[notify]\nhosts = [\"{hook}\"]",
+        scale.of(4096)
+    );
     let with_memory =
         |setup: Setup, node| setup.environment(node, "BELFRY_MEMORY_BYTES", scale.memory_bytes().to_string());
     let mut cluster =

@@ -10,7 +10,7 @@ use belfry_sdk::executor::{Executor, Outcome, RunContext};
 use belfry_sdk::{Client, ClientError, ClientOptions, Credentials, pb};
 use futures_util::{StreamExt as _, stream};
 use tokio::net::TcpListener;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 
 use super::{NODES, Scale, now_ms};
 use crate::cluster::{Cluster, PATIENCE};
@@ -96,6 +96,33 @@ impl Team {
         }
         let executor = builder.build()?;
         self.tasks.spawn(async { drop(executor.run(std::future::pending()).await) });
+        Ok(())
+    }
+
+    /// Starts an executor that declares schedules, and has only one of their handlers. Gives the handle that kills it.
+    pub(super) fn declare(
+        &mut self,
+        handler: &str,
+        schedules: Vec<belfry_sdk::Schedule>,
+    ) -> anyhow::Result<AbortHandle> {
+        let builder = Executor::builder()
+            .endpoints(self.endpoints.clone())
+            .credentials(Credentials::token(&self.token)?);
+        let builder =
+            builder.pool(RED).namespace(RED).handler(handler, |_| std::future::ready(Outcome::Succeeded));
+        let executor = builder.declare(RED, schedules).build()?;
+        Ok(self.tasks.spawn(async { drop(executor.run(std::future::pending()).await) }))
+    }
+
+    /// Waits until a version of the team's owner is in force.
+    pub(super) async fn until_version(&self, version: u64) -> anyhow::Result<()> {
+        let (request, asked_at) =
+            (pb::GetOwnerRequest { name: format!("{PARENT}/owners/{RED}") }, Instant::now());
+        while !self.client.get_owner(request.clone()).await.is_ok_and(|owner| owner.version == version) {
+            ensure!(asked_at.elapsed() < PATIENCE, "version {version} has not come into force");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        self.accepted.update(|count| count + 1);
         Ok(())
     }
 

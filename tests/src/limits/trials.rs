@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use belfry_sdk::pb;
+use belfry_sdk::{Schedule, pb};
 use clap::ValueEnum;
 
 use super::now_ms;
@@ -53,6 +53,8 @@ pub enum Trial {
     ItemsArchives,
     /// Rosters that 500 hosts want to join.
     Rosters,
+    /// The executors of all sets that may run at once declare full sets. A roll-back withdraws the runs of all items.
+    RunningSets,
 }
 
 impl Trial {
@@ -77,6 +79,7 @@ impl Trial {
             Self::ItemsChannels => items_channels(team).await,
             Self::ItemsArchives => items_archives(team).await,
             Self::Rosters => rosters(team).await,
+            Self::RunningSets => running_sets(team).await,
         }
     }
 }
@@ -92,6 +95,31 @@ async fn items(team: &Team) -> anyhow::Result<()> {
         team.pause(&ids, &noise(hold, 256)).await?;
     }
     team.delete(&ids).await
+}
+
+async fn running_sets(team: &mut Team) -> anyhow::Result<()> {
+    let (scale, second) = (team.scale, Duration::from_secs(1));
+    let set = |release: u64, has_items: bool| {
+        let payload = noise(release, 3_000);
+        let full = (0..scale.of(249))
+            .map(|number| Schedule::cron("@yearly").handler(WORKS, &payload).named(format!("s{number}")));
+        let items = (0..scale.of(ITEMS)).map(|item| format!("i{item}"));
+        let items = has_items.then(|| Schedule::every(second).handler("withdrawn", &()).each(items));
+        full.chain(items).map(|schedule| schedule.pool(RED)).collect()
+    };
+    team.step("declare");
+    let mut later = Vec::new();
+    for release in 1..=10 {
+        later.push(team.declare(WORKS, set(release, release == 10))?);
+        team.until_version(release).await?;
+    }
+    tokio::time::sleep(2 * second).await;
+    team.step("roll back");
+    later.drain(1..).for_each(|executor| executor.abort());
+    team.until_version(1).await?;
+    team.step("return");
+    team.declare("withdrawn", set(11, true))?;
+    team.until_version(11).await
 }
 
 async fn size(team: &Team) -> anyhow::Result<()> {
