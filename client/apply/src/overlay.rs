@@ -30,7 +30,7 @@ pub fn overlay(
     text: &str,
     forbidden: &[(&str, &str)],
 ) -> Result<pb::Schedule, Vec<String>> {
-    let documents = Shape::with_copies_max(COPIED_BYTES_MAX).documents::<Value>(text);
+    let documents = Shape::with_copies_max(COPIED_BYTES_MAX).documents(text);
     let mut documents = documents.map_err(|error| vec![error.to_string()])?;
     documents.retain(|document| !document.is_null());
     let document = match documents.as_slice() {

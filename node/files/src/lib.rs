@@ -14,7 +14,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-pub use documents::Unreadable;
+pub use documents::{Unreadable, resolve_merges};
 pub use shape::{Excess, Shape};
 
 /// The name that stands for stdin.

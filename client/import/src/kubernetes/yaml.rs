@@ -48,7 +48,9 @@ fn document<'t>(text: &'t str, parsed: impl Deserializer<'t>) -> Document {
     if let Some(key) = twice.into_inner() {
         return Err(Fault::Twice(key));
     }
-    value.apply_merge().and_then(|()| serde_yaml_ng::from_value(value)).map_err(|error| broken(&error))
+    belfry_files::resolve_merges(&mut value)
+        .and_then(|()| serde_yaml_ng::from_value(value))
+        .map_err(|error| broken(&error))
 }
 
 #[derive(Clone, Copy)]
@@ -217,6 +219,12 @@ mod tests {
             read("{on: 1, 7: 2, '8': 3, <<: {x: yes}}").to_string(),
             r#"{"true":1,"7":2,"8":3,"x":true}"#
         );
+    }
+
+    #[test]
+    fn a_merged_mapping_brings_its_own_merges() {
+        let text = "a: &a {suspend: true}\nb: &b {<<: *a}\nc: {<<: *b}";
+        assert_eq!(read(text)["c"].to_string(), r#"{"suspend":true}"#);
     }
 
     #[test]
