@@ -19,6 +19,7 @@ pub(crate) mod executor;
 pub(crate) mod import;
 pub(crate) mod key;
 pub(crate) mod kubernetes;
+mod lists;
 pub(crate) mod login;
 pub(crate) mod manual;
 pub(crate) mod namespace;

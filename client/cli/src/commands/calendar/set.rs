@@ -10,27 +10,28 @@ use super::show;
 use crate::commands::Context;
 use crate::commands::consequences::{Flags, YesArgs, said};
 use crate::commands::documents::{self, ChangeArgs};
+use crate::commands::lists::List;
 use crate::exit::Failure;
 
 #[derive(Debug, Args)]
 pub(crate) struct SetArgs {
     /// The calendar, as NAME or NAMESPACE/NAME.
     name: String,
-    /// Exactly these days: 2026-12-25, or *-12-25 for every year, or none; repeatable or comma-separated.
-    #[arg(long, value_name = "DAY", value_delimiter = ',')]
-    day: Vec<String>,
+    /// Exactly these days: 2026-12-25, or *-12-25 for every year, or @FILE, or none; repeatable or comma-separated.
+    #[arg(long, value_name = "DAY", value_parser = List::of_days)]
+    day: Vec<List>,
     /// Add this day.
-    #[arg(long, value_name = "DAY", value_delimiter = ',', conflicts_with = "day")]
-    add_day: Vec<String>,
+    #[arg(long, value_name = "DAY", value_parser = List::of_days, conflicts_with = "day")]
+    add_day: Vec<List>,
     /// Remove this day.
-    #[arg(long, value_name = "DAY", value_delimiter = ',', conflicts_with = "day")]
-    remove_day: Vec<String>,
+    #[arg(long, value_name = "DAY", value_parser = List::of_days, conflicts_with = "day")]
+    remove_day: Vec<List>,
     /// Declare this date a working day, even on a weekend.
-    #[arg(long, value_name = "DATE", value_delimiter = ',')]
-    add_working_day: Vec<String>,
+    #[arg(long, value_name = "DATE", value_parser = List::of_days)]
+    add_working_day: Vec<List>,
     /// Remove this declared working day.
-    #[arg(long, value_name = "DATE", value_delimiter = ',')]
-    remove_working_day: Vec<String>,
+    #[arg(long, value_name = "DATE", value_parser = List::of_days)]
+    remove_working_day: Vec<List>,
     /// Exactly these periods: 2026-11-27T18:00/2026-11-30T06:00 in the calendar's zone, or two instants, or 'SAT
     /// 22:00/SUN 06:00' for each week, or 22:00/06:00 for each day, or none.
     #[arg(long, value_name = "START/END", value_delimiter = ',')]
@@ -93,22 +94,23 @@ impl SetArgs {
     }
 
     fn apply(&self, calendar: &mut pb::Calendar) -> Result<(), Failure> {
+        let [days, added, removed] = [&self.day, &self.add_day, &self.remove_day].map(|it| List::joined(it));
         let named = |days: &[String]| days.iter().filter(|day| *day != "none").cloned().collect::<Vec<_>>();
         if !self.day.is_empty() {
-            calendar.days = named(&self.day);
+            calendar.days = named(&days);
         }
         if !self.period.is_empty() {
             calendar.periods = Period::all(&self.period).collect();
         }
-        add(&mut calendar.days, named(&self.add_day));
+        add(&mut calendar.days, named(&added));
         add(&mut calendar.periods, Period::all(&self.add_period));
-        for day in &self.remove_working_day {
+        for day in &List::joined(&self.remove_working_day) {
             remove(&mut calendar.working_days, day, day)?;
         }
         // A working day would override the new day off.
-        calendar.working_days.retain(|day| !self.day.contains(day) && !self.add_day.contains(day));
-        add(&mut calendar.working_days, self.add_working_day.iter().cloned());
-        for day in &self.remove_day {
+        calendar.working_days.retain(|day| !days.contains(day) && !added.contains(day));
+        add(&mut calendar.working_days, List::joined(&self.add_working_day));
+        for day in &removed {
             remove(&mut calendar.days, day, day)?;
         }
         for period in Period::all(&self.remove_period) {

@@ -3,14 +3,15 @@
 use belfry_sdk::pb;
 use clap::Args;
 
+use crate::commands::lists::List;
 use crate::commands::values::{Count, Limit};
 
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 #[command(next_help_heading = "One run for each")]
 pub(super) struct EachArgs {
-    /// Run once for each of these items, which the run gets as BELFRY_ITEM: `shard-1,shard-2`; repeatable.
-    #[arg(long, value_name = "ITEMS", value_delimiter = ',')]
-    each: Vec<String>,
+    /// Run once for each of these items, which the run gets as BELFRY_ITEM: `shard-1,shard-2`, or @FILE; repeatable.
+    #[arg(long, value_name = "ITEMS", value_parser = List::of_items)]
+    each: Vec<List>,
     /// Run once on each matching executor that has a --name. An executor that is away runs when it is back.
     #[arg(long, conflicts_with = "each")]
     each_executor: bool,
@@ -29,7 +30,7 @@ impl EachArgs {
         }
         let (each, mut paths) = (schedule.each.get_or_insert_default(), Vec::new());
         if !self.each.is_empty() || self.each_executor {
-            (each.items, each.executors) = (self.each.clone(), self.each_executor);
+            (each.items, each.executors) = (List::joined(&self.each), self.each_executor);
             paths.extend(["each.items", "each.executors"]);
         }
         if let Some(after) = self.each_forget_after {
