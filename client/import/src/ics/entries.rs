@@ -15,6 +15,12 @@ const PAST_DAYS_KEPT: i32 = 31;
 /// Days that a file may lack without any doubt, because people add a few by hand.
 const OWN_DAYS_MAX: usize = 2;
 
+/// Days around a file's first and last date in which a holiday may have been moved or cancelled.
+const MOVED_DAYS_MAX: i32 = 31;
+
+/// Days that one warning names.
+const LACKING_SHOWN: usize = 20;
+
 /// The content of an import.
 pub struct Entries<'a> {
     /// The events that become days and periods.
@@ -44,6 +50,7 @@ impl Entries<'_> {
     /// Adds to the entries of a calendar, and returns warnings. A second call changes nothing.
     pub fn merge(&self, calendar: &mut pb::Calendar) -> Result<Vec<String>, String> {
         let mut warnings = Vec::new();
+        warnings.extend(self.lacking_days(calendar));
         self.add_days(calendar, &mut warnings);
         let full_after = self.add_periods(calendar, &mut warnings)?;
         let end = self.until.unwrap_or_else(|| self.end_after(calendar, &mut warnings));
@@ -57,6 +64,37 @@ impl Entries<'_> {
 
     fn days(&self) -> BTreeSet<Date> {
         self.covered.iter().flat_map(|event| &event.days).copied().collect()
+    }
+
+    /// A warning of the coming days off that the file lacks within its range. The publisher may have withdrawn them.
+    fn lacking_days(&self, calendar: &pb::Calendar) -> Option<String> {
+        let known: BTreeSet<Date> =
+            self.covered.iter().chain(&self.working).flat_map(|event| &event.dates).copied().collect();
+        let (first, last) = (*known.first()?, *known.last()?);
+        let first = first.saturating_sub(MOVED_DAYS_MAX.days()).max(first.first_of_year());
+        let last = last.saturating_add(MOVED_DAYS_MAX.days()).min(last.last_of_year());
+        let (first, last) = (first.max(self.from.unwrap_or(first)), last.min(self.until.unwrap_or(last)));
+        if self.lacks_most_days(calendar, first, last) {
+            return None;
+        }
+        let stored = calendar.days.iter().map(String::as_str).filter_map(date_of);
+        let lacking: BTreeSet<Date> = stored
+            .filter(|day| (first.max(self.today)..=last).contains(day) && !known.contains(day))
+            .collect();
+        if lacking.is_empty() {
+            return None;
+        }
+        let shown = lacking.iter().take(LACKING_SHOWN).map(Date::to_string).collect::<Vec<_>>();
+        let more = match lacking.len() - shown.len() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        let name = calendar.name.trim_start_matches("namespaces/").replacen("/calendars/", "/", 1);
+        Some(format!(
+            "the calendar keeps days off that the file lacks ({}{more}): remove each one that was moved or cancelled, as in `belfry calendar set {name} --remove-day {}`",
+            shown.join(", "),
+            shown[0]
+        ))
     }
 
     fn add_days(&self, calendar: &mut pb::Calendar, warnings: &mut Vec<String>) {
@@ -200,7 +238,7 @@ mod tests {
         for (event, until, warning) in [
             ("DTSTART:20261231", "2026-12-31", ""),
             ("DTSTART:20271231", "2027-12-31", ""),
-            ("DTSTART:20261224", "2027-12-31", ""),
+            ("DTSTART:20261224", "2027-12-31", "lacks (2026-12-31)"),
             ("DTSTART:20290101", "2027-12-31", "leaves out 2028"),
             ("SUMMARY:Work DTSTART:20271009 DTEND:20271011", "2027-12-31", "stays a day off"),
         ] {
@@ -220,8 +258,34 @@ mod tests {
         let said = merge(&mut calendar, "DTSTART:20200601 RRULE:FREQ=YEARLY", TODAY).unwrap();
         assert!(said.contains("lacks most days"), "{said}");
         assert_eq!(calendar.complete_until, "2026-12-27");
-        assert_eq!(merge(&mut calendar, &format!("{christmas} RDATE:20271223"), TODAY).unwrap(), "");
+        let said = merge(&mut calendar, &format!("{christmas} RDATE:20271223"), TODAY).unwrap();
+        assert!(!said.contains("lacks most days"), "{said}");
         assert_eq!(calendar.complete_until, "2027-12-27");
+    }
+
+    #[test]
+    fn a_merge_names_the_coming_days_that_the_file_has_moved_or_cancelled() {
+        let stored = ["2026-11-26", "2026-12-25", "2027-05-03", "2027-12-25", "2027-12-26", "*-10-03"];
+        for (dates, lacking) in [
+            ("20261101,20261225,20270503,20271225,20271226", None),
+            ("20261225,20270507,20271225,20271226", Some("2027-05-03")),
+            ("20270101,20270503,20271225", Some("2027-12-26")),
+            ("20280101,20281225", None),
+        ] {
+            let name = "namespaces/shop/calendars/holidays".to_owned();
+            let mut calendar =
+                pb::Calendar { name, days: stored.map(String::from).into(), ..Default::default() };
+            let event = format!("DTSTART;VALUE=DATE:{dates:.8} RDATE;VALUE=DATE:{dates}");
+            let said = merge(&mut calendar, &event, TODAY).unwrap();
+            assert_eq!(said.contains("keeps days off"), lacking.is_some(), "{dates}: {said}");
+            if let Some(day) = lacking {
+                assert!(said.contains(&format!("({day})")), "{said}");
+                assert!(
+                    said.contains(&format!("`belfry calendar set shop/holidays --remove-day {day}`")),
+                    "{said}"
+                );
+            }
+        }
     }
 
     #[test]
