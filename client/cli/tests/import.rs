@@ -112,6 +112,22 @@ fn a_repeated_import_changes_nothing() {
 }
 
 #[belfry_limit::test]
+fn a_later_import_obeys_its_pool_or_fails() {
+    let node = StandIn::start();
+    let again = |more: &[&str]| {
+        let flags = [&["--apply", "--tz", "UTC", "-o", "json"], more].concat();
+        import_bytes(Some(&node), "crontab", "tab", b"0 3 * * * /bin/dump\n", &flags)
+    };
+    assert_eq!(results(&again(&[])), ["created"]);
+    let refused = again(&["--pool", "web-1", "--update"]);
+    assert_eq!((results(&refused), refused.code), (vec!["changed_here".to_owned()], Some(1)));
+    assert!(refused.stdout.contains("--overwrite moves it to web-1"), "{}", refused.stdout);
+    assert_eq!(results(&again(&["--pool", "web-1", "--overwrite"])), ["updated"]);
+    assert_eq!(results(&again(&["--overwrite"])), ["unchanged"]);
+    assert_eq!(results(&again(&["--pool", "web-1"])), ["unchanged"]);
+}
+
+#[belfry_limit::test]
 fn another_meaning_is_created_only_when_it_is_accepted() {
     let node = StandIn::start();
     let flags = ["--target", "handler=k", "--apply", "-o", "json"];

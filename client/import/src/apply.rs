@@ -104,6 +104,13 @@ async fn import(
             Err(ClientError::NotFound(_)) => None,
             Err(error) => return Err(ImportError::Call(plan.place.clone(), error.into())),
         };
+        if let Some(existing) = existing.as_ref().filter(|it| is_in_another_pool(planned, it)) {
+            let (from, to) = (&existing.pool, &planned.pool);
+            plan.remarks.note(match args.overwrite {
+                true => format!("--pool moves it from the pool {from} to {to}"),
+                false => format!("it stays in the pool {from}: --overwrite moves it to {to}"),
+            });
+        }
         plan.result = left_alone(plan, existing.as_ref().map(|it| state(planned, it, origin)), args);
         match existing {
             _ if plan.result.is_some() => {}
@@ -161,12 +168,19 @@ enum State {
 /// Compares an existing schedule with the present definition of its source.
 fn state(planned: &pb::Schedule, existing: &pb::Schedule, origin: &Origin) -> State {
     let has_mailto = planned.labels.get(mailto::LABEL) == existing.labels.get(mailto::LABEL);
-    match has_mailto && declared(planned, origin) == declared(existing, origin) {
+    // The fingerprint has no pool, so another pool may be a user's choice.
+    let has_pool = !is_in_another_pool(planned, existing);
+    match has_mailto && has_pool && declared(planned, origin) == declared(existing, origin) {
         true => State::Same,
-        false if is_untouched(existing, origin) => State::SourceChanged,
+        false if has_pool && is_untouched(existing, origin) => State::SourceChanged,
         false if !existing.labels.contains_key(ORIGIN_LABEL) => State::Foreign,
         false => State::ChangedHere,
     }
+}
+
+/// Returns true if `--pool` was given, and names another pool than the schedule has.
+fn is_in_another_pool(planned: &pb::Schedule, existing: &pb::Schedule) -> bool {
+    !planned.pool.is_empty() && planned.pool != existing.pool
 }
 
 /// Returns true if the schedule is unchanged since its import.
@@ -193,15 +207,16 @@ fn creation(planned: &pb::Schedule, reason: &str, actor: String) -> pb::CreateSc
     }
 }
 
-/// A request that changes only the fields that the source decides. The pause and the users' own labels stay.
+/// A request that changes only the fields that the source and `--pool` decide. The pause and the users' own labels stay.
 fn change(planned: &pb::Schedule, existing: pb::Schedule, origin: &Origin) -> pb::UpdateScheduleRequest {
     // Older nodes refuse a mask with a field that they do not know.
     let is_plain = [planned, &existing].iter().all(|it| it.after.is_empty() && it.each.is_none());
     let paths = origin.paths.iter().copied().filter(|path| !(is_plain && matches!(*path, "after" | "each")));
+    let pool = is_in_another_pool(planned, &existing).then_some("pool");
     let mut labels = existing.labels;
     labels.remove(mailto::LABEL);
     labels.extend(planned.labels.clone());
-    let paths = paths.chain(["labels"]).map(str::to_owned).collect();
+    let paths = paths.chain(pool).chain(["labels"]).map(str::to_owned).collect();
     pb::UpdateScheduleRequest {
         schedule: Some(pb::Schedule { etag: existing.etag, labels, ..planned.clone() }),
         update_mask: Some(prost_types::FieldMask { paths }),

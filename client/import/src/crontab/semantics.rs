@@ -61,6 +61,9 @@ pub(super) fn remark_on_the_command(entry: &CrontabEntry, cron: Option<Cron>, re
     }
     let is_dash = cron == Some(Cron::Debian) && needs_bash(entry).is_some();
     crate::shell::remark_on_background("command", &entry.command, is_dash, remarks);
+    if entry.command.contains("/proc/1/fd/") {
+        remarks.note("/proc/1/fd is a container's log, but on a host it belongs to init: remove the redirection, and the run keeps the output");
+    }
     let names_home = ["~/", "$HOME", "${HOME}"].iter().any(|home| entry.command.contains(home));
     if names_home && entry.user.is_none() && !entry.environment.contains_key("HOME") {
         remarks.change("command", "it names the home of the crontab's owner, here that of the executor's user: --user names the owner");
@@ -153,6 +156,15 @@ mod tests {
             let mut remarks = Remarks::default();
             remark_on_the_command(&read(text, Form::User, Some(cron)).entries[0], Some(cron), &mut remarks);
             assert_eq!(remarks.changes.len(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_line_that_writes_to_the_log_of_a_container_gets_a_note() {
+        for (text, notes) in [("@daily a > /proc/1/fd/1 2>&1\n", 1), ("@daily a > /proc/self/fd/1\n", 0)] {
+            let mut remarks = Remarks::default();
+            remark_on_the_command(&read(text, Form::User, None).entries[0], None, &mut remarks);
+            assert_eq!((remarks.notes.len(), remarks.changes.len()), (notes, 0), "{text}");
         }
     }
 
