@@ -12,7 +12,7 @@ PAY = belfry.schedule("pay", cron="@yearly", handler="pay")
 def test_an_executor_that_declares_fails_its_start_and_takes_no_run(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Checks DECLARE-2."""
+    """Checks SET-2."""
     monkeypatch.setattr("belfry.executor._ANSWER_WAIT", PATIENCE)
     client = belfry.Client()
     client.declare("shop", [PAY], version=1)

@@ -97,7 +97,7 @@ async function session(node: Address, since: number, detour?: Detour): Promise<E
     const leave = (error: Detour) => { close({ error, retryAfter: 0 }); };
     let stopLooking = lookout.begin({ node, client, since }, leave);
     const welcomed = (welcome: api.Welcome) => {
-      // DECLARE-2. The cluster would not know that the schedules of this program exist.
+      // SET-2. The cluster would not know that the schedules of this program exist.
       if (hello.declaration && !declared && !welcome.declared) {
         close({ error: new InvalidArgument(TOO_OLD), retryAfter: 0 });
         return;

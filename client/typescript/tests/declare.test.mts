@@ -114,7 +114,7 @@ for (const [acceptLateSuccess, state] of [[undefined, "SUCCEEDED"], [false, "TIM
   });
 }
 
-test("each Hello has the same set, and a sentence is logged once in a row (DECLARE-1)", async (t) => {
+test("each Hello has the same set, and a sentence is logged once in a row (SET-1)", async (t) => {
   const answer = (notes: string[], warnings: string[]): Reply[] => [{ welcome: { ...WELCOME, declared: { notes, warnings } } }];
   const streams = [
     [], answer(["a"], ["b"]), answer(["a", "c"], ["b"]), [{ welcome: WELCOME }], answer(["c"], []), answer([], ["b"]),
@@ -133,7 +133,7 @@ test("each Hello has the same set, and a sentence is logged once in a row (DECLA
   assert.deepEqual(log.filter((line) => /^\w+ \w$/.test(line)), ["info a", "warn b", "info c", "warn b"]);
 });
 
-test("a cluster that ignores the set ends the executor (DECLARE-2)", async (t) => {
+test("a cluster that ignores the set ends the executor (SET-2)", async (t) => {
   const leader = await scriptedLeader(t, [[{ welcome: WELCOME }]]);
   const { executor, log } = release("first", [far("pay")], { endpoints: leader.endpoints });
   await assert.rejects(executor.run({ signals: false }), /the cluster is too old to take schedules from an executor/);

@@ -68,7 +68,7 @@ impl Answer {
         self.0.is_some()
     }
 
-    /// Logs the sentences of a Welcome that the former one lacked. Fails if no leader has ever answered (DECLARE-2).
+    /// Logs the sentences of a Welcome that the former one lacked. Fails if no leader has ever answered (SET-2).
     pub(super) fn take(&mut self, declared: Option<pb::Declared>) -> Result<(), Status> {
         let Some(new) = declared else {
             return if self.is_given() { Ok(()) } else { Err(Status::invalid_argument(TOO_OLD)) };

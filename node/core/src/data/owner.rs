@@ -143,7 +143,7 @@ pub struct Ownership {
     pub retired_at: Option<UnixMillis>,
     /// Earlier names that still lead to it, the oldest first. After a rename back, the present one is among them.
     pub former_names: Vec<ArcStr>,
-    /// The runs that were made up to this time get the current definition while they wait (OWNER-4). Feature level 9.
+    /// The runs that were made up to this time get the current definition while they wait (OWNER-6). Feature level 9.
     pub redefined_at: Option<UnixMillis>,
     /// The time whose runs its retirement has ended, in ascending order (OWNER-5). Feature level 9.
     pub withdrawn: Vec<Window>,

@@ -116,7 +116,7 @@ async fn main() {
                 Ok(opened) if executor.breaks("DIAL-6") || !is_replaced(&opened.cluster, &served) => {
                     executor.has_declared |= opened.is_declared;
                     let is_too_old = !executor.has_declared && !declaration().is_empty();
-                    assert!(!is_too_old || executor.breaks("DECLARE-2"), "the cluster is too old to take schedules");
+                    assert!(!is_too_old || executor.breaks("SET-2"), "the cluster is too old to take schedules");
                     served.clone_from(&opened.cluster);
                     executor.mark.clone_from(&opened.mark);
                     (dials, silent, keep_alive_at) = (0, 0, Instant::now() + opened.keep_alive);
@@ -282,7 +282,7 @@ impl Executor {
             sends_output: self.breaks("OUTPUT-1"),
             mark: self.mark.clone().into(),
             declaration: declaration().into(),
-            has_declared: self.has_declared && !self.breaks("DECLARE-1"),
+            has_declared: self.has_declared && !self.breaks("SET-1"),
             ..Default::default()
         }
     }

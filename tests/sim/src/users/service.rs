@@ -1,7 +1,7 @@
 //! A service whose executors declare its schedules. It is rolled out and back, and some releases crash. Nobody gives a command.
 //!
 //! - Checks RUNNING-2: no switch replaces a set whose executor has been connected all the time.
-//! - Checks OWNER-4 and OWNER-5: in the end the last release is in force, and each period is worked by one run, or reported.
+//! - Checks OWNER-5 and OWNER-6: in the end the last release is in force, and each period is worked by one run, or reported.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -116,7 +116,7 @@ pub(super) async fn deploy(chance: Chance, nodes: u64, client: Client, record: R
     let (until, give_up_at) = (service.record.lock().latest_clock, Instant::now() + SETTLED_WITHIN);
     while let Some(open) = service.unsettled(last, until, &client).await {
         if Instant::now() > give_up_at {
-            return service.record.violation("OWNER-4", open);
+            return service.record.violation("OWNER-6", open);
         }
         service.watch(Duration::from_secs(1)).await;
     }

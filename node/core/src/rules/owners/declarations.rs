@@ -2,7 +2,7 @@
 //!
 //! - OWNER-1: a declaration changes all of its schedules or none. So every reason for which those rules could refuse is
 //!   checked first, in `set_checks.rs`.
-//! - OWNER-4: a roll-back stops the bad version. Runs that wait, and the retries of those under way, get the restored
+//! - OWNER-6: a roll-back stops the bad version. Runs that wait, and the retries of those under way, get the restored
 //!   definition. So do they for each set of executors. A set with a version of its own moves them only to a renamed handler.
 
 use std::sync::Arc;
@@ -74,7 +74,7 @@ impl Step<'_> {
         }
     }
 
-    /// Lets the open runs of a schedule follow the definition that it is about to get (OWNER-4).
+    /// Lets the open runs of a schedule follow the definition that it is about to get (OWNER-6).
     fn mark_redefined(&mut self, id: ScheduleId, put: &Put) {
         let schedule = &self.state.slots[&id].schedule;
         let is_changed = schedule.definition != put.definition;
@@ -128,7 +128,7 @@ impl Step<'_> {
         Outcome::Object(Box::new(self.store_object(name, ObjectKind::Owner(Arc::new(owner)))))
     }
 
-    /// Gives the current definition to the waiting runs of an owned schedule that must not keep theirs (OWNER-4).
+    /// Gives the current definition to the waiting runs of an owned schedule that must not keep theirs (OWNER-6).
     ///
     /// A deploy at 09:05 renames the handler. The run of 09:00 fails at 09:06 in an old process, which then ends. Its retry
     /// goes to the new handler, with the same window and idempotency key. The caller offers the runs again.
