@@ -143,7 +143,7 @@ pub struct Faults {
     power_cut_at: Option<Duration>,
     disaster: Option<Disaster>,
     set_back: Option<set_back::Stage>,
-    /// The processes of executors that were told to end, each as its host and its number there.
+    /// The processes that were told to end or were replaced, each as its host and its number there.
     ending: Vec<(String, u64)>,
     workload: Workload,
     link_ms_max: u64,
@@ -579,6 +579,9 @@ impl Faults {
         match mend {
             Mend::Start(host) => {
                 self.down.remove(&host);
+                // The new process counts its life only in the next step.
+                let life = self.world.record.lock().lives.get(&host).copied().unwrap_or(0);
+                self.ending.push((host.clone(), life));
                 sim.bounce(host);
             }
             Mend::Connect(a, b) => sim.repair(a, b),
