@@ -185,7 +185,7 @@ liveness: {disabled: true}
             ),
             ("labels: {app.example/owner: me}", "labels.app.example/owner: cannot be set here: why"),
             ("name: b", "name: cannot be set here: "),
-            ("timing: {<<: {include: []}}", "timing: unknown field `<<`"),
+            ("timing: {<<: {include: []}}", "timing.include: cannot be set here: why"),
             ("Timing: {include: []}", "unknown field `Timing`: did you mean `timing`?"),
             ("executorLabels: {a: b}", "unknown field `executorLabels`: did you mean `executor_labels`?"),
         ] {

@@ -370,6 +370,7 @@ impl ScheduleService for Node {
                 "target" => changed.target.clone_from(&wanted.target),
                 "description" => changed.description.clone_from(&wanted.description),
                 "priority" => changed.priority = wanted.priority,
+                "pool" => changed.pool.clone_from(&wanted.pool),
                 "labels" => changed.labels.clone_from(&wanted.labels),
                 "history" => changed.history = wanted.history,
                 "max_runs" => changed.max_runs = wanted.max_runs,
