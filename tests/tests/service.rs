@@ -197,8 +197,12 @@ async fn reminders_are_moved_and_forgotten_also_by_the_thousand() {
         start_revision: 1,
         ..Default::default()
     });
+    // A watch can send an ended run twice. A second run of the reminder would have another uid.
+    let mut seen = std::collections::BTreeSet::new();
     let mut next_end = async || loop {
-        if let Some(run) = changes.next().await.unwrap().unwrap().runs.pop() {
+        if let Some(run) = changes.next().await.unwrap().unwrap().runs.pop()
+            && seen.insert((run.schedule_uid.clone(), run.name.clone()))
+        {
             return run.state();
         }
     };
