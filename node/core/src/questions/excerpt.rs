@@ -81,7 +81,9 @@ impl State {
     /// `apply` are like that, and need no excerpt.
     pub fn meets_no_work(&self, action: &Action) -> bool {
         if let Action::Declare(declare) = action {
-            return declare.stored().next().is_none() && declare.leaving.is_empty();
+            // A new link can change what its upstream schedule owes.
+            let has_links = declare.puts.iter().any(|put| put.definition.chain.is_some());
+            return !has_links && declare.stored().next().is_none() && declare.leaving.is_empty();
         }
         let Some(key) = action.edited() else { return false };
         let Some(schedule) = self.schedule_named(key) else { return true };

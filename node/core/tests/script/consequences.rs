@@ -44,7 +44,10 @@ pub(crate) fn check(state: &State, now: UnixMillis, action: &Action, timetable: 
     }
     let forecast = |excerpt: Excerpt| excerpt.forecast(now, actions, timetable).map(|it| it.consequences);
     let whole = forecast(Excerpt::whole(state));
-    if matches!(&whole, Err(Rejection::Items { why, .. }) if why.contains("schedules_max")) {
+    // An excerpt does not have all schedules of a namespace, so it cannot count them.
+    if matches!(&whole, Err(Rejection::TooManySchedules { .. }))
+        || matches!(&whole, Err(Rejection::Items { why, .. }) if why.contains("schedules_max"))
+    {
         return;
     }
     assert_eq!(forecast(excerpt), whole, "FORECAST-1: {action:?} at {now:?}");
