@@ -247,7 +247,15 @@ tests:
     input_series:
       - {series: 'belfry_attention{job="belfry", instance="a", cause="WENT_BACK", schedule_namespace="", urgent="true"}', values: "_ 1x4 stale"}
       - {series: 'belfry_attention{job="belfry", instance="a", cause="CLUSTER_PAUSED", schedule_namespace="", urgent="true"}', values: "_x12 1x4 stale"}
+      - {series: 'belfry_attention{job="belfry", instance="a", cause="OPEN_HAND_OVER", schedule_namespace="cron", urgent="true"}', values: "_ 1x4 stale"}
     alert_rule_test:
+      - alertname: BelfryHandOverOpen
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: belfry, schedule_namespace: cron, severity: critical}
+            exp_annotations:
+              summary: "A move from cron or back has stopped halfway, so its jobs may not run. `belfry report` names the command that finishes it."
+              runbook: docs/runbooks.md#belfryhandoveropen
       - alertname: BelfryWentBack
         eval_time: 1m
         exp_alerts:

@@ -225,6 +225,12 @@ groups:
         annotations:
           summary: "No run starts: the cluster was restored as paused, and waits for `belfry cluster resume`."
           runbook: docs/runbooks.md#belfryclusterpaused
+      - alert: BelfryHandOverOpen
+        expr: max by (job, namespace, schedule_namespace) (max_over_time(belfry_attention{cause="OPEN_HAND_OVER"}[3m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A move from cron or back has stopped halfway, so its jobs may not run. `belfry report` names the command that finishes it."
+          runbook: docs/runbooks.md#belfryhandoveropen
       - alert: BelfryBackupsStopped
         expr: max by (job, namespace) (max_over_time(belfry_attention{cause="BACKUPS_STOPPED"}[3m])) > 0
         labels: {severity: warning}

@@ -15,7 +15,7 @@ const ROWS = 5;
 /** Most schedules that one search reads, and most pages of the node: it looks at a limited number for each. */
 const [FOUND_MAX, PAGES_MAX] = [50, 10];
 /** Causes whose cards are about a pause. */
-const OF_PAUSES = ["LONG_PAUSE", "PAUSED_BY_FAILURES"];
+const OF_PAUSES = ["LONG_PAUSE", "OPEN_HAND_OVER", "PAUSED_BY_FAILURES"];
 
 /** A list has either schedules or items. @returns {Promise<Pauses>} */
 export async function readPauses() {

@@ -53,6 +53,8 @@ fn flags(cause: Cause) -> Option<&'static str> {
         Cause::ArchiveBehind | Cause::SettingsDiffer => return None,
         // The tests of owners have this one.
         Cause::SetNotInForce => return None,
+        // tests/hand-over has this one.
+        Cause::OpenHandOver => return None,
         // tests/accidents has these.
         Cause::WentBack
         | Cause::ClusterPaused

@@ -172,6 +172,7 @@ impl World {
                 ][missed];
                 self.apply(Action::ResumeSchedule {
                     reason: None,
+                    since: None,
                     key: key(name),
                     expected: None,
                     missed,

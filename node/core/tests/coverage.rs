@@ -168,6 +168,7 @@ impl Life {
                 let all = ResumeMissed::FireAll { from_at: at(0), expected: 3 };
                 let missed = [ResumeMissed::Skip, ResumeMissed::Coalesce, all][self.roll(3)];
                 self.apply(Action::ResumeSchedule {
+                    since: None,
                     key: key(),
                     expected: None,
                     reason: None,
@@ -417,6 +418,7 @@ impl Life {
     fn clean_up(&mut self) {
         let missed = ResumeMissed::Skip;
         self.apply(Action::ResumeSchedule {
+            since: None,
             key: key(),
             expected: None,
             reason: None,

@@ -182,7 +182,8 @@ fn action() -> impl Strategy<Value = Action> {
             key, expected: None, reason: "r".into(), actor: "a".into(),
             until: until.map(|until| UnixMillis(until * SECOND + 500)),
         }),
-        2 => (name(), 0..3usize).prop_map(|(key, missed)| Action::ResumeSchedule { reason: None, key,
+        2 => (name(), 0..3usize, prop::option::weighted(0.3, 0..60i64)).prop_map(|(key, missed, since)| Action::ResumeSchedule { reason: None, key,
+            since: since.map(|since| UnixMillis(since * SECOND)),
             expected: None,
             missed: [
                 ResumeMissed::Skip,

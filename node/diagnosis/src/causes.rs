@@ -21,7 +21,7 @@ pub(crate) fn traits(cause: Cause) -> Traits {
         Cause::ClusterPaused => (1, false, true),
         Cause::NoExecutor => (2, false, true),
         Cause::UnknownOutcome | Cause::DoneTwice => (3, false, false),
-        Cause::PausedByFailures => (4, false, false),
+        Cause::PausedByFailures | Cause::OpenHandOver => (4, false, false),
         Cause::Failing => (5, false, false),
         Cause::NotServed | Cause::StaleRuns => (6, false, false),
         Cause::CannotStart => (7, false, true),

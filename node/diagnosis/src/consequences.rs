@@ -55,7 +55,27 @@ pub fn of_pause(state: &State, schedule: &Schedule) -> Option<String> {
 pub fn pauses_of(state: &State, key: &ScheduleKey) -> Vec<(ScheduleId, UnixMillis)> {
     let schedule = state.schedule_named(key).filter(|it| owes_each(it));
     let all = schedule.into_iter().flat_map(|it| state.items_under(it).chain([it]));
-    all.filter(|it| !it.is_group()).filter_map(|it| Some((it.id, it.pause.as_ref()?.paused_at))).collect()
+    let pauses = all.filter(|it| !it.is_group()).filter_map(|it| Some((it.id, it.pause.as_ref()?)));
+    pauses.filter(|(_, pause)| !pause.is_of_import()).map(|(id, pause)| (id, pause.paused_at)).collect()
+}
+
+/// The note about a resume that doubles or drops work, because it does not know when another scheduler has let go.
+pub fn of_hand_over(state: &State, action: &Action) -> Option<String> {
+    let Action::ResumeSchedule { key, reason, missed, since: None, .. } = action else { return None };
+    let pause = state.schedule_named(key)?.pause.as_ref()?;
+    let mut holds = pause.holds_at(pause.paused_at);
+    holds.retain(|hold| reason.as_ref().is_none_or(|reason| *reason == hold.reason));
+    if let Some(command) = holds.iter().find_map(|hold| belfry_schedule::holds::hand_over(&hold.reason)) {
+        let command = crate::words::clipped(command);
+        return Some(format!(
+            "{key} is in a hand-over, so a resume can double or drop its work. {command} finishes it."
+        ));
+    }
+    (pause.is_of_import() && pause.skipped > 0 && *missed != belfry_core::command::ResumeMissed::Skip).then(|| {
+        format!(
+            "{key} was imported, and the other scheduler may have run the instants of its pause. `--missed-since TIME` leaves those out."
+        )
+    })
 }
 
 /// The note about the periods that stay excused once some of [`pauses_of`] have ended, with the command that makes up for them.

@@ -24,6 +24,7 @@ pub mod container;
 pub mod defaults;
 pub mod each;
 pub mod filter;
+pub mod holds;
 pub mod level;
 mod mask;
 pub mod names;

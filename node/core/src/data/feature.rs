@@ -170,4 +170,6 @@ features! {
     RunningSets = 9,
     /// Moving a reminder cancels its waiting run.
     MovedReminders = 9,
+    /// A resume can name the time at which another scheduler has let go. The triggers of a paused import are trials.
+    HandOvers = 9,
 }

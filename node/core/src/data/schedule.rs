@@ -78,6 +78,8 @@ pub struct Rare {
     pub departed: BTreeMap<ArcStr, UnixMillis>,
     /// Its owner. An item has this only while it is retired.
     pub ownership: Option<Arc<Ownership>>,
+    /// The end of the pause of its import. The triggers up to then were trials (TRIAL-1).
+    pub trials_until: Option<UnixMillis>,
     /// Instant of its deletion. It stays for the rows and answers that name it.
     pub deleted_at: Option<UnixMillis>,
     /// Below feature level 7: the end of the time that successful runs stand for, under
@@ -131,6 +133,7 @@ impl Schedule {
             is_removed: false,
             departed: BTreeMap::new(),
             ownership: None,
+            trials_until: None,
             deleted_at: None,
             covered_until: None,
         };
@@ -264,6 +267,9 @@ impl Schedule {
 /// The actor recorded for automatic changes.
 pub const BELFRY: &str = "belfry";
 
+/// The start of the reason of an import's hold. Another scheduler does the work while that hold lasts.
+pub const IMPORTED: &str = "imported from ";
+
 /// Number of holds that callers may put on one schedule.
 pub const HOLDS_MAX: usize = 8;
 
@@ -345,6 +351,11 @@ impl Pause {
     /// Reports whether the cluster paused the schedule by itself, after failures.
     pub fn is_automatic(&self) -> bool {
         self.actor == BELFRY || self.several.iter().any(Hold::is_automatic)
+    }
+
+    /// Reports whether it has the hold of an import.
+    pub fn is_of_import(&self) -> bool {
+        self.reason.starts_with(IMPORTED) || self.several.iter().any(|hold| hold.reason.starts_with(IMPORTED))
     }
 
     /// Reports whether the hold of a person covers an instant.

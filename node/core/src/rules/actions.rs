@@ -30,8 +30,8 @@ impl Step<'_> {
             Action::PauseSchedule { key, expected, reason, actor, until } => {
                 self.pause_schedule(key, expected, Hold { reason, actor, since: now, until })
             }
-            Action::ResumeSchedule { key, expected, reason, missed, actor } => {
-                self.resume_schedule(key, expected, reason.as_deref(), missed, actor)
+            Action::ResumeSchedule { key, expected, reason, missed, since, actor } => {
+                self.resume_schedule(key, expected, reason.as_deref(), (missed, since), actor)
             }
             Action::EndPauses(schedules) => Ok(self.end_pauses(schedules)),
             Action::TriggerSchedule { key, actor, params, overlap } => {

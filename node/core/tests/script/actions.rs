@@ -77,6 +77,7 @@ impl World {
                     Some(other) => panic!("unknown choice {other}"),
                     None => ResumeMissed::Skip,
                 },
+                since: instant(words.options.get("since")),
                 actor: "ops".into(),
             },
             // calendar NAME days=2026-12-25 | pool NAME slots=2 | namespace NAME running=2

@@ -348,7 +348,7 @@ fn sentence(fates: &Fates, cause: Cause, plural: &str) -> String {
             Fate::Well => match family(cause) {
                 Cause::NoExecutor => format!("{it} {is} no longer waiting"),
                 Cause::NotDone | Cause::Slow => format!("{it} {is} no longer late"),
-                Cause::LongPause => format!("{it} {is} no longer paused"),
+                Cause::LongPause | Cause::OpenHandOver => format!("{it} {is} no longer paused"),
                 _other => format!("no attention is needed for {it} any more"),
             },
         });

@@ -237,6 +237,7 @@ fn wording(why: &Why, affected: &Affected<'_>) -> Card {
         Why::TokenExpiring { has_expired, .. } => {
             whole(if *has_expired { "Expired" } else { "Expires soon" })
         }
+        Why::OpenHandOver { .. } => whole("Open hand-over"),
         Why::LongPause { actor, reason } => {
             quoting(plain("Paused", "Paused for more than a day, with no end time"), actor, reason)
         }

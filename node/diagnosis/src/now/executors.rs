@@ -1,6 +1,6 @@
 //! Compares executors with the runs that wait for them.
 
-use belfry_core::{Run, State};
+use belfry_core::{Run, Schedule, State};
 use belfry_proto::v1 as pb;
 
 use super::facts::Need;
@@ -19,6 +19,11 @@ pub(super) fn can_run(executor: &pb::ExecutorStatus, need: &Need) -> bool {
 /// Reports whether an executor takes the runs of a need and a namespace.
 pub(crate) fn fits(executor: &pb::ExecutorStatus, need: &Need, namespace: &str) -> bool {
     !executor.draining && fit(executor, need, Some(namespace)) == Fit::Fits
+}
+
+/// Reports whether an executor takes the next runs of a schedule.
+pub fn takes_runs_of(executor: &pb::ExecutorStatus, schedule: &Schedule) -> bool {
+    fits(executor, &Need::of(schedule, schedule.generation), &schedule.key.namespace)
 }
 
 /// The refusal of an executor that could take a run, as the end of a sentence.

@@ -279,6 +279,8 @@ pub(super) struct Paused {
     pub(super) has_end: bool,
     /// True if Belfry paused it after failures.
     pub(super) is_automatic: bool,
+    /// The command of an open hand-over, and the time of its hold.
+    pub(super) hand_over: Option<(String, UnixMillis)>,
     pub(super) actor: String,
     pub(super) reason: String,
 }
@@ -400,6 +402,9 @@ impl Suspect {
                 with: crate::items::paused_with(state, &schedule.key),
                 has_end: pause.until.is_some(),
                 is_automatic: pause.is_automatic(),
+                hand_over: pause.holds_at(now).iter().find_map(|hold| {
+                    Some((clipped(belfry_schedule::holds::hand_over(&hold.reason)?), hold.since))
+                }),
                 actor: pause.actor.clone(),
                 reason: clipped(&pause.reason),
             }),

@@ -157,7 +157,9 @@ impl Finding {
         let mut members: BTreeSet<_> = suspects().map(|suspect| suspect.id.0).collect();
         members.extend(affected.unsettled.iter().map(|run| run.id.0));
         let detail = match why {
-            Why::Alike { message, .. } | Why::LongPause { reason: message, .. } => message.as_str(),
+            Why::Alike { message, .. }
+            | Why::OpenHandOver { command: message }
+            | Why::LongPause { reason: message, .. } => message.as_str(),
             Why::NoFittingExecutor { need } => &need.handler,
             Why::Dropped(dropped) => &dropped.parts,
             // Without members it does not keep the urgent incident about the same deadline open.

@@ -32,6 +32,8 @@ const NAMED_MAX: usize = 5;
 /// A run waits for this long before its cause is told. The restart of an executor takes less.
 pub const GRACE: Duration = Duration::from_secs(10);
 
+/// A hand-over counts as broken off after this time. Its command waits for some seconds at most.
+const OPEN_HAND_OVER: Duration = Duration::from_secs(60);
 /// A pause without an end counts as forgotten after this time.
 const LONG_PAUSE: Duration = Duration::from_secs(24 * 3600);
 
@@ -187,6 +189,10 @@ pub(super) enum Why {
         account: String,
         at: UnixMillis,
         has_expired: bool,
+    },
+    OpenHandOver {
+        /// The command and its host, in the words of the hold.
+        command: String,
     },
     LongPause {
         actor: String,
@@ -354,6 +360,7 @@ impl Why {
             Why::Dropped(_) => Cause::SettingsDropped,
             Why::CalendarEnding { .. } => Cause::CalendarEnding,
             Why::TokenExpiring { .. } => Cause::TokenExpiring,
+            Why::OpenHandOver { .. } => Cause::OpenHandOver,
             Why::LongPause { .. } => Cause::LongPause,
         }
     }
@@ -378,9 +385,12 @@ impl Why {
 
     pub(super) fn subject(&self) -> String {
         match self {
-            Why::NoLeader | Why::NoRow | Why::Ahead | Why::Alike { .. } | Why::LongPause { .. } => {
-                String::new()
-            }
+            Why::NoLeader
+            | Why::NoRow
+            | Why::Ahead
+            | Why::Alike { .. }
+            | Why::OpenHandOver { .. }
+            | Why::LongPause { .. } => String::new(),
             Why::Limit { limit: Limit::NamespaceRuns { namespace, .. }, .. } => {
                 names::namespace_name(namespace)
             }
@@ -670,6 +680,11 @@ fn greatest(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Opt
                 unserved_run(suspect),
                 pause.since,
             ));
+        }
+        if let Some((command, since)) = pause.hand_over.clone()
+            && now.since(since) > OPEN_HAND_OVER
+        {
+            return Some((Why::OpenHandOver { command }, None, since));
         }
         let is_long = !pause.has_end && now.since(pause.since) > LONG_PAUSE;
         let long =

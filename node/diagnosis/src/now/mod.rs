@@ -37,7 +37,7 @@ pub use self::counts::{Counted, counts};
 pub use self::done::Late;
 pub(crate) use self::done::Outlook;
 pub(crate) use self::executors::fits;
-pub use self::executors::{refusal_for, takes_namespace};
+pub use self::executors::{refusal_for, takes_namespace, takes_runs_of};
 pub(crate) use self::facts::Need;
 pub use self::facts::{
     EndingCalendar, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled, has_majority, is_suspect,

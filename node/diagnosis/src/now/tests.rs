@@ -279,6 +279,7 @@ fn a_pause_is_a_concern_if_it_seems_forgotten() {
             since: ago(days * 24 * 60 + 1),
             has_end,
             is_automatic,
+            hand_over: None,
             actor,
             reason,
         };
@@ -451,8 +452,15 @@ fn a_lost_run_says_why_and_is_run_again_and_never_triggered() {
 #[test]
 fn a_pause_does_not_hide_a_debt() {
     let (actor, reason) = ("ann".into(), "migration".into());
-    let pause =
-        Paused { with: String::new(), since: ago(1), has_end: true, is_automatic: false, actor, reason };
+    let pause = Paused {
+        with: String::new(),
+        since: ago(1),
+        has_end: true,
+        is_automatic: false,
+        hand_over: None,
+        actor,
+        reason,
+    };
     for owes_each in [false, true] {
         let answer =
             attention(&facts(vec![Suspect { pause: Some(pause.clone()), owes_each, ..failing("a", "") }]));

@@ -181,6 +181,10 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             let expires = if *has_expired { "expired" } else { "expires" };
             format!("The last token of account {account} {expires} at {}", time(*at))
         }
+        Why::OpenHandOver { command } => {
+            let held = counted(count, "schedule is", "schedules are");
+            format!("{held} in a hand-over that has not finished, so the work may not run at all: {command}")
+        }
         Why::LongPause { actor, reason } => {
             let paused = counted(count, "schedule has been paused", "schedules have been paused");
             format!("{paused}{} for more than a day, with no end time: {reason}", by(actor))
@@ -311,6 +315,10 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             first.map(super::irregular::Merged::steps).unwrap_or_default()
         }
         Why::Slow { .. } => return runs().map(steps::running).collect(),
+        // The command stays in the sentence: it is a user's text.
+        Why::OpenHandOver { .. } => {
+            vec![steps::advice("Give that import again on its host. It makes up for the time in between", "")]
+        }
         Why::LongPause { .. } => {
             let pause = |suspect: Option<&Suspect>| Some(steps::resume(&suspect?.pause.as_ref()?.with));
             let mut groups: Vec<Vec<_>> = each(&|_, suspect| pause(suspect).into_iter().collect());

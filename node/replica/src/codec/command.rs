@@ -123,7 +123,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
                 until_unix_ms: until.map(|until| until.0),
             })
         }
-        Action::ResumeSchedule { key, expected, reason, missed, actor } => {
+        Action::ResumeSchedule { key, expected, reason, missed, since, actor } => {
             let (missed, from_at, instants) = match missed {
                 // The default is 0, so that entries of feature level 1 keep their bytes.
                 ResumeMissed::Skip => (0, UnixMillis::default(), 0),
@@ -137,6 +137,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
                 actor: actor.to_string(),
                 from_unix_ms: from_at.0,
                 expected: instants,
+                since_unix_ms: since.map(|since| since.0),
                 reason: reason.clone(),
             })
         }
@@ -368,6 +369,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
                 },
                 other => return Err(unknown("missed", other)),
             },
+            since: resume.since_unix_ms.map(UnixMillis),
             actor: resume.actor.into(),
         },
         Wire::EndPauses(end) => Action::EndPauses(end.schedules.into_iter().map(ScheduleId).collect()),

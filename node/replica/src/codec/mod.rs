@@ -217,7 +217,7 @@ mod tests {
     }
 
     fn resume(key: ScheduleKey, missed: ResumeMissed) -> Action {
-        Action::ResumeSchedule { reason: None, key, expected: None, missed, actor: "ops".into() }
+        Action::ResumeSchedule { reason: None, since: None, key, expected: None, missed, actor: "ops".into() }
     }
 
     /// One command of every kind of feature level 2, and rows in every state.

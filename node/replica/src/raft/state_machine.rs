@@ -554,6 +554,7 @@ pub(super) mod tests {
         } else {
             Action::ResumeSchedule {
                 reason: None,
+                since: None,
                 key,
                 expected: None,
                 missed: ResumeMissed::Skip,

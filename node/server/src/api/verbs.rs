@@ -10,10 +10,10 @@ use belfry_core::schedule::Pause;
 use belfry_core::{
     Action, Feature, Outcome, Rejection, Run, RunId, Schedule, ScheduleKey, State, UnixMillis,
 };
-use belfry_diagnosis::consequences::{of_resume, pauses_of};
+use belfry_diagnosis::consequences::{of_hand_over, of_resume, pauses_of};
 use belfry_proto::v1 as pb;
-use belfry_schedule::Violations;
 use belfry_schedule::defaults::FIRE_ALL;
+use belfry_schedule::{INVALID_FIELD, Violations};
 
 use super::consequences::{Flags, Foreseen, with_consequences};
 use super::creation::only_too_late;
@@ -25,6 +25,7 @@ use crate::access::{Caller, Permit};
 use crate::codec::normal::instant;
 use crate::errors::{ApiError, NoRoom};
 use crate::names;
+use crate::timings::Assumed;
 
 /// Followers that a trigger or a backfill takes along. One log entry makes the rows of all or none, and must take less than
 /// the timeout of an election.
@@ -74,11 +75,25 @@ impl Api {
         let expected = revision("etag", &request.etag, &mut found);
         found.limit("reason", request.reason.len(), self.0.limits.description_bytes_max, "bytes");
         found.limit("actor", request.actor.len(), self.name_max(), "bytes");
+        let since = request.missed_since.as_ref().and_then(instant);
+        if request.missed_since.is_some() && since.is_none_or(|since| since > self.0.clock.now()) {
+            found.add(
+                "missed_since",
+                "must be a time that has passed: resume once the other scheduler has let go",
+            );
+        }
         let key = found.take("name", names::parse_schedule(&request.name, self.name_max()));
         let key = found.or(key)?;
         let permit = caller.may(Right::Run, &key.namespace)?;
+        if let Some(since) = since {
+            self.barrier(&permit, Freshness::Linearizable).await?;
+            self.needs(Feature::HandOvers, "missed_since")?;
+            self.check_has_rows_since(&key, since)?;
+        }
         use pb::resume_schedule_request::Missed;
         let missed = match request.missed() {
+            Missed::Unspecified if since.is_some() && self.fires_all(&key) => self.fire_all_of_pause(&key)?,
+            Missed::Unspecified if since.is_some() => ResumeMissed::Coalesce,
             Missed::Unspecified | Missed::Skip => ResumeMissed::Skip,
             Missed::Coalesce => ResumeMissed::Coalesce,
             Missed::FireAll => self.fire_all_of_pause(&key)?,
@@ -89,8 +104,34 @@ impl Api {
             self.needs(Feature::Holds, "a resume by reason")?;
         }
         let actor = caller.signed(&request.actor).into();
-        let action = Action::ResumeSchedule { key: key.clone(), expected, reason, missed, actor };
+        let action = Action::ResumeSchedule { key: key.clone(), expected, reason, missed, since, actor };
         self.change_pause(&permit, &key, flags, request_key, action).await
+    }
+
+    /// Refuses a `missed_since` with an instant before the creation of a paused schedule. No row has that instant.
+    fn check_has_rows_since(&self, key: &ScheduleKey, since: UnixMillis) -> Result<(), ApiError> {
+        let found = self.0.replica.read(|state| {
+            let schedule =
+                state.schedule_named(key).filter(|it| it.pause.is_some() && since <= it.created_at)?;
+            Some((schedule.created_at, state.timed_by(schedule).definition.clone()))
+        });
+        let Some((created_at, definition)) = found.filter(|(_, it)| it.timing.fixed_delay.is_none()) else {
+            return Ok(());
+        };
+        let (first, _) =
+            self.next_after(key, &definition.timing, UnixMillis(since.0 - 1), &Assumed::default())?;
+        let Some(first) = first.filter(|first| *first <= created_at) else { return Ok(()) };
+        let [first, created_at] = [first, created_at.next()].map(|at| belfry_timing::format_time(at.0));
+        let why = format!(
+            "the instant {first} lies before the schedule was created: resume with {created_at}, and then run `belfry backfill create {key} --from {first} --to {created_at}`"
+        );
+        Err(Violations::one("missed_since", why, INVALID_FIELD).into())
+    }
+
+    fn fires_all(&self, key: &ScheduleKey) -> bool {
+        let misfire =
+            self.0.replica.read(|state| Some(state.schedule_named(key)?.definition.policies.misfire));
+        matches!(misfire, Some(MisfirePolicy::FireAll { .. }))
     }
 
     pub(super) async fn trigger(
@@ -299,6 +340,8 @@ impl Api {
         let Foreseen { checked, mut consequences } =
             self.look_ahead(permit, flags, request_key.as_ref(), &action).await?;
         let pauses = consequences.is_some().then(|| self.0.replica.read(|state| pauses_of(state, key)));
+        let doubted =
+            consequences.as_ref().and_then(|_| self.0.replica.read(|state| of_hand_over(state, &action)));
         let excused = |after: &State| of_resume(pauses.as_ref()?, after, key);
         let (schedule, note) = if let Some(checked) = checked {
             let note = excused(&checked.state);
@@ -311,7 +354,7 @@ impl Api {
             // An instant can be skipped between the forecast and the resume.
             (self.encode_outcome(outcome, NEXT_TIMES)?, self.0.replica.read(excused))
         };
-        if let (Some(consequences), Some(note)) = (&mut consequences, note) {
+        if let (Some(consequences), Some(note)) = (&mut consequences, doubted.or(note)) {
             consequences.notes.push(note);
             consequences.needs_confirmation = true;
         }

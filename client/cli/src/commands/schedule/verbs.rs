@@ -64,9 +64,13 @@ pub(crate) struct ResumeArgs {
     /// selection.
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
-    /// Policy for the instants missed during the pause.
-    #[arg(long, value_enum, default_value_t)]
-    missed: MissedArg,
+    /// Policy for the instants missed during the pause. Default: skip.
+    #[arg(long, value_enum)]
+    missed: Option<MissedArg>,
+    /// The time at which another scheduler has let go: 2026-11-23T02:00:30Z (UTC, unless it names an offset). The instants
+    /// from it on are made up for, and no repair runs earlier ones.
+    #[arg(long, value_name = "TIME")]
+    missed_since: Option<String>,
     #[command(flatten)]
     actor: ActorArgs,
     /// Resume it only if it still has this etag.
@@ -79,10 +83,9 @@ pub(crate) struct ResumeArgs {
 }
 
 /// Values of `--missed`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum MissedArg {
     /// The instants stay skipped.
-    #[default]
     Skip,
     /// One run covers all of them.
     Coalesce,
@@ -262,7 +265,10 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let mut matched =
         args.schedules.resolve(context, &client, "resume", Asks::AboutSelections, dry_run).await?;
-    if matched.names.len() > 1 && !matches!(args.missed, MissedArg::Skip) {
+    let missed_since = args.missed_since.as_deref().map(|time| instant(time, "UTC")).transpose()?;
+    // Without a policy, the node chooses one for --missed-since.
+    let wanted = args.missed.or(missed_since.is_none().then_some(MissedArg::Skip));
+    if matched.names.len() > 1 && wanted != Some(MissedArg::Skip) {
         sort_upstream_first(&client, &mut matched.names).await?;
     }
     let reason = match &args.reason {
@@ -275,9 +281,9 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
         let before = client.get_schedule(pb::GetScheduleRequest { name: name.to_owned() }).await?;
         let stays = !holds_of(&before).iter().all(|hold| is_lifted(&hold));
         // A selection goes on past the schedules that stay held.
-        let missed = if stays && matched.is_selection { MissedArg::Skip } else { args.missed };
+        let missed = if stays && matched.is_selection { Some(MissedArg::Skip) } else { wanted };
         // A pause goes on during the question, so the command that makes up for it must come with the resume itself.
-        let drops_periods = matches!(missed, MissedArg::Skip)
+        let drops_periods = missed == Some(MissedArg::Skip)
             && before.liveness.as_ref().is_some_and(|it| it.owes() == pb::Owes::Each);
         let request = pb::ResumeScheduleRequest {
             name: name.to_owned(),
@@ -286,11 +292,13 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
             request_id: args.request.id(),
             validate_only: flags.validate_only,
             explain: flags.explain || drops_periods,
-            missed: pb::resume_schedule_request::Missed::from(missed).into(),
+            missed: missed.map(pb::resume_schedule_request::Missed::from).unwrap_or_default().into(),
+            missed_since,
             reason: reason.clone().unwrap_or_default(),
         };
         let resumed = match client.resume_schedule(request.clone()).await {
             // Below level 7 a schedule has one hold.
+            Err(error) if missed_since.is_some() => return Err(error),
             Err(error) if error.reason() == Some("FEATURE_LEVEL") && stays => before.clone(),
             Err(error) if error.reason() == Some("FEATURE_LEVEL") => {
                 client.resume_schedule(pb::ResumeScheduleRequest { reason: String::new(), ..request }).await?
@@ -311,10 +319,10 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
                 names::shown(name)
             ));
         } else if resumed.pause.is_none() {
-            say_skipped(name, before.pause.as_ref(), missed);
+            say_skipped(name, before.pause.as_ref(), missed, missed_since.as_ref());
             let was_automatic = holds_of(&before).iter().any(|hold| hold.actor == "belfry");
             let owed = resumed.status.as_ref().map_or(0, |status| status.owed_count);
-            if was_automatic && owed > 0 && matches!(missed, MissedArg::Skip) {
+            if was_automatic && owed > 0 && missed == Some(MissedArg::Skip) {
                 let name = names::shown(name);
                 prose(&format!(
                     "{name} still owes {owed} period(s). `belfry report {name}` says what to do."
@@ -347,16 +355,25 @@ fn say_holds<'a>(name: &str, verb: &str, holds: impl Iterator<Item = &'a pb::Pau
     }
 }
 
-fn say_skipped(name: &str, pause: Option<&pb::Pause>, missed: MissedArg) {
+fn say_skipped(
+    name: &str,
+    pause: Option<&pb::Pause>,
+    missed: Option<MissedArg>,
+    since: Option<&prost_types::Timestamp>,
+) {
     let name = names::shown(name);
     let Some(pause) = pause else {
         return prose(&format!("{name} was not paused"));
     };
+    let those = since.map_or("those that are not done".to_owned(), |since| {
+        format!("those from {} on", format_time(text::millis(since)))
+    });
     let fate = match (pause.skipped_count, missed) {
-        (0, _) => "",
-        (_, MissedArg::Skip) => "; they stay skipped",
-        (_, MissedArg::Coalesce) => "; those that are not done run together",
-        (_, MissedArg::FireAll) => "; those that are not done run one at a time",
+        (0, _) => String::new(),
+        (_, Some(MissedArg::Skip)) => "; they stay skipped".to_owned(),
+        (_, Some(MissedArg::Coalesce)) => format!("; {those} run together"),
+        (_, Some(MissedArg::FireAll)) => format!("; {those} run one at a time"),
+        (_, None) => format!("; {those} are made up for"),
     };
     prose(&format!("{name}: {} instant(s) were skipped in the pause{fate}", pause.skipped_count));
 }

@@ -84,6 +84,8 @@ pub enum Action {
         reason: Option<String>,
         /// The fate of the instants inside it.
         missed: ResumeMissed,
+        /// Another scheduler has had the instants before this time. Feature level 9.
+        since: Option<UnixMillis>,
         /// The caller.
         actor: ArcStr,
     },

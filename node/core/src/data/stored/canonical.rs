@@ -153,6 +153,9 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             .unless_default(111, schedule.rare().departed.len(), |out, _count| {
                 out.each(schedule.rare().departed.iter(), |out, (name, end)| out.text(name).signed(end.0))
             })
+            .unless_default(170, schedule.rare().trials_until, |out, at| {
+                out.option(at, |out, at| out.signed(at.0))
+            })
             .unless_default(130, schedule.rare().ownership.as_deref(), |out, it| {
                 out.option(it, write_ownership)
             })

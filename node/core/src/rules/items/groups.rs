@@ -163,7 +163,7 @@ impl Step<'_> {
                 return self.trigger_items(&items, action).ok_or(Rejection::Items { key, why });
             }
             // EACH-2.
-            Action::ResumeSchedule { missed, .. } => *missed = ResumeMissed::Skip,
+            Action::ResumeSchedule { missed, since, .. } => (*missed, *since) = (ResumeMissed::Skip, None),
             _other => {}
         }
         let mut outcome = self.act_alone(own)?;

@@ -485,6 +485,7 @@ impl State {
             || self.is_stopped_trigger(run);
         has_failed
             && run.window().is_empty()
+            && !self.is_trial(run)
             && self.held_by(run).is_none()
             && self.served_by(run).is_none()
             && !self.is_refused_by_guard(run)

@@ -5,6 +5,7 @@
 
 mod deletion;
 mod edits;
+mod hand_overs;
 mod names;
 mod pauses;
 mod reminders;

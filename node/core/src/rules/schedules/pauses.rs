@@ -49,7 +49,7 @@ impl Step<'_> {
         key: ScheduleKey,
         expected: Option<Revision>,
         reason: Option<&str>,
-        missed: ResumeMissed,
+        (missed, since): (ResumeMissed, Option<UnixMillis>),
         actor: ArcStr,
     ) -> Result<Outcome, Rejection> {
         let id = self.state.find_at(&key, expected)?;
@@ -59,6 +59,7 @@ impl Step<'_> {
         if let Some(left) = self.may_resume(id, reason, missed)? {
             if left.holds_at(self.now) != pause.holds_at(self.now) {
                 self.set_pause(id, Some(left.clone()));
+                self.end_trials(id, &pause);
                 if pause.is_automatic() && !left.is_automatic() {
                     self.state.clear_failures(id);
                 }
@@ -66,7 +67,10 @@ impl Step<'_> {
             }
             return Ok(self.state.schedule_outcome(id));
         }
-        self.resume(id, &pause, missed, actor)?;
+        let own_from = since.map_or(pause.paused_at, |since| pause.paused_at.max(UnixMillis(since.0 - 1)));
+        self.resume(id, &Pause { paused_at: own_from, ..(*pause).clone() }, missed, actor)?;
+        self.leave_to_other_scheduler(id, Window::new(pause.paused_at, own_from));
+        self.end_trials(id, &pause);
         self.schedule_mut(id);
         self.reconcile(id);
         Ok(self.state.schedule_outcome(id))

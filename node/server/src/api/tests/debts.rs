@@ -266,3 +266,80 @@ async fn an_account_gets_the_report_and_the_verdict_on_all_of_its_namespaces() {
     assert_eq!(refused.code(), Code::PermissionDenied);
     guarded.alone.stop().await;
 }
+
+/// A schedule that an import has paused, and that has skipped two instants. The tests of hand-overs begin with it.
+async fn imported(reason: &str) -> Desk {
+    let desk = Desk::start(|_| {}).await;
+    let pause = pb::PauseScheduleRequest { name: NAME.into(), reason: reason.into(), ..Default::default() };
+    desk.alone.schedules().pause_schedule(pause).await.unwrap();
+    pass(&desk.alone, MINUTE).await;
+    pass(&desk.alone, MINUTE).await;
+    desk
+}
+
+/// TRIAL-1
+#[belfry_limit::test(paused)]
+async fn a_failed_trial_of_an_import_leaves_nothing_to_repair() {
+    assert_eq!(belfry_schedule::holds::IMPORTED, belfry_core::schedule::IMPORTED);
+    let mut desk = Box::pin(imported("imported from crontab")).await;
+    desk.alone.trigger(NAME).await;
+    let trial = desk.work(false).await;
+    assert!(!actions(&desk.why(&trial).await.steps).contains(&Do::Repair));
+    assert_eq!(desk.verdict().await, (vec![], true));
+
+    // The second trial fails after the resume.
+    desk.alone.trigger(NAME).await;
+    let resume = pb::ResumeScheduleRequest { name: NAME.into(), ..Default::default() };
+    desk.alone.schedules().resume_schedule(resume).await.unwrap();
+    desk.work(false).await;
+    assert_eq!(desk.verdict().await, (vec![], true));
+
+    pass(&desk.alone, Duration::from_secs(1)).await;
+    desk.alone.trigger(NAME).await;
+    desk.work(false).await;
+    assert_eq!(desk.verdict().await, (vec![Cause::Failing], false), "a later trigger is no trial");
+    desk.alone.stop().await;
+}
+
+/// THEIRS-1, MOVE-3
+#[belfry_limit::test(paused)]
+async fn an_open_hand_over_is_reported_and_its_resume_runs_only_the_time_after_it() {
+    let mut desk = Box::pin(imported(&belfry_schedule::holds::of_hand_over(
+        "imported from crontab",
+        "belfry import",
+        "web-1",
+    )))
+    .await;
+    let since = desk.alone.clock.now().0;
+    pass(&desk.alone, MINUTE).await;
+    assert_eq!(desk.verdict().await, (vec![Cause::OpenHandOver], false));
+    let resume = async |since: Option<i64>, validate_only| {
+        let missed_since = since.map(belfry_schedule::timestamp);
+        let request = pb::ResumeScheduleRequest {
+            name: NAME.into(),
+            missed_since,
+            validate_only,
+            explain: true,
+            ..Default::default()
+        };
+        desk.alone.schedules().resume_schedule(request).await.map(tonic::Response::into_inner)
+    };
+    let plain = resume(None, true).await.unwrap().status.unwrap().consequences.unwrap();
+    assert!(plain.needs_confirmation && plain.notes[0].contains("`belfry import` on web-1"), "{plain:?}");
+    assert_eq!(fields(&resume(Some(since + 3_600_000), false).await.unwrap_err()), ["missed_since"]);
+    let too_early = resume(Some(since - 3_600_000), false).await.unwrap_err();
+    assert!(too_early.message().contains("belfry backfill create"), "{too_early:?}");
+    resume(Some(since), false).await.unwrap();
+
+    let grants = desk.hand.take(1).await;
+    assert_eq!(grants[0].nominal_unix_ms - grants[0].window_start_unix_ms, 60_000);
+    assert!(grants[0].nominal_unix_ms >= since);
+    let leases = desk.hand.begin(&grants).await;
+    desk.hand.succeed(&leases).await;
+    assert_eq!(desk.verdict().await, (vec![], true));
+    let earlier = pb::GetCoverageRequest { name: NAME.into(), ..Default::default() };
+    let coverage = desk.alone.schedules().get_coverage(earlier).await.unwrap().into_inner();
+    let states: Vec<_> = coverage.periods.iter().map(pb::Period::state).collect();
+    assert!(states.ends_with(&[Period::Blurred, Period::Served]), "{coverage:?}");
+    desk.alone.stop().await;
+}

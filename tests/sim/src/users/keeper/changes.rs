@@ -77,19 +77,23 @@ impl Keeper {
     pub(super) async fn lift(&mut self) {
         let reason = if self.chance.one_in(3) { *self.chance.pick(&REASONS) } else { "" };
         let missed = *self.chance.pick(&[Missed::Skip, Missed::Coalesce, Missed::FireAll]);
+        // Another scheduler may have had a part of the pause.
+        let since = self.record.lock().true_now.minus(self.chance.millis(0..4_000));
+        let missed_since = timestamp(since).filter(|_| self.chance.one_in(4));
         let request = pb::ResumeScheduleRequest {
+            missed_since,
             name: self.name.clone(),
             reason: reason.to_owned(),
             missed: missed.into(),
             ..Default::default()
         };
-        self.intend(format!("lift {reason:?} with {missed:?}"));
+        self.intend(format!("lift {reason:?} with {missed:?} since {missed_since:?}"));
         let deed = if missed == Missed::Skip { "lift" } else { "make_up_pause" };
         let resumed = self.ask(Some(deed), |client, request_id| {
             client.resume_schedule(pb::ResumeScheduleRequest { request_id, ..request.clone() })
         });
         let Some(schedule) = resumed.await else { return };
-        if missed == Missed::Skip {
+        if missed == Missed::Skip || missed_since.is_some() {
             // Belfry may pause the schedule again before the next look.
             self.excuses.may_end();
         } else if schedule.pause.is_none() {

@@ -1,0 +1,53 @@
+//! Hand-overs: the time in which another scheduler has done the work of a paused schedule.
+//!
+//! - THEIRS-1: the periods that another scheduler has had are blurred, so only a person's word runs them again.
+//! - TRIAL-1: a trigger during the pause of an import is a trial. Its failure leaves nothing to repair, also after the resume.
+
+use crate::data::coverage::{Kind, Window};
+use crate::data::feature::Feature;
+use crate::data::ids::ScheduleId;
+use crate::data::run::Run;
+use crate::data::schedule::Pause;
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Blurs the paused periods whose nominal times lie in a window (THEIRS-1).
+    pub(super) fn leave_to_other_scheduler(&mut self, id: ScheduleId, window: Window) {
+        if window.is_empty() {
+            return;
+        }
+        let periods = self.state.periods_alone(id);
+        let paused = periods.ending_in(window).filter(|span| span.kind == Kind::Paused);
+        let windows: Vec<_> = paused.map(|span| span.window()).collect();
+        self.rebook(id, &windows, |kind| (kind == Kind::Paused).then_some(Kind::Blurred));
+    }
+
+    /// Notes the end of the trials, if a resume has lifted the hold of an import from the `former` pause.
+    pub(super) fn end_trials(&mut self, id: ScheduleId, former: &Pause) {
+        if !self.state.has(Feature::HandOvers) {
+            return;
+        }
+        let schedule = &self.state.slots[&id].schedule;
+        if !former.is_of_import() || schedule.pause.as_deref().is_some_and(Pause::is_of_import) {
+            return;
+        }
+        let has_runs = schedule.counters.ended() > 0 || self.state.slots[&id].is_active();
+        if has_runs {
+            let now = self.now;
+            self.schedule_mut(id).change_rare(|rare| rare.trials_until = Some(now));
+            self.state.clear_failures(id);
+        }
+    }
+}
+
+impl State {
+    /// Reports whether a trigger, or the repeat of one, is a trial (TRIAL-1).
+    pub(crate) fn is_trial(&self, trigger: &Run) -> bool {
+        if !self.has(Feature::HandOvers) {
+            return false;
+        }
+        let schedule = &self.slots[&trigger.schedule].schedule;
+        schedule.pause.as_deref().is_some_and(Pause::is_of_import)
+            || schedule.rare().trials_until.is_some_and(|until| trigger.nominal_at <= until)
+    }
+}
