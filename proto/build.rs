@@ -113,7 +113,9 @@ fn fields(method: &MethodDescriptor) -> Result<String, &'static str> {
         (true, true) => return Err("is a stream, and cannot be a `probe`"),
     };
     let has = |field| method.input().get_field_by_name(field).is_some();
-    let looks_like_change = matches!(needs, "Run" | "Edit") || has("request_id") || has("validate_only");
+    // A check changes nothing, but shows what only a run would show.
+    let has_right_to_change = matches!(needs, "Run" | "Edit") && method.name() != "CheckSchedule";
+    let looks_like_change = has_right_to_change || has("request_id") || has("validate_only");
     match is_set("change") {
         true if place != "Leader" || kind != "Call" => {
             Err("is a `change`, and must be a plain call to the LEADER")

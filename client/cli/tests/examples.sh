@@ -77,7 +77,7 @@ offline() {
 
 schedules() {
     example
-    examples schedule create get list set pause resume trigger describe history coverage herd delete
+    examples schedule create get list set pause resume trigger check describe history coverage herd delete
     for command in logs why report simulate audit export diff apply; do example "$command"; done
     echo 'schedules: [{name: feed, timing: {include: [{cron: {expression: "@daily"}}]}, target: {command: {shell: date}}}]' >shop.yaml
     for version in 41 42; do prepare apply -f shop.yaml --owner shop --owner-version $version; done

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use belfry_schedule::{CRON_JOB, SIGNED_FOLLOW, SIGNED_HTTP};
 use belfry_sdk::executor::{ExecutorBuilder, Handler, Outcome, RunContext};
 
-use crate::command::{HostCommandHandler, OfHost, Users};
+use crate::command::{HostCommandHandler, OfHost, Users, check};
 use crate::{
     COMMAND, CONTAINER, CommandHandler, ContainerHandler, CronJobHandler, HTTP, HttpHandler, JOB, JobHandler,
     OutputFolder, ProgramHandler, Secrets, SignedHandler,
@@ -113,6 +113,8 @@ impl Offer {
                 offering.add(&with_secrets(COMMAND), commands.clone());
             }
             offering.add(COMMAND, commands);
+            let users = users.clone();
+            offering.builder = offering.builder.checker(move |_, payload| check(users.clone(), payload));
         }
         if let Some(http) = http {
             if let Some(secrets) = &secrets {

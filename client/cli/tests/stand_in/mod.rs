@@ -420,6 +420,13 @@ impl ScheduleService for Node {
         Ok(Response::new(state.store(schedule, &verb, request.validate_only)))
     }
 
+    async fn check_schedule(
+        &self,
+        _: Request<pb::CheckScheduleRequest>,
+    ) -> Answer<pb::CheckScheduleResponse> {
+        Err(Status::unimplemented("accounts are tested with real nodes"))
+    }
+
     async fn get_coverage(&self, _: Request<pb::GetCoverageRequest>) -> Answer<pb::Coverage> {
         Err(Status::unimplemented("accounts are tested with real nodes"))
     }

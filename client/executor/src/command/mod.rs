@@ -16,8 +16,10 @@
 //! A machine without room for another process or open file starts nothing. The run goes back as not started,
 //! and the executor takes no more runs for a moment.
 
+mod check;
 mod child;
 mod error;
+mod first_program;
 mod group;
 mod identity;
 mod process;
@@ -35,6 +37,7 @@ use bytes::Bytes;
 use nix::errno::Errno;
 use prost::Message as _;
 
+pub(crate) use check::check;
 pub(crate) use error::is_without_room;
 use error::{CommandError, look_closer};
 use identity::{Identity, IdentityError, in_home};

@@ -267,6 +267,8 @@ calls! {
         mutation resume_schedule(ResumeScheduleRequest) -> pb::Schedule;
         /// Runs a schedule once, now, without moving its timing.
         mutation trigger_schedule(TriggerScheduleRequest) -> pb::Run;
+        /// Asks the executors of a schedule whether they could start its command. Starts nothing.
+        read check_schedule(CheckScheduleRequest) -> pb::CheckScheduleResponse;
         /// Reads the account of a schedule: which of its time is served, owed or excused.
         read get_coverage(GetCoverageRequest) -> pb::Coverage;
         /// Reads one page of owed periods.

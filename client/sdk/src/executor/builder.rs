@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use belfry_schedule::names::check_segment;
 
+use super::checks::{Checker, Checks};
 use super::claim::Claim;
 use super::declaration::Declaration;
 use super::error::ExecutorError;
@@ -65,6 +66,7 @@ pub struct ExecutorBuilder<Results = OutcomeOnly> {
     credentials_error: Option<CredentialsError>,
     claims: Vec<Claim>,
     observer: Option<Arc<dyn Observer>>,
+    checker: Option<Checker>,
     results: PhantomData<Results>,
 }
 
@@ -188,6 +190,7 @@ impl<Results> ExecutorBuilder<Results> {
             credentials_error: None,
             claims: Vec::new(),
             observer: None,
+            checker: None,
             results: PhantomData,
         }
     }
@@ -372,6 +375,17 @@ impl<Results> ExecutorBuilder<Results> {
         self
     }
 
+    /// Answers `belfry schedule check` for commands. `check` gets the handler's name and the payload, and must start nothing.
+    /// It returns the things that it has checked, or the obstacle.
+    #[must_use]
+    pub fn checker<F>(mut self, check: impl Fn(String, bytes::Bytes) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<String, String>> + Send + 'static,
+    {
+        self.checker = Some(Arc::new(move |handler, payload| Box::pin(check(handler, payload))));
+        self
+    }
+
     /// Goes on with attempts of a former executor instead of taking new runs. The one handler is called for
     /// each of them, without a payload, and finds the work by itself. So leases that still hold are kept,
     /// cancels arrive, and the report settles runs that are UNKNOWN.
@@ -438,6 +452,7 @@ impl<Results> ExecutorBuilder<Results> {
             dialer: self.dialer,
             claims: self.claims,
             observer: self.observer,
+            checks: self.checker.map(Checks::new),
             probe: Probe::default(),
         };
         Ok(Executor { config, directory })

@@ -72,6 +72,7 @@ fn line(message: Message) -> String {
                 |extension: &pb::Extension| format!(" {}:{}", extension.run_id, extension.fencing_token);
             format!("extend{}", extensions.extensions.iter().map(one).collect::<String>())
         }
+        Message::Checked(_) => "checked".to_owned(),
         Message::Outputs(outputs) => format!("{} outputs", outputs.outputs.len()),
         Message::Progress(progress) => {
             let note =

@@ -426,7 +426,8 @@ async fn greet(address: &Address, connection: transport::Link, hello: pb::Hello)
             | Reply::KeepAlive(_)
             | Reply::Cancels(_)
             | Reply::DrainRequest(_)
-            | Reply::OutputRequests(_),
+            | Reply::OutputRequests(_)
+            | Reply::Check(_),
         )
         | None => return Err(Status::unavailable("the first message was not a welcome")),
     };
@@ -473,6 +474,7 @@ fn hello(config: &Config, leases: &Leases) -> pb::Hello {
         knows_items: true,
         has_fixed_name: config.has_fixed_name,
         sends_output: true,
+        answers_checks: config.checks.is_some(),
         namespaces: config.namespaces.iter().cloned().collect(),
     }
 }

@@ -23,6 +23,7 @@
 mod attempt;
 mod builder;
 mod caught;
+mod checks;
 mod claim;
 mod context;
 mod copy;
@@ -119,6 +120,7 @@ pub(crate) struct Config {
     /// Leases of the former executor whose id this one has. It goes on with them.
     claims: Vec<Claim>,
     observer: Option<Arc<dyn Observer>>,
+    checks: Option<checks::Checks>,
     probe: Probe,
 }
 

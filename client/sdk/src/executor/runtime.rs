@@ -280,6 +280,11 @@ impl Runtime {
                 cancels.cancels.iter().for_each(|cancel| self.leases.cancel(cancel, now, abort_after));
             }
             Reply::DrainRequest(_) => self.drain_requested(),
+            Reply::Check(check) => {
+                if let (Some(checks), Some(outbound)) = (&self.config.checks, &self.outbound) {
+                    checks.begin(check, outbound);
+                }
+            }
             Reply::OutputRequests(asked) => {
                 let now = Instant::now();
                 asked.requests.into_iter().for_each(|question| self.questions.ask(question, now));

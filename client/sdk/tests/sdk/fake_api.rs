@@ -113,6 +113,13 @@ impl ScheduleService for Node {
         self.play(format!("pause {request_id}"), pb::Schedule { name, ..Default::default() }).await
     }
 
+    async fn check_schedule(
+        &self,
+        _: Request<pb::CheckScheduleRequest>,
+    ) -> Answer<pb::CheckScheduleResponse> {
+        unused()
+    }
+
     async fn get_coverage(&self, _: Request<pb::GetCoverageRequest>) -> Answer<pb::Coverage> {
         unused()
     }

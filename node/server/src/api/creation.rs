@@ -465,7 +465,7 @@ pub(super) fn only_too_late(violations: &Violations) -> bool {
         .all(|one| matches!(one.field.rsplit('.').next(), Some("at_time" | "at_local_time" | "until")))
 }
 
-fn preview(
+pub(super) fn preview(
     key: ScheduleKey,
     definition: Arc<Definition>,
     next_fire_at: Option<UnixMillis>,

@@ -19,6 +19,7 @@ mod attention;
 mod audit;
 mod batch;
 mod body;
+mod checks;
 mod cluster;
 mod consequences;
 mod coverage;

@@ -35,6 +35,7 @@ impl ScheduleService for Api {
         read list_schedules(ListSchedulesRequest) -> pb::ListSchedulesResponse = list;
         call pause_schedule(PauseScheduleRequest) -> pb::Schedule = pause;
         call resume_schedule(ResumeScheduleRequest) -> pb::Schedule = resume;
+        call check_schedule(CheckScheduleRequest) -> pb::CheckScheduleResponse = check_start;
         read get_coverage(GetCoverageRequest) -> pb::Coverage = coverage;
         read list_owed_periods(ListOwedPeriodsRequest) -> pb::ListOwedPeriodsResponse = owed_periods;
         call dismiss_debt(DismissDebtRequest) -> pb::DismissDebtResponse = dismiss;
@@ -192,8 +193,14 @@ impl Api {
         // Only the state machine knows the outcomes, and only a command can ask it. This one cannot succeed:
         // revisions begin with 1.
         let (expected, missed) = (Some(Revision::default()), ResumeMissed::Skip);
-        let action =
-            Action::ResumeSchedule { key: key.clone(), expected, reason: None, missed, actor: "".into() };
+        let action = Action::ResumeSchedule {
+            key: key.clone(),
+            expected,
+            reason: None,
+            missed,
+            since: None,
+            actor: "".into(),
+        };
         match self.propose(permit, self.0.clock.now(), request, action).await {
             Err(ApiError::Rejected(
                 Rejection::ScheduleNotFound { .. } | Rejection::RevisionMismatch { .. },

@@ -122,7 +122,7 @@ struct Reader {
     run: RunId,
     name: String,
     place: Place,
-    question: Option<(FencingToken, Instant, Question)>,
+    question: Option<(FencingToken, Instant, Question<pb::Output>)>,
     /// The time since when the executor is away.
     away_since: Option<Instant>,
     applied: watch::Receiver<LogPosition>,
@@ -217,13 +217,13 @@ impl Reader {
         executor_name: &ArcStr,
         token: FencingToken,
     ) -> Result<(), ApiError> {
-        let is_open = |(asked, at, _): &(FencingToken, Instant, Question)| {
+        let is_open = |(asked, at, _): &(FencingToken, Instant, Question<pb::Output>)| {
             *asked == token && at.elapsed() < ASK_AGAIN_AFTER
         };
         if self.question.as_ref().is_some_and(is_open) {
             return Ok(());
         }
-        let tails = self.api.0.leader.tails().ok_or(ApiError::NoLeader)?;
+        let questions = self.api.0.leader.questions().ok_or(ApiError::NoLeader)?;
         let question = pb::OutputRequest {
             id: 0,
             run_id: self.run.0,
@@ -232,7 +232,7 @@ impl Reader {
             at_once: self.told_at.is_none(),
         };
         let name = || if executor_name.is_empty() { executor.to_string() } else { executor_name.to_string() };
-        self.question = match tails.ask(executor, question) {
+        self.question = match questions.ask(executor, question) {
             Ok(question) => {
                 self.away_since = None;
                 Some((token, Instant::now(), question))

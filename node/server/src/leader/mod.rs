@@ -37,6 +37,7 @@ mod marks;
 mod members;
 mod outage;
 mod pace;
+mod questions;
 mod reconcile;
 mod refused;
 pub(crate) mod resealing;
@@ -44,7 +45,6 @@ mod right_of_way;
 mod rolling;
 mod rosters;
 mod session;
-mod tails;
 #[cfg(test)]
 mod tests;
 mod ticker;
@@ -78,8 +78,8 @@ use crate::traces::Traces;
 pub(crate) use declarations::{Brought, Declarations};
 pub use ledger::is_recovery;
 pub(crate) use outage::Outage;
+pub(crate) use questions::{NotAsked, Question, Questions};
 pub use session::ExecutorSessions;
-pub(crate) use tails::{NotAsked, Question, Tails};
 pub use watchdog::Watchdog;
 
 /// Limits of the leader's work.
@@ -160,7 +160,7 @@ struct Shared {
     /// The extended deadline of each attempt that asked for more time, by the leader's clock.
     extended: latest_notes::LatestNotes<UnixMillis>,
     /// The output of running attempts, for readers.
-    tails: Arc<Tails>,
+    questions: Arc<Questions>,
     refused: refused::Refused,
     right_of_way: right_of_way::RightOfWay,
     marks: marks::Marks,
@@ -325,7 +325,7 @@ impl Leader {
             liveness: expiry::LastHeard::new(Instant::now()),
             progress: latest_notes::LatestNotes::default(),
             extended: latest_notes::LatestNotes::default(),
-            tails: Arc::default(),
+            questions: Arc::default(),
             refused: refused::Refused::default(),
             right_of_way: right_of_way::RightOfWay::default(),
             marks,
@@ -457,8 +457,8 @@ impl Leader {
     }
 
     /// The output of running attempts. `None` if this node does not lead.
-    pub(crate) fn tails(&self) -> Option<Arc<Tails>> {
-        Some(self.current()?.shared.tails.clone())
+    pub(crate) fn questions(&self) -> Option<Arc<Questions>> {
+        Some(self.current()?.shared.questions.clone())
     }
 
     /// Fires at the end of the current reign. `None` if this node does not lead.

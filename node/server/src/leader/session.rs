@@ -31,6 +31,7 @@ use super::dispatch_loop::Event;
 use super::expiry;
 use super::hello::NAME_BYTES_MAX;
 use super::latest_notes::{Progress, lease_of};
+use super::questions::Answers;
 use super::refused::{self, Refusal};
 use super::{Declarations, Leader, Reign};
 use crate::access::{Caller, Guard, Purpose};
@@ -155,8 +156,7 @@ struct Greeting {
     executor: Executor,
     /// The leases that it holds.
     held: Vec<pb::Held>,
-    /// It answers questions for the output of its attempts.
-    sends_output: bool,
+    answers: Answers,
     /// The answer to its declaration.
     declared: Option<pb::Declared>,
     /// The executor counts for its declared set until this is dropped.
@@ -211,7 +211,8 @@ async fn hello(
     executor.takes_params = hello.takes_params;
     executor.takes_siblings = hello.takes_siblings;
     (executor.knows_items, executor.has_fixed_name) = (hello.knows_items, hello.has_fixed_name);
-    Ok(Greeting { executor, held: hello.held, sends_output: hello.sends_output, declared, counts })
+    let answers = Answers { output: hello.sends_output, checks: hello.answers_checks };
+    Ok(Greeting { executor, held: hello.held, answers, declared, counts })
 }
 
 /// Remembers that an executor was turned away or cut off. It has an id if it was connected.
@@ -301,7 +302,7 @@ async fn serve(
     mut messages: Streaming<pb::ExecutorMessage>,
     outbox: Outbox,
 ) {
-    let Greeting { mut executor, held, sends_output, declared, counts } = greeting;
+    let Greeting { mut executor, held, answers, declared, counts } = greeting;
     let id = executor.executor_id.clone();
     let name = ArcStr::from(executor.display_name.as_str());
     let pool = executor.pool.clone();
@@ -363,7 +364,7 @@ async fn serve(
         reign.shared.marks.renew(&reign.shared.replica, reign.shared.clock.now());
         outbox.send_marked(pb::executor_reply::Message::Welcome(welcome), reign.shared.marks.newest());
         // Questions come after the welcome, which is the first message.
-        reign.shared.tails.joined(&id, session, sends_output.then(|| outbox.clone()));
+        reign.shared.questions.joined(&id, session, outbox.clone(), answers);
         let joined = Event::Joined { session, executor: Box::new(executor), outbox: outbox.clone() };
         if reign.events.send(joined).await.is_err() {
             return;
@@ -403,7 +404,7 @@ async fn serve(
         cut_off(&last.caller, unknown.into());
     }
     outbox.end();
-    reign.shared.tails.left(&id, session);
+    reign.shared.questions.left(&id, session);
     tracing::info!(executor = %id, "executor disconnected");
     // Ignore the error: the dispatch loop ends with its reign.
     let _ = reign.events.send(Event::Left { session }).await;
@@ -452,7 +453,11 @@ async fn handle(
             Some(())
         }
         Message::Outputs(outputs) => {
-            reign.shared.tails.answer(executor, outputs.outputs);
+            reign.shared.questions.answer(executor, outputs.outputs);
+            Some(())
+        }
+        Message::Checked(checked) => {
+            reign.shared.questions.checked(executor, checked);
             Some(())
         }
         Message::Extensions(extensions) => {

@@ -60,7 +60,7 @@ fn shared(replica: Replica) -> Shared {
         extended: Default::default(),
         refused: Default::default(),
         right_of_way: Default::default(),
-        tails: Arc::default(),
+        questions: Arc::default(),
     }
 }
 

@@ -60,6 +60,8 @@ impl Stage {
         }
         match message {
             Message::Hello(_) => Err(Breach::new("DIAL-2", "one Hello on each stream", "a second one")),
+            // No scenario asks for a check, and a leader drops an answer that it does not wait for.
+            Message::Checked(_) => Ok(()),
             Message::Credits(credits) => self.book.credited(credits.count),
             Message::Begins(begins) => {
                 self.begin(&begins.begins);

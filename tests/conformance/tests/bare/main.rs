@@ -358,7 +358,7 @@ impl Executor {
             Reply::CompletionAcks(acks) => acks.acks.iter().for_each(|ack| self.acknowledged(ack)),
             Reply::Cancels(cancels) => cancels.cancels.iter().for_each(|cancel| self.cancelled(cancel)),
             Reply::DrainRequest(_) => self.drain(),
-            Reply::Welcome(_) | Reply::KeepAlive(_) | Reply::OutputRequests(_) => {}
+            Reply::Welcome(_) | Reply::Check(_) | Reply::KeepAlive(_) | Reply::OutputRequests(_) => {}
         }
     }
 

@@ -86,8 +86,8 @@ pub(super) struct ServeArgs {
     /// Take only runs of this namespace. Repeatable.
     #[arg(long, value_name = "NAMESPACE")]
     allow_namespace: Vec<String>,
-    /// Run commands, programs and containers only as this user of the host. Repeatable.
-    #[arg(long, value_name = "USER", conflicts_with = "jobs")]
+    /// Run commands, programs and containers only as these users of the host: `shop,backup`. Repeatable.
+    #[arg(long, value_name = "USER", value_delimiter = ',', value_parser = user, conflicts_with = "jobs")]
     allow_user: Vec<String>,
     /// Folder with the secrets that schedules name: the file NAMESPACE/SECRET has the value.
     #[arg(long, value_name = "DIR", conflicts_with = "jobs")]
@@ -126,6 +126,13 @@ fn label(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) => Ok((key.to_owned(), value.to_owned())),
         None => Err("write KEY=VALUE".to_owned()),
+    }
+}
+
+fn user(text: &str) -> Result<String, String> {
+    match text.trim() {
+        "" => Err("name the users, as in shop,backup".to_owned()),
+        user => Ok(user.to_owned()),
     }
 }
 

@@ -98,7 +98,11 @@ impl MatchArgs {
     }
 }
 
-async fn selected(client: &Client, parent: &str, selector: &Selector) -> Result<Vec<String>, Failure> {
+pub(super) async fn selected(
+    client: &Client,
+    parent: &str,
+    selector: &Selector,
+) -> Result<Vec<String>, Failure> {
     let mut names = Vec::new();
     let mut pages = schedules(client, parent);
     while let Some(page) = pages.next().await? {

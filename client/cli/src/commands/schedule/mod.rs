@@ -1,5 +1,6 @@
 //! `belfry schedule`: creates, shows and changes schedules.
 
+mod check;
 mod coverage;
 pub(super) mod definition;
 pub(crate) mod deletion;
@@ -58,6 +59,8 @@ pub(crate) enum ScheduleCommand {
     /// Run a schedule once, now, without moving its timing. Works on a paused one too.
     #[command(alias = "run")]
     Trigger(verbs::TriggerArgs),
+    /// Ask executors whether they could start the commands of schedules. Runs nothing.
+    Check(check::CheckArgs),
     /// Count the fires of each minute of the next hour, or the schedules that run together with one.
     Herd(herd::HerdArgs),
     /// Show when a timing fires next. Needs no cluster.
@@ -91,6 +94,7 @@ pub(crate) fn run(context: &Context, command: ScheduleCommand) -> Result<(), Fai
             ScheduleCommand::Pause(args) => verbs::pause(context, &args).await,
             ScheduleCommand::Resume(args) => verbs::resume(context, &args).await,
             ScheduleCommand::Trigger(args) => verbs::trigger(context, &args).await,
+            ScheduleCommand::Check(args) => check::run(context, &args).await,
             ScheduleCommand::Herd(args) => herd::run(context, &args).await,
             ScheduleCommand::Next(args) => next::run(context, &args),
             ScheduleCommand::Previous(args) => next::previous(context, &args),

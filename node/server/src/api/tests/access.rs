@@ -209,6 +209,7 @@ fn sample(method: &str) -> Vec<u8> {
             pb::PauseScheduleRequest { name, actor, reason, ..Default::default() }.encode_to_vec()
         }
         "ResumeSchedule" => pb::ResumeScheduleRequest { name, ..Default::default() }.encode_to_vec(),
+        "CheckSchedule" => pb::CheckScheduleRequest { name, schedule: None }.encode_to_vec(),
         "TriggerSchedule" => pb::TriggerScheduleRequest { name, ..Default::default() }.encode_to_vec(),
         "WatchSchedules" => {
             pb::WatchSchedulesRequest { parent: schedule, ..Default::default() }.encode_to_vec()

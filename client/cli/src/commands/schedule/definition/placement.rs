@@ -13,9 +13,9 @@ pub(super) struct PlacementArgs {
     /// Pool whose executors run it.
     #[arg(long)]
     pool: Option<String>,
-    /// Label that an executor must have to run it; repeatable.
-    #[arg(long = "executor-label", value_name = "KEY=VALUE", value_parser = Pair::parse_equals)]
-    executor_labels: Vec<Pair>,
+    /// Label that an executor must have to run it, or `none`; repeatable.
+    #[arg(long = "executor-label", value_name = "KEY=VALUE", value_parser = label_or_none)]
+    executor_labels: Vec<Option<Pair>>,
     /// Priority among waiting runs: 1 to 9, greater first, or `none` for the default of 5.
     #[arg(long, value_name = "1-9", value_parser = Count::parse)]
     priority: Option<Count>,
@@ -36,6 +36,10 @@ pub(super) struct PlacementArgs {
     then_keep: bool,
 }
 
+fn label_or_none(text: &str) -> Result<Option<Pair>, String> {
+    (text != "none").then(|| Pair::parse_equals(text)).transpose()
+}
+
 impl PlacementArgs {
     pub(super) fn apply(&self, schedule: &mut pb::Schedule) -> Vec<&'static str> {
         let mut paths = Vec::new();
@@ -43,7 +47,8 @@ impl PlacementArgs {
             paths.push("pool");
         }
         if !self.executor_labels.is_empty() {
-            schedule.executor_labels = Pair::map(&self.executor_labels);
+            schedule.executor_labels =
+                Pair::map(&self.executor_labels.iter().flatten().cloned().collect::<Vec<_>>());
             paths.push("executor_labels");
         }
         if let Some(priority) = self.priority {

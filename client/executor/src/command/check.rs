@@ -1,0 +1,190 @@
+//! Finds out whether a command could start, and starts nothing.
+//!
+//! - PROBE-2: a check passes the guards of a run first, and looks at files with the rights of the command's user. It looks
+//!   only at those that a run would reach first.
+
+use std::ffi::OsString;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use nix::errno::Errno;
+use nix::fcntl::{AT_FDCWD, AtFlags};
+use nix::unistd::{AccessFlags, faccessat};
+
+use super::error::{CommandError, why_not_a_program};
+use super::first_program::{line_of, start_of};
+use super::identity::{Identity, IdentityError, in_home};
+use super::start::with_rights_of;
+use super::{Invocation, Users};
+
+/// The search path of a process without `PATH`.
+const USUAL_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
+/// Bytes of a script in which its interpreter is looked for.
+const FIRST_LINE_BYTES_MAX: u64 = 256;
+
+/// Gives the things that were checked, or the obstacle.
+pub(crate) async fn check(users: Users, payload: Bytes) -> Result<String, String> {
+    try_check(&users, payload).await.map_err(|error| error.to_string())
+}
+
+async fn try_check(users: &Users, payload: Bytes) -> Result<String, CommandError> {
+    let mut invocation = Invocation::read(payload)?;
+    users.check(invocation.user.as_deref())?;
+    let identity = invocation.look_up_user().await?;
+    let (program, user) = (invocation.program.clone(), invocation.user.clone());
+    let looked = with_rights_of(identity.clone(), move || look(&invocation, identity.as_ref())).await;
+    looked.unwrap_or_else(|cause| match user {
+        Some(user) if cause.raw_os_error() == Some(Errno::EPERM as i32) => {
+            Err(IdentityError::NotAllowed { user }.into())
+        }
+        Some(_) | None => Err(CommandError::Start { program, why: cause.to_string(), errno: None }),
+    })
+}
+
+fn look(invocation: &Invocation, identity: Option<&Identity>) -> Result<String, CommandError> {
+    let variable = |wanted: &str| {
+        invocation.environment.iter().find(|(name, _)| name == wanted).map(|(_, value)| OsString::from(value))
+    };
+    let path = variable("PATH").or_else(|| std::env::var_os("PATH")).unwrap_or_else(|| USUAL_PATH.into());
+    let expanded = |word: &str| match (word.strip_prefix("~/"), variable("HOME")) {
+        (Some(rest), Some(home)) => Ok(Path::new(&home).join(rest)),
+        _ => in_home(word.into(), identity),
+    };
+    let mut checked: Vec<String> = invocation.user.iter().map(|user| format!("user {user}")).collect();
+    let mut folder = PathBuf::new();
+    if let Some(given) = &invocation.folder {
+        folder = entered(given.clone())?;
+        checked.push(format!("folder {}", folder.display()));
+    }
+    let program = found(Path::new(&invocation.program), &folder, &path)?;
+    let Some(line) = line_of(&invocation.program, &invocation.arguments) else {
+        has_interpreter(&program, &folder, true)?;
+        checked.push(format!("program {}", program.display()));
+        return Ok(checked.join(", "));
+    };
+    checked.push(format!("shell {}", program.display()));
+    // A file of bash can define functions, and change the path.
+    let start = if variable("BASH_ENV").is_some() { Default::default() } else { start_of(line) };
+    if let Some(next) = start.folder {
+        folder = entered(folder.join(expanded(next)?))?;
+        checked.push(format!("folder {}", folder.display()));
+    }
+    if let Some(first) = start.program {
+        let first = found(&expanded(first)?, &folder, &path)?;
+        has_interpreter(&first, &folder, false)?;
+        checked.push(format!("program {}", first.display()));
+    }
+    Ok(checked.join(", "))
+}
+
+fn entered(folder: PathBuf) -> Result<PathBuf, CommandError> {
+    // The dot needs the right to enter the folder.
+    match folder.join(".").metadata() {
+        Ok(_) => Ok(folder),
+        Err(cause) => Err(CommandError::Folder { folder, cause: cause.to_string() }),
+    }
+}
+
+/// The file that would be started. A name without a slash is searched in `path`.
+fn found(program: &Path, folder: &Path, path: &OsString) -> Result<PathBuf, CommandError> {
+    let executable = |file: PathBuf| match file.metadata() {
+        Err(cause) => Err(cause.to_string()),
+        Ok(kind)
+            if kind.is_file()
+                && faccessat(AT_FDCWD, &file, AccessFlags::X_OK, AtFlags::AT_EACCESS).is_ok() =>
+        {
+            Ok(file.components().collect())
+        }
+        Ok(_) => Err("it is not executable for this user".to_owned()),
+    };
+    let file = if program.as_os_str().as_encoded_bytes().contains(&b'/') {
+        executable(folder.join(program))
+    } else {
+        let mut places = std::env::split_paths(path);
+        let first = places.find_map(|place| executable(folder.join(place).join(program)).ok());
+        first.ok_or_else(|| format!("it is not in the PATH {}", path.display()))
+    };
+    file.map_err(|why| cannot_start(program, why))
+}
+
+/// Refuses a script whose interpreter is missing. A shell runs a text without `#!` itself, and the system does not.
+fn has_interpreter(program: &Path, folder: &Path, needs_one: bool) -> Result<(), CommandError> {
+    let mut begin = Vec::new();
+    let read =
+        std::fs::File::open(program).and_then(|file| file.take(FIRST_LINE_BYTES_MAX).read_to_end(&mut begin));
+    let line = begin.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    let errno = match line.strip_prefix(b"#!").map(String::from_utf8_lossy) {
+        Some(words) => {
+            let interpreter = words.split([' ', '\t']).find(|word| !word.is_empty());
+            interpreter.filter(|interpreter| !folder.join(interpreter).exists()).map(|_| Errno::ENOENT)
+        }
+        None => (needs_one && read.is_ok() && !begin.contains(&0)).then_some(Errno::ENOEXEC),
+    };
+    let why = errno.and_then(|errno| why_not_a_program(program, errno));
+    why.map_or(Ok(()), |why| Err(cannot_start(program, why)))
+}
+
+fn cannot_start(program: &Path, why: String) -> CommandError {
+    CommandError::Start { program: program.display().to_string(), why, errno: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use belfry_sdk::pb;
+    use prost::Message as _;
+
+    use super::*;
+
+    #[belfry_limit::test]
+    async fn a_check_names_the_obstacle_and_starts_nothing() {
+        let folder = tempfile::tempdir().unwrap();
+        let script = |name: &str, text: &str, mode| {
+            std::fs::write(folder.path().join(name), text).unwrap();
+            std::fs::set_permissions(folder.path().join(name), std::fs::Permissions::from_mode(mode))
+                .unwrap();
+        };
+        script("pay", "#!/bin/sh\ntouch paid\n", 0o700);
+        script("plain", "touch paid\n", 0o700);
+        script("closed", "#!/bin/sh\n", 0o600);
+        script("windows", "#!/bin/sh\r\n", 0o700);
+        let inside = pb::CommandTarget {
+            working_directory: folder.path().display().to_string(),
+            ..Default::default()
+        };
+        let line = |line: &str| pb::CommandTarget { shell: line.to_owned(), ..inside.clone() };
+        let argv = |argv: &[&str]| pb::CommandTarget {
+            argv: argv.iter().map(|&word| word.into()).collect(),
+            ..inside.clone()
+        };
+        for (target, expected) in [
+            (line("./pay all > log"), Ok("/pay")),
+            (line("./plain"), Ok("/plain")),
+            (line("echo x > paid"), Ok("shell /bin/sh")),
+            (argv(&["./plain"]), Err("no #! line")),
+            (line("./closed"), Err("not executable")),
+            (line("./windows"), Err("Unix line ends")),
+            (line("no-such-program"), Err("not in the PATH")),
+            (line("cd gone; rm -r old"), Err("cannot enter")),
+            (argv(&["/no/bash", "-c", "./pay"]), Err("/no/bash")),
+            (pb::CommandTarget { user: "no-such-user".into(), ..line("./pay") }, Err("there is no user")),
+        ] {
+            let result = check(Users::default(), target.encode_to_vec().into()).await;
+            let is_expected = match (&result, expected) {
+                (Ok(checked), Ok(end)) => checked.ends_with(end),
+                (Err(obstacle), Err(part)) => obstacle.contains(part),
+                _ => false,
+            };
+            assert!(is_expected, "{target:?}: {result:?}");
+        }
+        assert_eq!(folder.path().read_dir().unwrap().count(), 4, "a command has run");
+
+        // PROBE-2: the guard answers before any file or user is looked at.
+        let hidden = pb::CommandTarget { user: "no-such-user".into(), ..line("./closed") };
+        let refused =
+            check(Users::new(vec!["shop".into()]), hidden.encode_to_vec().into()).await.unwrap_err();
+        assert!(refused.contains("--allow-user") && !refused.contains("closed"), "{refused}");
+    }
+}
