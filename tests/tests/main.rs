@@ -13,6 +13,7 @@ mod failover;
 mod fairness;
 mod faults;
 mod history;
+mod imports;
 mod items;
 mod jobs;
 mod membership;

@@ -32,6 +32,8 @@ const ATTEMPT_TIMEOUT_SECONDS: i64 = 3600;
 pub enum Outcome {
     /// The schedule is new, and paused.
     Created,
+    /// The schedule is new and active, and the other scheduler has let go.
+    TakenOver,
     /// The schedule exists as planned.
     Unchanged,
     /// The schedule had another definition, and now has the planned one.
@@ -111,6 +113,9 @@ async fn import(
                 false => format!("it stays in the pool {from}: --overwrite moves it to {to}"),
             });
         }
+        if existing.as_ref().is_some_and(|it| lacks_executor_labels(planned, it, origin)) && !args.overwrite {
+            plan.remarks.note("it keeps its executors: --overwrite gives it the labels of --executor-label");
+        }
         plan.result = left_alone(plan, existing.as_ref().map(|it| state(planned, it, origin)), args);
         match existing {
             _ if plan.result.is_some() => {}
@@ -168,11 +173,12 @@ enum State {
 /// Compares an existing schedule with the present definition of its source.
 fn state(planned: &pb::Schedule, existing: &pb::Schedule, origin: &Origin) -> State {
     let has_mailto = planned.labels.get(mailto::LABEL) == existing.labels.get(mailto::LABEL);
-    // The fingerprint has no pool, so another pool may be a user's choice.
-    let has_pool = !is_in_another_pool(planned, existing);
-    match has_mailto && has_pool && declared(planned, origin) == declared(existing, origin) {
+    // The fingerprint has no place, so another place may be a user's choice.
+    let has_place =
+        !is_in_another_pool(planned, existing) && !lacks_executor_labels(planned, existing, origin);
+    match has_mailto && has_place && declared(planned, origin) == declared(existing, origin) {
         true => State::Same,
-        false if has_pool && is_untouched(existing, origin) => State::SourceChanged,
+        false if has_place && is_untouched(existing, origin) => State::SourceChanged,
         false if !existing.labels.contains_key(ORIGIN_LABEL) => State::Foreign,
         false => State::ChangedHere,
     }
@@ -181,6 +187,12 @@ fn state(planned: &pb::Schedule, existing: &pb::Schedule, origin: &Origin) -> St
 /// Returns true if `--pool` was given, and names another pool than the schedule has.
 fn is_in_another_pool(planned: &pb::Schedule, existing: &pb::Schedule) -> bool {
     !planned.pool.is_empty() && planned.pool != existing.pool
+}
+
+/// Returns true if the schedule lacks a label of `--executor-label`. The labels of a source are in its fingerprint instead.
+fn lacks_executor_labels(planned: &pb::Schedule, existing: &pb::Schedule, origin: &Origin) -> bool {
+    !origin.paths.contains(&"executor_labels")
+        && planned.executor_labels.iter().any(|(key, value)| existing.executor_labels.get(key) != Some(value))
 }
 
 /// Returns true if the schedule is unchanged since its import.
@@ -197,7 +209,7 @@ pub(super) fn labelled(planned: &pb::Schedule, origin: &Origin) -> pb::Schedule 
 }
 
 /// A request that creates the schedule paused (IMPORT-2).
-fn creation(planned: &pb::Schedule, reason: &str, actor: String) -> pb::CreateScheduleRequest {
+pub(super) fn creation(planned: &pb::Schedule, reason: &str, actor: String) -> pb::CreateScheduleRequest {
     let pause = pb::Pause { reason: reason.to_owned(), actor, ..Default::default() };
     pb::CreateScheduleRequest {
         parent: format!("namespaces/{}", names::namespace_of(&planned.name)),
@@ -207,16 +219,17 @@ fn creation(planned: &pb::Schedule, reason: &str, actor: String) -> pb::CreateSc
     }
 }
 
-/// A request that changes only the fields that the source and `--pool` decide. The pause and the users' own labels stay.
+/// A request that changes only the fields that the source and the flags decide. The pause and the users' own labels stay.
 fn change(planned: &pb::Schedule, existing: pb::Schedule, origin: &Origin) -> pb::UpdateScheduleRequest {
     // Older nodes refuse a mask with a field that they do not know.
     let is_plain = [planned, &existing].iter().all(|it| it.after.is_empty() && it.each.is_none());
     let paths = origin.paths.iter().copied().filter(|path| !(is_plain && matches!(*path, "after" | "each")));
     let pool = is_in_another_pool(planned, &existing).then_some("pool");
+    let bound = lacks_executor_labels(planned, &existing, origin).then_some("executor_labels");
     let mut labels = existing.labels;
     labels.remove(mailto::LABEL);
     labels.extend(planned.labels.clone());
-    let paths = paths.chain(pool).chain(["labels"]).map(str::to_owned).collect();
+    let paths = paths.chain(pool).chain(bound).chain(["labels"]).map(str::to_owned).collect();
     pb::UpdateScheduleRequest {
         schedule: Some(pb::Schedule { etag: existing.etag, labels, ..planned.clone() }),
         update_mask: Some(prost_types::FieldMask { paths }),
@@ -301,6 +314,7 @@ mod tests {
         name: "test",
         nothing: "",
         has_names: true,
+        is_of_a_host: false,
         paths: &["timing", "target", "description", "policies.attempt_timeout", "policies.retry", "history"],
     };
 

@@ -22,6 +22,15 @@ pub enum ImportError {
     /// Another client has changed the schedule of this entry.
     #[error("{0}: it was changed during the import: import again")]
     Conflict(String),
+    /// A hand-over cannot begin or go on. The message says how far it has come.
+    #[error("{0}")]
+    HandOver(String),
+}
+
+impl From<ClientError> for ImportError {
+    fn from(error: ClientError) -> Self {
+        Self::Batch(error.into())
+    }
 }
 
 impl ImportError {

@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use belfry_schedule::holds::IMPORTED;
 use belfry_schedule::{names, text};
 use belfry_sdk::{Client, ClientError, pb};
 use belfry_timing::crontab;
@@ -14,7 +15,8 @@ use pb::target::Target;
 use prost::Message as _;
 
 use super::apply::{FINGERPRINT_LABEL, ORIGIN_LABEL, fingerprint, hash, is_untouched};
-use super::plan::{Draft, PAUSE_REASON};
+use super::hand_over::SOURCE_LABEL;
+use super::plan::Draft;
 use super::{ImportArgs, Origin};
 
 /// The label by which an entry finds its schedule, even if a user has changed the command.
@@ -73,9 +75,49 @@ pub(super) async fn settle(
     args: &ImportArgs,
     drafts: &mut [Draft],
 ) -> Result<(), ClientError> {
+    let mut existing = imported(client, names::last(namespace), origin).await?;
+    let is_taken_over = |schedule: &mut pb::Schedule| schedule.labels.contains_key(SOURCE_LABEL);
+    let taken_over: Vec<_> = existing.extract_if(.., is_taken_over).collect();
+    assign(drafts, &existing, origin, &args.prefix);
+    remark_on_twins(drafts, &taken_over);
+    Ok(())
+}
+
+/// Remarks on a schedule that has the command of a draft already, if only one of the two belongs to a hand-over.
+pub(super) fn remark_on_twins(drafts: &mut [Draft], existing: &[pb::Schedule]) {
+    let mut by_key = BTreeMap::<_, Vec<_>>::new();
+    existing.iter().for_each(|schedule| by_key.entry(key(schedule, "")).or_default().push(schedule));
+    for draft in drafts {
+        let is_taken_over = |schedule: &pb::Schedule| schedule.labels.contains_key(SOURCE_LABEL);
+        let mut twins = by_key.get(&key(&draft.schedule, "")).into_iter().flatten();
+        let Some(twin) = twins.find(|twin| is_taken_over(twin) != is_taken_over(&draft.schedule)) else {
+            continue;
+        };
+        let name = names::last(&twin.name);
+        if is_taken_over(twin) {
+            draft.remarks.note(format!("{name} has taken over this command. If the line is back on that host, it runs twice: give --take-over there again"));
+        } else if twin.pause.is_some() {
+            draft.remarks.note(format!(
+                "{name} was imported with this command, and is paused. If it is this line, delete it"
+            ));
+        } else {
+            draft.remarks.change("command", format!("{name} was imported with this command, and is active. If it is this line, delete it first"));
+        }
+    }
+}
+
+/// The schedules of a namespace that were imported from a kind of source.
+pub(super) async fn imported(
+    client: &Client,
+    namespace: &str,
+    origin: &Origin,
+) -> Result<Vec<pb::Schedule>, ClientError> {
     let mut existing = Vec::new();
-    let request =
-        pb::ListSchedulesRequest { parent: namespace.to_owned(), page_size: PAGE_SIZE, ..Default::default() };
+    let request = pb::ListSchedulesRequest {
+        parent: format!("namespaces/{namespace}"),
+        page_size: PAGE_SIZE,
+        ..Default::default()
+    };
     let mut pages = client.stream_schedules(request);
     while let Some(page) = pages.next().await.transpose()? {
         let imported = page.schedules.into_iter();
@@ -84,8 +126,7 @@ pub(super) async fn settle(
                 schedule.labels.get(ORIGIN_LABEL).is_some_and(|from| from == origin.name)
             }));
     }
-    assign(drafts, &existing, origin, &args.prefix);
-    Ok(())
+    Ok(existing)
 }
 
 /// The traits by which entries and schedules are compared.
@@ -135,7 +176,7 @@ impl<'a> Existing<'a> {
         let label = |label: &str| schedule.labels.get(label).cloned();
         let key = label(LABEL).or_else(|| has_prefix(schedule, prefix).then(|| key(schedule, prefix)));
         let imported = label(FINGERPRINT_LABEL).unwrap_or_default();
-        let is_waiting = schedule.pause.as_ref().is_some_and(|pause| pause.reason.starts_with(PAUSE_REASON));
+        let is_waiting = schedule.pause.as_ref().is_some_and(|pause| pause.reason.starts_with(IMPORTED));
         let traits = Traits::of(schedule, key.unwrap_or_default(), imported);
         Self { schedule, traits, is_in_use: !is_waiting }
     }
@@ -261,8 +302,13 @@ mod tests {
     use crate::apply::labelled;
     use crate::plan::{Remarks, Rule, When};
 
-    const ORIGIN: Origin =
-        Origin { name: "crontab", nothing: "", has_names: false, paths: &["timing", "target"] };
+    const ORIGIN: Origin = Origin {
+        name: "crontab",
+        nothing: "",
+        has_names: false,
+        is_of_a_host: false,
+        paths: &["timing", "target"],
+    };
 
     fn schedule(name: &str, time: &str, command: &str) -> pb::Schedule {
         let cron = pb::Cron { expression: time.to_owned(), ..Default::default() };
@@ -303,7 +349,7 @@ mod tests {
     /// A schedule as an import leaves it, or resumed if `state` is `ACTIVE`.
     fn imported(name: &str, time: &str, command: &str, state: &str) -> pb::Schedule {
         let schedule = labelled(&schedule(name, time, command), &ORIGIN);
-        let reason = PAUSE_REASON.to_owned();
+        let reason = IMPORTED.to_owned();
         let pause = (state != "ACTIVE").then(|| pb::Pause { reason, ..Default::default() });
         pb::Schedule { pause, ..schedule }
     }

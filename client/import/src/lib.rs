@@ -8,9 +8,11 @@
 //!                                               └ identity: the schedules of entries without names
 //! ```
 //!
-//! - IMPORT-1: without `--apply` nothing is changed and no cluster is needed.
+//! On the host of a crontab or a timer, a [hand-over](hand_over) takes the place of `apply`.
+//!
+//! - IMPORT-1: without `--apply` or a hand-over nothing is changed and no cluster is needed.
 //! - IMPORT-2: an imported schedule starts paused, so that nothing runs twice while the other scheduler still
-//!   works. No import resumes a schedule.
+//!   works. Only a hand-over resumes a schedule.
 //! - IMPORT-3: importing the same input again changes nothing. A changed source changes its schedule only
 //!   with `--update`. A schedule that a user has changed is changed only with `--overwrite`.
 //! - IMPORT-4: every entry of the input becomes a plan or is rejected with a reason. Each of its fields is
@@ -25,6 +27,7 @@ pub mod dkron;
 mod document;
 mod error;
 mod go_schedule;
+mod hand_over;
 pub mod ics;
 mod identity;
 mod input;
@@ -34,17 +37,18 @@ mod plan;
 mod shell;
 pub mod systemd;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use belfry_schedule::names;
-use belfry_sdk::{Client, ClientError};
+use belfry_sdk::{Client, ClientError, pb};
 use belfry_timing::{TimeZone, parse_duration, parse_time};
 use clap::Args;
 
 pub use self::apply::Outcome;
 pub use self::compare::Difference;
 pub use self::error::ImportError;
+pub use self::hand_over::{GiveBack, HandOverArgs, Sources, TakeOver};
 pub use self::kubernetes::adopted::translate as translate_adopted;
 pub use self::mailto::{Fate, Mailto};
 pub use self::plan::{Change, Instant, Plan, Rejected, Remarks};
@@ -74,12 +78,20 @@ pub struct ImportArgs {
     /// Pool whose executors run them.
     #[arg(long, default_value = "")]
     pool: String,
+    /// A label that their executor must have, which binds them to a host; repeatable.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
+    executor_label: Vec<(String, String)>,
     /// Time limit for an attempt if the source sets no limit.
     #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = parse_duration)]
     attempt_timeout: Duration,
     /// Compare fires after this instant instead of now: 2026-11-23T02:00:00Z.
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
+}
+
+fn label(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("write KEY=VALUE")?;
+    Ok((key.to_owned(), value.to_owned()))
 }
 
 impl ImportArgs {
@@ -115,6 +127,8 @@ pub struct Origin {
     pub nothing: &'static str,
     /// True if its entries have names. Reports then use the names, and otherwise the places in the input.
     pub has_names: bool,
+    /// True if its commands ran on one machine.
+    pub is_of_a_host: bool,
     /// Paths of the update mask. Users decide all other fields: an import neither compares nor changes them.
     paths: &'static [&'static str],
 }
@@ -187,7 +201,8 @@ impl Found {
                 "--only {unknown}: nothing in the input has this name here"
             )));
         }
-        for draft in drafts {
+        for mut draft in drafts {
+            draft.schedule.executor_labels.extend(args.executor_label.iter().cloned());
             if let Some(first) = taken.get(&draft.name) {
                 let reason = format!("{first} has the same name here: import it with another --prefix");
                 rejected.push(Rejected { place: draft.place, text: draft.name, reason });
@@ -205,6 +220,30 @@ impl Found {
 }
 
 impl Import {
+    /// The warning about written commands that executors of several hosts would take.
+    pub fn spread_over(&self, executors: &[pb::ExecutorStatus]) -> Option<String> {
+        let is_free = |plan: &&Plan| {
+            matches!(plan.result, Some(Outcome::Created | Outcome::Updated))
+                && plan.definition.executor_labels.is_empty()
+        };
+        let schedule = &self.plans.iter().find(is_free).filter(|_| self.origin.is_of_a_host)?.definition;
+        let pool = if schedule.pool.is_empty() { "default" } else { &schedule.pool };
+        let namespace = names::namespace_of(&schedule.name);
+        let takers = executors.iter().filter(|it| {
+            it.pool == pool
+                && it.handlers.iter().any(|handler| handler == belfry_schedule::COMMAND)
+                && (it.namespaces.is_empty() || it.namespaces.iter().any(|taken| taken == namespace))
+        });
+        // Without a fixed name, an executor is called HOST/PROCESS.
+        let hosts: BTreeSet<_> = takers.filter_map(|it| it.display_name.split('/').next()).collect();
+        let named: Vec<_> = hosts.iter().take(3).copied().collect();
+        (hosts.len() > 1).then(|| format!(
+            "each run goes to any of {} hosts in the pool {pool}, such as {}. If the commands need their host, import them there with --take-over, or bind them with --executor-label KEY=VALUE --overwrite",
+            hosts.len(),
+            named.join(", ")
+        ))
+    }
+
     /// Writes the schedules and then their channels, and notes each outcome. `say` gets lines of progress.
     pub async fn apply(
         &mut self,

@@ -97,9 +97,12 @@ pub(super) async fn apply(
     mailtos: &mut [Mailto],
     plans: &[Plan],
 ) -> Result<(), ImportError> {
-    let imported = plans
-        .iter()
-        .filter(|it| matches!(it.result, Some(Outcome::Created | Outcome::Updated | Outcome::Unchanged)));
+    let imported = plans.iter().filter(|it| {
+        matches!(
+            it.result,
+            Some(Outcome::Created | Outcome::TakenOver | Outcome::Updated | Outcome::Unchanged)
+        )
+    });
     let needed: BTreeSet<&str> =
         imported.filter_map(|plan| Some(plan.definition.labels.get(LABEL)?.as_str())).collect();
     for mailto in mailtos {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use belfry_schedule::holds::IMPORTED;
 use belfry_schedule::{Limits, Reader, Violations, names};
 use belfry_sdk::pb;
 use belfry_timing::{HashSeed, NeverFiring, TimeZone, Timing};
@@ -14,9 +15,6 @@ use super::identity::Identity;
 
 /// Fires shown per schedule in documents: enough to compare with the other scheduler's own list.
 const FIRES_SHOWN: usize = 5;
-
-/// The begin of the pause reason of every imported schedule. A later pause has another reason.
-pub(super) const PAUSE_REASON: &str = "imported from ";
 
 /// An entry as its reader understood it.
 pub(super) struct Draft {
@@ -178,8 +176,8 @@ impl Plan {
             return Err(Rejected { place, text: names::last(&name).to_owned(), reason: in_words(&refusal) });
         }
         let pause_reason = match pause {
-            Some(why) => format!("{PAUSE_REASON}{origin}; {why}"),
-            None => format!("{PAUSE_REASON}{origin}"),
+            Some(why) => format!("{IMPORTED}{origin}; {why}"),
+            None => format!("{IMPORTED}{origin}"),
         };
         Ok(Self {
             place,
@@ -304,7 +302,7 @@ impl When {
         }
     }
 
-    fn timing(&self, name: &str, now: i64) -> Result<Timing, String> {
+    pub(super) fn timing(&self, name: &str, now: i64) -> Result<Timing, String> {
         let zone = TimeZone::parse(&self.time_zone).map_err(|error| error.to_string())?;
         match &self.rule {
             Rule::Cron(expression) => Timing::parse_cron(expression, &zone, NeverFiring::Allow, &seed(name))

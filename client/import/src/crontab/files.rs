@@ -9,7 +9,7 @@ use std::path::Path;
 use belfry_files::Shape;
 use belfry_timing::crontab::{self, Cron, Crontab, CrontabEntry, Form, Shown};
 
-use super::{CrontabArgs, encoding, semantics};
+use super::{CrontabArgs, encoding, marks, semantics};
 use crate::ImportError;
 use crate::plan::{Change, Rejected, Remarks};
 use crate::{Found, input};
@@ -18,7 +18,10 @@ use crate::{Found, input};
 pub(super) struct CrontabFile {
     /// The name of the file, if there are several.
     name: Option<String>,
+    /// Its text, without the lines that Belfry has taken over.
     pub(super) text: String,
+    /// Number of these lines.
+    pub(super) marked: usize,
     /// The last line, if no line break ends it.
     open_line: Option<usize>,
     pub(super) form: Form,
@@ -91,7 +94,7 @@ pub(super) fn read(
     cron: Option<Cron>,
     found: &mut Found,
 ) -> Result<Vec<CrontabFile>, ImportError> {
-    let path = args.file.as_str();
+    let path = args.file.as_deref().unwrap_or("-");
     if args.per_user && path == "-" {
         return Err(ImportError::usage("--per-user needs files that are named after their users, not stdin"));
     }
@@ -155,11 +158,22 @@ fn file(name: Option<String>, path: &Path, text: String, kind: Kind) -> CrontabF
         Kind::System => (Form::System, None),
     };
     let open_line = (!text.ends_with('\n')).then(|| text.lines().count());
-    CrontabFile { name, text, open_line, form, user, is_original: kind != Kind::OneUser }
+    let (marked, text) = (marks::read(text.as_bytes()).len(), marks::blanked(&text));
+    CrontabFile { name, text, marked, open_line, form, user, is_original: kind != Kind::OneUser }
 }
 
 fn text_of(path: &Path, shape: &mut Shape) -> Result<String, String> {
-    let bytes = belfry_files::read_bytes(path).map_err(|error| error.to_string())?;
+    decoded(path, belfry_files::read_bytes(path).map_err(|error| error.to_string())?, shape)
+}
+
+/// A crontab of this host. That of the system has no user.
+pub(super) fn installed(place: &str, bytes: Vec<u8>, user: Option<&str>) -> Result<CrontabFile, String> {
+    let text = decoded(Path::new(place), bytes, &mut Shape::default())?;
+    let kind = if user.is_some() { Kind::PerUser } else { Kind::System };
+    Ok(file(Some(place.to_owned()), Path::new(user.unwrap_or_default()), text, kind))
+}
+
+fn decoded(path: &Path, bytes: Vec<u8>, shape: &mut Shape) -> Result<String, String> {
     let text = belfry_files::decode(encoding::in_utf8(bytes));
     let text =
         text.map_err(|(line, fault)| format!("line {line} of {} {fault}", belfry_files::title(path)))?;

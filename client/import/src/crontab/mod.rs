@@ -2,6 +2,9 @@
 
 mod encoding;
 mod files;
+mod installed;
+mod live;
+mod marks;
 mod semantics;
 
 use belfry_sdk::pb;
@@ -9,10 +12,11 @@ use belfry_timing::crontab::{self, CrontabEntry};
 use clap::{Args, ValueEnum};
 
 use self::files::CrontabFile;
+pub use self::live::sources;
 use super::identity::{self, Identity};
 use super::mailto::{self, Mailtos};
 use super::plan::{Draft, Rejected, Remarks, Rule, When};
-use super::{Found, ImportArgs, Origin, shell, zone};
+use super::{Found, HandOverArgs, ImportArgs, Origin, shell, zone};
 use crate::ImportError;
 
 /// The origin of imported crontabs.
@@ -20,6 +24,7 @@ pub const ORIGIN: Origin = Origin {
     name: "crontab",
     nothing: "the input has no crontab entries",
     has_names: false,
+    is_of_a_host: true,
     paths: &["timing", "target", "description", "policies.attempt_timeout"],
 };
 
@@ -27,8 +32,9 @@ pub const ORIGIN: Origin = Origin {
 #[derive(Debug, Args)]
 pub struct CrontabArgs {
     /// The crontab, as `crontab -l` prints it; `-` for stdin; a file or the folder of /etc/cron.d or of
-    /// /var/spool/cron.
-    file: String,
+    /// /var/spool/cron. A hand-over of a user's crontab takes --user instead.
+    #[arg(required_unless_present = "hand_over")]
+    file: Option<String>,
     /// Zone of lines without CRON_TZ: that of the machine the crontab is from.
     #[arg(long, visible_alias = "assume-tz", value_name = "ZONE")]
     tz: Option<String>,
@@ -48,6 +54,9 @@ pub struct CrontabArgs {
     /// The options of every import.
     #[command(flatten)]
     pub import: ImportArgs,
+    /// The options of a hand-over.
+    #[command(flatten)]
+    pub hand_over: HandOverArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -71,30 +80,30 @@ impl From<Cron> for crontab::Cron {
 pub fn read(namespace: &str, args: &CrontabArgs) -> Result<Found, ImportError> {
     let assumed = zone(args.tz.as_deref())?;
     let reader = Reader {
-        args,
+        import: &args.import,
+        owner: args.user.as_deref(),
         namespace,
         cron: args.cron.map(Into::into),
         zone: assumed.as_ref().map(belfry_timing::TimeZone::name),
+        is_hand_over: false,
     };
     let mut found = Found::default();
     let files = files::read(args, reader.cron, &mut found)?;
     reader.read(&files, &mut found);
-    if !found.drafts.is_empty() {
-        let limit = belfry_timing::format_duration(args.import.attempt_timeout);
-        found.remarks.push(format!(
-            "all: cron sets no time limit and lets runs overlap; here an attempt is killed after {limit} (--attempt-timeout) and one run waits for the other"
-        ));
-    }
     Ok(found)
 }
 
 struct Reader<'a> {
-    args: &'a CrontabArgs,
+    import: &'a ImportArgs,
+    /// The user of lines that name none, if it was given.
+    owner: Option<&'a str>,
     namespace: &'a str,
     /// The program that ran the crontabs, if it was given.
     cron: Option<crontab::Cron>,
     /// The machine's zone, if it was given.
     zone: Option<&'a str>,
+    /// True if the lines stay on their host, where an executor checks them.
+    is_hand_over: bool,
 }
 
 impl Reader<'_> {
@@ -103,8 +112,14 @@ impl Reader<'_> {
         // The change that holds for all lines of a file, for each entry.
         let mut of_files = Vec::new();
         for file in files {
+            if file.marked > 0 && !self.is_hand_over {
+                found.remarks.push(format!(
+                    "{} line(s) are left out, because Belfry has taken them over",
+                    file.marked
+                ));
+            }
             let crontab = crontab::read(&file.text, file.form, self.cron);
-            let of_file = file.change(&crontab, self.cron, self.args.user.is_some());
+            let of_file = file.change(&crontab, self.cron, self.owner.is_some());
             of_files.extend(std::iter::repeat_n(of_file, crontab.entries.len()));
             let unsupported = crontab.unsupported.into_iter();
             found.rejected.extend(unsupported.map(|line| Rejected {
@@ -113,7 +128,8 @@ impl Reader<'_> {
                 reason: line.reason,
             }));
             let owned = crontab.entries.into_iter().map(|mut entry| {
-                entry.user = entry.user.or_else(|| file.user.clone()).or_else(|| self.args.user.clone());
+                entry.user =
+                    entry.user.or_else(|| file.user.clone()).or_else(|| self.owner.map(str::to_owned));
                 (file, entry)
             });
             entries.extend(owned);
@@ -130,7 +146,9 @@ impl Reader<'_> {
             match self.draft(file, entry, &name, &mut found.mailtos) {
                 Ok(mut draft) => {
                     draft.remarks.changes.extend(of_file);
-                    if let Some(lock) = crontab::lock_file(&entry.command).filter(|lock| locks[lock] > 1) {
+                    if let Some(lock) = crontab::lock_file(&entry.command)
+                        .filter(|lock| locks[lock] > 1 && !self.is_hand_over)
+                    {
                         let meaning = format!(
                             "{lock} keeps several lines apart, but only on one machine: give their schedules a pool with one slot (`belfry pool set NAME --slots 1`), or one executor"
                         );
@@ -144,6 +162,12 @@ impl Reader<'_> {
                 }
             }
         }
+        if !found.drafts.is_empty() {
+            let limit = belfry_timing::format_duration(self.import.attempt_timeout);
+            found.remarks.push(format!(
+                "all: cron sets no time limit and lets runs overlap; here an attempt is killed after {limit} (--attempt-timeout) and one run waits for the other"
+            ));
+        }
     }
 
     fn draft(
@@ -153,18 +177,23 @@ impl Reader<'_> {
         name: &str,
         mailtos: &mut Mailtos,
     ) -> Result<Draft, String> {
-        let named = |name: &str| self.args.import.name(self.namespace, name);
+        let named = |name: &str| self.import.name(self.namespace, name);
         let name = named(name)?;
         let mut remarks = Remarks { notes: entry.notes.clone(), ..Remarks::default() };
         let source = semantics::source(entry, self.cron, self.zone, &mut remarks);
         file.remark_on_its_end(entry, self.cron, &mut remarks);
+        if self.is_hand_over {
+            live::remark(&file.text, entry, &mut remarks)?;
+        } else if let Some(user) = &entry.user {
+            remarks.note(format!("runs as {user}: the executor must be allowed to become that user"));
+        }
         shell::remark_on_templates(
             std::iter::once(&entry.command).chain(entry.environment.values()),
             &mut remarks,
         );
         semantics::remark_on_the_command(entry, self.cron, &mut remarks);
         let mut schedule = self.schedule(entry);
-        let identity = Identity::of(&schedule, &self.args.import.prefix, named(&entry.own_name())?);
+        let identity = Identity::of(&schedule, &self.import.prefix, named(&entry.own_name())?);
         schedule.labels.insert(identity::LABEL.to_owned(), identity.key.clone());
         let channel = mailto::plan(entry, self.namespace, mailtos, &mut remarks);
         schedule.labels.extend(channel.map(|channel| (mailto::LABEL.to_owned(), channel)));
@@ -189,11 +218,11 @@ impl Reader<'_> {
     }
 
     fn schedule(&self, entry: &CrontabEntry) -> pb::Schedule {
-        let timeout = belfry_schedule::duration(self.args.import.attempt_timeout);
+        let timeout = belfry_schedule::duration(self.import.attempt_timeout);
         pb::Schedule {
             description: entry.comment.clone().unwrap_or_default(),
             target: Some(pb::Target { target: Some(pb::target::Target::Command(command(entry, self.cron))) }),
-            pool: self.args.import.pool.clone(),
+            pool: self.import.pool.clone(),
             policies: Some(pb::Policies { attempt_timeout: Some(timeout), ..Default::default() }),
             ..Default::default()
         }

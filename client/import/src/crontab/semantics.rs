@@ -22,9 +22,6 @@ pub(super) fn source(
             "cron uses its machine's zone, which is not in the file: assuming UTC; set it with --tz",
         );
     }
-    if let Some(user) = &entry.user {
-        remarks.note(format!("runs as {user}: the executor must be allowed to become that user"));
-    }
     if let Some(spread) = entry.spread {
         let spread = belfry_timing::format_duration(spread);
         remarks.note(format!(

@@ -25,6 +25,7 @@ pub const ORIGIN: Origin = Origin {
     name: "dkron",
     nothing: "the input has no job: /v1/jobs of Dkron's API prints them",
     has_names: true,
+    is_of_a_host: false,
     paths: &[
         "timing",
         "target",

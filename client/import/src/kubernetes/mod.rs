@@ -28,6 +28,7 @@ pub const ORIGIN: Origin = Origin {
     name: "kubernetes",
     nothing: "the input has no CronJob: `kubectl get cronjobs -A -o yaml` prints them",
     has_names: true,
+    is_of_a_host: false,
     paths: &[
         "timing",
         "target",

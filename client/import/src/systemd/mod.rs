@@ -1,6 +1,7 @@
 //! `belfry import systemd`: reads timers with their services as drafts.
 
 mod listing;
+mod live;
 mod service;
 #[cfg(test)]
 mod tests;
@@ -14,10 +15,11 @@ use belfry_sdk::pb;
 use belfry_timing::TimeZone;
 use clap::Args;
 
+pub use self::live::sources;
 use self::service::Unit;
 use self::units::{Manager, Settings, Units};
 use super::plan::{Draft, Rejected, Remarks};
-use super::{Found, ImportArgs, Origin, apply, shell, unlimited, zone};
+use super::{Found, HandOverArgs, ImportArgs, Origin, apply, shell, unlimited, zone};
 use crate::ImportError;
 
 /// The origin of imported timers.
@@ -25,6 +27,7 @@ pub const ORIGIN: Origin = Origin {
     name: "systemd",
     nothing: "the input has no timer: give files NAME.timer, their folder, or what `systemctl cat NAME.timer NAME.service` prints",
     has_names: true,
+    is_of_a_host: true,
     paths: &[
         "timing",
         "target",
@@ -42,7 +45,7 @@ const LONGEST: Duration = Duration::from_secs(30 * 86_400);
 #[derive(Debug, Args)]
 pub struct SystemdArgs {
     /// Timers, folders of units, or the output of `systemctl cat`; `-` for stdin. The units and drop-ins beside a timer are
-    /// read, too.
+    /// read, too. A hand-over takes the names of timers.
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<String>,
     /// Zone of the machine that the timers are from.
@@ -57,6 +60,9 @@ pub struct SystemdArgs {
     /// The options of every import.
     #[command(flatten)]
     pub import: ImportArgs,
+    /// The options of a hand-over.
+    #[command(flatten)]
+    pub hand_over: HandOverArgs,
 }
 
 /// Reads the timers that the options name.
@@ -73,24 +79,35 @@ pub fn read_listing(namespace: &str, args: &SystemdArgs, listing: &str) -> Resul
     read_units(namespace, args, units)
 }
 
-fn read_units(namespace: &str, args: &SystemdArgs, units: Units) -> Result<Found, ImportError> {
+fn read_units(namespace: &str, args: &SystemdArgs, mut units: Units) -> Result<Found, ImportError> {
     let assumed = zone(args.tz.as_deref())?;
-    let reader = Reader { args, namespace, zone: assumed.as_ref().map(TimeZone::name) };
-    Ok(reader.read(units))
+    let reader = Reader {
+        import: &args.import,
+        owner: args.user.as_deref(),
+        namespace,
+        zone: assumed.as_ref().map(TimeZone::name),
+    };
+    units
+        .timers
+        .extend(args.instance.iter().map(|name| format!("{}.timer", name.trim_end_matches(".timer"))));
+    let mut found = reader.read(units);
+    if !found.drafts.is_empty() {
+        found.remarks.push("all: a unit does not say whether it is enabled: `systemctl list-timers` does. Run `systemctl disable --now NAME.timer` before you resume its schedule".to_owned());
+    }
+    Ok(found)
 }
 
 struct Reader<'a> {
-    args: &'a SystemdArgs,
+    import: &'a ImportArgs,
+    /// The user whose units they are, if it was given.
+    owner: Option<&'a str>,
     namespace: &'a str,
     /// The machine's zone, if it was given.
     zone: Option<&'a str>,
 }
 
 impl Reader<'_> {
-    fn read(&self, mut units: Units) -> Found {
-        let instances =
-            self.args.instance.iter().map(|name| format!("{}.timer", name.trim_end_matches(".timer")));
-        units.timers.extend(instances);
+    fn read(&self, units: Units) -> Found {
         let mut found = Found::default();
         for timer in &units.timers {
             let stem = timer.trim_end_matches(".timer");
@@ -106,25 +123,22 @@ impl Reader<'_> {
                     found.remarks.push(format!("{timer}: ignored: it or its service is masked or empty"))
                 }
                 Err(reason) => {
-                    let text = format!("{}{}", self.args.import.prefix, short.trim_end_matches('-'));
+                    let text = format!("{}{}", self.import.prefix, short.trim_end_matches('-'));
                     found.rejected.push(Rejected { place: timer.clone(), text, reason });
                 }
             }
-        }
-        if !found.drafts.is_empty() {
-            found.remarks.push("all: a unit does not say whether it is enabled: `systemctl list-timers` does. Run `systemctl disable --now NAME.timer` before you resume its schedule".to_owned());
         }
         found
     }
 
     /// Returns `None` if the timer or its service is masked.
     fn draft(&self, units: &Units, place: &str, short: &str) -> Result<Option<Draft>, String> {
-        let (stem, owner) = (place.trim_end_matches(".timer"), self.args.user.as_deref());
+        let (stem, owner) = (place.trim_end_matches(".timer"), self.owner);
         let Some(mut timer) = units.settings(place)? else { return Ok(None) };
         if stem.ends_with('@') {
             return Err(format!("is a template: name its instances with --instance {stem}NAME"));
         }
-        let name = self.args.import.name(self.namespace, short)?;
+        let name = self.import.name(self.namespace, short)?;
         let mut remarks = Remarks::default();
         let seed = u64::from_str_radix(&apply::hash(name.as_bytes()), 16).unwrap_or_default();
         let (when, expression) = timer::when(&mut timer, self.zone, seed, &mut remarks)?;
@@ -175,7 +189,7 @@ impl Reader<'_> {
         let schedule = Box::new(pb::Schedule {
             description: unit.expand(&description).unwrap_or(description),
             target: Some(pb::Target { target: Some(pb::target::Target::Command(command)) }),
-            pool: self.args.import.pool.clone(),
+            pool: self.import.pool.clone(),
             policies: Some(policies),
             ..Default::default()
         });
@@ -198,8 +212,8 @@ impl Reader<'_> {
         let start = service.spans("Service.TimeoutStartSec")?;
         let run = service.spans("Service.RuntimeMaxSec")?;
         let Some(limit) = if kind == "oneshot" { start } else { run }.pop().flatten() else {
-            remarks.note(unlimited(self.args.import.attempt_timeout));
-            return Ok(self.args.import.attempt_timeout);
+            remarks.note(unlimited(self.import.attempt_timeout));
+            return Ok(self.import.attempt_timeout);
         };
         if limit > LONGEST {
             remarks.change("timeout", "is longer than the 30 days possible here");

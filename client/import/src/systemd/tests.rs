@@ -15,7 +15,7 @@ struct Line {
 
 fn read(units: Units, flags: &[&str]) -> Found {
     let line = Line::parse_from([&["belfry", "-"], flags].concat());
-    Reader { args: &line.args, namespace: "n", zone: Some("UTC") }.read(units)
+    read_units("n", &SystemdArgs { tz: Some("UTC".to_owned()), ..line.args }, units).unwrap()
 }
 
 fn pair(timer: &str, service: &str, flags: &[&str]) -> Result<Draft, String> {

@@ -68,6 +68,11 @@ impl Units {
         }
     }
 
+    /// Takes a file out.
+    pub(super) fn forget(&mut self, path: &Path) {
+        self.files.retain(|_, (own, _)| own != path);
+    }
+
     /// Keeps the file that systemd would read: the administrator's before that of a package, or else the first.
     fn add_file(&mut self, path: &Path, text: Result<String, String>) {
         let rank = |path: &Path| {

@@ -1,5 +1,6 @@
 //! `belfry import`: runs an importer of [`belfry_import`], and reports its findings.
 
+mod hand_over;
 mod report;
 
 use belfry_import::{Found, ImportArgs, ImportError, Origin, Outcome, crontab, dkron, kubernetes, systemd};
@@ -10,14 +11,13 @@ use super::apply::repeatable;
 use super::common::local_user;
 use super::{Context, converse};
 use crate::exit::{Exit, Failure};
-use crate::output::prose;
+use crate::output::{prose, warning};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ImportCommand {
-    /// Import the crontab of a user, or the files of /etc/cron.d. Shows what would be created, unless --apply
-    /// is given.
+    /// Move crontabs to Belfry with --take-over, or copy them with --apply. Otherwise it only shows what would be created.
     Crontab(crontab::CrontabArgs),
-    /// Import systemd timers with their services. Shows what would be created, unless --apply is given.
+    /// Move systemd timers to Belfry with --take-over, or copy them with --apply. Otherwise it only shows what would be created.
     Systemd(systemd::SystemdArgs),
     /// Import Kubernetes CronJobs. Shows what would be created, unless --apply is given.
     Kubernetes(kubernetes::KubernetesArgs),
@@ -28,6 +28,12 @@ pub(crate) enum ImportCommand {
 pub(crate) fn run(context: &Context, command: ImportCommand) -> Result<(), Failure> {
     let namespace = &context.global.namespace;
     match command {
+        ImportCommand::Crontab(args) if args.hand_over.take_over || args.hand_over.give_back => {
+            hand_over::run(context, args.hand_over, crontab::sources(namespace, &args)?)
+        }
+        ImportCommand::Systemd(args) if args.hand_over.take_over || args.hand_over.give_back => {
+            hand_over::run(context, args.hand_over, systemd::sources(namespace, &args)?)
+        }
         ImportCommand::Crontab(args) => {
             carry_out(context, &crontab::ORIGIN, &args.import, crontab::read(namespace, &args)?)
         }
@@ -63,11 +69,16 @@ fn carry_out(
         })?;
     }
     let mut import = found.plan(origin, args, now)?;
-    let mut result = Ok(());
+    let (mut result, mut executors) = (Ok(()), Vec::new());
     if args.apply {
         result = converse(async {
             let client = context.client()?;
-            Ok(Box::pin(import.apply(&client, args, &local_user(), prose)).await?)
+            Box::pin(import.apply(&client, args, &local_user(), prose)).await?;
+            if origin.is_of_a_host {
+                // They serve only a warning.
+                executors = super::executor::connected(context).await.unwrap_or_default();
+            }
+            Ok(())
         });
         for plan in &mut import.plans {
             plan.result.get_or_insert(Outcome::Failed);
@@ -76,7 +87,12 @@ fn carry_out(
     // Report also the work that was done before a failure.
     let report = Report(&import);
     report.write(context, now)?;
+    import.spread_over(&executors).inspect(|spread| warning(spread));
     result?;
+    if !args.apply && !import.plans.is_empty() {
+        let moves = if origin.is_of_a_host { "; on their host, --take-over moves them" } else { "" };
+        prose(&format!("dry run: nothing was created; --apply creates these schedules, paused{moves}"));
+    }
     report.verdict(args)
 }
 
@@ -91,6 +107,7 @@ impl From<ImportError> for Failure {
                 // Exit code 2 says that nothing was changed, but other schedules may have been.
                 if failure.exit() == Exit::Usage { failure.with_exit(Exit::Failed) } else { failure }
             }
+            ImportError::HandOver(message) => Self::new(Exit::Failed, message),
             ImportError::Conflict(_) => Self::new(Exit::Conflict, error.to_string()),
         }
     }

@@ -76,11 +76,13 @@ impl Report<'_> {
         Ok(())
     }
 
+    /// Writes the results of the channels, after a plan that was written without them.
+    pub(super) fn say_results_of_channels(&self) {
+        self.0.channels.iter().filter(|channel| channel.result.is_some()).for_each(say_channel);
+    }
+
     /// Fails with exit code 1 if the schedules differ from their source.
     pub(super) fn verdict(&self, args: &ImportArgs) -> Result<(), Failure> {
-        if !args.apply && !self.0.plans.is_empty() {
-            prose("dry run: nothing was created; --apply creates these schedules, paused");
-        }
         let outcomes =
             |wanted: Outcome| self.0.plans.iter().filter(|plan| plan.result == Some(wanted)).count();
         let changed = match (args.apply, args.accept_changes) {
@@ -102,7 +104,7 @@ impl Report<'_> {
             ),
             (
                 outcomes(Outcome::ChangedHere),
-                "that were edited after the import: --overwrite changes them back",
+                "that were edited after the import, or have another pool or other executors: --overwrite changes them",
             ),
         ];
         let problems: Vec<String> = problems
@@ -199,6 +201,7 @@ fn say_channel(channel: &Mailto) {
 fn cell(outcome: Outcome) -> Cell {
     match outcome {
         Outcome::Created => Cell::new("created, paused", Tone::Good),
+        Outcome::TakenOver => Cell::new("taken over", Tone::Good),
         Outcome::Unchanged => Cell::new("unchanged", Tone::Faint),
         Outcome::Updated => Cell::new("updated", Tone::Good),
         Outcome::SourceChanged => Cell::new("source changed", Tone::Bad),
