@@ -40,9 +40,13 @@ printf '%s\n' /etc/belfry/{archive.env,executor.env,node.toml} /etc/needrestart/
 
 # The host does not stop the services by itself, nor start them too early.
 has() { grep -Eq "^$2=(.* )?$3( |$)" "$work/tree/usr/lib/systemd/system/belfry-$1.service" || fail "belfry-$1.service lacks $2=$3"; }
-has executor OOMPolicy continue
-has executor After remote-fs.target
-has executor After nss-user-lookup.target
+for unit in executor cron; do
+    has "$unit" OOMPolicy continue
+    has "$unit" After remote-fs.target
+    has "$unit" After nss-user-lookup.target
+    has "$unit" EnvironmentFile -/etc/belfry/executor.env
+    grep -q "disable --now .*belfry-$unit" "$work/control/prerm" || fail "a removal leaves belfry-$unit running"
+done
 has node After time-sync.target
 has archive Type oneshot
 has archive ProtectSystem strict
@@ -69,7 +73,7 @@ done
 # needrestart evaluates its configuration as Perl, and restarts a unit unless a pattern that matches it says 0.
 restarted=$(perl -e 'our %nrconf; defined do shift or die "$@$!"; my $rules = $nrconf{override_rc};
     print join " ", grep { my $unit = $_; !grep { $unit =~ /$_/ && !$rules->{$_} } keys %$rules } @ARGV' \
-    "$work/tree/etc/needrestart/conf.d/belfry.conf" belfry-node.service belfry-executor.service other.service)
+    "$work/tree/etc/needrestart/conf.d/belfry.conf" belfry-node.service belfry-executor.service belfry-cron.service other.service)
 [ "$restarted" = other.service ] || fail "needrestart would restart: $restarted"
 
 # The executor's user gets subordinate ids behind those of other users, and only once.
@@ -82,6 +86,16 @@ printf 'ann:165536:65536\nbob:100000:65536\n' >"$host/etc/subuid"
 for _ in first again; do "$work/tree/usr/lib/belfry/subordinate-ids" "$host"; done
 given=$(grep -h belfry-executor "$host"/etc/sub{u,g}id || true)
 [ "$given" = $'belfry-executor:231072:65536\nbelfry-executor:100000:65536' ] || fail "the subordinate ids are: $given"
+
+# The root executor does not start without its users. systemd turns a ${NAME} that is not set into one empty word.
+has cron AssertFileNotEmpty /etc/belfry/cron.env
+unit=$work/tree/usr/lib/systemd/system/belfry-cron.service
+# shellcheck disable=SC2016 # systemd expands them
+grep -qF -- '--allow-namespace ${BELFRY_CRON_NAMESPACE} --allow-user ${BELFRY_CRON_USERS}' "$unit" || fail "belfry-cron.service allows too much"
+status=0
+env -i timeout 60 "$installed" executor --allow-namespace cron --allow-user '' 2>"$work/said" || status=$?
+grep -q -- --allow-user "$work/said" || fail "an executor without users does not say so: $(cat "$work/said")"
+has cron RestartPreventExitStatus "$status"
 
 # The node takes its configuration as it comes, and with the # taken from the settings.
 config=$work/tree/etc/belfry/node.toml

@@ -20,7 +20,7 @@ cp "$deb" "$root/belfry.deb"
 
 say "install"
 with_packages apt-get install -y --no-install-recommends /belfry.deb 2>&1 | grep -A99 '^Setting up belfry'
-inside systemd-analyze verify belfry-{node,executor,archive,backup}.service belfry-{archive,backup}.timer
+inside systemd-analyze verify belfry-{node,executor,cron,archive,backup}.service belfry-{archive,backup}.timer
 inside man belfry-schedule-create | grep -q '^SYNOPSIS' || fail "there is no manual page"
 
 # Starts a unit: its command, user, folder and environment.

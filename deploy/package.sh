@@ -64,7 +64,7 @@ belfry manual "$tree/usr/share/man/man1"
 gzip -9n "$tree"/usr/share/man/man1/*
 
 # The services.
-for unit in belfry-{node,executor,archive,backup}.service belfry-{archive,backup}.timer; do
+for unit in belfry-{node,executor,cron,archive,backup}.service belfry-{archive,backup}.timer; do
     put 644 "$here/systemd/$unit" "usr/lib/systemd/system/$unit"
 done
 put 644 "$here/systemd/belfry.sysusers.conf" usr/lib/sysusers.d/belfry.conf
@@ -134,8 +134,8 @@ Description: distributed cron for jobs that must not run twice
  row that says what became of it and why.
  .
  This package has the program, which is node, executor and command line, and
- systemd units for a node, an executor, backups and the export of the history.
- None is started by itself.
+ systemd units for a node, an executor, the host's crontabs, backups and the
+ export of the history. None is started by itself.
 CONTROL
 same_time "$tree"
 deb=belfry_${version}_$architecture.deb
