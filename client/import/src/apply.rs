@@ -323,6 +323,7 @@ mod tests {
             expression: expression.into(),
             allow_never: false,
             resolved_expression: resolved.into(),
+            ..Default::default()
         };
         pb::Schedule {
             timing: Some(pb::Timing {

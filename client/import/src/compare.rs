@@ -168,7 +168,9 @@ mod tests {
     use belfry_timing::{HashSeed, NeverFiring, TimeZone, parse_time};
 
     use super::*;
-    use crate::dialect::{robfig, vixie};
+    use belfry_timing::foreign::robfig;
+
+    use crate::dialect::vixie;
 
     /// Compares the fires of an expression in robfig with those of an expression in Belfry.
     fn robfig_against(theirs: &str, ours: &str, zone: &str, now: &str) -> Vec<String> {

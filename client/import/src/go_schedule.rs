@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
-use super::dialect::robfig::{Expression, Seconds};
-use super::dialect::{self, Source, go};
+use belfry_timing::foreign::robfig::{Schedule, Seconds};
+
+use super::dialect::{self, Source};
 use super::plan::{Remarks, Rule, When};
 
 /// The text of a schedule, with everything else that decides its fires.
@@ -25,22 +26,15 @@ pub(super) enum Zone<'a> {
     Machine,
 }
 
-/// Splits a schedule into the zone in front of it and the rest.
-pub(super) fn split_zone(text: &str) -> (Option<&str>, &str) {
-    let zone = text.strip_prefix("CRON_TZ=").or_else(|| text.strip_prefix("TZ="));
-    match zone.map(|rest| rest.split_once(' ').unwrap_or((rest, ""))) {
-        Some((zone, rest)) => (Some(zone), rest.trim()),
-        None => (None, text),
-    }
-}
-
 impl GoSchedule<'_> {
     /// The fires at the source and in Belfry. `unknown` is the remark on a zone that the source does not
     /// name.
     pub(super) fn when(&self, zone: &Zone<'_>, unknown: &str, remarks: &mut Remarks) -> Result<When, String> {
-        if let Some(duration) = self.text.strip_prefix("@every ") {
-            return self.every(duration, remarks);
-        }
+        let refuse = |why: String| format!("{}: {why}", self.field);
+        let (expression, rule) = match Schedule::parse(self.text, self.seconds).map_err(refuse)? {
+            Schedule::Every(every) => return self.every(every, remarks),
+            Schedule::Cron(expression, rule) => (expression, rule),
+        };
         let zone = match zone {
             Zone::Known(zone) => *zone,
             Zone::Machine => {
@@ -48,24 +42,12 @@ impl GoSchedule<'_> {
                 "UTC"
             }
         };
-        let refuse = |why: String| format!("{}: {why}", self.field);
         let tz = belfry_timing::TimeZone::parse(zone).map_err(|error| refuse(error.to_string()))?;
-        let (fields, rule) = match alias(self.text) {
-            Some(fields) => (fields, Some(self.text)),
-            None if self.text.starts_with('@') => {
-                return Err(refuse(format!("`{}` is not a valid schedule there", self.text)));
-            }
-            None => (self.text, None),
-        };
-        let seconds = if rule.is_some() { Seconds::None } else { self.seconds };
-        let expression =
-            Expression::parse(fields, seconds).map_err(|why| refuse(format!("`{}`: {why}", self.text)))?;
-        let rule = rule.map_or_else(|| expression.in_belfry(seconds), str::to_owned);
         let written = self.text.split_whitespace().collect::<Vec<_>>().join(" ");
         if rule != written && rule.replace('*', "?") != written.replace('*', "?") {
             remarks.note(format!("`{written}` is written `{rule}`, which has the same fires here"));
         }
-        let source = dialect::zone(tz.name()).map(|zone| Source::Robfig(Box::new(expression), zone));
+        let source = dialect::zone(tz.name()).map(|zone| Source::Robfig(expression, zone));
         Ok(When {
             rule: Rule::Cron(rule),
             time_zone: tz.name().to_owned(),
@@ -77,9 +59,7 @@ impl GoSchedule<'_> {
     }
 
     /// Translates `@every`: whole seconds from an anchor, which becomes the phase.
-    fn every(&self, text: &str, remarks: &mut Remarks) -> Result<When, String> {
-        let every = go::duration(text).map_err(|why| format!("{}: {why}", self.field))?;
-        let every = Duration::from_secs(every.as_secs().max(1));
+    fn every(&self, every: Duration, remarks: &mut Remarks) -> Result<When, String> {
         let every_millis =
             i64::try_from(every.as_millis()).map_err(|_too_long| format!("{}: too long", self.field))?;
         let anchor = self.anchor.map(|anchor| anchor.div_euclid(1000) * 1000);
@@ -100,29 +80,9 @@ impl GoSchedule<'_> {
     }
 }
 
-/// The fields that a word stands for, without seconds. Words in capital letters are unknown there.
-fn alias(text: &str) -> Option<&'static str> {
-    match text {
-        "@yearly" | "@annually" => Some("0 0 1 1 *"),
-        "@monthly" => Some("0 0 1 * *"),
-        "@weekly" => Some("0 0 * * 0"),
-        "@daily" | "@midnight" => Some("0 0 * * *"),
-        "@hourly" => Some("0 * * * *"),
-        _other => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn zones_stand_in_front() {
-        assert_eq!(split_zone("CRON_TZ=Asia/Tokyo 0 6 * * ?"), (Some("Asia/Tokyo"), "0 6 * * ?"));
-        assert_eq!(split_zone("TZ=UTC   @daily"), (Some("UTC"), "@daily"));
-        assert_eq!(split_zone("TZ=UTC"), (Some("UTC"), ""));
-        assert_eq!(split_zone("0 6 * * *"), (None, "0 6 * * *"));
-    }
 
     #[test]
     fn intervals_keep_their_phase() {

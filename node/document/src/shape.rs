@@ -38,7 +38,7 @@ const SHAPES: [(&str, &str); 35] = [
     ),
     ("ScheduleWords", "timing timing_phrase?"),
     ("Timing", "include time_zone exclude? calendars? workweek? on_holiday?"),
-    ("Cron", "expression allow_never resolved_expression?"),
+    ("Cron", "expression allow_never resolved_expression? dialect?"),
     ("CalendarRule", "years? months? month_days? weekdays? workdays? weeks? from_date? times"),
     ("Target", "command http container handler"),
     ("CommandTarget", "argv? shell? environment secrets? working_directory? user?"),

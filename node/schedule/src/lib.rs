@@ -22,6 +22,7 @@ pub mod after;
 mod compile;
 pub mod container;
 pub mod defaults;
+mod dialects;
 pub mod each;
 pub mod filter;
 pub mod holds;

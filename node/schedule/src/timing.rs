@@ -43,6 +43,9 @@ impl Reader<'_> {
             found.add(FIELD, "is required: say when the schedule fires");
             return None;
         };
+        if !crate::dialects::rewrite(FIELD, &mut timing, found) {
+            return None;
+        }
         let stored = self.stored.timing.as_ref();
         if stored == Some(&timing) && !timing.include.is_empty() {
             return Some(timing);

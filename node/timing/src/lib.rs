@@ -42,6 +42,7 @@ mod composition;
 mod cron;
 pub mod crontab;
 mod duration_text;
+pub mod foreign;
 mod intern;
 mod interval;
 mod mark;

@@ -7,15 +7,14 @@
 //! text ── systemd ──► sets           days, then civil times
 //! ```
 //!
+//! `field` and `robfig` are in [`belfry_timing::foreign`], because nodes read that dialect, too.
+//!
 //! - DIALECT-1: fires lie strictly after the instant asked about, and every search is bounded.
 
-mod field;
-pub(super) mod go;
-pub(super) mod robfig;
 pub(super) mod systemd;
 pub(super) mod vixie;
 
-use jiff::Timestamp;
+use belfry_timing::foreign::{field, robfig};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 /// The fires of an entry by the rules of its source. Instants are in milliseconds since the epoch.
@@ -80,11 +79,6 @@ pub(super) fn zone(name: &str) -> Option<TimeZone> {
     TimeZoneDatabase::bundled().get(name).ok()
 }
 
-/// The offset in force, in seconds. Instants outside the range of the calendar have the offset of UTC.
-fn offset_at(zone: &TimeZone, seconds: i64) -> i64 {
-    Timestamp::from_second(seconds).map_or(0, |instant| i64::from(zone.to_offset(instant).seconds()))
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -112,7 +106,7 @@ mod tests {
                 prop_assert!(fires.first().is_none_or(|first| *first > after));
                 prop_assert!(fires.windows(2).all(|pair| pair[0] < pair[1]));
             }
-            let _ = go::duration(&text);
+            let _ = belfry_timing::foreign::go::duration(&text);
         }
     }
 }

@@ -9,13 +9,13 @@ use belfry_files::{Shape, Syntax};
 use belfry_schedule::names;
 use belfry_sdk::pb;
 use belfry_timing::TimeZone;
+use belfry_timing::foreign::robfig::{Seconds, split_zone};
 use clap::Args;
 use serde_json::Value;
 
 use super::dialect::Source;
-use super::dialect::robfig::Seconds;
 use super::document::Node;
-use super::go_schedule::{GoSchedule, Zone, split_zone};
+use super::go_schedule::{GoSchedule, Zone};
 use super::plan::{Draft, Rejected, Remarks, Rule, When};
 use super::{Found, ImportArgs, Origin, input, zone};
 use crate::ImportError;

@@ -6,10 +6,10 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use belfry_sdk::pb;
+use belfry_timing::foreign::go;
 use pb::target::Target;
 
 use super::syntax;
-use crate::dialect::go;
 use crate::document::Node;
 use crate::plan::Remarks;
 

@@ -10,15 +10,15 @@ mod yaml;
 use belfry_files::Excess;
 use belfry_sdk::pb;
 use belfry_timing::TimeZone;
+use belfry_timing::foreign::robfig::{Seconds, split_zone};
 use clap::Args;
 use serde_json::Value;
 
 use self::template::Template;
 use self::validate::missing;
 use self::yaml::Fault;
-use super::dialect::robfig::Seconds;
 use super::document::Node;
-use super::go_schedule::{GoSchedule, Zone, split_zone};
+use super::go_schedule::{GoSchedule, Zone};
 use super::plan::{Draft, Rejected, Remarks};
 use super::{Found, ImportArgs, Origin, input, zone};
 use crate::ImportError;

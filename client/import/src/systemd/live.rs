@@ -51,6 +51,7 @@ pub fn sources(namespace: &str, args: &SystemdArgs) -> Result<Sources, ImportErr
         units.add_listing(&listing);
         units.timers = [timer.name.clone()].into();
         units.forget(&timer.drop_in());
+        units.forget(&timer.bridge());
         let mut own = reader.read(units);
         let calendar = own.drafts.first().filter(|draft| draft.when.source.is_some());
         timer.timing = calendar.and_then(|draft| draft.when.timing(&draft.name, now()).ok());
@@ -139,6 +140,7 @@ impl Live {
             Self { name, service: shown.text("Unit").to_owned(), entry: [entry], memory, timing: None };
         if shown.text("ActiveState") == "active" {
             this.entry[0].side = Side::Runs;
+            this.tidy();
         } else if let Some((schedule, _)) = this.mark() {
             this.entry[0].side = Side::Marked(schedule);
         }
@@ -147,6 +149,17 @@ impl Live {
 
     fn drop_in(&self) -> PathBuf {
         format!("/etc/systemd/system/{}.d/belfry.conf", self.name).into()
+    }
+
+    /// The drop-in that keeps the timer persistent during a give-back.
+    fn bridge(&self) -> PathBuf {
+        format!("/run/systemd/system/{}.d/belfry-stamp.conf", self.name).into()
+    }
+
+    /// Removes what a give-back leaves beside a timer that has started. A folder with other drop-ins stays.
+    fn tidy(&self) {
+        let _ = fs::remove_file(self.bridge());
+        let _ = [self.bridge(), self.drop_in()].map(|file| fs::remove_dir(file.with_file_name("")));
     }
 
     /// The schedule, and the time from which it has the instants.
@@ -247,13 +260,17 @@ impl Source for Live {
         let stamped = fs::create_dir_all(STAMPS).and_then(|()| File::create(&stamp));
         let stamped = stamped.and_then(|file| file.set_modified(time).and_then(|()| file.sync_all()));
         stamped.map_err(|error| NotMoved::Untouched(format!("cannot write {}: {error}", stamp.display())))?;
-        let path = self.drop_in();
+        // A reload by another program between the removal of the mark and the start must leave the timer persistent.
+        let (path, bridge) = (self.drop_in(), self.bridge());
+        let bridged = fs::create_dir_all(bridge.with_file_name(""))
+            .and_then(|()| fs::write(&bridge, "[Timer]\nPersistent=true\n"));
+        bridged
+            .map_err(|error| NotMoved::Untouched(format!("cannot write {}: {error}", bridge.display())))?;
         fs::remove_file(&path)
             .map_err(|error| NotMoved::Untouched(format!("cannot remove {}: {error}", path.display())))?;
         host::sync_folder_of(&path).map_err(NotMoved::Halfway)?;
-        // The folder stays if it has other drop-ins.
-        let _ = fs::remove_dir(path.with_file_name(""));
         systemctl(&["start", "--", &self.name]).map_err(NotMoved::Halfway)?;
+        self.tidy();
         systemctl(&["daemon-reload"]).map_err(NotMoved::Halfway)?;
         let shown = Shown::of(&self.name).map_err(NotMoved::Halfway)?;
         if shown.text("ActiveState") != "active" {

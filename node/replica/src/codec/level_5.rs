@@ -240,6 +240,7 @@ fn decode_rule(rule: pb::Rule) -> Result<v1::Rule, CodecError> {
             expression: cron.expression,
             allow_never: cron.allow_never,
             resolved_expression: cron.resolved,
+            dialect: 0,
         }),
         rule::Rule::Interval(interval) => Declared::Interval(v1::Interval {
             every: Some(of_millis(interval.every_ms)),

@@ -130,7 +130,7 @@ pub fn at(millis: i64) -> Rule {
 /// A cron rule, as written and with its hashes resolved.
 pub fn cron(expression: &str, resolved: &str) -> Rule {
     let (expression, resolved_expression) = (expression.into(), resolved.into());
-    Rule::Cron(pb::Cron { expression, resolved_expression, allow_never: false })
+    Rule::Cron(pb::Cron { expression, resolved_expression, ..Default::default() })
 }
 
 /// A state with `schedules` schedules that fire every minute, and with `minutes`

@@ -295,3 +295,25 @@ fn a_quartz_rule_is_kept_as_written_and_refused_by_its_field() {
         assert_eq!(read_timing(&quartz(expression, true)), quartz(expression, true));
     }
 }
+
+#[test]
+fn an_expression_of_robfig_is_stored_as_a_rule_with_its_meaning() {
+    let robfig = |text: &str| {
+        Rule::Cron(pb::Cron {
+            expression: text.into(),
+            dialect: pb::cron::Dialect::Robfig.into(),
+            ..Default::default()
+        })
+    };
+    for (text, rule, zone) in [
+        ("0 3 */2 * TUE", cron("0 3 1-31/2 * TUE"), "Europe/Berlin"),
+        ("CRON_TZ=Asia/Tokyo 30 0 6 * * ?", cron("30 0 6 * * *"), "Asia/Tokyo"),
+        ("TZ=Local @daily", cron("@daily"), "Europe/Berlin"),
+        ("@every 1m30.5s", Rule::Interval(pb::Interval { every: seconds(90), phase: None }), "Europe/Berlin"),
+    ] {
+        assert_eq!(as_given(read_timing(&including(vec![robfig(text)]))), timing(vec![rule], zone), "{text}");
+    }
+    assert!(problem(&including(vec![robfig("0 0 * * 7")])).contains("include[0].cron.expression"));
+    let two_zones = including(vec![robfig("TZ=UTC @daily"), robfig("TZ=Asia/Tokyo @daily")]);
+    assert!(problem(&two_zones).contains("one zone"));
+}

@@ -256,11 +256,7 @@ impl TimingArgs {
 }
 
 fn cron(expression: &str, allow_never: bool) -> pb::rule::Rule {
-    pb::rule::Rule::Cron(pb::Cron {
-        expression: expression.to_owned(),
-        allow_never,
-        resolved_expression: String::new(),
-    })
+    pb::rule::Rule::Cron(pb::Cron { expression: expression.to_owned(), allow_never, ..Default::default() })
 }
 
 fn quartz(expression: &str, allow_never: bool) -> pb::rule::Rule {

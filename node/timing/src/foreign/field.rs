@@ -1,7 +1,8 @@
 //! The fields of an expression as sets of bits, value `n` at bit `n`.
 
 /// The values that a field may have.
-pub(super) struct Kind {
+#[derive(Debug)]
+pub struct Kind {
     pub(super) name: &'static str,
     pub(super) min: u32,
     pub(super) max: u32,
@@ -10,10 +11,14 @@ pub(super) struct Kind {
 }
 
 pub(super) const SECOND: Kind = Kind { name: "second", min: 0, max: 59, names: &[] };
-pub(super) const MINUTE: Kind = Kind { name: "minute", min: 0, max: 59, names: &[] };
-pub(super) const HOUR: Kind = Kind { name: "hour", min: 0, max: 23, names: &[] };
-pub(super) const MONTH_DAY: Kind = Kind { name: "day of month", min: 1, max: 31, names: &[] };
-pub(super) const MONTH: Kind = Kind {
+/// The minutes.
+pub const MINUTE: Kind = Kind { name: "minute", min: 0, max: 59, names: &[] };
+/// The hours.
+pub const HOUR: Kind = Kind { name: "hour", min: 0, max: 23, names: &[] };
+/// The days of the month.
+pub const MONTH_DAY: Kind = Kind { name: "day of month", min: 1, max: 31, names: &[] };
+/// The months.
+pub const MONTH: Kind = Kind {
     name: "month",
     min: 1,
     max: 12,
@@ -23,11 +28,11 @@ const DAYS: &[&str] = &["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 /// The days of the week in Go: Sunday is 0.
 pub(super) const WEEK_DAY: Kind = Kind { name: "day of week", min: 0, max: 6, names: DAYS };
 /// The days of the week in Vixie's cron: Sunday is 0 and 7.
-pub(super) const WEEK_DAY_TO_7: Kind = Kind { name: "day of week", min: 0, max: 7, names: DAYS };
+pub const WEEK_DAY_TO_7: Kind = Kind { name: "day of week", min: 0, max: 7, names: DAYS };
 
 /// The grammars of the programs, which read some expressions differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Grammar {
+pub enum Grammar {
     /// `?` is `*`, and `n/s` runs to the end of the field.
     Go,
     /// Only a range has a step.
@@ -38,14 +43,15 @@ pub(super) enum Grammar {
 
 /// One item of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Item {
+pub struct Item {
     /// `None` stands for every value.
     pub(super) range: Option<(u32, u32)>,
     pub(super) step: Option<u32>,
 }
 
 impl Item {
-    pub(super) fn bits(&self, kind: &Kind) -> u64 {
+    /// The values that it names.
+    pub fn bits(&self, kind: &Kind) -> u64 {
         let (first, last) = self.range.unwrap_or((kind.min, kind.max));
         let step = self.step.unwrap_or(1).max(1) as usize;
         (first..=last).step_by(step).fold(0, |bits, value| bits | 1 << value)
@@ -53,7 +59,7 @@ impl Item {
 }
 
 /// Reads `*`, `n` and `a-b`, with steps where the grammar has them.
-pub(super) fn item(text: &str, kind: &Kind, grammar: Grammar) -> Result<Item, String> {
+pub fn item(text: &str, kind: &Kind, grammar: Grammar) -> Result<Item, String> {
     let refuse = |why: &str| Err(format!("`{text}` in the {} field {why}", kind.name));
     let (base, step) = match text.split_once('/') {
         Some((base, step)) => (base, Some(step)),
@@ -98,6 +104,6 @@ fn number(text: &str) -> Option<u32> {
 }
 
 /// Returns true if the set contains the value.
-pub(super) fn has(bits: u64, value: i8) -> bool {
+pub fn has(bits: u64, value: i8) -> bool {
     u32::try_from(value).is_ok_and(|value| value < 64 && bits >> value & 1 == 1)
 }

@@ -19,7 +19,7 @@ const NANOS_MAX: f64 = 36_525.0 * 86_400e9;
 
 /// Reads a duration, or returns the reason why there is none. Negative ones are refused, although Go knows
 /// them.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> Result<Duration, String> {
     let refuse = || format!("`{text}` is not a duration such as 1h30m");
     let mut rest = text.strip_prefix('+').unwrap_or(text);
     if rest == "0" {

@@ -5,12 +5,14 @@
 //!   `*` or `?` without a step above 1: `*/2` is a restriction, unlike in Vixie's cron.
 //! - A time in a gap of the clocks is lost, and a time that comes twice fires twice.
 
+use std::time::Duration;
+
 use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, ToSpan as _};
 
 use super::field::{self, Grammar, HOUR, Item, Kind, MINUTE, MONTH, MONTH_DAY, SECOND, WEEK_DAY};
-use super::offset_at;
+use super::{go, offset_at};
 
 /// Years that robfig searches. A time that does not come within them never fires.
 const YEARS_SEARCHED: i16 = 5;
@@ -19,15 +21,64 @@ const TURNS_MAX: usize = 20_000;
 
 /// The presence of a field for seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Seconds {
+pub enum Seconds {
     /// Five fields: Kubernetes.
     None,
     /// Six fields: Dkron.
     First,
 }
 
+/// Splits a schedule into the zone in front of it and the rest.
+pub fn split_zone(text: &str) -> (Option<&str>, &str) {
+    let zone = text.strip_prefix("CRON_TZ=").or_else(|| text.strip_prefix("TZ="));
+    match zone.map(|rest| rest.split_once(' ').unwrap_or((rest, ""))) {
+        Some((zone, rest)) => (Some(zone), rest.trim()),
+        None => (None, text),
+    }
+}
+
+/// The text after the zone.
 #[derive(Clone, Debug)]
-pub(crate) struct Expression {
+pub enum Schedule {
+    /// `@every`, in whole seconds.
+    Every(Duration),
+    /// Fields or a macro, and their text in Belfry's grammar.
+    Cron(Box<Expression>, String),
+}
+
+impl Schedule {
+    /// Reads a text without a zone.
+    pub fn parse(text: &str, seconds: Seconds) -> Result<Self, String> {
+        if let Some(every) = text.strip_prefix("@every ") {
+            return Ok(Self::Every(Duration::from_secs(go::duration(every)?.as_secs().max(1))));
+        }
+        let parse =
+            |fields, seconds| Expression::parse(fields, seconds).map_err(|why| format!("`{text}`: {why}"));
+        match alias(text) {
+            Some(fields) => Ok(Self::Cron(Box::new(parse(fields, Seconds::None)?), text.to_owned())),
+            None if text.starts_with('@') => Err(format!("`{text}` is not a valid schedule there")),
+            None => {
+                parse(text, seconds).map(|read| Self::Cron(Box::new(read.clone()), read.in_belfry(seconds)))
+            }
+        }
+    }
+}
+
+/// The fields that a word stands for, without seconds. Words in capital letters are unknown there.
+fn alias(text: &str) -> Option<&'static str> {
+    match text {
+        "@yearly" | "@annually" => Some("0 0 1 1 *"),
+        "@monthly" => Some("0 0 1 * *"),
+        "@weekly" => Some("0 0 * * 0"),
+        "@daily" | "@midnight" => Some("0 0 * * *"),
+        "@hourly" => Some("0 * * * *"),
+        _other => None,
+    }
+}
+
+/// The fields of an expression.
+#[derive(Clone, Debug)]
+pub struct Expression {
     fields: [Field; 6],
 }
 
@@ -44,7 +95,7 @@ const KINDS: [&Kind; 6] = [&SECOND, &MINUTE, &HOUR, &MONTH_DAY, &MONTH, &WEEK_DA
 
 impl Expression {
     /// Reads fields, not the words that begin with `@`.
-    pub(crate) fn parse(text: &str, seconds: Seconds) -> Result<Self, String> {
+    pub fn parse(text: &str, seconds: Seconds) -> Result<Self, String> {
         let mut texts: Vec<&str> = text.split_whitespace().collect();
         let expected = match seconds {
             Seconds::None => 5,
@@ -63,7 +114,7 @@ impl Expression {
     }
 
     /// The expression in Belfry's grammar. Fields that mean the same there keep their text.
-    pub(crate) fn in_belfry(&self, seconds: Seconds) -> String {
+    pub fn in_belfry(&self, seconds: Seconds) -> String {
         let [_, _, _, month_day, _, week_day] = &self.fields;
         let are_restricted = !month_day.is_open && !week_day.is_open;
         let skipped = match seconds {
@@ -79,7 +130,7 @@ impl Expression {
     }
 
     /// The fires strictly after `after` in their order, in seconds.
-    pub(crate) fn fires<'a>(&'a self, after: i64, zone: &'a TimeZone) -> impl Iterator<Item = i64> + 'a {
+    pub fn fires<'a>(&'a self, after: i64, zone: &'a TimeZone) -> impl Iterator<Item = i64> + 'a {
         let mut search = Search { instant: after, span: Span::at(after, zone), zone, is_reset: false };
         std::iter::from_fn(move || {
             search.instant = search.instant.checked_add(1)?;
@@ -306,13 +357,21 @@ mod tests {
     fn fires(expression: &str, zone: &str, after: &str, count: usize) -> Vec<String> {
         let seconds = if expression.split_whitespace().count() == 6 { Seconds::First } else { Seconds::None };
         let expression = Expression::parse(expression, seconds).unwrap();
-        let zone = super::super::zone(zone).unwrap();
+        let zone = crate::TimeZone::parse(zone).unwrap().rules();
         let after: Timestamp = after.parse().unwrap();
         expression
             .fires(after.as_second(), &zone)
             .take(count)
             .map(|fire| Timestamp::from_second(fire).unwrap().to_string())
             .collect()
+    }
+
+    #[test]
+    fn zones_stand_in_front() {
+        assert_eq!(split_zone("CRON_TZ=Asia/Tokyo 0 6 * * ?"), (Some("Asia/Tokyo"), "0 6 * * ?"));
+        assert_eq!(split_zone("TZ=UTC   @daily"), (Some("UTC"), "@daily"));
+        assert_eq!(split_zone("TZ=UTC"), (Some("UTC"), ""));
+        assert_eq!(split_zone("0 6 * * *"), (None, "0 6 * * *"));
     }
 
     #[test]
