@@ -391,3 +391,14 @@ func TestMistakesEndRun(t *testing.T) {
 	defer func() { contains(t, recover(), "before Run") }()
 	add("@daily")(unowned)
 }
+
+func TestRunWithAnEndedContextDeclaresNothing(t *testing.T) {
+	t.Parallel()
+	cluster := rig.Start(t, rig.Options{})
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	c := belfry.NewCron("billing", at(cluster), quiet)
+	c.Handle("pay", "@monthly", succeed)
+	equal(t, "the error of Run", c.Run(ctx), nil)
+	equal(t, "the list of schedules", cluster.Do("schedule", "list", "-o", "name"), "")
+}
