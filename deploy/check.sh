@@ -67,16 +67,18 @@ for place in helm/Chart.yaml kubernetes/kustomization.yaml; do
 done
 [ "$(jq -r .version ../client/typescript/package.json)" = "$version" ] || fail "client/typescript/package.json: the version is $version"
 
-# A release whose version was raised only in Cargo.toml names the right image, and makes no npm package.
+# A release whose version was raised only in Cargo.toml names the right image, and makes no npm package and no Go module.
 rm -rf "$out/raised"
-mkdir -p "$out/raised/deploy" "$out/raised/client/typescript"
+mkdir -p "$out/raised/deploy" "$out/raised/client/typescript" "$out/raised/client/go/belfryv1"
 cp -rL release.sh helm "$out/raised/deploy"
 cp ../client/typescript/package.json "$out/raised/client/typescript"
+cp ../client/go/belfryv1/release.go "$out/raised/client/go/belfryv1"
 echo 'version = "99.0.0"' >"$out/raised/Cargo.toml"
 raised() { SOURCE_DATE_EPOCH=0 "$out/raised/deploy/release.sh" "$1" 2>&1; }
 said=$(raised chart) || fail "$said"
 [[ $(helm show chart "$out"/raised/target/publish/*.tgz) = *"appVersion: 99.0.0"* ]] || fail "the released chart names another image"
 [[ $(raised npm) = *"package.json has another version"* ]] || fail "release.sh takes a package.json of another version"
+[[ $(raised go) = *"client/go has another version"* ]] || fail "release.sh takes a Go module of another version"
 
 kubectl kustomize kubernetes | to_json >"$out/kustomize"
 chart | to_json >"$out/helm"
