@@ -10,7 +10,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,12 +17,8 @@ import (
 	"belfry.example/go/internal/attempt"
 )
 
-const (
-	// The leader does not say when a reader of a run's output has left.
-	readersMax = 256
-	// A cluster that does not know BLOCKED offers the run again at once.
-	blockedPause = time.Second
-)
+// The leader does not say when a reader of a run's output has left.
+const readersMax = 256
 
 type state int
 
@@ -116,7 +111,8 @@ func (l *leases) connected(welcome *belfryv1.Welcome) {
 	}
 }
 
-func (l *leases) heard(reply *belfryv1.ExecutorReply) {
+// heard returns the entries whose code must be launched.
+func (l *leases) heard(reply *belfryv1.ExecutorReply) (starts []*entry) {
 	defer l.change()()
 	for _, grant := range reply.GetGrants().GetGrants() {
 		l.offered(offerOf(grant))
@@ -125,7 +121,9 @@ func (l *leases) heard(reply *belfryv1.ExecutorReply) {
 		}
 	}
 	for _, answer := range reply.GetBeginReplies().GetReplies() {
-		l.answered(answer)
+		if e := l.find(answer.RunId, 0, asked); e != nil && l.answered(e, answer) {
+			starts = append(starts, e)
+		}
 	}
 	for _, ack := range reply.GetCompletionAcks().GetAcks() {
 		if l.find(ack.RunId, ack.FencingToken, ended) != nil {
@@ -148,6 +146,7 @@ func (l *leases) heard(reply *belfryv1.ExecutorReply) {
 	if reply.GetDrainRequest() != nil {
 		l.beginDrain()
 	}
+	return starts
 }
 
 func (l *leases) drain() {
@@ -239,11 +238,8 @@ func (l *leases) takes(offer Offer) bool {
 	return isKnown && hasRoom && slices.Contains(l.Hello.Namespaces, namespace) && !l.started.has(offer)
 }
 
-func (l *leases) answered(answer *belfryv1.BeginReply) {
-	e := l.find(answer.RunId, 0, asked)
-	if e == nil {
-		return
-	}
+// answered returns true if the entry is now running.
+func (l *leases) answered(e *entry, answer *belfryv1.BeginReply) bool {
 	withdraw := func(result belfryv1.Completion_Result, message string) {
 		l.end(e, &belfryv1.Completion{Result: result, Message: attempt.Message(message)}, time.Now())
 	}
@@ -260,33 +256,14 @@ func (l *leases) answered(answer *belfryv1.BeginReply) {
 	case time.Since(e.sentAt) >= duration(e.Grant.LeaseDurationMs):
 		withdraw(belfryv1.Completion_NOT_STARTED, "the answer to the start request took longer than the lease")
 	default:
-		l.start(e)
-	}
-}
-
-func (l *leases) start(e *entry) {
-	l.started.add(e.Offer)
-	current := attempt.New(l.values, attempt.Terms{
-		Timeout:            duration(e.Grant.AttemptTimeoutMs),
-		Longest:            duration(l.welcome.AttemptMaxMs),
-		AcceptsLateSuccess: l.AcceptsLateSuccess,
-	})
-	e.state, e.attempt = running, current
-	offer, token, knowsDetails := e.Offer, e.token, l.welcome.KnowsDetails
-	l.handlers.Go(func() {
-		code := func(ctx context.Context) error { return l.Work(ctx, offer, token) }
-		current.CarryOut(code, func(completion *belfryv1.Completion) {
-			endedAt, result, message := time.Now(), completion.Result, completion.Message
-			if result == belfryv1.Completion_NOT_STARTED && !knowsDetails {
-				time.Sleep(blockedPause)
-			}
-			done := l.change()
-			l.end(e, completion, endedAt)
-			done()
-			// A logger that blocks must not hold up the report.
-			l.logEnd(offer, result, message)
+		l.started.add(e.Offer)
+		e.state, e.attempt = running, attempt.New(l.values, attempt.Terms{
+			Timeout:            duration(e.Grant.AttemptTimeoutMs),
+			Longest:            duration(l.welcome.AttemptMaxMs),
+			AcceptsLateSuccess: l.AcceptsLateSuccess,
 		})
-	})
+	}
+	return e.state == running
 }
 
 func (l *leases) end(e *entry, completion *belfryv1.Completion, at time.Time) {
@@ -297,18 +274,6 @@ func (l *leases) end(e *entry, completion *belfryv1.Completion, at time.Time) {
 	e.state, e.attempt, e.readers = ended, nil, nil
 	e.completion, e.endedAt, e.sentAt = completion, at, time.Now()
 	l.due.ends = append(l.due.ends, e)
-}
-
-func (l *leases) logEnd(offer Offer, result belfryv1.Completion_Result, message string) {
-	if result == belfryv1.Completion_SUCCEEDED {
-		return
-	}
-	log := l.Logger.Error
-	if result == belfryv1.Completion_CANCELLED || result == belfryv1.Completion_NOT_STARTED {
-		log = l.Logger.Warn
-	}
-	words := strings.ToLower(strings.ReplaceAll(result.String(), "_", " "))
-	log("belfry: attempt "+words, "run", offer.Own.Run, "attempt", offer.Grant.Attempt, "error", message)
 }
 
 func causeOf(cancel *belfryv1.Cancel) error {

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"hash/maphash"
 	"math"
 	"strings"
 	"time"
@@ -41,13 +42,13 @@ type started struct {
 }
 
 // attemptID has both the name and the id of a run. The name may come again after retention, and the id after a restore.
-type attemptID struct {
-	runID   uint64
-	run     string
-	attempt uint32
-}
+type attemptID struct{ runID, nameHash, attempt uint64 }
 
-func idOf(o Offer) attemptID { return attemptID{o.Own.RunId, o.Own.Run, o.Grant.Attempt} }
+var seed = maphash.MakeSeed()
+
+func idOf(o Offer) attemptID {
+	return attemptID{o.Own.RunId, maphash.String(seed, o.Own.Run), uint64(o.Grant.Attempt)}
+}
 
 func (s *started) has(o Offer) bool {
 	_, ok := s.places[idOf(o)]
@@ -63,7 +64,8 @@ func (s *started) add(o Offer) {
 	} else if oldest := s.ring[s.next]; s.places[oldest] == s.next {
 		delete(s.places, oldest)
 	}
-	s.ring[s.next], s.places[idOf(o)] = idOf(o), s.next
+	id := idOf(o)
+	s.ring[s.next], s.places[id] = id, s.next
 	s.next = (s.next + 1) % startedMax
 }
 
