@@ -20,12 +20,12 @@ staticcheck=$(go -C dev tool -n staticcheck)
 for module in . dev; do
     (cd "$module" && go mod tidy -diff && go vet -tags trial ./... && "$staticcheck" -tags trial ./...)
 done
-# The archive of a release leaves files out, and must still build.
-release=$(mktemp -d)
-trap 'rm -rf "$release"' EXIT
+# The archive of a release leaves files out, and must still build. Go's cache needs the same folder each time.
+release=../../target/go-release
+rm -rf "$release"
 ../../deploy/release.sh --to "$release" go >/dev/null
 tar -C "$release" --strip-components=1 -xzf "$release"/*.tar.gz
-go -C "$release" build -trimpath ./...
+go -C "$release" build ./...
 # Go's cache of results does not see a change of the node. Most tests wait, so several run at once.
 go test -count=1 -race -parallel=4 ./...
 go -C dev test -count=1 ./...
