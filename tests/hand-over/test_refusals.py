@@ -1,0 +1,96 @@
+"""A hand-over that cannot be made safely changes nothing. No cron runs here, and no test waits for a minute."""
+
+from company import GIVE, TAKE, Company, Job
+from crontabs import Crontab
+from hosts import Host
+
+
+def start(company: Company) -> Host:
+    host = company.add_host("web-1")
+    host.boot()
+    host.add_users("shop", "anna")
+    company.found()
+    return host
+
+
+def start_executor(company: Company, host: Host) -> None:
+    host.start_cron_executor("shop,anna")
+    company.wait_for_executors(1)
+
+
+def test_refusals(company: Company) -> None:
+    host = start(company)
+    crontab = Crontab(company, host, "shop", "/etc/cron.d/shop")
+
+    def refused(line: str) -> str:
+        done = host.call(line)
+        assert done.returncode != 0, done
+        crontab.check_restored()
+        assert not company.schedules(), done
+        return done.stdout + done.stderr
+
+    assert "cron-host=web-1" in refused(crontab.command(TAKE))
+    start_executor(company, host)
+    assert "witness-shop-a" in refused(crontab.command(TAKE).replace(" --yes", ""))
+
+    # cron does not read the first three, and an edit would replace the link.
+    host.run(
+        "cd /etc/cron.d && cp shop /root/shop && cp shop shop.old && install -m 666 shop open && ln -s /root/shop link"
+    )
+    for path in ("/root/shop", "/etc/cron.d/shop.old", "/etc/cron.d/open", "/etc/cron.d/link"):
+        assert path in refused(crontab.command(TAKE).replace(crontab.path, path))
+        assert host.run(f"cat {path}").encode("latin-1") == crontab.original
+
+    # A colleague edits the file between the plan and the switch.
+    edited = crontab.original + b"# A new line.\n"
+
+    def edit(_: int) -> None:
+        host.path(crontab.path).write_bytes(edited)
+
+    done = host.interrupt(crontab.command(TAKE), crontab.step("created"), edit)
+    assert done.returncode != 0, done
+    assert crontab.content() == edited
+    assert "ACTIVE" not in crontab.states()
+    crontab.original = edited
+    crontab.move(TAKE)
+
+
+def test_lines_that_could_not_start_stay_with_cron(company: Company) -> None:
+    host = start(company)
+    start_executor(company, host)
+    lines = (
+        b"0 0 1 1 * root /usr/local/bin/witness as-root\n"
+        b"0 0 1 1 * shop /usr/local/bin/no-such-program\n"
+        b"0 0 1 1 * shop /usr/local/bin/witness yearly-line\n"
+        b"HOME=/no/such/folder\n0 0 1 1 * shop /usr/local/bin/witness no-folder\n"
+        b"HOME=/tmp\nSHELL=/no/such/shell\n0 0 1 1 * shop /usr/local/bin/witness no-shell\n"
+    )
+    crontab = Crontab(company, host, "shop", "/etc/cron.d/shop", lines)
+    said = host.run(crontab.command(TAKE), 1)
+    for cause in ("root", "no-such-program", "/no/such/folder", "/no/such/shell"):
+        assert cause in said
+    assert crontab.marks() == len(company.schedules()) == 3, said
+
+    check = "belfry schedule check web-1-witness-yearly-line -N cron"
+    host.run(check)
+    assert not Job(host, "yearly-line", "shop").starts()
+    host.path("/usr/local/bin/witness").chmod(0o700)
+    assert "/usr/local/bin/witness" in host.run(check, 1)
+
+
+def test_give_back_without_the_cluster(company: Company) -> None:
+    host = start(company)
+    start_executor(company, host)
+    crontab = Crontab(company, host, "shop", "/etc/cron.d/shop")
+    crontab.move(TAKE)
+
+    company.lab.kill(company.lab.nodes)
+    done = host.call(crontab.command(GIVE).replace("60s", "3s"))
+    assert done.returncode != 0, done
+    assert "runs this work beside cron" in done.stderr, done
+    crontab.check_restored()
+
+    company.lab.start(company.lab.nodes)
+    assert len(crontab.states()) == 2
+    crontab.move(GIVE)
+    crontab.wait_until_schedules_are_gone()
