@@ -57,7 +57,7 @@ find . -name '*.sh' -exec shellcheck {} +
 actionlint ../.github/workflows/*.yml
 shellcheck ../client/cli/src/commands/dev/company.sh ../docs/pictures/make.sh ../tests/{archive,clients,http}/run
 (cd .. && shellcheck .ci/*)
-shellcheck package/debian/p* ../client/{python,typescript}/check.sh ../tests/{belfry,upgrade,guest/check,http/check,provider/install,receivers/install,releases/record}.sh ../tests/kubernetes/{run,cluster/*.sh}
+shellcheck package/debian/p* ../client/{python,typescript,go}/check.sh ../client/go/install.sh ../tests/{belfry,upgrade,guest/check,http/check,provider/install,receivers/install,releases/record}.sh ../tests/kubernetes/{run,cluster/*.sh}
 shellcheck ../client/typescript/hosts/*.sh ../tests/rollout/{run,lint.sh}
 image/check.sh
 
