@@ -72,6 +72,16 @@ func TestThreeReplicasThroughABadDay(t *testing.T) {
 	s.works()
 	rig.Must(leader, leader.Signal(syscall.SIGCONT))(t)
 	s.works()
+	// An instant that the cluster has missed runs after those that are on time.
+	last := time.Now().Unix()
+	rig.Until(t, "no earlier period waits", func() bool {
+		for instant, state := range ledger(t, client) {
+			if instant <= last && state == belfryv1.Run_DUE {
+				return false
+			}
+		}
+		return true
+	})
 	for _, replica := range replicas {
 		s.stop(replica)
 	}
@@ -80,7 +90,7 @@ func TestThreeReplicasThroughABadDay(t *testing.T) {
 	starts, ends := countByInstant(s.lines("began")), countByInstant(s.lines("ended"))
 	states := map[string]int{}
 	all := s.lines("began")
-	for instant := all[0].instant; instant <= all[len(all)-1].instant; instant++ {
+	for instant := all[0].instant; instant <= last; instant++ {
 		state := rows[instant]
 		states[state.String()]++
 		switch {
@@ -96,6 +106,9 @@ func TestThreeReplicasThroughABadDay(t *testing.T) {
 		default:
 			t.Errorf("the period %d is %v, began %d times and ended %d times", instant, state, starts[instant], ends[instant])
 		}
+	}
+	if len(starts) != len(all) {
+		t.Errorf("%d payments began for %d periods", len(all), len(starts))
 	}
 	t.Logf("%d payments began and %d ended; the seconds by their rows: %v", len(all), len(ends), states)
 	if log := s.shell("cat log"); strings.Contains(log, "ERROR") {
@@ -120,7 +133,7 @@ func countByInstant(lines []line) map[int64]int {
 	return counts
 }
 
-// ledger returns the state of each instant of the payments. One row may stand for many instants.
+// ledger returns the state of each instant of the payments.
 func ledger(t *testing.T, client *belfry.Client) map[int64]belfryv1.Run_State {
 	states := map[int64]belfryv1.Run_State{}
 	request := &belfryv1.ListRunsRequest{Parent: "namespaces/default/schedules/pay"}
