@@ -18,6 +18,12 @@ type cycle struct{}
 func (c *cycle) Error() string   { return "a cycle" }
 func (c *cycle) Unwrap() []error { return []error{c, c} }
 
+// aggregate shows its errors only to errors.Is, as those of Kubernetes and go-multierror do.
+type aggregate struct{ all []error }
+
+func (a *aggregate) Error() string        { return "several errors" }
+func (a *aggregate) Is(target error) bool { return errors.Is(errors.Join(a.all...), target) }
+
 func TestOutcomes(t *testing.T) {
 	plain := errors.New("no account")
 	for _, one := range []struct {
@@ -33,6 +39,11 @@ func TestOutcomes(t *testing.T) {
 		{nil, errors.Join(belfry.NotStarted(plain), plain), belfrytest.Failed},
 		{nil, belfry.NotStarted(belfry.ResultUnknown(plain)), belfrytest.Unknown},
 		{nil, belfry.Unanswered(plain), belfrytest.Unanswered},
+		{nil, &aggregate{[]error{plain, belfry.ResultUnknown(plain)}}, belfrytest.Unknown},
+		{nil, &aggregate{[]error{plain, belfry.Unanswered(plain)}}, belfrytest.Unanswered},
+		{nil, &aggregate{[]error{plain, belfry.NoRetry(plain)}}, belfrytest.FailedForGood},
+		{nil, &aggregate{[]error{belfry.NotStarted(plain)}}, belfrytest.Failed},
+		{nil, (*aggregate)(nil), belfrytest.Failed},
 		{belfry.ErrTimedOut, nil, belfrytest.Succeeded},
 		{belfry.ErrTimedOut, plain, belfrytest.TimedOut},
 		{belfry.ErrTimedOut, belfry.ResultUnknown(plain), belfrytest.Unknown},

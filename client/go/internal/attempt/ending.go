@@ -42,6 +42,17 @@ func (m *Marked) Error() string {
 
 func (m *Marked) Unwrap() error { return m.Err }
 
+// Is lets errors.Is find the mark by a target that has only that mark.
+func (m *Marked) Is(target error) bool {
+	probe, ok := target.(probe)
+	return ok && Mark(probe) == m.Mark
+}
+
+// probe is the target of a search for a mark.
+type probe Mark
+
+func (probe) Error() string { return "a mark" }
+
 // ending is the way in which code has ended.
 type ending struct {
 	hasFailed bool
@@ -82,9 +93,25 @@ func marksIn(err error) Mark {
 			if i == 0 || marked.Mark != NotStarted {
 				marks |= marked.Mark
 			}
+		} else {
+			marks |= marksBehindIs(found[i])
 		}
 		if len(found) < searchedMax {
 			found = append(found, inner(found[i])...)
+		}
+	}
+	return marks
+}
+
+// marksBehindIs asks an error that has its own search. Unwrap does not show the errors in many lists of errors.
+func marksBehindIs(err error) (marks Mark) {
+	// Is of a nil pointer may panic.
+	defer func() { _ = recover() }()
+	if list, ok := err.(interface{ Is(error) bool }); ok {
+		for _, mark := range []Mark{Unknown, Unanswered, NoRetry} {
+			if list.Is(probe(mark)) {
+				marks |= mark
+			}
 		}
 	}
 	return marks
