@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -105,6 +106,17 @@ func TestEnsureChangesOnlyWhatItNames(t *testing.T) {
 		equal(t, what+" may be done", errors.Is(err, belfry.ErrMayBeDone), false)
 	}
 	equal(t, "the etag after refusals", stored(t, client, "weekly-7").Etag, changed.Etag)
+}
+
+func TestAChangeWhoseAnswerIsTooLargeMayBeDone(t *testing.T) {
+	t.Parallel()
+	client := clientOf(t, at(rig.Start(t, rig.Options{})))
+	export := rig.Must(client.Ensure(patient(t), "export", "", sendMail.With(Mail{}), belfry.ByHand()))(t)
+	_, err := belfryv1.NewScheduleServiceClient(client).PauseSchedule(patient(t),
+		&belfryv1.PauseScheduleRequest{Name: export.Name, Reason: "test"}, grpc.MaxCallRecvMsgSize(10))
+	equal(t, "the state", stored(t, client, "export").State, belfryv1.Schedule_PAUSED)
+	equal(t, "the code", status.Code(err), codes.ResourceExhausted)
+	equal(t, "the change may be done", errors.Is(err, belfry.ErrMayBeDone), true)
 }
 
 func TestTheExampleOfTheClient(t *testing.T) {

@@ -114,7 +114,7 @@ func (c *Caller) persist(ctx context.Context, call call, try func(conn *nodes.Co
 		if failure.kind == final {
 			return failure.err
 		}
-		mayBeDone = mayBeDone || call.isChange && failure.kind == lost
+		mayBeDone = mayBeDone || call.isChange && (failure.kind == lost || failure.isTooLarge)
 		if detour, ok := errors.AsType[*nodes.Detour](err); ok {
 			// One election moves a call once.
 			since = time.Now()

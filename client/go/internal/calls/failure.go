@@ -2,6 +2,7 @@ package calls
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -15,6 +16,8 @@ type failure struct {
 	kind       kind
 	err        error
 	retryAfter time.Duration
+	// isTooLarge is true if the node has answered, and gRPC has dropped the answer for its size.
+	isTooLarge bool
 }
 
 type kind int
@@ -58,6 +61,7 @@ func sent(err error) failure {
 	case codes.Unauthenticated, codes.PermissionDenied, codes.ResourceExhausted, codes.Unimplemented:
 		f.kind = refused
 	}
+	f.isTooLarge = refusal.Code() == codes.ResourceExhausted && strings.HasPrefix(refusal.Error(), "grpc: received message")
 	if refusal.IsLeaderless() {
 		f.kind = noLeader
 	}
