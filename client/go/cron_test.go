@@ -181,8 +181,8 @@ func TestSchedulesAreDeclaredWithTheirSettings(t *testing.T) {
 	row := awaitRun(t, client, run.Name, hasEnded)
 	equal(t, "the state", row.State, belfryv1.Run_SUCCEEDED)
 	equal(t, "the place", run.Namespace+" "+run.Schedule, "office tick")
-	equal(t, "the nominal time", run.NominalTime, row.NominalTime.AsTime())
-	equal(t, "the start of the window", run.WindowStart, row.WindowStartTime.AsTime())
+	equal(t, "the nominal time", run.NominalTime, row.NominalTime.AsTime().Local())
+	equal(t, "the start of the window", run.WindowStart, row.WindowStartTime.AsTime().Local())
 	equal(t, "the period key", run.PeriodKey, row.PeriodKey)
 	equal(t, "the error of Run", stop(), nil)
 

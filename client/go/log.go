@@ -13,6 +13,9 @@ import (
 // LogHandler passes all records on to next. It also writes those with a handler's context to the output of that run,
 // from the level Info on, and lower ones if next takes them. [Hide] applies to the output, and not to next.
 //
+// The output gets each record before next does, so a ReplaceAttr of next hides nothing in it. A [slog.LogValuer] does,
+// and so does a handler around this one.
+//
 // The first handler of slog writes through the package log, and deadlocks inside a new default logger. If next is that
 // one, a text handler on stderr takes its place.
 func LogHandler(next slog.Handler) slog.Handler {

@@ -15,5 +15,6 @@ func NotStarted(err error) error { return &attempt.Marked{Mark: attempt.NotStart
 func ResultUnknown(err error) error { return &attempt.Marked{Mark: attempt.Unknown, Err: err} }
 
 // Unanswered says that a request with the run's idempotency key got no answer. The retries apply, and after the last one
-// it is as [ResultUnknown]. The mark counts inside wrapped and joined errors.
+// it is as [ResultUnknown]. The mark counts inside wrapped and joined errors. It does not count after the attempt's
+// timeout, which makes the attempt TIMED_OUT. Give the request a shorter deadline of its own.
 func Unanswered(err error) error { return &attempt.Marked{Mark: attempt.Unanswered, Err: err} }

@@ -28,7 +28,7 @@ var (
 	ErrGraceOver = attempt.ErrGraceOver
 )
 
-// Run has the facts about one attempt of a run. Its times are in UTC.
+// Run has the facts about one attempt of a run. Its times are in the zone of the process, as that of [time.Now] is.
 type Run struct {
 	// Name is the resource name, which includes the namespace and the schedule.
 	Name      string
@@ -84,6 +84,7 @@ func Extend(ctx context.Context) {
 }
 
 // Hide shows "[secret NAME]" in place of a value of 8 bytes or more, in the later output, notes and error of the run.
+// Each line of a value counts by itself, so a shorter line stays visible.
 func Hide(ctx context.Context, name, value string) {
 	if current := attempt.From(ctx); current != nil {
 		current.Hide(name, value)
@@ -103,9 +104,9 @@ func runOf(offer link.Offer, token uint64) Run {
 	namespace, schedule := offer.Place()
 	return Run{
 		Name: own.Run, Namespace: namespace, Schedule: schedule, Item: grant.Item,
-		NominalTime:   time.UnixMilli(own.NominalUnixMs).UTC(),
-		ScheduledTime: time.UnixMilli(own.ScheduledUnixMs).UTC(),
-		WindowStart:   time.UnixMilli(own.WindowStartUnixMs).UTC(),
+		NominalTime:   time.UnixMilli(own.NominalUnixMs),
+		ScheduledTime: time.UnixMilli(own.ScheduledUnixMs),
+		WindowStart:   time.UnixMilli(own.WindowStartUnixMs),
 		MergedCount:   int(grant.MergedCount), Attempt: int(grant.Attempt), MaxAttempts: int(grant.MaxAttempts),
 		PeriodKey: cmp.Or(own.PeriodKey, own.IdempotencyKey), IdempotencyKey: own.IdempotencyKey, FencingToken: token,
 		Manual: grant.Manual, Backfill: grant.Backfill, TraceParent: grant.TraceParent,

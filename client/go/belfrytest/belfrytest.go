@@ -64,7 +64,7 @@ func Try(ctx context.Context, handler belfry.Handler, run belfry.Run) Result {
 func filled(run belfry.Run) belfry.Run {
 	run.Namespace, run.Schedule = cmp.Or(run.Namespace, "default"), cmp.Or(run.Schedule, "trial")
 	run.Name = cmp.Or(run.Name, "namespaces/"+run.Namespace+"/schedules/"+run.Schedule+"/runs/trial")
-	run.NominalTime = cmp.Or(run.NominalTime, time.Now().UTC())
+	run.NominalTime = cmp.Or(run.NominalTime, time.Now().Round(0))
 	run.ScheduledTime, run.WindowStart = cmp.Or(run.ScheduledTime, run.NominalTime), cmp.Or(run.WindowStart, run.NominalTime)
 	run.Attempt = cmp.Or(run.Attempt, 1)
 	run.MaxAttempts, run.FencingToken = cmp.Or(run.MaxAttempts, run.Attempt), cmp.Or(run.FencingToken, 1)
