@@ -17,6 +17,9 @@ import (
 	"belfry.example/go/internal/link"
 )
 
+// docs/protocol.md sets this limit. Far above it, the refusal of a node reads like a passing overload.
+const declarationBytesMax = 1 << 20
+
 // ErrUnreported is part of the error of [Cron.Run] if runs were still open at its end.
 var ErrUnreported = link.ErrUnreported
 
@@ -197,6 +200,9 @@ func (c *Cron) declaration(namespace string) ([]byte, error) {
 			return nil, fmt.Errorf("the schedule %q: %w", name, err)
 		}
 		request.Schedules = append(request.Schedules, declared)
+	}
+	if size := proto.Size(request); size > declarationBytesMax {
+		return nil, fmt.Errorf("the schedules have %d bytes, and the limit is %d: make their payloads smaller", size, declarationBytesMax)
 	}
 	return proto.MarshalOptions{Deterministic: true}.Marshal(request)
 }

@@ -376,6 +376,11 @@ func TestMistakesEndRun(t *testing.T) {
 		{add("@daily", belfry.In(time.FixedZone("CET", 3600))), "no IANA name"},
 		{func(c *belfry.Cron) { add("@daily")(c); add("@hourly")(c) }, "added twice"},
 		{func(c *belfry.Cron) { c.AddFunc("job", "@daily", nil) }, "is nil"},
+		// A node refuses a message of this size before it reads the schedules.
+		{func(c *belfry.Cron) {
+			c.Register("job", succeed)
+			c.Schedule("job", "@daily", belfry.Target{Handler: "job", Payload: make([]byte, 17<<20)})
+		}, "make their payloads smaller"},
 		{func(c *belfry.Cron) { c.Schedule("job", "@daily", channel.With(nil)) }, "JSON"},
 	} {
 		c := belfry.NewCron("billing", at(cluster), quiet)
