@@ -45,7 +45,9 @@ impl List {
 /// The entries of a file, each once.
 fn entries(text: &str, reader: Reader) -> Result<Vec<String>, String> {
     let lines = text.lines().zip(1..).map(|(line, number)| {
-        let text = line.split_once('#').map_or(line, |(before, _comment)| before).trim();
+        let text = line.trim();
+        let text =
+            if text.starts_with('#') { "" } else { text.split(" # ").next().unwrap_or(text).trim_end() };
         Line { number, text: text.strip_prefix("- ").unwrap_or(text) }
     });
     let lines: Vec<_> =
@@ -85,14 +87,16 @@ fn items<'a>(lines: &[Line<'a>]) -> Result<Vec<&'a str>, String> {
     Ok(items)
 }
 
-/// A day may stand beside its name, and below headings. A heading has at most one number, such as a year.
+/// A day may stand beside its name, and below headings. A heading has no number but a year.
 fn days<'a>(lines: &[Line<'a>]) -> Result<Vec<&'a str>, String> {
     let mut days = Vec::new();
     for Line { number, text } in lines {
         let words = cells(text).flat_map(str::split_whitespace).map(|word| word.trim_end_matches(':'));
         let (own, others): (Vec<_>, Vec<_>) = words.partition(|word| is_day(word));
         let is_list = lines.len() == 1 && others.is_empty();
-        let is_heading = days.is_empty() && numbers_in(text) <= 1;
+        let is_heading = days.is_empty()
+            && matches!(text.matches(|sign: char| sign.is_ascii_digit()).count(), 0 | 4)
+            && numbers_in(text) <= 1;
         if own.len() > 1 && !is_list {
             return Err(format!(
                 "line {number} has {} days, which may be a range: write each day on its own line",
@@ -104,8 +108,17 @@ fn days<'a>(lines: &[Line<'a>]) -> Result<Vec<&'a str>, String> {
                 "line {number} has no valid day: write 2026-12-25, or *-12-25 for every year"
             ));
         }
-        if let Some(other) = others.iter().find(|word| word.contains('-') && numbers_in(word) == 3) {
+        if let Some(other) =
+            others.iter().find(|word| word.contains(['-', '.', '/']) && numbers_in(word) >= 2)
+        {
             return Err(format!("line {number}: {other:.32} is no valid day: write it like 2026-12-25"));
+        }
+        let is_range = |pair: &[&str]| {
+            ["to", "until", "through", "-", "–"].contains(&pair[0])
+                && pair[1].bytes().all(|byte| byte.is_ascii_digit())
+        };
+        if others.windows(2).any(is_range) {
+            return Err(format!("line {number} may be a range: write each day on its own line"));
         }
         days.extend(own);
     }
@@ -145,6 +158,7 @@ mod tests {
         for text in [
             "2027-01-01\n*-02-29\n",
             "2027-01-01,*-02-29",
+            "Office #1 closed,2027-01-01\n*-02-29 # rare\n",
             "Holidays 2027\n\ndate;name\n2027-01-01;New Year\n*-02-29;Leap day 2\n",
             "\"New Year, observed\",2027-01-01 00:00:00\nLeap day\t*-02-29\n",
         ] {
@@ -159,6 +173,10 @@ mod tests {
             ("[]\n", items, "the file has no entries"),
             ("id,name\na,Acme\n", items, "line 1 has 2 columns"),
             ("a\n\n(1 row)\n", items, "line 3: "),
+            ("shop#1\nshop#2\n", items, "line 1: "),
+            ("2027-12-24 to 26.12.2027\n", days, "line 1: 26.12.2027 is no valid day"),
+            ("2027-12-24 to 26\n", days, "line 1 may be a range"),
+            ("New Year;1 January\n2027-04-01\n", days, "line 1 has no valid day"),
             ("date\n", days, "the file has no entries"),
             ("25.12.2026\n2027-01-01\n", days, "line 1 has no valid day"),
             ("2027-01-01\nEaster\n", days, "line 2 has no valid day"),
