@@ -12,7 +12,7 @@ use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, AtFlags};
 use nix::unistd::{AccessFlags, faccessat};
 
-use super::error::{CommandError, why_not_a_program};
+use super::error::CommandError;
 use super::first_program::{line_of, start_of};
 use super::identity::{Identity, IdentityError, in_home};
 use super::start::with_rights_of;
@@ -51,82 +51,73 @@ fn look(invocation: &Invocation, identity: Option<&Identity>) -> Result<String, 
         (Some(rest), Some(home)) => Ok(Path::new(&home).join(rest)),
         _ => in_home(word.into(), identity),
     };
+    // The answer has only the schedule's own words: a run would not show a home, or a place in the path.
     let mut checked: Vec<String> = invocation.user.iter().map(|user| format!("user {user}")).collect();
     let mut folder = PathBuf::new();
     if let Some(given) = &invocation.folder {
-        folder = entered(given.clone())?;
-        checked.push(format!("folder {}", folder.display()));
+        folder = entered(given.clone(), given)?;
+        checked.push("working folder".to_owned());
     }
-    let program = found(Path::new(&invocation.program), &folder, &path)?;
-    let Some(line) = line_of(&invocation.program, &invocation.arguments) else {
-        has_interpreter(&program, &folder, true)?;
-        checked.push(format!("program {}", program.display()));
-        return Ok(checked.join(", "));
+    let line = line_of(&invocation.program, &invocation.arguments);
+    let starts = |word: &str, file: &Path, folder: &Path, by_shell| {
+        let checked = found(file, folder, &path).and_then(|file| has_interpreter(&file, folder, by_shell));
+        checked.map_err(|why| CommandError::Start { program: word.to_owned(), why, errno: None })
     };
-    checked.push(format!("shell {}", program.display()));
+    starts(&invocation.program, Path::new(&invocation.program), &folder, false)?;
+    checked.push(format!("{} {}", if line.is_some() { "shell" } else { "program" }, invocation.program));
     // A file of bash can define functions, and change the path.
-    let start = if variable("BASH_ENV").is_some() { Default::default() } else { start_of(line) };
+    let start = line.filter(|_| variable("BASH_ENV").is_none()).map(start_of).unwrap_or_default();
     if let Some(next) = start.folder {
-        folder = entered(folder.join(expanded(next)?))?;
-        checked.push(format!("folder {}", folder.display()));
+        folder = entered(folder.join(expanded(next)?), Path::new(next))?;
+        checked.push(format!("folder {next}"));
     }
     if let Some(first) = start.program {
-        let first = found(&expanded(first)?, &folder, &path)?;
-        has_interpreter(&first, &folder, false)?;
-        checked.push(format!("program {}", first.display()));
+        starts(first, &expanded(first)?, &folder, true)?;
+        checked.push(format!("program {first}"));
     }
     Ok(checked.join(", "))
 }
 
-fn entered(folder: PathBuf) -> Result<PathBuf, CommandError> {
+fn entered(folder: PathBuf, written: &Path) -> Result<PathBuf, CommandError> {
     // The dot needs the right to enter the folder.
     match folder.join(".").metadata() {
         Ok(_) => Ok(folder),
-        Err(cause) => Err(CommandError::Folder { folder, cause: cause.to_string() }),
+        Err(cause) => Err(CommandError::Folder { folder: written.to_owned(), cause: cause.to_string() }),
     }
 }
 
 /// The file that would be started. A name without a slash is searched in `path`.
-fn found(program: &Path, folder: &Path, path: &OsString) -> Result<PathBuf, CommandError> {
-    let executable = |file: PathBuf| match file.metadata() {
-        Err(cause) => Err(cause.to_string()),
-        Ok(kind)
-            if kind.is_file()
-                && faccessat(AT_FDCWD, &file, AccessFlags::X_OK, AtFlags::AT_EACCESS).is_ok() =>
-        {
-            Ok(file.components().collect())
-        }
-        Ok(_) => Err("it is not executable for this user".to_owned()),
+fn found(program: &Path, folder: &Path, path: &OsString) -> Result<PathBuf, String> {
+    let executable = |file: PathBuf| {
+        let is_file = file.metadata().map_err(|cause| cause.to_string())?.is_file();
+        let may_start = is_file && faccessat(AT_FDCWD, &file, AccessFlags::X_OK, AtFlags::AT_EACCESS).is_ok();
+        may_start.then_some(file).ok_or_else(|| "it is not executable for this user".to_owned())
     };
-    let file = if program.as_os_str().as_encoded_bytes().contains(&b'/') {
-        executable(folder.join(program))
-    } else {
-        let mut places = std::env::split_paths(path);
-        let first = places.find_map(|place| executable(folder.join(place).join(program)).ok());
-        first.ok_or_else(|| format!("it is not in the PATH {}", path.display()))
-    };
-    file.map_err(|why| cannot_start(program, why))
+    if program.as_os_str().as_encoded_bytes().contains(&b'/') {
+        return executable(folder.join(program));
+    }
+    let first =
+        std::env::split_paths(path).find_map(|place| executable(folder.join(place).join(program)).ok());
+    first.ok_or_else(|| "it is not in the PATH".to_owned())
 }
 
 /// Refuses a script whose interpreter is missing. A shell runs a text without `#!` itself, and the system does not.
-fn has_interpreter(program: &Path, folder: &Path, needs_one: bool) -> Result<(), CommandError> {
+fn has_interpreter(program: &Path, folder: &Path, by_shell: bool) -> Result<(), String> {
     let mut begin = Vec::new();
     let read =
         std::fs::File::open(program).and_then(|file| file.take(FIRST_LINE_BYTES_MAX).read_to_end(&mut begin));
     let line = begin.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    let errno = match line.strip_prefix(b"#!").map(String::from_utf8_lossy) {
-        Some(words) => {
-            let interpreter = words.split([' ', '\t']).find(|word| !word.is_empty());
-            interpreter.filter(|interpreter| !folder.join(interpreter).exists()).map(|_| Errno::ENOENT)
+    let words = line.strip_prefix(b"#!").map(String::from_utf8_lossy);
+    let why = match words.as_ref().and_then(|words| words.split([' ', '\t']).find(|word| !word.is_empty())) {
+        Some(interpreter) if folder.join(interpreter).exists() => return Ok(()),
+        Some(interpreter) if interpreter.ends_with('\r') => {
+            "its interpreter is not found: save it with Unix line ends"
         }
-        None => (needs_one && read.is_ok() && !begin.contains(&0)).then_some(Errno::ENOEXEC),
+        Some(_) => "the interpreter in its first line is not found",
+        None if by_shell || read.is_err() || begin.contains(&0) => return Ok(()),
+        None => "it has no #! line",
     };
-    let why = errno.and_then(|errno| why_not_a_program(program, errno));
-    why.map_or(Ok(()), |why| Err(cannot_start(program, why)))
-}
-
-fn cannot_start(program: &Path, why: String) -> CommandError {
-    CommandError::Start { program: program.display().to_string(), why, errno: None }
+    Err(why.to_owned())
 }
 
 #[cfg(test)]
@@ -149,6 +140,7 @@ mod tests {
         script("pay", "#!/bin/sh\ntouch paid\n", 0o700);
         script("plain", "touch paid\n", 0o700);
         script("closed", "#!/bin/sh\n", 0o600);
+        script("odd", "#!/secret/shell TOKEN=abc\n", 0o700);
         script("windows", "#!/bin/sh\r\n", 0o700);
         let inside = pb::CommandTarget {
             working_directory: folder.path().display().to_string(),
@@ -166,6 +158,7 @@ mod tests {
             (argv(&["./plain"]), Err("no #! line")),
             (line("./closed"), Err("not executable")),
             (line("./windows"), Err("Unix line ends")),
+            (line("./odd"), Err("interpreter")),
             (line("no-such-program"), Err("not in the PATH")),
             (line("cd gone; rm -r old"), Err("cannot enter")),
             (argv(&["/no/bash", "-c", "./pay"]), Err("/no/bash")),
@@ -174,12 +167,14 @@ mod tests {
             let result = check(Users::default(), target.encode_to_vec().into()).await;
             let is_expected = match (&result, expected) {
                 (Ok(checked), Ok(end)) => checked.ends_with(end),
-                (Err(obstacle), Err(part)) => obstacle.contains(part),
+                (Err(obstacle), Err(part)) => {
+                    obstacle.contains(part) && !obstacle.contains("secret") && !obstacle.contains("/usr")
+                }
                 _ => false,
             };
             assert!(is_expected, "{target:?}: {result:?}");
         }
-        assert_eq!(folder.path().read_dir().unwrap().count(), 4, "a command has run");
+        assert_eq!(folder.path().read_dir().unwrap().count(), 5, "a command has run");
 
         // PROBE-2: the guard answers before any file or user is looked at.
         let hidden = pb::CommandTarget { user: "no-such-user".into(), ..line("./closed") };

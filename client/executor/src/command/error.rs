@@ -149,7 +149,7 @@ fn why_not_a_folder(folder: &Path) -> Option<String> {
 }
 
 /// The reason why an existing script cannot be started. The system does not report a missing interpreter.
-pub(super) fn why_not_a_program(path: &Path, errno: Errno) -> Option<String> {
+fn why_not_a_program(path: &Path, errno: Errno) -> Option<String> {
     // Only plain files: opening a FIFO would wait for a writer.
     if !matches!(errno, Errno::ENOENT | Errno::ENOEXEC) || !path.metadata().ok()?.is_file() {
         return None;
