@@ -50,7 +50,12 @@ impl Schedule {
     /// Reads a text without a zone.
     pub fn parse(text: &str, seconds: Seconds) -> Result<Self, String> {
         if let Some(every) = text.strip_prefix("@every ") {
-            return Ok(Self::Every(Duration::from_secs(go::duration(every)?.as_secs().max(1))));
+            // robfig raises every shorter duration to a second, also a negative one.
+            let seconds = match every.strip_prefix('-').filter(|rest| !rest.starts_with('+')) {
+                Some(negative) => go::duration(negative).map(|_| 0)?,
+                None => go::duration(every)?.as_secs(),
+            };
+            return Ok(Self::Every(Duration::from_secs(seconds.max(1))));
         }
         let parse =
             |fields, seconds| Expression::parse(fields, seconds).map_err(|why| format!("`{text}`: {why}"));
@@ -345,9 +350,14 @@ fn read(part: &str, kind: &Kind) -> Result<Item, String> {
     let part = match part.split_once('/') {
         Some((base, step)) if star(base) => format!("*/{step}"),
         None if star(part) => "*".to_owned(),
-        Some(_) | None => part.replace('+', ""),
+        Some(_) | None => part.to_owned(),
     };
-    field::item(&part, kind, Grammar::Go)
+    let unsigned = part.split_inclusive(['-', '/']).map(|word| {
+        word.strip_prefix('+')
+            .filter(|rest| rest.starts_with(|first: char| first.is_ascii_digit()))
+            .unwrap_or(word)
+    });
+    field::item(&unsigned.collect::<String>(), kind, Grammar::Go)
 }
 
 #[cfg(test)]
@@ -424,9 +434,16 @@ mod tests {
 
     #[test]
     fn what_it_refuses_is_refused() {
-        for text in
-            ["* * * *", "0 0 * * 7", "0 0 L * *", "0 0 * * FRI-MON", "0/0 * * * *", ", * * * *", "60 * * * *"]
-        {
+        for text in [
+            "* * * *",
+            "0 0 * * 7",
+            "0 0 L * *",
+            "0 0 * * FRI-MON",
+            "0/0 * * * *",
+            ", * * * *",
+            "60 * * * *",
+            "1+7 * * * *",
+        ] {
             assert!(Expression::parse(text, Seconds::None).is_err(), "{text}");
         }
     }

@@ -274,11 +274,10 @@ fn refusal(error: &ApiError) -> Status {
         }
         _ => match error.status() {
             status if matches!(status.code(), Code::FailedPrecondition | Code::NotFound) => {
-                Status::with_details(
-                    Code::InvalidArgument,
-                    status.message(),
-                    Bytes::copy_from_slice(status.details()),
-                )
+                // The gRPC libraries of Go and Java refuse details that have another code than their status.
+                let whole = tonic_types::pb::Status::decode(status.details()).unwrap_or_default();
+                let whole = tonic_types::pb::Status { code: Code::InvalidArgument.into(), ..whole };
+                Status::with_details(Code::InvalidArgument, status.message(), whole.encode_to_vec().into())
             }
             status => status,
         },

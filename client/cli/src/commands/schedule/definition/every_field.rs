@@ -14,8 +14,8 @@ use super::tests::args;
 
 /// Fields that no client sets, beside those that no update takes: the name, the pause, and the output of nodes.
 const EXCEPTIONS: [(&str, &str); 9] = [
-    ("timing.include.cron.dialect", "only the SDK for Go needs it, and nodes do not store it"),
-    ("timing.exclude.cron.dialect", "only the SDK for Go needs it, and nodes do not store it"),
+    ("timing.include.cron.dialect=ROBFIG", "only the SDK for Go needs it, and nodes do not store it"),
+    ("timing.exclude.cron.dialect=ROBFIG", "only the SDK for Go needs it, and nodes do not store it"),
     ("each.is_item", "only nodes set it"),
     ("timing.include.cron.resolved_expression", "only nodes set it"),
     ("timing.exclude.cron.resolved_expression", "only nodes set it"),
