@@ -48,14 +48,14 @@ async fn a_copied_line_is_bound_checked_and_resumed_without_crons_time() {
     says("schedule trigger pay --wait", 8, "FAILED").await;
     std::fs::set_permissions(&pay, std::fs::Permissions::from_mode(0o700)).unwrap();
     says("schedule check pay", 0, "web-1 can start").await;
-    // TRIAL-1
+    // TRIED-1
     says("repair --reason other --yes --wait", 0, "").await;
 
     // PROBE-1: the right to run covers the stored command, and no other.
     says("account set runner --run default", 0, "").await;
     let token = cluster.cli(&[follower], &["account", "token", "runner"]).await.unwrap().ok().unwrap();
     let options = cluster.options([cluster.endpoint(follower)]).unwrap();
-    let runner = Client::new(options.credentials(Credentials::token(token.trim()).unwrap())).unwrap();
+    let runner = Client::connect(options.credentials(Credentials::token(token.trim()).unwrap())).unwrap();
     let name = "namespaces/default/schedules/pay".to_owned();
     let stored = runner.get_schedule(pb::GetScheduleRequest { name: name.clone() }).await.unwrap();
     runner.check_schedule(pb::CheckScheduleRequest { name: name.clone(), schedule: None }).await.unwrap();

@@ -107,10 +107,40 @@ pub(super) async fn apply(
         imported.filter_map(|plan| Some(plan.definition.labels.get(LABEL)?.as_str())).collect();
     for mailto in mailtos {
         let is_needed = needed.contains(names::last(&mailto.name));
-        let result = if is_needed { mailto.create(client).await } else { Ok(Fate::LeftOut) };
-        let fate = *result.as_ref().unwrap_or(&Fate::Refused);
-        mailto.reason = match result {
-            Ok(_) => String::new(),
+        let (fate, reason) = if is_needed {
+            mailto.try_to_create(client, false).await?
+        } else {
+            (Fate::LeftOut, String::new())
+        };
+        (mailto.result, mailto.reason) = (Some(fate), reason);
+    }
+    Ok(())
+}
+
+/// Counts it as a change of their plans if the cluster would refuse channels. A hand-over is not repeated, so nothing would
+/// create them later.
+pub(super) async fn check(
+    client: &Client,
+    mailtos: &[Mailto],
+    plans: &mut [Plan],
+) -> Result<(), ImportError> {
+    for mailto in mailtos {
+        let (Fate::Refused, why) = mailto.try_to_create(client, true).await? else { continue };
+        let uses_it = |plan: &&mut Plan| {
+            plan.definition.labels.get(LABEL).is_some_and(|id| id == names::last(&mailto.name))
+        };
+        for plan in plans.iter_mut().filter(uses_it) {
+            plan.remarks.change("MAILTO", format!("no mail would be sent: {why}"));
+        }
+    }
+    Ok(())
+}
+
+impl Mailto {
+    /// The fate of the channel, with the reason for a refusal.
+    async fn try_to_create(&self, client: &Client, is_check: bool) -> Result<(Fate, String), ImportError> {
+        let reason = match self.create(client, is_check).await {
+            Ok(fate) => return Ok((fate, String::new())),
             Err(error) if error.is_unknown_call() => {
                 "the nodes are older than this command, and have no channels".to_owned()
             }
@@ -119,16 +149,13 @@ pub(super) async fn apply(
                 | ClientError::FailedPrecondition(why)
                 | ClientError::PermissionDenied(why),
             ) => why.to_string(),
-            Err(error) => return Err(ImportError::Call(mailto.name.clone(), error.into())),
+            Err(error) => return Err(ImportError::Call(self.name.clone(), error.into())),
         };
-        mailto.result = Some(fate);
+        Ok((Fate::Refused, reason))
     }
-    Ok(())
-}
 
-impl Mailto {
     /// Creates the channel. One that exists is only checked, because the nodes may have lost their mail server.
-    async fn create(&self, client: &Client) -> Result<Fate, ClientError> {
+    async fn create(&self, client: &Client, is_check: bool) -> Result<Fate, ClientError> {
         let (channel, fate) =
             match client.get_channel(pb::GetChannelRequest { name: self.name.clone() }).await {
                 Err(ClientError::NotFound(_)) => (self.channel(), Fate::Created),
@@ -136,7 +163,7 @@ impl Mailto {
             };
         let request = pb::PutChannelRequest {
             channel: Some(channel),
-            validate_only: fate == Fate::Exists,
+            validate_only: is_check || fate == Fate::Exists,
             ..Default::default()
         };
         client.put_channel(request).await.map(|_| fate)

@@ -115,7 +115,11 @@ fn row(kind: Kind) -> (Wire, Cause, &'static str) {
         Kind::Dismissed => (Wire::Excused, Cause::Dismissed, "excused: it was dismissed"),
         Kind::Upstream => (Wire::Excused, Cause::Upstream, "excused, like the work that it runs after"),
         Kind::Before => (Wire::Excused, Cause::Before, "excused: before Belfry tracked this schedule"),
-        Kind::Blurred => (Wire::Blurred, Cause::Unspecified, "possibly done: its details are lost"),
+        Kind::Blurred => (
+            Wire::Blurred,
+            Cause::Unspecified,
+            "possibly done: its details are lost, or another scheduler had it",
+        ),
         Kind::BlurredOwing => (Wire::Blurred, Cause::Unspecified, "no details: some of it may be owed"),
     }
 }

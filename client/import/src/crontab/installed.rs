@@ -123,6 +123,13 @@ impl Installed {
         }
     }
 
+    /// Refuses a crontab that this user cannot replace.
+    pub(super) fn may_write(&self) -> Result<(), String> {
+        let Self::System(path) = self else { return Ok(()) };
+        access(path.parent().unwrap_or(path), AccessFlags::W_OK)
+            .map_err(|_| "it cannot be replaced: run this command as root".to_owned())
+    }
+
     /// Refuses a crontab that cron does not run as it reads, or that cannot be edited in place.
     pub(super) fn is_run(&self, cron: Cron, bytes: &[u8]) -> Result<(), String> {
         if bytes.contains(&b'\r') || bytes.contains(&0) || bytes.starts_with("\u{feff}".as_bytes()) {
@@ -135,8 +142,6 @@ impl Installed {
             Err("it is a link, so its lines are kept elsewhere: import it with --apply, remove them there, and resume with --missed-since".to_owned())
         } else if file.uid() != 0 || file.mode() & forbidden != 0 {
             Err("cron does not run it, because of its owner or its mode: give it to root with the mode 644, or import it with --apply".to_owned())
-        } else if access(path.parent().unwrap_or(path), AccessFlags::W_OK).is_err() {
-            Err("it cannot be replaced: run this command as root".to_owned())
         } else {
             Ok(())
         }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use belfry_sdk::pb;
 use belfry_timing::crontab::{self, Cron, CrontabEntry};
 use belfry_timing::format_time;
+use nix::unistd::User;
 
 use super::installed::{self, Installed};
 use super::marks::{self, Mark};
@@ -125,18 +126,32 @@ impl Live {
         must_run: bool,
     ) -> Result<(Self, files::CrontabFile), String> {
         let (place, bytes) = (file.place(), file.read()?);
+        file.may_write()?;
         if must_run {
             file.is_run(cron, &bytes)?;
         }
         let read = files::installed(&place, bytes.clone(), file.user())?;
-        let running = crontab::read(&read.text, read.form, Some(cron)).entries.into_iter().map(|entry| {
+        let unmarked = files::installed(&place, marks::with(&bytes, &BTreeMap::new()), file.user())?;
+        let mut all = BTreeMap::new();
+        let marks = marks::read(&bytes);
+        for entry in crontab::read(&unmarked.text, unmarked.form, Some(cron)).entries {
+            if let Some(user) = entry.user.as_deref()
+                && must_run
+                && cron == Cron::Debian
+                && !marks.contains_key(&entry.line)
+                && matches!(User::from_name(user), Ok(None))
+            {
+                return Err(format!(
+                    "cron ignores the whole file, because the user {user} of line {} does not exist",
+                    entry.line
+                ));
+            }
             let words = [entry.user.unwrap_or_default(), entry.command, entry.stdin.unwrap_or_default()];
-            (entry.line, (hash(words.join("\0").as_bytes()), Side::Runs))
-        });
-        let marked = marks::read(&bytes)
-            .into_iter()
-            .map(|(line, mark)| (line, (String::new(), Side::Marked(mark.schedule))));
-        let all: BTreeMap<_, _> = running.chain(marked).collect();
+            all.insert(entry.line, (hash(words.join("\0").as_bytes()), Side::Runs));
+        }
+        for (line, mark) in marks {
+            all.entry(line).or_insert((String::new(), Side::Runs)).1 = Side::Marked(mark.schedule);
+        }
         let lines = all.keys().copied().collect();
         let entries =
             all.into_iter().map(|(line, (key, side))| Entry { place: read.place(line), key, side }).collect();

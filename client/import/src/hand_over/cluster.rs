@@ -19,7 +19,8 @@ pub(super) fn source_label(sources: &Sources, source: &dyn Source) -> String {
 pub(super) async fn pairs_of(client: &Client, sources: &Sources) -> Result<Vec<Pairs>, ClientError> {
     let mut all = Vec::new();
     for source in &sources.all {
-        let filter = format!("{SOURCE_LABEL}={}", source_label(sources, &**source));
+        let label = source_label(sources, &**source);
+        let filter = format!("{SOURCE_LABEL}={label}");
         // An earlier command may have had another namespace.
         let mut names = match listed(client, "-", &filter).await {
             Err(ClientError::PermissionDenied(_)) => listed(client, &sources.namespace, &filter).await?,
@@ -32,7 +33,7 @@ pub(super) async fn pairs_of(client: &Client, sources: &Sources) -> Result<Vec<P
                 names.push(name.clone());
             }
         }
-        all.push(pair(source.entries(), existing(client, names).await?, &sources.host.name));
+        all.push(pair(source.entries(), existing(client, names).await?, &sources.host.name, &label));
     }
     Ok(all)
 }
@@ -88,7 +89,7 @@ pub(super) async fn claim(
     let end = Instant::now() + WAIT_MAX;
     loop {
         match client.resume_schedule(request.clone()).await {
-            // The cluster's clock has not reached the marked time (MOVE-4).
+            // The cluster's clock has not reached the marked time (HANDS-4).
             Err(ClientError::InvalidArgument(_)) if Instant::now() < end => sleep(4 * LOOK_EVERY).await,
             other => return other,
         }

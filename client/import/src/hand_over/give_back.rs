@@ -5,8 +5,8 @@ use belfry_sdk::{Client, ClientError, pb};
 use tokio::time::{Instant, sleep};
 
 use super::cluster::{self, has_open_work};
-use super::pairs::{Pairs, Stage, created_at, held_at, other_hold};
-use super::take_over::{also_held, shown};
+use super::pairs::{Pairs, Stage, created_at, held_at, hold_in_the_way, other_hold, shown};
+use super::take_over::also_held;
 use super::{LOOK_EVERY, NotMoved, Side, Source, Sources, Taken, WAIT_MAX, now};
 use crate::ImportError;
 use crate::apply::is_untouched;
@@ -15,6 +15,8 @@ use crate::apply::is_untouched;
 pub struct GiveBack {
     /// The plan in sentences.
     pub sentences: Vec<String>,
+    /// Work that may run twice afterwards.
+    pub troubles: Vec<String>,
     /// The schedules that end.
     pub schedules: Vec<String>,
     sources: Sources,
@@ -42,6 +44,7 @@ impl GiveBack {
             |source: &dyn Source| source.entries().iter().any(|it| matches!(it.side, Side::Marked(_)));
         let mut plan = Self {
             sentences: Vec::new(),
+            troubles: Vec::new(),
             schedules: Vec::new(),
             sources,
             steps: Vec::new(),
@@ -79,7 +82,16 @@ impl GiveBack {
         Ok(plan)
     }
 
-    fn add(&mut self, at: usize, Pairs { of_entries, others }: Pairs) -> Result<(), ImportError> {
+    fn add(&mut self, at: usize, Pairs { of_entries, others, doubtful }: Pairs) -> Result<(), ImportError> {
+        if let Some(name) = doubtful.first().filter(|_| !self.sources.args.accept_changes) {
+            let (place, name) = (self.sources.all[at].place(), shown(name));
+            return Err(ImportError::HandOver(format!(
+                "{place} has a mark for {name}, which is not bound to this host and file. If it runs that entry, as after a new name of the host or the file, first run `belfry schedule delete {name}`. If it runs another one, add --accept-changes"
+            )));
+        }
+        let entries = self.sources.all[at].entries().iter().zip(&of_entries);
+        let has_new_entry =
+            entries.into_iter().any(|(entry, schedule)| entry.side == Side::Runs && schedule.is_none());
         let (source, owner, mut own) = (&self.sources.all[at], self.sources.owner, Steps::default());
         for (index, (entry, schedule)) in source.entries().iter().zip(of_entries).enumerate() {
             let place = &entry.place;
@@ -97,18 +109,16 @@ impl GiveBack {
             self.schedules.push(schedule.name.clone());
             if entry.side == Side::Runs {
                 self.sentences.push(format!("{owner} runs {place} already, so {name} is deleted."));
+                self.sentences.extend(dropped(&schedule));
                 own.retired.push(schedule);
                 continue;
             }
             self.sentences.push(format!("{place} returns to {owner}, and {name} is deleted."));
-            match other_hold(&schedule) {
-                Some(hold) if Stage::of(&schedule) == Stage::Coming => {
-                    return Err(also_held(&schedule, hold));
-                }
-                Some(hold) => {
-                    self.sentences.push(format!("{name} is paused, and {owner} will run it: {}", hold.reason))
-                }
-                None => {}
+            if let Some(hold) = hold_in_the_way(&schedule) {
+                return Err(also_held(&schedule, hold));
+            }
+            if let Some(hold) = other_hold(&schedule) {
+                self.sentences.push(format!("{name} is paused, and {owner} will run it: {}", hold.reason));
             }
             if !is_untouched(&schedule, self.sources.origin) {
                 self.sentences
@@ -129,6 +139,9 @@ impl GiveBack {
                     self.schedules.push(schedule.name.clone());
                     own.retired.push(schedule);
                 }
+                Stage::Active if has_new_entry => self.troubles.push(format!(
+                    "{name} has lost its entry in {place}, and stays. If {owner} runs it with other text, the job runs twice: delete the schedule"
+                )),
                 Stage::Active => self
                     .sentences
                     .push(format!("{name} stays in Belfry, because {place} has no entry for it any more.")),
@@ -217,7 +230,7 @@ impl GiveBack {
         let command = format!("{command} -N {namespace} --give-back");
         let reason = holds::of_hand_over(&format!("given back to {owner}"), &command, &host.name);
         let halfway = |error: ClientError| NotMoved::Halfway(error.to_string());
-        // A give-back begins with a finished take-over, so the time of an open hand-over is made up for (MOVE-2).
+        // A give-back begins with a finished take-over, so the time of an open hand-over is made up for (HANDS-2).
         let taken = |(entry, it): &(usize, pb::Schedule)| Taken {
             entry: *entry,
             schedule: it.name.clone(),
@@ -271,6 +284,17 @@ impl GiveBack {
 
 fn is_running(schedules: &[pb::Schedule]) -> bool {
     schedules.iter().filter_map(|schedule| schedule.status.as_ref()).any(|status| status.running_count > 0)
+}
+
+/// The sentence about the work that ends with a schedule that was not held for its give-back.
+fn dropped(schedule: &pb::Schedule) -> Option<String> {
+    let status = schedule.status.as_ref().filter(|it| it.owed_count > 0 || it.due_count > 0)?;
+    let oldest =
+        status.oldest_owed_time.as_ref().and_then(belfry_schedule::instant).map(belfry_timing::format_time);
+    let (name, from) = (shown(&schedule.name), oldest.map(|at| format!(" from {at} on")).unwrap_or_default());
+    (Stage::of(schedule) == Stage::Active).then(|| {
+        format!("{name} drops {} waiting run(s), and {} owed period(s){from}. Do that work by hand if it is still needed.", status.due_count, status.owed_count)
+    })
 }
 
 fn stays(schedule: &pb::Schedule) -> String {

@@ -5,10 +5,10 @@
 //!   give back:   hold ──► the scheduler takes the entry back ──► delete
 //! ```
 //!
-//! - MOVE-1: one side lets go before the other one begins. So a command that is killed delays work, and doubles none.
-//! - MOVE-2: the marks and the holds are the whole state of a hand-over. Either command goes on from any state.
-//! - MOVE-3: while neither side has an entry, its schedule has a hold that nodes report.
-//! - MOVE-4: a switch keeps clear of the entry's instants, by the clocks of both the host and the cluster.
+//! - HANDS-1: one side lets go before the other one begins. So a command that is killed delays work, and doubles none.
+//! - HANDS-2: the marks and the holds are the whole state of a hand-over. Either command goes on from any state.
+//! - HANDS-3: while neither side has an entry, its schedule has a hold that nodes report.
+//! - HANDS-4: a switch keeps clear of the entry's instants, by the clocks of both the host and the cluster.
 
 mod cluster;
 mod give_back;
@@ -127,13 +127,21 @@ pub(crate) enum NotMoved {
 }
 
 impl Sources {
+    /// The schedules that marks name.
+    fn marked(&self) -> Vec<String> {
+        let entries = self.all.iter().flat_map(|source| source.entries());
+        entries
+            .filter_map(|entry| if let Side::Marked(name) = &entry.side { Some(name.clone()) } else { None })
+            .collect()
+    }
+
     /// The error of a hand-over that the same command can finish.
     fn broken_off(&self, place: &str, why: &dyn std::fmt::Display) -> ImportError {
         ImportError::HandOver(format!("{place}: {why}. The hand-over is open: give the same command again"))
     }
 }
 
-/// Reports whether a switch keeps clear of all instants (MOVE-4). `next` gives the first instant after a time. The
+/// Reports whether a switch keeps clear of all instants (HANDS-4). `next` gives the first instant after a time. The
 /// scheduler needs `before` and `after` milliseconds around `now`, and the cluster has acted within `held`.
 pub(crate) fn is_clear(
     next: impl Fn(i64) -> Option<i64>,
@@ -153,7 +161,7 @@ pub(crate) fn now() -> i64 {
 mod tests {
     use super::*;
 
-    /// MOVE-4
+    /// HANDS-4
     #[test]
     fn a_switch_keeps_clear_of_instants_by_both_clocks() {
         let minutes = |after: i64| Some(after - after % 60 + 60);

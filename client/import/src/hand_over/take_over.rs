@@ -1,21 +1,24 @@
 //! The way to Belfry: its plan, and its steps.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use belfry_schedule::{holds, names};
+use belfry_schedule::holds;
 use belfry_sdk::{Client, ClientError, pb};
 use pb::check_schedule_response::Result as Verdict;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::cluster::{self, SOURCE_LABEL};
-use super::pairs::{Pairs, Stage, created_at, other_hold};
-use super::{HOST_LABEL, LOOK_EVERY, NotMoved, Side, Sources, Taken, WAIT_MAX, Wait, now};
+use super::pairs::{Stage, created_at, hold_in_the_way, other_hold, shown};
+use super::{Entry, HOST_LABEL, LOOK_EVERY, NotMoved, Side, Sources, Taken, WAIT_MAX, Wait, now};
 use crate::apply::{FINGERPRINT_LABEL, creation, fingerprint, labelled};
 use crate::plan::{Draft, Plan, Rejected};
 use crate::{Import, ImportError, Outcome, identity, mailto};
 
 /// The feature level from which a resume takes the time of a hand-over.
 const LEVEL: u32 = 9;
+/// The time that an executor has to connect after its start, or after an election.
+const CONNECTS_WITHIN: Duration = Duration::from_secs(10);
 
 /// A planned take-over.
 pub struct TakeOver {
@@ -41,62 +44,114 @@ struct Steps {
     new: Vec<(usize, usize)>,
 }
 
+/// The work on one entry.
+enum Step<'a> {
+    None,
+    /// Its schedule exists: the hand-over is open, or the entry has come back.
+    Finish(&'a pb::Schedule),
+    /// It needs a schedule, in place of one that an unfinished hand-over has left.
+    Create(Option<&'a pb::Schedule>),
+}
+
+#[derive(Default)]
+struct Words {
+    sentences: Vec<String>,
+    troubles: Vec<String>,
+}
+
+impl Words {
+    /// Decides about an entry, and notes what a person should know of it.
+    fn step_for<'a>(
+        &mut self,
+        sources: &Sources,
+        entry: &Entry,
+        schedule: Option<&'a pb::Schedule>,
+        draft: Option<&Draft>,
+    ) -> Result<Step<'a>, ImportError> {
+        let (place, owner) = (&entry.place, sources.owner);
+        let trouble = match (&entry.side, schedule.map(|it| (Stage::of(it), it, shown(&it.name)))) {
+            (Side::Runs, Some((Stage::Active, schedule, name))) => {
+                if other_hold(schedule).is_some() {
+                    format!(
+                        "{place} has come back, and {name} is paused, so only {owner} runs it: give it back, and take it over again"
+                    )
+                } else if draft.is_some_and(|draft| is_as_imported(draft, schedule, sources)) {
+                    self.sentences.push(format!(
+                        "{place} has come back, so {owner} runs it beside {name}. It is taken out again."
+                    ));
+                    return Ok(Step::Finish(schedule));
+                } else {
+                    format!(
+                        "{place} has come back with changes, so {owner} runs it beside {name}: give it back, and take it over again"
+                    )
+                }
+            }
+            (Side::Runs, _) => return Ok(Step::Create(schedule)),
+            (Side::Marked(_), Some((Stage::Active, ..))) => return Ok(Step::None),
+            (_, Some((Stage::Coming | Stage::Active | Stage::Leaving, schedule, name))) => {
+                if let Some(hold) = hold_in_the_way(schedule) {
+                    return Err(also_held(schedule, hold));
+                }
+                self.sentences.push(format!(
+                    "{place}: the hand-over is open. {name} makes up for the time in between."
+                ));
+                return Ok(Step::Finish(schedule));
+            }
+            (Side::Marked(name), _) => {
+                format!(
+                    "{place} is marked for {}, which this host does not have: --give-back returns it to {owner}",
+                    shown(name)
+                )
+            }
+            (Side::Stopped, _) => format!("{place} is not active, so there is nothing to take over"),
+        };
+        self.troubles.push(trouble);
+        Ok(Step::None)
+    }
+}
+
 impl TakeOver {
     /// Plans the take-over, and has the executor check each entry. Changes nothing.
     pub async fn plan(client: &Client, mut sources: Sources) -> Result<Self, ImportError> {
         let pool = pool_of_host(client, &sources).await?;
         let pairs = cluster::pairs_of(client, &sources).await?;
         let mut found = std::mem::take(&mut sources.found);
-        let (mut steps, mut sentences, mut troubles) = (Vec::new(), Vec::new(), Vec::new());
-        let mut drafts = Vec::new();
-        for (source, Pairs { of_entries, others }) in sources.all.iter().zip(pairs) {
+        let (mut steps, mut words, mut drafts) = (Vec::new(), Words::default(), Vec::new());
+        let mut twins = Vec::new();
+        for (source, pairs) in sources.all.iter().zip(pairs) {
             let retired =
-                others.into_iter().filter(|it| matches!(Stage::of(it), Stage::Coming | Stage::Left));
-            let mut own = Steps { retired: retired.collect(), ..Steps::default() };
-            for (index, (entry, schedule)) in source.entries().iter().zip(of_entries).enumerate() {
-                let (place, owner) = (&entry.place, sources.owner);
-                let mut draft =
-                    found.drafts.iter().position(|it| it.place == *place).map(|at| found.drafts.remove(at));
-                let stage = schedule.as_ref().map(Stage::of);
-                match (&entry.side, schedule) {
-                    (Side::Runs, Some(schedule)) if stage == Some(Stage::Active) => {
-                        let name = shown(&schedule.name);
-                        if draft.take().is_some_and(|draft| is_as_imported(&draft, &schedule, &sources)) {
-                            sentences.push(format!("{place} has come back, so {owner} runs it beside {name}. It is taken out again."));
-                            own.finished.push((index, schedule));
-                        } else {
-                            troubles.push(format!("{place} has come back with changes, so {owner} runs it beside {name}: give it back, and take it over again"));
+                pairs.others.iter().filter(|it| matches!(Stage::of(it), Stage::Coming | Stage::Left));
+            let mut own = Steps { retired: retired.cloned().collect(), ..Steps::default() };
+            for (index, (entry, schedule)) in source.entries().iter().zip(&pairs.of_entries).enumerate() {
+                let draft = found.drafts.extract_if(.., |draft| draft.place == entry.place).next();
+                match words.step_for(&sources, entry, schedule.as_ref(), draft.as_ref())? {
+                    Step::None => {}
+                    Step::Finish(schedule) => own.finished.push((index, schedule.clone())),
+                    Step::Create(former) => {
+                        own.retired.extend(former.cloned());
+                        let Some(mut draft) = draft else { continue };
+                        if let Some(twin) = pairs.twin_of(entry, &planned(&draft)) {
+                            // `--accept-changes` alone may be meant for something else.
+                            if sources.args.only.is_empty() {
+                                twins.push((entry.place.clone(), twin));
+                            } else {
+                                draft.remarks.change("line", twin);
+                            }
                         }
+                        let new = &mut draft.schedule;
+                        new.pool.clone_from(&pool);
+                        new.executor_labels.insert(HOST_LABEL.to_owned(), sources.host.name.clone());
+                        new.labels.insert(identity::LABEL.to_owned(), entry.key.clone());
+                        new.labels
+                            .insert(SOURCE_LABEL.to_owned(), cluster::source_label(&sources, &**source));
+                        drafts.push(draft);
                     }
-                    (Side::Runs, schedule) => own.retired.extend(schedule),
-                    (Side::Marked(_), Some(_)) if stage == Some(Stage::Active) => {}
-                    (_, Some(schedule)) if stage != Some(Stage::Left) => {
-                        if let Some(hold) = other_hold(&schedule).filter(|_| stage == Some(Stage::Coming)) {
-                            return Err(also_held(&schedule, hold));
-                        }
-                        sentences.push(format!("{place}: the hand-over is open. {} makes up for the time in between.", shown(&schedule.name)));
-                        own.finished.push((index, schedule));
-                    }
-                    (Side::Marked(name), _) => troubles.push(format!(
-                        "{place} does not run: it is marked for {}, which this host has no more. --give-back returns it to {owner}",
-                        shown(name)
-                    )),
-                    (Side::Stopped, _) => troubles.push(format!("{place} is not active, so there is nothing to take over")),
-                }
-                if let Some(mut draft) = draft.filter(|_| entry.side == Side::Runs) {
-                    draft.schedule.pool.clone_from(&pool);
-                    draft.schedule.executor_labels.insert(HOST_LABEL.to_owned(), sources.host.name.clone());
-                    draft.schedule.labels.insert(identity::LABEL.to_owned(), entry.key.clone());
-                    draft
-                        .schedule
-                        .labels
-                        .insert(SOURCE_LABEL.to_owned(), cluster::source_label(&sources, &**source));
-                    drafts.push(draft);
                 }
             }
             steps.push(own);
         }
-        give_free_names(client, &mut drafts, &steps).await?;
+        let marked = sources.marked();
+        give_free_names(client, &mut drafts, &steps, marked.iter().cloned().collect()).await?;
         identity::remark_on_twins(
             &mut drafts,
             &identity::imported(client, &sources.namespace, sources.origin).await?,
@@ -104,33 +159,33 @@ impl TakeOver {
         found.drafts = drafts;
         // `--only` can name entries that have been taken already.
         let mut args = sources.args.clone();
-        let is_taken = |only: &String| {
-            sources
-                .all
-                .iter()
-                .flat_map(|it| it.entries())
-                .any(|entry| matches!(&entry.side, Side::Marked(name) if crate::is_called(only, name)))
-        };
-        args.only.retain(|only| !is_taken(only));
+        args.only.retain(|only| !marked.iter().any(|name| crate::is_called(only, name)));
         if args.only.is_empty() && !sources.args.only.is_empty() {
             (found.drafts, found.rejected) = (Vec::new(), Vec::new());
         }
         let mut import = found.plan(sources.origin, &args, now())?;
+        for (place, twin) in twins {
+            let Some(plan) = import.plans.extract_if(.., |plan| plan.place == place).next() else { continue };
+            let name = belfry_schedule::names::last(&plan.name);
+            let reason = format!("{twin}. If it is another job, take it with --only {name} --accept-changes");
+            import.rejected.push(Rejected { place, text: plan.command, reason });
+        }
+        mailto::check(client, &import.channels, &mut import.plans).await?;
         check(client, &mut import, args.accept_changes).await?;
         for (source, own) in sources.all.iter().zip(&mut steps) {
-            let planned =
-                |place: &str| import.plans.iter().position(|it| it.place == place && it.result.is_none());
-            own.new = source
-                .entries()
-                .iter()
-                .enumerate()
-                .filter_map(|(at, it)| Some((at, planned(&it.place)?)))
-                .collect();
+            let plan_of = |entry: &Entry| {
+                import.plans.iter().position(|it| it.place == entry.place && it.result.is_none())
+            };
+            own.new =
+                (0..).zip(source.entries()).filter_map(|(at, entry)| Some((at, plan_of(entry)?))).collect();
         }
+        let (Words { mut sentences, troubles }, owner) = (words, sources.owner);
         let count: usize = steps.iter().map(|own| own.new.len()).sum();
         if count > 0 {
-            let (host, owner) = (&sources.host.name, sources.owner);
-            sentences.push(format!("{count} schedule(s) will run on {host}. Checked: users, folders, shells and programs. No job was started."));
+            let host = &sources.host.name;
+            sentences.push(format!(
+                "{count} schedule(s) will run on {host}. Checked: users, folders, shells and programs. No job was started."
+            ));
             sentences.push(format!("{owner} has the instants up to the switch, and Belfry all later ones."));
         }
         Ok(Self { import, sentences, troubles, sources, steps })
@@ -271,8 +326,15 @@ async fn pool_of_host(client: &Client, sources: &Sources) -> Result<String, Impo
         )));
     }
     let request = pb::ListExecutorsRequest { pool: sources.args.pool.clone() };
-    let mut own = client.list_executors(request).await?.executors;
-    own.retain(|executor| executor.labels.get(HOST_LABEL) == Some(host) && !executor.draining);
+    let end = Instant::now() + CONNECTS_WITHIN;
+    let own = loop {
+        let mut own = client.list_executors(request.clone()).await?.executors;
+        own.retain(|executor| executor.labels.get(HOST_LABEL) == Some(host) && !executor.draining);
+        if !own.is_empty() || Instant::now() >= end {
+            break own;
+        }
+        sleep(LOOK_EVERY).await;
+    };
     let takes = |executor: &&pb::ExecutorStatus| {
         executor.namespaces.is_empty() || executor.namespaces.contains(namespace)
     };
@@ -293,11 +355,15 @@ async fn pool_of_host(client: &Client, sources: &Sources) -> Result<String, Impo
     }))
 }
 
-/// Renames the drafts whose names are taken. A schedule that never ran frees its name.
-async fn give_free_names(client: &Client, drafts: &mut [Draft], steps: &[Steps]) -> Result<(), ClientError> {
+/// Renames the drafts whose names are taken, or among those `given` by marks. A schedule that never ran frees its name.
+async fn give_free_names(
+    client: &Client,
+    drafts: &mut [Draft],
+    steps: &[Steps],
+    mut given: BTreeSet<String>,
+) -> Result<(), ClientError> {
     let retired = steps.iter().flat_map(|own| &own.retired);
     let freed: BTreeSet<_> = retired.filter(|it| Stage::of(it) == Stage::Coming).map(|it| &it.name).collect();
-    let mut given = BTreeSet::new();
     for draft in drafts {
         let numbered = (2..).map(|number| format!("{}-{number}", draft.name));
         for name in [draft.name.clone()].into_iter().chain(numbered) {
@@ -319,10 +385,7 @@ async fn check(client: &Client, import: &mut Import, accept_changes: bool) -> Re
         if !plan.is_same() && !accept_changes {
             plan.result = Some(Outcome::LeftOut);
         }
-        match obstacle(client, &plan)
-            .await
-            .map_err(|error| ImportError::Call(plan.place.clone(), error.into()))?
-        {
+        match obstacle(client, &plan).await? {
             Some(reason) => import.rejected.push(Rejected { place: plan.place, text: plan.command, reason }),
             None => import.plans.push(plan),
         }
@@ -330,25 +393,45 @@ async fn check(client: &Client, import: &mut Import, accept_changes: bool) -> Re
     Ok(())
 }
 
-async fn obstacle(client: &Client, plan: &Plan) -> Result<Option<String>, ClientError> {
+async fn obstacle(client: &Client, plan: &Plan) -> Result<Option<String>, ImportError> {
     let request =
         pb::CheckScheduleRequest { name: plan.name.clone(), schedule: Some((*plan.definition).clone()) };
-    let answers = client.check_schedule(request).await?.answers;
-    if answers.is_empty() {
-        return Ok(Some("the executor of this host takes no commands, or has just left".to_owned()));
-    }
+    let end = Instant::now() + CONNECTS_WITHIN;
+    let answers = loop {
+        let checked = client.check_schedule(request.clone()).await;
+        let answers = checked.map_err(|error| ImportError::Call(plan.place.clone(), error.into()))?.answers;
+        let is_answered = !answers.is_empty() && answers.iter().all(|it| it.result() != Verdict::NotChecked);
+        if is_answered {
+            break answers;
+        }
+        if Instant::now() >= end {
+            let why = answers.iter().find(|it| it.result() == Verdict::NotChecked);
+            let why = why.map_or("it takes no commands, or has left", |answer| &answer.message);
+            return Err(ImportError::HandOver(format!(
+                "{}: the executor of this host has not checked it: {why}",
+                plan.place
+            )));
+        }
+        sleep(LOOK_EVERY).await;
+    };
     Ok(answers.into_iter().find(|answer| answer.result() != Verdict::CanStart).map(|answer| {
         match answer.message.split_once(" (--allow-user)") {
             Some((refusal, _)) => format!("{refusal}: add the user to BELFRY_CRON_USERS in /etc/belfry/cron.env, and restart belfry-cron"),
-            None => format!("{}: {}", answer.executor, answer.message),
+            None => answer.message,
         }
     }))
 }
 
-/// Reports whether a draft says what the entry of a schedule said when it was taken over.
+fn planned(draft: &Draft) -> pb::Schedule {
+    pb::Schedule { timing: Some(draft.when.proto(false)), ..(*draft.schedule).clone() }
+}
+
+/// Reports whether a draft says what the entry of a schedule said when it was taken over. Its comment may differ.
 fn is_as_imported(draft: &Draft, schedule: &pb::Schedule, sources: &Sources) -> bool {
-    let planned = pb::Schedule { timing: Some(draft.when.proto(false)), ..(*draft.schedule).clone() };
-    schedule.labels.get(FINGERPRINT_LABEL) == Some(&fingerprint(&planned, sources.origin))
+    [&draft.schedule.description, &schedule.description].into_iter().any(|description| {
+        let planned = pb::Schedule { description: description.clone(), ..planned(draft) };
+        schedule.labels.get(FINGERPRINT_LABEL) == Some(&fingerprint(&planned, sources.origin))
+    })
 }
 
 pub(super) fn also_held(schedule: &pb::Schedule, hold: &pb::Pause) -> ImportError {
@@ -357,9 +440,4 @@ pub(super) fn also_held(schedule: &pb::Schedule, hold: &pb::Pause) -> ImportErro
         "{name} is also paused by {}: first run `belfry schedule resume {name} --reason {reason}`",
         hold.actor
     ))
-}
-
-/// A schedule as NAMESPACE/NAME.
-pub(super) fn shown(name: &str) -> String {
-    format!("{}/{}", names::namespace_of(name), names::last(name))
 }

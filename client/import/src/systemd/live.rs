@@ -46,12 +46,7 @@ pub fn sources(namespace: &str, args: &SystemdArgs) -> Result<Sources, ImportErr
     for given in &args.paths {
         let mut timer =
             Live::read(given, &mut host).map_err(|why| ImportError::usage(format!("{given}: {why}")))?;
-        let listing = systemctl(&["cat", "--", &timer.name, &timer.service]).map_err(ImportError::usage)?;
-        let mut units = Units::default();
-        units.add_listing(&listing);
-        units.timers = [timer.name.clone()].into();
-        units.forget(&timer.drop_in());
-        units.forget(&timer.bridge());
+        let units = timer.units().map_err(ImportError::usage)?;
         let mut own = reader.read(units);
         let calendar = own.drafts.first().filter(|draft| draft.when.source.is_some());
         timer.timing = calendar.and_then(|draft| draft.when.timing(&draft.name, now()).ok());
@@ -141,6 +136,10 @@ impl Live {
         if shown.text("ActiveState") == "active" {
             this.entry[0].side = Side::Runs;
             this.tidy();
+            // A give-back was killed before its last step.
+            if shown.text("DropInPaths").contains("/belfry") && !this.drop_in().exists() {
+                systemctl(&["daemon-reload"])?;
+            }
         } else if let Some((schedule, _)) = this.mark() {
             this.entry[0].side = Side::Marked(schedule);
         }
@@ -149,6 +148,23 @@ impl Live {
 
     fn drop_in(&self) -> PathBuf {
         format!("/etc/systemd/system/{}.d/belfry.conf", self.name).into()
+    }
+
+    /// The files of the timer and its service, without those of a hand-over. `systemctl cat` would fail for a mark that
+    /// was just removed.
+    fn units(&self) -> Result<Units, String> {
+        let mut units = Units::default();
+        for unit in [&self.name, &self.service] {
+            let shown = Shown::of(unit)?;
+            let paths = [shown.text("FragmentPath")].into_iter().chain(shown.text("DropInPaths").split(' '));
+            for path in paths.filter(|path| !path.is_empty()).map(Path::new) {
+                if path != self.drop_in() && path != self.bridge() {
+                    units.add_file(path, belfry_files::read(path).map_err(|error| error.to_string()));
+                }
+            }
+        }
+        units.timers = [self.name.clone()].into();
+        Ok(units)
     }
 
     /// The drop-in that keeps the timer persistent during a give-back.

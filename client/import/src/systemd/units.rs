@@ -68,13 +68,8 @@ impl Units {
         }
     }
 
-    /// Takes a file out.
-    pub(super) fn forget(&mut self, path: &Path) {
-        self.files.retain(|_, (own, _)| own != path);
-    }
-
     /// Keeps the file that systemd would read: the administrator's before that of a package, or else the first.
-    fn add_file(&mut self, path: &Path, text: Result<String, String>) {
+    pub(super) fn add_file(&mut self, path: &Path, text: Result<String, String>) {
         let rank = |path: &Path| {
             let places = [".config/systemd/", "etc/systemd/", "run/systemd/", "local/lib/systemd/", ""];
             places.iter().position(|place| path.to_string_lossy().contains(place))

@@ -78,7 +78,7 @@ pub struct Rare {
     pub departed: BTreeMap<ArcStr, UnixMillis>,
     /// Its owner. An item has this only while it is retired.
     pub ownership: Option<Arc<Ownership>>,
-    /// The end of the pause of its import. The triggers up to then were trials (TRIAL-1).
+    /// The end of the pause of its import. The triggers up to then were trials (TRIED-1).
     pub trials_until: Option<UnixMillis>,
     /// Instant of its deletion. It stays for the rows and answers that name it.
     pub deleted_at: Option<UnixMillis>,

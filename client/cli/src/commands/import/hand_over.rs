@@ -49,13 +49,14 @@ async fn take_over(context: &Context, args: HandOverArgs, sources: Sources) -> R
         failures.add(failure);
     }
     let changed = plan.import.plans.iter().filter(|plan| plan.result == Some(Outcome::LeftOut)).count();
-    for (count, why) in [
-        (plan.import.rejected.len(), "see above"),
-        (changed, "because their meaning would change: --accept-changes takes them"),
-    ] {
-        if count > 0 {
-            failures.add(Failure::new(Exit::Failed, format!("{count} job(s) stay where they are, {why}")));
-        }
+    let left = changed + plan.import.rejected.len();
+    if left > 0 {
+        let remedy = match changed {
+            0 => String::new(),
+            _ => format!(". {changed} of them would behave differently: --accept-changes takes those"),
+        };
+        failures
+            .add(Failure::new(Exit::Failed, format!("{left} job(s) stay where they are, see above{remedy}")));
     }
     plan.troubles.iter().for_each(|trouble| failures.add(Failure::new(Exit::Failed, trouble)));
     failures.end()
@@ -76,9 +77,11 @@ async fn give_back(context: &Context, args: HandOverArgs, sources: Sources) -> R
     } else {
         prose("nothing to give back");
     }
-    context
-        .printer
-        .one(&GivenBack { given_back: &plan.schedules }, &plan.schedules.join("\n"), |_| String::new())
+    let document = GivenBack { given_back: &plan.schedules };
+    context.printer.one(&document, &plan.schedules.join("\n"), |_| String::new())?;
+    let mut failures = Failures::default();
+    plan.troubles.iter().for_each(|trouble| failures.add(Failure::new(Exit::Failed, trouble)));
+    failures.end()
 }
 
 fn agree(args: HandOverArgs, question: &str) -> Result<(), Failure> {

@@ -157,7 +157,13 @@ fn said_of(plan: &Plan) -> Vec<String> {
 
 /// Shortens a list of places: `line 3, line 5 and 12 more`.
 fn shown(places: &[String]) -> String {
-    let named = places[..places.len().min(PLACES_SHOWN)].join(", ");
+    // A file is named once for its lines in a row.
+    let mut file = None;
+    let short = places.iter().take(PLACES_SHOWN).map(|place| match place.rsplit_once(" line ") {
+        Some((own, number)) if file.replace(own) == Some(own) => format!("line {number}"),
+        _ => place.clone(),
+    });
+    let named = short.collect::<Vec<_>>().join(", ");
     match places.len().saturating_sub(PLACES_SHOWN) {
         0 => named,
         more => format!("{named} and {more} more"),
@@ -261,6 +267,10 @@ mod tests {
     fn many_places_are_counted() {
         let places: Vec<String> = (1..=20).map(|line| format!("line {line}")).collect();
         assert_eq!(shown(&places[..2]), "line 1, line 2");
+        assert_eq!(
+            shown(&["a line 1", "a line 4", "b line 2"].map(str::to_owned)),
+            "a line 1, line 4, b line 2"
+        );
         assert!(shown(&places).ends_with("line 8 and 12 more"));
     }
 

@@ -1,7 +1,7 @@
 //! Hand-overs: the time in which another scheduler has done the work of a paused schedule.
 //!
 //! - THEIRS-1: the periods that another scheduler has had are blurred, so only a person's word runs them again.
-//! - TRIAL-1: a trigger during the pause of an import is a trial. Its failure leaves nothing to repair, also after the resume.
+//! - TRIED-1: a trigger during the pause of an import is a trial. Its failure leaves nothing to repair, also after the resume.
 
 use crate::data::coverage::{Kind, Window};
 use crate::data::feature::Feature;
@@ -41,7 +41,7 @@ impl Step<'_> {
 }
 
 impl State {
-    /// Reports whether a trigger, or the repeat of one, is a trial (TRIAL-1).
+    /// Reports whether a trigger, or the repeat of one, is a trial (TRIED-1).
     pub(crate) fn is_trial(&self, trigger: &Run) -> bool {
         if !self.has(Feature::HandOvers) {
             return false;

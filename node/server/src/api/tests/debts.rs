@@ -277,7 +277,7 @@ async fn imported(reason: &str) -> Desk {
     desk
 }
 
-/// TRIAL-1
+/// TRIED-1
 #[belfry_limit::test(paused)]
 async fn a_failed_trial_of_an_import_leaves_nothing_to_repair() {
     assert_eq!(belfry_schedule::holds::IMPORTED, belfry_core::schedule::IMPORTED);
@@ -301,7 +301,7 @@ async fn a_failed_trial_of_an_import_leaves_nothing_to_repair() {
     desk.alone.stop().await;
 }
 
-/// THEIRS-1, MOVE-3
+/// THEIRS-1, HANDS-3
 #[belfry_limit::test(paused)]
 async fn an_open_hand_over_is_reported_and_its_resume_runs_only_the_time_after_it() {
     let mut desk = Box::pin(imported(&belfry_schedule::holds::of_hand_over(
