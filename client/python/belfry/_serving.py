@@ -35,6 +35,8 @@ _log = logging.getLogger("belfry")
 _LAST_WORDS = 1.0
 # Seconds for the last lines of the log, whose handlers may send mail.
 _LAST_LINES = 3.0
+# A signal does not wake the main thread if it comes just before a wait, or goes to another thread.
+_SIGNAL_POLL_MS = 250
 
 _interrupt = ctypes.pythonapi.PyThreadState_SetAsyncExc
 _interrupt.argtypes = (ctypes.c_ulong, ctypes.py_object)
@@ -317,8 +319,10 @@ def _arriving(descriptor: int, take: Callable[[], Sequence[Item | None]], items:
     """The items of a mailbox of the engine, until it has ``None``. ``items`` holds those that still wait."""
     poll = select.poll()
     poll.register(descriptor, select.POLLIN)
+    timeout = _SIGNAL_POLL_MS if threading.current_thread() is threading.main_thread() else None
     while True:
-        poll.poll()
+        if not poll.poll(timeout):
+            continue
         items.extend(take())
         with contextlib.suppress(IndexError):
             while items[0] is not None:

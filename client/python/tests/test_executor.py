@@ -241,6 +241,28 @@ def test_a_second_signal_ends_at_once(node: Node, program: Start) -> None:
     assert code == 128 + signal.SIGTERM
 
 
+def test_a_signal_that_does_not_wake_the_main_thread_is_heard(program: Start) -> None:
+    source = """
+import belfry, os, signal, threading, time
+executor = belfry.Executor()
+executor.handler("idle")(lambda run: None)
+
+def terminate():
+    while not callable(signal.getsignal(signal.SIGTERM)):
+        time.sleep(0.02)
+    # The main thread has begun to wait by then.
+    time.sleep(1)
+    signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+    time.sleep(30)
+    os._exit(3)
+
+threading.Thread(target=terminate, daemon=True).start()
+print("ended", executor.run())
+"""
+    code, rest = program(source).ends()
+    assert code == 0, rest
+
+
 def test_log_lines_of_a_handler_are_printed_as_elsewhere(program: Start) -> None:
     source = """
 import logging, sys, belfry
