@@ -112,6 +112,12 @@ fn a_repeated_import_changes_nothing() {
 }
 
 #[belfry_limit::test]
+fn a_plain_import_takes_the_yes_of_a_script() {
+    let ended = import_bytes(None, "crontab", "tab", b"0 3 * * * /bin/dump\n", &["--tz", "UTC", "--yes"]);
+    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+}
+
+#[belfry_limit::test]
 fn a_later_import_obeys_its_pool_or_fails() {
     let node = StandIn::start();
     let again = |more: &[&str]| {

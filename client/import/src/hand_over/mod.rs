@@ -43,7 +43,8 @@ pub struct HandOverArgs {
     #[arg(long, group = "hand_over", conflicts_with_all = ["apply", "from", "executor_label", "only"])]
     pub give_back: bool,
     /// Carry out the plan of --take-over or --give-back without a question.
-    #[arg(short, long, requires = "hand_over")]
+    // A script may have BELFRY_YES for all its commands, so a plain import takes the flag, too.
+    #[arg(short, long)]
     pub yes: bool,
 }
 
