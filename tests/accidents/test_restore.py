@@ -56,7 +56,8 @@ def test_a_paused_restore_waits_for_a_person(labs: Labs) -> None:
     for name in ("tick", "pay", "extract", "foreign"):
         witness.wait_for(name, hour(7))
     shop.wait_until_idle()
-    assert witness.instants("pay") == hours(1, 3) + hours(6, 7)
+    # The clock may land a second after 06:00. That run is late then, and the one of 07:00 goes first.
+    assert sorted(witness.instants("pay")) == hours(1, 3) + hours(6, 7)
 
     # The first run of the repair waits, so the second command comes while the repair is under way.
     (lab.folder / "closed").touch()
@@ -69,7 +70,7 @@ def test_a_paused_restore_waits_for_a_person(labs: Labs) -> None:
     shop.work(8, also=["foreign"])
 
     shop.check_each_hour_once(8)
-    assert witness.instants("foreign") == hours(1, 3) + hours(6, 8)
+    assert sorted(witness.instants("foreign")) == hours(1, 3) + hours(6, 8)
     assert witness.instants("invoices") == witness.instants("obsolete") == [hour(1)]
     assert lab.call("report -l team=shop").returncode == 0
     assert lab.call("report -l team=other").returncode == 1
