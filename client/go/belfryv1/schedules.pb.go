@@ -601,6 +601,8 @@ const (
 	// Go's robfig/cron v3: 5 fields, or 6 with seconds first, its macros and its `@every`. `CRON_TZ=` or `TZ=` in front
 	// replaces the zone of the timing.
 	Cron_ROBFIG Cron_Dialect = 1
+	// Spring's `CronExpression`: 6 fields with seconds first, its macros, `L`, `W` and `#`. Both day fields must match.
+	Cron_SPRING Cron_Dialect = 2
 )
 
 // Enum value maps for Cron_Dialect.
@@ -608,10 +610,12 @@ var (
 	Cron_Dialect_name = map[int32]string{
 		0: "DIALECT_UNSPECIFIED",
 		1: "ROBFIG",
+		2: "SPRING",
 	}
 	Cron_Dialect_value = map[string]int32{
 		"DIALECT_UNSPECIFIED": 0,
 		"ROBFIG":              1,
+		"SPRING":              2,
 	}
 )
 
@@ -5749,7 +5753,7 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\aINCLUDE\x10\x01\x12\v\n" +
 	"\aEXCLUDE\x10\x02\x12\n" +
 	"\n" +
-	"\x06FREEZE\x10\x03\"\xf4\x01\n" +
+	"\x06FREEZE\x10\x03\"\x80\x02\n" +
 	"\x04Cron\x12&\n" +
 	"\n" +
 	"expression\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\n" +
@@ -5757,11 +5761,13 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\vallow_never\x18\x02 \x01(\bR\n" +
 	"allowNever\x127\n" +
 	"\x13resolved_expression\x18\x03 \x01(\tB\x06\u0083\x1c\x02\x18\x01R\x12resolvedExpression\x12:\n" +
-	"\adialect\x18\xaa\x01 \x01(\x0e2\x17.belfry.v1.Cron.DialectB\x06\u0083\x1c\x028\tR\adialect\".\n" +
+	"\adialect\x18\xaa\x01 \x01(\x0e2\x17.belfry.v1.Cron.DialectB\x06\u0083\x1c\x028\tR\adialect\":\n" +
 	"\aDialect\x12\x17\n" +
 	"\x13DIALECT_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
-	"\x06ROBFIG\x10\x01\"Q\n" +
+	"\x06ROBFIG\x10\x01\x12\n" +
+	"\n" +
+	"\x06SPRING\x10\x02\"Q\n" +
 	"\x06Quartz\x12&\n" +
 	"\n" +
 	"expression\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\n" +

@@ -2,10 +2,18 @@
 
 use belfry_proto::v1 as pb;
 use belfry_timing::foreign::robfig::{Schedule, Seconds, split_zone};
+use belfry_timing::foreign::spring;
 use pb::cron::Dialect;
 use pb::rule::Rule as Kind;
 
-use crate::{Violations, duration};
+use crate::{Violations, duration, parse_calendar_rule};
+
+/// The timing with each rule in Belfry's own form, and otherwise as it was written.
+pub fn without_dialects(mut timing: pb::Timing) -> Result<pb::Timing, Violations> {
+    let mut found = Violations::default();
+    let is_read = rewrite(crate::timing::FIELD, &mut timing, &mut found);
+    found.or(is_read.then_some(timing))
+}
 
 /// Gives each rule of another dialect Belfry's form, and the timing the zone that such a rule names. Returns false after
 /// a mistake.
@@ -16,7 +24,11 @@ pub(crate) fn rewrite(field: &str, timing: &mut pb::Timing, found: &mut Violatio
             let Some(Kind::Cron(cron)) = &rule.rule else { continue };
             let read = match Dialect::try_from(cron.dialect) {
                 Ok(Dialect::Unspecified) => continue,
+                Ok(_) if cron.expression.len() > EXPRESSION_BYTES_MAX => {
+                    Err(format!("is longer than {EXPRESSION_BYTES_MAX} bytes"))
+                }
                 Ok(Dialect::Robfig) => robfig(cron),
+                Ok(Dialect::Spring) => spring(cron).map(|kind| (None, kind)),
                 Err(_) => Err("has a dialect that this release does not know".to_owned()),
             };
             let field = format_args!("{field}.{list}[{index}].cron.expression");
@@ -37,9 +49,6 @@ pub(crate) fn rewrite(field: &str, timing: &mut pb::Timing, found: &mut Violatio
 
 /// The zone and the rule of an expression of robfig/cron. The number of its fields says whether it has seconds.
 fn robfig(cron: &pb::Cron) -> Result<(Option<String>, Kind), String> {
-    if cron.expression.len() > EXPRESSION_BYTES_MAX {
-        return Err(format!("is longer than {EXPRESSION_BYTES_MAX} bytes"));
-    }
     let (zone, text) = split_zone(&cron.expression);
     let seconds = if text.split_whitespace().count() > 5 { Seconds::First } else { Seconds::None };
     let kind = match Schedule::parse(text, seconds).map_err(|why| format!("robfig/cron refuses it: {why}"))? {
@@ -50,6 +59,19 @@ fn robfig(cron: &pb::Cron) -> Result<(Option<String>, Kind), String> {
     };
     // Go calls the zone of the process `Local`, and the SDK has put that into the timing.
     Ok((zone.filter(|zone| *zone != "Local").map(str::to_owned), kind))
+}
+
+fn spring(cron: &pb::Cron) -> Result<Kind, String> {
+    let allow_never = cron.allow_never;
+    Ok(match spring::rule(&cron.expression)? {
+        spring::Rule::Cron(expression) => {
+            Kind::Cron(pb::Cron { expression, allow_never, ..Default::default() })
+        }
+        spring::Rule::Quartz(expression) => Kind::Quartz(pb::Quartz { expression, allow_never }),
+        spring::Rule::Calendar(text) => {
+            Kind::Calendar(parse_calendar_rule(&text).map_err(|why| why.to_string())?)
+        }
+    })
 }
 
 /// Limit of a foreign expression. A list of all values of each field is shorter.

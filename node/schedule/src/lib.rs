@@ -46,6 +46,7 @@ pub mod words;
 pub use compile::{
     CalendarProblem, calendar, calendar_rule, compile, compile_as_written, parse_calendar_rule,
 };
+pub use dialects::without_dialects;
 pub use mask::Mask;
 pub use reader::{Limits, Reader};
 pub use resources::{

@@ -133,7 +133,7 @@ async fn a_new_schedule_fires_as_its_preview_says_and_the_form_has_every_field()
                     : values?.slice(1).map(value => `${path}=${value}`) ?? [path];
             };
             const fixed = /^(name|uid|etag|generation|state|pause|create_time|update_time|status|each.is_item)\\b/;
-            const inOneLine = /\\.(expression|resolved_expression|dialect=ROBFIG|interval\\.every|weekdays\\.\\w+)$/;
+            const inOneLine = /\\.(expression|resolved_expression|dialect=\\w+|interval\\.every|weekdays\\.\\w+)$/;
             const has = ofForm(SCHEDULE, '');
             return ofContract({ $ref: 'Schedule' }, '').filter(path => !has.includes(path) && !fixed.test(path) && !inOneLine.test(path));
         })";

@@ -317,3 +317,21 @@ fn an_expression_of_robfig_is_stored_as_a_rule_with_its_meaning() {
     let two_zones = including(vec![robfig("TZ=UTC @daily"), robfig("TZ=Asia/Tokyo @daily")]);
     assert!(problem(&two_zones).contains("one zone"));
 }
+
+#[test]
+fn an_expression_of_spring_is_stored_as_a_rule_with_its_meaning() {
+    let spring = |text: &str| {
+        let dialect = pb::cron::Dialect::Spring.into();
+        including(vec![Rule::Cron(pb::Cron { expression: text.into(), dialect, ..Default::default() })])
+    };
+    let first_monday = pb::Quartz { expression: "0 0 12 1-7 * MON".into(), allow_never: false };
+    let before_last = belfry_schedule::parse_calendar_rule("days=-4 times=09:00").unwrap();
+    for (text, rule) in [
+        ("0 0 9 ? * 2", cron("0 0 9 * * TUE")),
+        ("0 0 12 1-7 * MON", Rule::Quartz(first_monday)),
+        ("0 0 9 L-3 * *", Rule::Calendar(before_last)),
+    ] {
+        assert_eq!(read_timing(&spring(text)), read_timing(&including(vec![rule])), "{text}");
+    }
+    assert!(problem(&spring("0 9 * * *")).contains("include[0].cron.expression"));
+}

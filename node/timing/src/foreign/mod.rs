@@ -4,6 +4,7 @@
 pub mod field;
 pub mod go;
 pub mod robfig;
+pub mod spring;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;

@@ -70,7 +70,7 @@ impl SpecArgs {
                 HashSeed::new(text::namespace_of(&name), text::short_name(&name))
             }
         };
-        let written = declared;
+        let written = belfry_schedule::without_dialects(declared)?;
         let declared = normal(&written, seed)?;
         // The warnings quote the steps of `H/7`, which the normal form has resolved.
         let timing = belfry_schedule::compile_as_written(&written, seed)?;

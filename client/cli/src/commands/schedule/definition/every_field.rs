@@ -13,7 +13,12 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Va
 use super::tests::args;
 
 /// Fields that no client sets, beside those that no update takes: the name, the pause, and the output of nodes.
-const EXCEPTIONS: [(&str, &str); 9] = [
+const EXCEPTIONS: [(&str, &str); 11] = [
+    (
+        "timing.include.cron.dialect=SPRING",
+        "only `--spring` and the SDK for Java need it, and nodes do not store it",
+    ),
+    ("timing.exclude.cron.dialect=SPRING", "only the SDK for Java needs it, and nodes do not store it"),
     ("timing.include.cron.dialect=ROBFIG", "only the SDK for Go needs it, and nodes do not store it"),
     ("timing.exclude.cron.dialect=ROBFIG", "only the SDK for Go needs it, and nodes do not store it"),
     ("each.is_item", "only nodes set it"),

@@ -19,6 +19,9 @@ pub(crate) struct TimingArgs {
     /// Quartz expression: seconds first, Sunday as 1, an optional year; no L, W or #.
     #[arg(long, value_name = "EXPR")]
     quartz: Vec<String>,
+    /// Spring's expression, as in @Scheduled: seconds first, Monday as 1; both day fields must match.
+    #[arg(long, value_name = "EXPR")]
+    spring: Vec<String>,
     /// Interval, counted from 1970: a deploy does not reset it.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     every: Vec<Duration>,
@@ -39,7 +42,7 @@ pub(crate) struct TimingArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     delay: Option<Duration>,
     /// No instants: the schedule runs only when it is triggered. Others can run after it.
-    #[arg(long, conflicts_with_all = ["cron", "quartz", "every", "at", "at_local", "calendar_rule", "delay"])]
+    #[arg(long, conflicts_with_all = ["cron", "quartz", "spring", "every", "at", "at_local", "calendar_rule", "delay"])]
     by_hand: bool,
     /// Time zone, such as Europe/Berlin. Default: UTC.
     #[arg(long, value_name = "ZONE")]
@@ -161,6 +164,7 @@ impl TimingArgs {
         let mut rules: Vec<Rule> =
             self.cron.iter().map(|expression| cron(expression, self.allow_never)).collect();
         rules.extend(self.quartz.iter().map(|expression| quartz(expression, self.allow_never)));
+        rules.extend(self.spring.iter().map(|expression| spring(expression, self.allow_never)));
         rules.extend(self.by_hand.then(belfry_schedule::by_hand));
         if self.allow_never && rules.is_empty() {
             rules = self.allowed(current)?;
@@ -261,6 +265,11 @@ fn cron(expression: &str, allow_never: bool) -> pb::rule::Rule {
 
 fn quartz(expression: &str, allow_never: bool) -> pb::rule::Rule {
     pb::rule::Rule::Quartz(pb::Quartz { expression: expression.to_owned(), allow_never })
+}
+
+fn spring(expression: &str, allow_never: bool) -> pb::rule::Rule {
+    let (expression, dialect) = (expression.to_owned(), pb::cron::Dialect::Spring.into());
+    pb::rule::Rule::Cron(pb::Cron { expression, allow_never, dialect, ..Default::default() })
 }
 
 /// The rules of `--every` and `--phase`, or of these flags with a prefix.
