@@ -2,7 +2,7 @@
 //!
 //! The proposer adds the edits and the next instants, because the core reads neither declarations nor time zones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arcstr::ArcStr;
@@ -74,6 +74,11 @@ pub enum Refusal {
         "{0} goes, and {1} comes with the same target: give `formerly` if this is a rename, or else name {0} in `remove`"
     )]
     LooksRenamed(ArcStr, ArcStr),
+    /// A name that goes with its handler, and a new one that brings a handler.
+    #[error(
+        "{0} goes with its handler, and {1} comes with a new one: give `formerly` if this is a rename, or else name {0} in `remove`"
+    )]
+    HandlerLooksRenamed(ArcStr, ArcStr),
     /// A member, the former name in its link, and the name in the set. A new cluster would not know the former one.
     #[error("{0} runs after {1}, which is called {2} in this set: write {2} in its `after`")]
     FormerLink(ArcStr, String, ArcStr),
@@ -192,6 +197,31 @@ impl Plan {
             }
         }
         Ok(())
+    }
+
+    /// Refuses a set of executors in which a schedule and its handler may have been renamed together.
+    ///
+    /// Both names often come from one function, so a rename leaves no target that [`Self::check_removals`] could compare.
+    /// The timing may change in the same release.
+    pub fn check_handlers(&self, remove: &[String]) -> Result<(), Refusal> {
+        let declared: BTreeSet<_> =
+            self.pairs.iter().map(|it| &it.member.definition.target.handler).collect();
+        let stored = self.pairs.iter().filter_map(|it| it.current.as_ref()).chain(&self.leaving);
+        let stored: BTreeSet<_> = stored.map(|it| &it.definition.target.handler).collect();
+        let goes = self.leaving.iter().find(|it| {
+            !declared.contains(&it.definition.target.handler)
+                && !remove.iter().any(|name| it.key.name == *name)
+        });
+        let comes = self
+            .pairs
+            .iter()
+            .find(|it| it.current.is_none() && !stored.contains(&it.member.definition.target.handler));
+        match goes.zip(comes) {
+            Some((old, new)) => {
+                Err(Refusal::HandlerLooksRenamed(old.key.name.clone(), new.member.name.clone()))
+            }
+            None => Ok(()),
+        }
     }
 }
 

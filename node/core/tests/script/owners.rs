@@ -47,6 +47,9 @@ impl World {
             kept.clone()
         } else {
             plan.check_removals(&remove)?;
+            if terms.origin == Origin::Executor {
+                plan.check_handlers(&remove)?;
+            }
             Arc::new(Set { version, declared_at: at(words.words[0]), members, digest: None })
         };
         let mut puts = Vec::new();

@@ -61,7 +61,11 @@ impl Api {
                 let unserved = plan.leaving.iter().filter(|it| !executors.iter().any(serves(it, true)));
                 terms.withdrawn = unserved.map(|it| it.id).collect();
             }
-            Source::Given { remove, .. } | Source::Running { remove, .. } => plan.check_removals(remove)?,
+            Source::Running { remove, .. } => {
+                plan.check_removals(remove)?;
+                plan.check_handlers(remove)?;
+            }
+            Source::Given { remove, .. } => plan.check_removals(remove)?,
             Source::Kept { .. } => {}
         }
         let mut answer = pb::Declaration { applied: true, version, ..Default::default() };
