@@ -79,7 +79,7 @@ class ProcessTest {
 
   @Test
   void aStormStartsEachRunOnce() throws Exception {
-    start(nodes.endpoints().get(0), Programs.java(FatJar.path(), Storm.class), "300", "15");
+    start(nodes.endpoints().get(0), Programs.java(FatJar.path(), Storm.class), "300", "15", "1");
 
     assertThat(Runs.valueOf(process.onExit()).exitValue()).as(output()).isZero();
     assertThat(output()).contains("300 runs started once");

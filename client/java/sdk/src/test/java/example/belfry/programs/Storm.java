@@ -32,7 +32,7 @@ public final class Storm {
   // This is the contract's limit on a batch.
   private static final int BATCH_MAX = 1000;
 
-  private static final String NAMESPACE = "bench-java-" + System.currentTimeMillis();
+  private final String namespace;
   private final ScheduleServiceGrpc.ScheduleServiceBlockingStub schedules;
   private final Instant at;
   private final long[] lagsMillis;
@@ -40,6 +40,7 @@ public final class Storm {
   private final CountDownLatch unstarted;
 
   private Storm(BelfryClient client, int due, Duration lead) {
+    namespace = client.namespace();
     schedules = ScheduleServiceGrpc.newBlockingStub(client.channel());
     at = Instant.now().plus(lead).truncatedTo(ChronoUnit.SECONDS);
     lagsMillis = new long[due];
@@ -47,26 +48,29 @@ public final class Storm {
     unstarted = new CountDownLatch(due);
   }
 
-  /** Takes the number of schedules, and the seconds until their instant. */
+  /**
+   * Takes the number of schedules, the seconds until their instant, and the number of storms. The
+   * first storm meets code that the JVM has not compiled yet.
+   */
   public static void main(String[] arguments) throws Exception {
-    if (arguments.length != 2 || Integer.parseInt(arguments[0]) < 1) {
-      throw new IllegalArgumentException(
-          "give the number of schedules, and the seconds until their instant");
+    int[] numbers =
+        Arrays.stream(arguments).mapToInt(Integer::parseInt).filter(number -> number > 0).toArray();
+    if (arguments.length != 3 || numbers.length != 3) {
+      throw new IllegalArgumentException("give three numbers from 1: SCHEDULES SECONDS STORMS");
     }
-    try (BelfryClient client =
-        BelfryClient.builder().namespace(NAMESPACE).callTimeout(PATIENCE).build()) {
-      // The first call of a JVM is slow, and must not use up the time until the instant.
-      client.forget("0");
-      Storm storm =
-          new Storm(
-              client,
-              Integer.parseInt(arguments[0]),
-              Duration.ofSeconds(Long.parseLong(arguments[1])));
-      try {
-        storm.create();
-        storm.measure();
-      } finally {
-        storm.delete();
+    for (int i = 0; i < numbers[2]; i++) {
+      String namespace = "bench-java-" + System.currentTimeMillis();
+      try (BelfryClient client =
+          BelfryClient.builder().namespace(namespace).callTimeout(PATIENCE).build()) {
+        // The first call of a JVM is slow, and must not use up the time until the instant.
+        client.forget("0");
+        Storm storm = new Storm(client, numbers[0], Duration.ofSeconds(numbers[1]));
+        try {
+          storm.create();
+          storm.measure();
+        } finally {
+          storm.delete();
+        }
       }
     }
   }
@@ -78,8 +82,8 @@ public final class Storm {
     }
     BelfryService service =
         BelfryService.builder()
-            .namespace(NAMESPACE)
-            .pool(NAMESPACE)
+            .namespace(namespace)
+            .pool(namespace)
             .slots(SLOTS)
             .handler("noop", this::note)
             .build();
@@ -121,7 +125,7 @@ public final class Storm {
   }
 
   private void create() {
-    Schedule.Builder schedule = Schedule.newBuilder().setPool(NAMESPACE);
+    Schedule.Builder schedule = Schedule.newBuilder().setPool(namespace);
     schedule
         .getTimingBuilder()
         .addIncludeBuilder()
@@ -135,7 +139,7 @@ public final class Storm {
               id ->
                   batch
                       .addRequestsBuilder()
-                      .setParent("namespaces/" + NAMESPACE)
+                      .setParent("namespaces/" + namespace)
                       .setScheduleId(id)
                       .setSchedule(schedule));
           return schedules.batchCreateSchedules(batch.build());
@@ -150,7 +154,7 @@ public final class Storm {
               id ->
                   batch
                       .addRequestsBuilder()
-                      .setName("namespaces/" + NAMESPACE + "/schedules/" + id)
+                      .setName("namespaces/" + namespace + "/schedules/" + id)
                       .setAllowMissing(true));
           return schedules.batchDeleteSchedules(batch.build());
         });
