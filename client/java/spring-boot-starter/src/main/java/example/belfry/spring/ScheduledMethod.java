@@ -1,0 +1,139 @@
+package example.belfry.spring;
+
+import belfry.v1.UnknownOutcomePolicy;
+import example.belfry.Handler;
+import example.belfry.NotStartedException;
+import example.belfry.ResultUnknownException;
+import example.belfry.ScheduleSpec;
+import java.lang.reflect.Method;
+import java.lang.reflect.UndeclaredThrowableException;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.UnaryOperator;
+import org.springframework.aop.framework.AopProxyUtils;
+import org.springframework.aop.support.AopUtils;
+import org.springframework.boot.convert.DurationStyle;
+import org.springframework.core.task.TaskDecorator;
+import org.springframework.scheduling.support.ScheduledMethodRunnable;
+
+/** A method of one bean, with the schedule that Belfry keeps for it. */
+record ScheduledMethod(
+    String name, Object bean, Method method, MethodTiming timing, ScheduleSpec spec) {
+  /** Spring has no time limit, and this is the longest one that Belfry has. */
+  private static final Duration NO_TIMEOUT = Duration.ofDays(30);
+
+  /** Belfry's default timeout serves as the limit for a warning. */
+  private static final Duration WARN_AFTER = Duration.ofHours(1);
+
+  static ScheduleSpec spec(
+      MethodTiming timing, BelfrySchedule settings, UnaryOperator<String> resolve) {
+    ScheduleSpec spec = timing.spec();
+    String timeout = resolve.apply(settings.timeout());
+    if (timeout.isEmpty()) {
+      var warnAfter =
+          com.google.protobuf.Duration.newBuilder().setSeconds(WARN_AFTER.toSeconds()).build();
+      spec =
+          spec.timeout(NO_TIMEOUT).customize(it -> it.getLivenessBuilder().setWarnAfter(warnAfter));
+    } else {
+      spec = spec.timeout(DurationStyle.detectAndParse(timeout));
+    }
+    String formerly = resolve.apply(settings.formerly());
+    if (!formerly.isEmpty()) {
+      spec = spec.formerly(formerly);
+    }
+    if (settings.retries() != 0) {
+      spec = spec.retries(settings.retries());
+    }
+    if (settings.owesEach()) {
+      spec = spec.owesEach();
+    }
+    if (settings.safeToRepeat()) {
+      // Without a retry left, the policy RETRY leaves the run UNKNOWN.
+      var policy =
+          settings.retries() > 0
+              ? UnknownOutcomePolicy.UNKNOWN_OUTCOME_POLICY_RETRY
+              : UnknownOutcomePolicy.UNKNOWN_OUTCOME_POLICY_FAIL;
+      spec = spec.customize(it -> it.getPoliciesBuilder().setUnknownOutcomePolicy(policy));
+    }
+    return spec;
+  }
+
+  static IllegalStateException refusal(Method method, String why) {
+    return new IllegalStateException("Belfry cannot schedule " + label(method) + ": " + why);
+  }
+
+  static String label(Method method) {
+    return method.getDeclaringClass().getName() + "." + method.getName() + "()";
+  }
+
+  /** Returns the handler that calls Spring's task for this method. */
+  Handler handler(List<SpringTasks.Task> tasks, TaskDecorator decorator) {
+    Method invocable = AopUtils.selectInvocableMethod(method, bean.getClass());
+    Optional<SpringTasks.Task> task = tasks.stream().filter(this::has).findFirst();
+    if (task.isEmpty() && !timing.isOff()) {
+      throw refusal(
+          method,
+          "Spring has not handed it over, and may run it in every replica. Let no SchedulingConfigurer of an auto-configuration set a scheduler after Belfry's, and let no BeanPostProcessor depend on its bean");
+    }
+    // Spring makes no task for "-", but a trigger or a waiting run still calls the method.
+    Runnable body =
+        task.map(it -> it.runnable).orElseGet(() -> new ScheduledMethodRunnable(bean, invocable));
+    return run -> {
+      if (task.isPresent() && task.get().isCancelled()) {
+        throw new NotStartedException("the application has cancelled the task of " + label(method));
+      }
+      call(body, decorator);
+      // A method that was written for Spring often catches the interrupt, and returns half done.
+      if (run.stopReason().isPresent()) {
+        throw new ResultUnknownException(
+            "the method has returned after an interrupt, so its work may be incomplete");
+      }
+    };
+  }
+
+  boolean has(SpringTasks.Task task) {
+    return isBean(task.method.getTarget())
+        && task.method.getMethod().getName().equals(method.getName());
+  }
+
+  /** A later post-processor may have put another proxy around the object that Spring calls. */
+  @SuppressWarnings("ReferenceEquality")
+  private boolean isBean(Object target) {
+    for (Object layer = bean; layer != null; layer = AopProxyUtils.getSingletonTarget(layer)) {
+      if (layer == target) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /** Throws what the method has thrown, even if the decorator catches it. */
+  private static void call(Runnable body, TaskDecorator decorator) throws Exception {
+    var failure =
+        new AtomicReference<Throwable>(
+            new IllegalStateException("a TaskDecorator has returned before the method"));
+    decorator
+        .decorate(
+            () -> {
+              try {
+                body.run();
+                failure.set(null);
+              } catch (RuntimeException | Error thrown) {
+                failure.set(
+                    thrown instanceof UndeclaredThrowableException ? thrown.getCause() : thrown);
+              }
+            })
+        .run();
+    if (failure.get() instanceof Exception exception) {
+      throw exception;
+    }
+    if (failure.get() instanceof Error error) {
+      throw error;
+    }
+    if (failure.get() != null) {
+      throw new UndeclaredThrowableException(failure.get());
+    }
+  }
+}
