@@ -1,0 +1,214 @@
+package example.belfry.spring;
+
+import example.belfry.BelfryService;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+import org.springframework.boot.context.event.ApplicationStartedEvent;
+import org.springframework.context.ApplicationContext;
+import org.springframework.context.ApplicationListener;
+import org.springframework.context.SmartLifecycle;
+
+/**
+ * Declares the application's schedules when it has started, takes their runs, and drains when it
+ * stops.
+ *
+ * <p>A refusal by the cluster fails the start. One that comes later is logged as an error, and the
+ * executor tries again each minute. The drain is in the first phase of a shutdown, so runs still
+ * have all beans.
+ */
+public final class BelfryExecutor
+    implements SmartLifecycle, ApplicationListener<ApplicationStartedEvent> {
+  private static final Logger LOG = LoggerFactory.getLogger(BelfryExecutor.class);
+
+  /**
+   * The start waits this long for the cluster's answer. The first handshake takes seconds in a pod
+   * with little CPU.
+   */
+  private static final Duration ANSWER_TIMEOUT = Duration.ofSeconds(10);
+
+  private static final Duration RETRY_AFTER = Duration.ofMinutes(1);
+
+  private final ApplicationContext context;
+  private final BelfryProperties properties;
+  private final boolean isEnabled;
+
+  private volatile ServiceFactory factory;
+  private volatile BelfryService service;
+  private volatile Throwable refusal;
+  private volatile boolean isRunning;
+  private Reservations reservations;
+
+  BelfryExecutor(ApplicationContext context, BelfryProperties properties) {
+    this.context = context;
+    this.properties = properties;
+    this.isEnabled = properties.enabled() && (properties.enabledInTests() || !TestRuns.isTest());
+  }
+
+  /** The state of the connection. */
+  public enum State {
+    /** Belfry is switched off, or the application has nothing for it. */
+    OFF,
+    /** The cluster can offer runs to this process. */
+    CONNECTED,
+    /** The cluster cannot be reached, or the executor has drained. */
+    DISCONNECTED,
+    /** The cluster has refused the token or the schedules. */
+    REFUSED
+  }
+
+  /** Returns the state of the connection. */
+  public State state() {
+    BelfryService current = service;
+    if (current == null) {
+      return State.OFF;
+    }
+    if (current.isConnected()) {
+      return State.CONNECTED;
+    }
+    return refusal == null ? State.DISCONNECTED : State.REFUSED;
+  }
+
+  /** Returns the cluster's reason while the state is REFUSED. */
+  public Optional<String> refusal() {
+    return Optional.ofNullable(refusal).map(Throwable::getMessage);
+  }
+
+  /**
+   * Spring makes its tasks after the start of lifecycle beans, so the first connection waits for
+   * this event.
+   */
+  @Override
+  @SuppressWarnings("ReferenceEquality")
+  public void onApplicationEvent(ApplicationStartedEvent event) {
+    if (event.getApplicationContext() != context) {
+      return;
+    }
+    if (!isEnabled) {
+      LOG.info(
+          "Belfry is off {}, so its methods do not run here",
+          properties.enabled() ? "in tests" : "by belfry.enabled");
+      return;
+    }
+    var made = new ServiceFactory(context, properties);
+    if (!made.isIdle()) {
+      factory = made;
+      connect();
+      awaitAnswer();
+    }
+  }
+
+  @Override
+  public synchronized void start() {
+    isRunning = true;
+    if (factory != null) {
+      connect();
+    }
+  }
+
+  @Override
+  public void stop() {
+    drain().join();
+  }
+
+  @Override
+  public void stop(Runnable callback) {
+    var unused = drain().thenRun(callback);
+  }
+
+  @Override
+  public boolean isRunning() {
+    return isRunning;
+  }
+
+  private synchronized void connect() {
+    if (!isRunning) {
+      return;
+    }
+    BelfryService next = factory.get();
+    service = next;
+    // Old replicas keep their lock until the cluster has the schedules. Otherwise nobody would do
+    // or record a period.
+    reservations = new Reservations();
+    Reservations own = reservations;
+    var unused =
+        next.connected()
+            .thenRun(
+                () -> {
+                  refusal = null;
+                  own.start(factory.locks());
+                });
+    var unusedToo =
+        next.terminated()
+            .whenComplete(
+                (nothing, failure) -> {
+                  own.close();
+                  if (failure != null) {
+                    ended(
+                        next,
+                        failure instanceof CompletionException ? failure.getCause() : failure);
+                  }
+                });
+    next.start();
+  }
+
+  private void awaitAnswer() {
+    try {
+      service.connected().get(ANSWER_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS);
+    } catch (ExecutionException refused) {
+      throw new IllegalStateException(explain(refused.getCause()), refused.getCause());
+    } catch (TimeoutException silence) {
+      LOG.warn(
+          "Belfry has not answered. The application starts, and declares its schedules when it does");
+    } catch (InterruptedException interrupt) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  private void ended(BelfryService ended, Throwable failure) {
+    if (!isRunning) {
+      LOG.warn("Belfry's executor has stopped: {}", failure.getMessage());
+      return;
+    }
+    refusal = failure;
+    LOG.error("No scheduled method of Belfry runs in this process. {}", explain(failure));
+    CompletableFuture.delayedExecutor(RETRY_AFTER.toMillis(), TimeUnit.MILLISECONDS)
+        .execute(() -> reconnect(ended));
+  }
+
+  @SuppressWarnings("ReferenceEquality")
+  private synchronized void reconnect(BelfryService ended) {
+    try {
+      if (service == ended) {
+        connect();
+      }
+    } catch (RuntimeException failure) {
+      ended(ended, failure);
+    }
+  }
+
+  private synchronized CompletableFuture<Void> drain() {
+    isRunning = false;
+    if (service == null) {
+      return CompletableFuture.completedFuture(null);
+    }
+    reservations.close();
+    service.drain();
+    return service.terminated().exceptionally(alreadyLogged -> null);
+  }
+
+  private static String explain(Throwable refusal) {
+    String text = "Belfry refuses this application: " + refusal.getMessage();
+    if (text.contains("`formerly`") || text.contains("`remove`")) {
+      return text
+          + ". Write `formerly` in @BelfrySchedule, and `remove` as the property belfry.removed";
+    }
+    return text;
+  }
+}
