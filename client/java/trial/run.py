@@ -1,0 +1,206 @@
+#!/usr/bin/env python3
+"""Follows docs/spring.md as a reader does, and judges by the table that the service writes.
+
+A service outside the checkout moves from ShedLock to Belfry. Three replicas go through the first rollout, a roll-back,
+a roll-forward, the release without the lock, a change of a property, a crash and a killed leader. It takes about four
+minutes, and needs BELFRY_BINARY, Maven and PostgreSQL. JAVA_HOME chooses the JDK.
+"""
+
+import argparse
+import contextlib
+import json
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+import time
+import urllib.request
+from collections import Counter, defaultdict
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from surroundings import Cluster, Postgres, free_ports, spawn, until
+
+HERE = Path(__file__).resolve().parent
+BILL, SEND = "billing.Billing.bill", "billing.Outbox.send"
+JAVA = str(Path(os.environ["JAVA_HOME"], "bin/java")) if "JAVA_HOME" in os.environ else "java"
+TABLES = """
+    create table shedlock (name varchar(64) primary key, lock_until timestamp, locked_at timestamp, locked_by text);
+    create table invoices (period bigint, thread text);
+    create table polls (pid bigint, at timestamptz default now());
+"""
+
+
+def build(folder: Path, options: argparse.Namespace) -> None:
+    """Builds the releases `lock`, `both` and `belfry`, and unpacks them for a fast start."""
+    maven = ["mvn", "--quiet", "--batch-mode", "-DskipTests"]
+    if not options.installed:
+        subprocess.run(["git", "clone", "--quiet", "--shared", HERE.parents[2], folder / "clone"], check=True)
+        subprocess.run([*maven, "install"], cwd=folder / "clone/client/java", check=True)
+    source = shutil.copytree(HERE / "billing", folder / "source")
+    pom = source / "pom.xml"
+    if options.boot.startswith("4"):
+        pom.write_text(pom.read_text().replace("6.10.0", "7.2.1"))
+    pom.write_text(re.sub(r"(starter-parent</artifactId>\s*<version>)[^<]*", rf"\g<1>{options.boot}", pom.read_text()))
+    for release, change in [("lock", None), ("both", "move.diff"), ("belfry", "unlock.diff")]:
+        if change:
+            subprocess.run(["git", "apply", HERE / change], cwd=source, check=True)
+        subprocess.run([*maven, "package"], cwd=source, check=True)
+        unpack = [JAVA, "-Djarmode=tools", "-jar", "target/billing.jar", "extract", "--destination", folder / release]
+        subprocess.run(unpack, cwd=source, check=True)
+
+
+@dataclass
+class Replica:
+    process: subprocess.Popen[bytes]
+    port: int
+
+    def get(self, path: str) -> Any:
+        assert self.process.poll() is None, "a replica has ended"
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with contextlib.suppress(OSError), opener.open(f"http://127.0.0.1:{self.port}/actuator/{path}") as answer:
+            return json.load(answer)
+        return None
+
+
+class Service:
+    def __init__(self, stack: contextlib.ExitStack, folder: Path, *, is_virtual: bool) -> None:
+        self._stack, self._folder = stack, folder
+        self.database, self.cluster = Postgres(stack), Cluster(stack, folder)
+        self.database.sql(TABLES)
+        self.cluster.run("account", "set", "billing", "--edit", "default", "--execute", "default")
+        (folder / "token").write_text(self.cluster.run("account", "token", "billing").stdout)
+        self.replicas: list[Replica] = []
+        self._variables = {
+            "BELFRY_ENDPOINT": self.cluster.endpoint,
+            "BELFRY_TOKEN_FILE": str(folder / "token"),
+            "SPRING_DATASOURCE_URL": f"jdbc:postgresql://127.0.0.1:{self.database.port}/postgres?user=postgres",
+            "SPRING_THREADS_VIRTUAL_ENABLED": str(is_virtual),
+        }
+
+    def start(self, release: str, log: str = "replicas.log", **variables: str) -> Replica:
+        [port] = free_ports(1)
+        command = [shutil.which(JAVA) or JAVA, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+        command += ["-jar", f"{release}/billing.jar", "--server.address=127.0.0.1", f"--server.port={port}"]
+        return Replica(spawn(self._stack, command, self._folder / log, env=self._variables | variables), port)
+
+    def deploy(self, release: str, **variables: str) -> None:
+        """Replaces one replica after the other. Each new one runs beside the old ones before one of them stops."""
+        print(f"{time.strftime('%X')} deploying {release} {variables or ''}", flush=True)
+        old, self.replicas = self.replicas, []
+        for _ in range(3):
+            replica = self.start(release, **variables)
+            self.replicas.append(replica)
+            until("it is ready", partial(replica.get, "health/readiness"))
+            if old:
+                stop(old.pop())
+        self.works()
+
+    def works(self) -> None:
+        now = int(time.time())
+        until("a later period is billed", lambda: self.database.sql(f"select 1 from invoices where period > {now}"))
+
+    def crash_in_a_poll(self) -> None:
+        recent = "select pid from polls where at > now() - interval '0.3 s'"
+        pid = int(until("a poll begins", lambda: self.database.sql(recent))[0][0])
+        [victim] = [replica for replica in self.replicas if replica.process.pid == pid]
+        victim.process.kill()
+        self.replicas.remove(victim)
+
+    def ledger(self) -> dict[int, dict[str, Any]]:
+        runs = self.cluster.runs(BILL)
+        return {int(datetime.fromisoformat(run["nominal_time"]).timestamp()): run for run in runs}
+
+
+def stop(replica: Replica) -> None:
+    replica.process.terminate()
+    replica.process.wait(60)
+
+
+def judge(service: Service, last: int, *, is_virtual: bool) -> None:
+    """Checks each instant from Belfry's first one on."""
+    threads = defaultdict(list)
+    for text, thread in service.database.sql("select period, thread from invoices"):
+        threads[int(text)].append(thread)
+    twice = {period: all_of_it for period, all_of_it in threads.items() if len(all_of_it) > 1}
+    assert not twice, f"periods are done twice: {twice}"
+    rows = service.ledger()
+    # The first cron has every fourth second, and the second one every other second.
+    changed = min(instant for instant in rows if instant % 4)
+    counts: Counter[str] = Counter()
+    for instant in [*range(min(rows), changed, 4), *range(changed, last + 1, 2)]:
+        assert instant in rows, f"the instant {instant} has no row"
+        state, thread = rows[instant]["state"], "".join(threads.get(instant, []))
+        doer = "Belfry" if "belfry" in thread else "an old replica" if thread else "nobody"
+        assert doer == "Belfry" if state == "SUCCEEDED" else doer != "Belfry" or state == "UNKNOWN", rows[instant]
+        assert doer != "Belfry" or thread.startswith("VirtualThread") == is_virtual, thread
+        counts[f"{state}, done by {doer}"] += 1
+    polls = Counter(run["state"] for run in service.cluster.runs(SEND))
+    assert polls["SUCCEEDED"], polls
+    assert not polls["UNKNOWN"], polls
+    print(f"{len(threads)} periods in the table, none twice. Instants: {dict(counts)}. Polls: {dict(polls)}")
+
+
+def trial(stack: contextlib.ExitStack, folder: Path, *, is_virtual: bool) -> None:
+    service = Service(stack, folder, is_virtual=is_virtual)
+    for release in ["lock", "both", "lock", "both", "belfry"]:
+        service.deploy(release)
+    service.deploy("belfry", BILLING_CRON="*/2 * * * * *")
+
+    replica = service.replicas[0]
+    assert replica.get("health")["components"]["belfry"]["status"] == "UP"
+    assert replica.get("metrics/belfry.connected")["measurements"][0]["value"] == 1
+    assert replica.get("scheduledtasks")["cron"][0]["runnable"]["target"] == BILL
+
+    service.crash_in_a_poll()
+    service.cluster.leader().kill()
+    service.works()
+    # A token without the right to declare is refused aloud.
+    service.cluster.run("account", "set", "reader", "--view", "default")
+    (folder / "reader").write_text(service.cluster.run("account", "token", "reader").stdout)
+    refused = service.start("belfry", log="refused.log", BELFRY_TOKEN_FILE=str(folder / "reader"))
+    until("it is refused", lambda: "Belfry refuses this application" in (folder / "refused.log").read_text())
+    stop(refused)
+
+    until("the crashed poll has failed", lambda: any(run["state"] == "FAILED" for run in service.cluster.runs(SEND)))
+    last = int(time.time())
+
+    def is_open() -> bool:
+        return any(at <= last and run["state"] in ("DUE", "RUNNING") for at, run in service.ledger().items())
+
+    service.works()
+    until("no earlier run is open", lambda: not is_open())
+    for replica in service.replicas:
+        stop(replica)
+    judge(service, last, is_virtual=is_virtual)
+    errors = [line for line in (folder / "replicas.log").read_text().splitlines() if " ERROR " in line]
+    assert all("a replica without Belfry may have done" in line for line in errors), errors
+
+    # The way back, as the guide has it.
+    until(
+        "the owner is deleted", lambda: service.cluster.run("owner", "delete", "billing", check=False).returncode == 0
+    )
+    service.cluster.run("schedule", "delete", BILL, SEND, "--dismiss")
+    service.database.sql("delete from shedlock where name like 'belfry-%'")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--boot", default="3.5.16", help="the version of Spring Boot")
+    parser.add_argument("--virtual", action="store_true", help="use virtual threads, which need JDK 21")
+    parser.add_argument("--installed", action="store_true", help="take the installed starter, not the last commit")
+    options = parser.parse_args()
+    folder = Path(tempfile.mkdtemp(prefix="belfry-spring-"))
+    print(f"after a failure, the logs stay in {folder}", flush=True)
+    build(folder, options)
+    with contextlib.ExitStack() as stack:
+        trial(stack, folder, is_virtual=options.virtual)
+    shutil.rmtree(folder)
+
+
+if __name__ == "__main__":
+    main()
