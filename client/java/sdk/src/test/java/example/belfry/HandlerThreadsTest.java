@@ -159,7 +159,7 @@ class HandlerThreadsTest {
               events.add("began");
               for (long end = System.nanoTime() + Duration.ofSeconds(8).toNanos();
                   System.nanoTime() - end < 0; ) {
-                Thread.yield();
+                Thread.onSpinWait();
               }
             });
     try {

@@ -40,9 +40,9 @@ import org.junit.jupiter.api.Test;
 
 /** The tries of a call, with a stand-in for the faults that a real node cannot be made to show. */
 class RetriesTest {
-  private static final Exception LOST = Status.UNAVAILABLE.asException();
-  private static final Exception SILENCE = new Exception();
-  private static final Exception NO_LEADER =
+  private final Exception lost = Status.UNAVAILABLE.asException();
+  private final Exception silence = new Exception();
+  private final Exception noLeader =
       StatusProto.toStatusException(
           com.google.rpc.Status.newBuilder()
               .setCode(Status.Code.UNAVAILABLE.value())
@@ -77,7 +77,7 @@ class RetriesTest {
 
   @Test
   void allTriesOfAChangeHaveOneRequestId() {
-    faults.addAll(List.of(LOST, NO_LEADER));
+    faults.addAll(List.of(lost, noLeader));
     client.trigger("pay");
     assertThat(requestIds).hasSize(3).doesNotContain("");
     assertThat(Set.copyOf(requestIds)).hasSize(1);
@@ -88,7 +88,7 @@ class RetriesTest {
 
   @Test
   void aBatchWithAnUnknownPartIsSentAgainWithItsIds() {
-    faults.add(LOST);
+    faults.add(lost);
     BatchDeleteSchedulesRequest.Builder batch = BatchDeleteSchedulesRequest.newBuilder();
     batch.addRequestsBuilder().setRequestId("own");
     batch.addRequestsBuilder();
@@ -100,17 +100,17 @@ class RetriesTest {
 
   @Test
   void onlyALostAnswerLeavesTheOutcomeOpen() {
-    assertThat(failureAfter(NO_LEADER, Status.PERMISSION_DENIED.asException()).mayBeDone())
+    assertThat(failureAfter(noLeader, Status.PERMISSION_DENIED.asException()).mayBeDone())
         .isFalse();
-    assertThat(failureAfter(LOST, Status.PERMISSION_DENIED.asException()).mayBeDone()).isTrue();
+    assertThat(failureAfter(lost, Status.PERMISSION_DENIED.asException()).mayBeDone()).isTrue();
     // The node knows the request by its id, so this refusal holds for the lost try, too.
-    assertThat(failureAfter(LOST, Status.NOT_FOUND.asException()).mayBeDone()).isFalse();
+    assertThat(failureAfter(lost, Status.NOT_FOUND.asException()).mayBeDone()).isFalse();
   }
 
   @Test
   void theDeadlineOfAStubEndsASilentCall() {
     client.trigger("connect");
-    faults.add(SILENCE);
+    faults.add(silence);
     var stub =
         ScheduleServiceGrpc.newBlockingStub(client.channel()).withDeadlineAfter(2000, MILLISECONDS);
 
@@ -122,7 +122,7 @@ class RetriesTest {
 
   @Test
   void anInterruptEndsACallAndStays() throws Exception {
-    faults.add(SILENCE);
+    faults.add(silence);
     CompletableFuture<List<Object>> seen = new CompletableFuture<>();
     Thread caller =
         new Thread(
@@ -139,7 +139,7 @@ class RetriesTest {
 
   @Test
   void closeEndsACallThatIsUnderWay() throws Exception {
-    faults.add(SILENCE);
+    faults.add(silence);
     var answer =
         ScheduleServiceGrpc.newFutureStub(client.channel())
             .triggerSchedule(TriggerScheduleRequest.getDefaultInstance());
@@ -194,7 +194,7 @@ class RetriesTest {
       requestIds.add(request.getRequestId());
       if (fault == null) {
         answer(caller, belfry.v1.Run.getDefaultInstance());
-      } else if (!fault.equals(SILENCE)) {
+      } else if (!fault.equals(silence)) {
         caller.onError(fault);
       }
     }

@@ -15,7 +15,7 @@ import java.util.concurrent.Callable;
 /** Starts programs for tests, and waits for them. */
 public final class Programs {
   /** A limit that only a hang reaches. */
-  public static final Duration PATIENCE = Duration.ofSeconds(120);
+  public static final Duration PATIENCE = Duration.ofMinutes(2);
 
   /** The folder of the repository. Maven runs the tests in that of the module. */
   public static final Path ROOT = Path.of("../../..").toAbsolutePath().normalize();
