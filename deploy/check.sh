@@ -57,7 +57,7 @@ find . -name '*.sh' -exec shellcheck {} +
 actionlint ../.github/workflows/*.yml
 shellcheck ../client/cli/src/commands/dev/company.sh ../docs/pictures/make.sh ../tests/{archive,clients,http}/run
 (cd .. && shellcheck .ci/*)
-shellcheck package/debian/p* ../client/{python,typescript,go}/check.sh ../client/go/install.sh ../tests/{belfry,upgrade,guest/check,http/check,provider/install,receivers/install,releases/record}.sh ../tests/kubernetes/{run,cluster/*.sh}
+shellcheck package/debian/p* ../client/{python,typescript,go,java}/check.sh ../client/go/install.sh ../tests/{belfry,upgrade,guest/check,http/check,provider/install,receivers/install,releases/record}.sh ../tests/kubernetes/{run,cluster/*.sh}
 shellcheck ../client/typescript/hosts/*.sh ../tests/rollout/{run,lint.sh}
 image/check.sh
 
@@ -67,18 +67,20 @@ for place in helm/Chart.yaml kubernetes/kustomization.yaml; do
 done
 [ "$(jq -r .version ../client/typescript/package.json)" = "$version" ] || fail "client/typescript/package.json: the version is $version"
 
-# A release whose version was raised only in Cargo.toml names the right image, and makes no npm package and no Go module.
+# A release whose version was raised only in Cargo.toml names the right image, and makes no npm package, Go module or jar.
 rm -rf "$out/raised"
-mkdir -p "$out/raised/deploy" "$out/raised/client/typescript" "$out/raised/client/go/belfryv1"
+mkdir -p "$out/raised/deploy" "$out/raised/client/typescript" "$out/raised/client/go/belfryv1" "$out/raised/client/java"
 cp -rL release.sh helm "$out/raised/deploy"
 cp ../client/typescript/package.json "$out/raised/client/typescript"
 cp ../client/go/belfryv1/release.go "$out/raised/client/go/belfryv1"
+cp ../client/java/pom.xml "$out/raised/client/java"
 echo 'version = "99.0.0"' >"$out/raised/Cargo.toml"
 raised() { SOURCE_DATE_EPOCH=0 "$out/raised/deploy/release.sh" "$1" 2>&1; }
 said=$(raised chart) || fail "$said"
 [[ $(helm show chart "$out"/raised/target/publish/*.tgz) = *"appVersion: 99.0.0"* ]] || fail "the released chart names another image"
 [[ $(raised npm) = *"package.json has another version"* ]] || fail "release.sh takes a package.json of another version"
 [[ $(raised go) = *"client/go has another version"* ]] || fail "release.sh takes a Go module of another version"
+[[ $(raised java) = *"client/java has another version"* ]] || fail "release.sh takes jars of another version"
 
 kubectl kustomize kubernetes | to_json >"$out/kustomize"
 chart | to_json >"$out/helm"

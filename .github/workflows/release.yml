@@ -36,7 +36,7 @@ jobs:
       - &rust
         run: rustup default "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)"
       - run: >-
-          deploy/release.sh crates chart npm go sdist
+          deploy/release.sh crates chart npm go java sdist
           --image "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/belfry" --repository "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - &upload
         uses: actions/upload-artifact@v6
