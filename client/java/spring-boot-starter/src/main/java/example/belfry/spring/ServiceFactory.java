@@ -13,7 +13,7 @@ import org.springframework.context.ApplicationContext;
 import org.springframework.core.task.TaskDecorator;
 import org.springframework.core.task.VirtualThreadTaskExecutor;
 import org.springframework.core.task.support.CompositeTaskDecorator;
-import org.springframework.scheduling.config.TaskManagementConfigUtils;
+import org.springframework.scheduling.annotation.ScheduledAnnotationBeanPostProcessor;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.StringUtils;
 
@@ -45,8 +45,7 @@ final class ServiceFactory implements Supplier<BelfryService> {
             "net.javacrumbs.shedlock.spring.ExtendedLockConfigurationExtractor",
             getClass().getClassLoader());
     for (ScheduledMethod method : methods.forBelfry()) {
-      if (!context.containsBean(
-          TaskManagementConfigUtils.SCHEDULED_ANNOTATION_PROCESSOR_BEAN_NAME)) {
+      if (context.getBeanNamesForType(ScheduledAnnotationBeanPostProcessor.class).length == 0) {
         throw ScheduledMethod.refusal(
             method.method(),
             "scheduling is off. Add @EnableScheduling, or set belfry.enabled=false");
