@@ -12,6 +12,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import subprocess
 import tempfile
 import time
@@ -194,6 +195,7 @@ def main() -> None:
     parser.add_argument("--virtual", action="store_true", help="use virtual threads, which need JDK 21")
     parser.add_argument("--installed", action="store_true", help="take the installed starter, not the last commit")
     options = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     folder = Path(tempfile.mkdtemp(prefix="belfry-spring-"))
     print(f"after a failure, the logs stay in {folder}", flush=True)
     build(folder, options)

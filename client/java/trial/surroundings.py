@@ -30,9 +30,11 @@ def free_ports(count: int) -> list[int]:
 
 
 def spawn(stack: contextlib.ExitStack, command: list[str], log: Path, **options: Any) -> subprocess.Popen[bytes]:
-    """Starts a process that ends with the stack."""
+    """Starts a process that ends with the stack, and does not get the Ctrl-C of the terminal."""
     with log.open("ab") as output:
-        process = subprocess.Popen(command, stdout=output, stderr=output, cwd=log.parent, **options)
+        process = subprocess.Popen(
+            command, stdout=output, stderr=output, cwd=log.parent, start_new_session=True, **options
+        )
     stack.callback(process.wait)
     stack.callback(process.kill)
     return process
