@@ -2,8 +2,8 @@
 """Follows docs/spring.md as a reader does, and judges by the table that the service writes.
 
 A service outside the checkout moves from ShedLock to Belfry. Three replicas go through the first rollout, a roll-back,
-a roll-forward, the release without the lock, a change of a property, a crash and a killed leader. It takes about four
-minutes, and needs BELFRY_BINARY, Maven and PostgreSQL. JAVA_HOME chooses the JDK.
+a roll-forward, the release without the lock, a change of a property, a crash and a killed leader. It starts 19 JVMs,
+takes minutes, and needs BELFRY_BINARY, Maven and PostgreSQL. JAVA_HOME chooses the JDK.
 """
 
 import argparse
