@@ -48,7 +48,7 @@ class ProcessTest {
   }
 
   @Test
-  void keepAlivesGoOnWhileTheJvmShutsDown() throws Exception {
+  void keepAlivesAndTheLogGoOnWhileTheJvmShutsDown() throws Exception {
     // The handler outlasts its lease of 5 seconds.
     start(nodes.endpoints().get(0), Programs.java(FatJar.path(), Sleeper.class), "8");
     awaitLine("connected");
@@ -60,6 +60,7 @@ class ProcessTest {
 
       assertThat(Runs.ended(client, run).getState()).isEqualTo(State.SUCCEEDED);
       assertThat(Runs.valueOf(process.onExit()).exitValue()).isEqualTo(128 + 15);
+      assertThat(output()).contains("stopping, and waiting for runs: " + run.getName());
     }
   }
 
