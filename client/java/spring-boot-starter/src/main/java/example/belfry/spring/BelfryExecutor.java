@@ -96,6 +96,7 @@ public final class BelfryExecutor
           properties.enabled() ? "in tests" : "by belfry.enabled");
       return;
     }
+    SdkLog.install();
     var made = new ServiceFactory(context, properties);
     if (!made.isIdle()) {
       factory = made;
@@ -198,7 +199,7 @@ public final class BelfryExecutor
     if (service == null) {
       return CompletableFuture.completedFuture(null);
     }
-    reservations.close();
+    reservations.drain();
     service.drain();
     return service.terminated().exceptionally(alreadyLogged -> null);
   }

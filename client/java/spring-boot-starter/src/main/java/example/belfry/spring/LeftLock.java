@@ -10,6 +10,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import net.javacrumbs.shedlock.core.DefaultLockingTaskExecutor;
 import net.javacrumbs.shedlock.core.LockConfiguration;
@@ -54,6 +55,9 @@ final class LeftLock {
   /** ShedLock's KeepAliveLockProvider refuses a shorter lockAtMostFor. */
   private static final Duration AT_MOST_MIN = Duration.ofSeconds(30);
 
+  private static final String NOT_CALLED =
+      "the method was not called, because a replica without Belfry may have done this period: ";
+
   /** Makes ShedLock's own interceptor, and LockAssert, see the lock as held by this thread. */
   private static final LockingTaskExecutor RESERVED =
       new DefaultLockingTaskExecutor(any -> Optional.of(new Reserved()));
@@ -61,6 +65,10 @@ final class LeftLock {
   private final MethodTiming timing;
   private final LockProvider provider;
   private final LockConfiguration lock;
+  private final AtomicInteger openRuns = new AtomicInteger();
+
+  /** The name of a lock that only this object takes. */
+  private volatile String ownName = unusedName();
 
   LeftLock(MethodTiming timing, LockProvider provider, LockConfiguration lock) {
     this.timing = timing;
@@ -106,19 +114,17 @@ final class LeftLock {
   /** Wraps the method's handler in the rule above. */
   Handler around(Handler handler) {
     return run -> {
-      if (timing.delay().isPresent()) {
-        whenFree(handler, run);
-        return;
+      openRuns.incrementAndGet();
+      try {
+        handle(handler, run);
+      } finally {
+        openRuns.decrementAndGet();
       }
-      // A person has asked for a trigger or a repair, and knows better than the lock.
-      if (!run.isManual() && !run.isBackfill() && !hasReceipt(run.nominalTime())) {
-        throw new ResultUnknownException(
-            "the method was not called, because a replica without Belfry may have done this period: the lock "
-                + lock.getName()
-                + " was not reserved for it");
-      }
-      call(RESERVED, handler, run);
     };
+  }
+
+  boolean hasOpenRun() {
+    return openRuns.get() > 0;
   }
 
   /** Reserves the next instant if it is near. Returns the time at which to call again, if any. */
@@ -150,6 +156,19 @@ final class LeftLock {
             });
   }
 
+  private void handle(Handler handler, Run run) throws Exception {
+    if (timing.delay().isPresent()) {
+      whenFree(handler, run);
+      return;
+    }
+    // A person has asked for a trigger or a repair, and knows better than the lock.
+    if (!run.isManual() && !run.isBackfill() && !hasReceipt(run.nominalTime())) {
+      throw new ResultUnknownException(
+          NOT_CALLED + "the lock " + lock.getName() + " was not reserved for it");
+    }
+    call(RESERVED, handler, run);
+  }
+
   /** Half of the time since the instant before, up to the maximum. */
   private Duration lead(Instant instant) {
     Instant previous = instant.minus(LEAD_MAX.multipliedBy(2));
@@ -174,19 +193,48 @@ final class LeftLock {
 
   /** Runs of one schedule do not overlap, so no other replica probes the receipt at this moment. */
   private boolean hasReceipt(Instant instant) {
+    checkProvider();
     try {
       return !hold(receipt(instant), Duration.ZERO);
     } catch (RuntimeException failure) {
-      throw new NotStartedException("cannot read the lock " + lock.getName(), failure);
+      // The probe may have taken the lock, which another try would then read as a receipt.
+      throw new ResultUnknownException(
+          NOT_CALLED + "cannot read the reservation of the lock " + lock.getName(), failure);
     }
   }
 
-  /** The name fits ShedLock's column of 64 characters. */
+  /**
+   * Hands the run back unless a free lock can be taken. ShedLock answers "taken" after some errors,
+   * such as those of a read-only database, and that would read as a receipt.
+   */
+  private void checkProvider() {
+    String name = ownName;
+    String mistake = "cannot write to the store of the lock " + lock.getName();
+    // After a failure the lock may be held, and ShedLock does not try to insert its row again.
+    ownName = unusedName();
+    boolean isGranted;
+    try {
+      isGranted = hold(name, Duration.ZERO);
+    } catch (RuntimeException failure) {
+      throw new NotStartedException(mistake, failure);
+    }
+    if (!isGranted) {
+      throw new NotStartedException(mistake);
+    }
+    ownName = name;
+  }
+
   private String receipt(Instant instant) {
-    return "belfry-"
-        + UUID.nameUUIDFromBytes(lock.getName().getBytes(StandardCharsets.UTF_8))
-        + "-"
-        + instant.toEpochMilli();
+    return nameOf(UUID.nameUUIDFromBytes(lock.getName().getBytes(StandardCharsets.UTF_8)), instant);
+  }
+
+  private static String unusedName() {
+    return nameOf(UUID.randomUUID(), Instant.now());
+  }
+
+  /** The name fits ShedLock's column of 64 characters. */
+  private static String nameOf(UUID id, Instant instant) {
+    return "belfry-" + id + "-" + instant.toEpochMilli();
   }
 
   /** Takes a lock that frees itself after a time. Returns false if it is taken. */

@@ -14,6 +14,7 @@ final class Reservations implements AutoCloseable {
   private static final Duration SLEEP_MAX = Duration.ofSeconds(5);
 
   private final ScheduledThreadPoolExecutor timer;
+  private volatile boolean isDraining;
 
   Reservations() {
     var threads = new CustomizableThreadFactory("belfry-lock-");
@@ -26,6 +27,14 @@ final class Reservations implements AutoCloseable {
     locks.forEach(lock -> timer.execute(() -> reserve(lock)));
   }
 
+  /**
+   * Leaves each lock to the old replicas once its method has returned. Until then they must not
+   * call the method too.
+   */
+  void drain() {
+    isDraining = true;
+  }
+
   /** Lets a reservation that has begun write its receipt. */
   @Override
   public void close() {
@@ -33,6 +42,9 @@ final class Reservations implements AutoCloseable {
   }
 
   private void reserve(LeftLock lock) {
+    if (isDraining && !lock.hasOpenRun()) {
+      return;
+    }
     lock.reserve(Instant.now())
         .ifPresent(
             next -> {

@@ -121,8 +121,9 @@ record ScheduledMethod(
                 body.run();
                 failure.set(null);
               } catch (RuntimeException | Error thrown) {
-                failure.set(
-                    thrown instanceof UndeclaredThrowableException ? thrown.getCause() : thrown);
+                boolean isWrapper =
+                    thrown instanceof UndeclaredThrowableException && thrown.getCause() != null;
+                failure.set(isWrapper ? thrown.getCause() : thrown);
               }
             })
         .run();

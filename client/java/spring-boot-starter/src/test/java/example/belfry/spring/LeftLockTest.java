@@ -4,15 +4,22 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import belfry.v1.Run;
+import example.belfry.testing.Trial;
+import example.belfry.testing.Trial.Outcome;
 import java.io.IOException;
 import java.nio.file.Path;
+import java.sql.Timestamp;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.ZoneOffset;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.stream.Stream;
 import net.javacrumbs.shedlock.core.LockAssert;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.LockProvider;
@@ -151,6 +158,67 @@ class LeftLockTest {
     }
   }
 
+  @Test
+  void aMethodKeepsOldReplicasOutDuringTheDrain() {
+    try (var app = app("drain", ProxyMethod.class, Draining.class).start()) {
+      Node.until("it runs", () -> !witness.byBelfry.isEmpty());
+      var executor = app.getBean(BelfryExecutor.class);
+      executor.stop(() -> {});
+      // A reservation from before the drain ends within two periods.
+      var later = Timestamp.from(Instant.now().plusSeconds(5));
+      Node.until(
+          "the lock is taken again",
+          () ->
+              !database
+                  .queryForList(
+                      "select name from shedlock where name = 'drain' and lock_until > ?", later)
+                  .isEmpty());
+      app.getBean(Draining.class).end();
+    }
+  }
+
+  @Test
+  void aTableThatTakesNoRowsHasNoReceipts() {
+    var locks = new JdbcTemplateLockProvider(database);
+    // ShedLock logs the failure of the insert, and answers that the lock is taken.
+    database.execute("alter table shedlock add constraint closed check (name = 'bill')");
+    Trial trial = unreserved(locks);
+    assertThat(trial.run().outcome()).isEqualTo(Outcome.NOT_STARTED);
+
+    database.execute("alter table shedlock drop constraint closed");
+    assertThat(trial.run().outcome()).isEqualTo(Outcome.UNKNOWN);
+  }
+
+  @ParameterizedTest
+  @ValueSource(ints = {1, 2})
+  void aLockWhoseAnswerWasLostIsNoReceipt(int lostAnswer) {
+    var locks = new JdbcTemplateLockProvider(database);
+    var calls = new AtomicInteger();
+    Trial trial =
+        unreserved(
+            wanted -> {
+              var taken = locks.lock(wanted);
+              if (calls.incrementAndGet() == lostAnswer) {
+                throw new IllegalStateException("the connection is lost");
+              }
+              return taken;
+            });
+    // The cluster offers a run again until it has started.
+    var outcome =
+        Stream.generate(() -> trial.run().outcome())
+            .limit(3)
+            .filter(it -> it != Outcome.NOT_STARTED)
+            .findFirst();
+    assertThat(outcome).contains(Outcome.UNKNOWN);
+  }
+
+  /** Returns the run of an instant that no replica has reserved. */
+  private static Trial unreserved(LockProvider locks) {
+    var timing = new MethodTiming(List.of("@daily"), List.of(), Optional.empty(), ZoneOffset.UTC);
+    var lock = new LockConfiguration(Instant.now(), "bill", Duration.ofMinutes(5), Duration.ZERO);
+    return Trial.of(new LeftLock(timing, locks, lock).around(run -> {})).nominalTime(Instant.EPOCH);
+  }
+
   private App app(String name, Class<?> mode, Class<?> bean, Class<?>... more) {
     List<Class<?>> sources = new ArrayList<>(List.of(App.Small.class, mode, bean));
     sources.addAll(List.of(more));
@@ -231,6 +299,15 @@ class LeftLockTest {
 
     public void end() {
       ended.countDown();
+    }
+  }
+
+  static class Draining extends Outlasting {
+    @Override
+    @SchedulerLock(name = "drain")
+    @Scheduled(cron = "*/2 * * * * *", scheduler = "belfry")
+    public void work() throws InterruptedException {
+      super.work();
     }
   }
 

@@ -5,11 +5,15 @@ import static org.assertj.core.api.Assertions.assertThat;
 import belfry.v1.Owes;
 import belfry.v1.Run;
 import belfry.v1.UnknownOutcomePolicy;
+import ch.qos.logback.classic.Logger;
+import ch.qos.logback.classic.spi.ILoggingEvent;
+import ch.qos.logback.core.AppenderBase;
 import example.belfry.BelfryClient;
 import example.belfry.ResultUnknownException;
 import example.belfry.Target;
 import io.micrometer.core.instrument.MeterRegistry;
 import java.io.IOException;
+import java.lang.reflect.UndeclaredThrowableException;
 import java.nio.file.Path;
 import java.time.Clock;
 import java.time.Instant;
@@ -17,6 +21,7 @@ import java.time.ZoneId;
 import java.time.ZoneOffset;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.AfterAll;
@@ -25,6 +30,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.slf4j.LoggerFactory;
 import org.slf4j.MDC;
+import org.slf4j.bridge.SLF4JBridgeHandler;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -124,6 +130,34 @@ class MethodsTest {
   @Test
   void aMarkReachesTheCluster() {
     assertThat(node.trigger("shop.Jobs.doubt").getState()).isEqualTo(Run.State.UNKNOWN);
+  }
+
+  @Test
+  void anExceptionWithoutItsCauseIsNoSuccess() {
+    assertThat(node.trigger("shop.Jobs.hollow").getState()).isEqualTo(Run.State.FAILED);
+  }
+
+  @Test
+  void theSdkLogsWithoutTheHandlersThatAShutdownRemoves() {
+    var lines = new CopyOnWriteArrayList<String>();
+    var appender =
+        new AppenderBase<ILoggingEvent>() {
+          @Override
+          protected void append(ILoggingEvent event) {
+            lines.add(event.getLevel() + " " + event.getFormattedMessage());
+          }
+        };
+    appender.start();
+    var logger = (Logger) LoggerFactory.getLogger("example.belfry");
+    logger.addAppender(appender);
+    SLF4JBridgeHandler.uninstall();
+    try {
+      String line = "ERROR " + node.trigger("shop.Jobs.doubt").getName();
+      Node.until("the run is logged", () -> lines.stream().anyMatch(it -> it.startsWith(line)));
+    } finally {
+      SLF4JBridgeHandler.install();
+      logger.detachAppender(appender);
+    }
   }
 
   @Test
@@ -230,6 +264,11 @@ class MethodsTest {
     @Scheduled(cron = NEVER_SOON, scheduler = "belfry")
     public void doubt() {
       throw new ResultUnknownException("the bank has not answered");
+    }
+
+    @Scheduled(cron = NEVER_SOON, scheduler = "belfry")
+    public void hollow() {
+      throw new UndeclaredThrowableException(null);
     }
 
     @BelfrySchedule(timeout = "1s")
