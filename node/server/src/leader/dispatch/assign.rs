@@ -131,6 +131,11 @@ impl Dispatch {
             }
             return;
         }
+        let (paced, pools): (Vec<_>, Vec<_>) =
+            pools.into_iter().partition(|pool| self.lanes.pools[*pool].gate.has_rate());
+        for pool in paced {
+            self.assign_pool(pool, class, usize::MAX, round);
+        }
         let mut is_first = true;
         while !pools.is_empty() {
             let before = round.left;
@@ -338,7 +343,7 @@ impl Dispatch {
             }
             lane.queue.pop();
             let run = self.runs.get_mut(&id).expect("what waits in a lane is known");
-            if run.promoted_from.is_some() {
+            if run.promoted_from.is_some() && !self.lanes.pools[lane.pool].gate.has_rate() {
                 // PROMOTE-1.
                 if self.budget.left(round.now) == 0 {
                     demoted.extend(self.runs.remove(&id).map(|known| (id, known)));

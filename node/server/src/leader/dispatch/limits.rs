@@ -93,6 +93,11 @@ impl PoolGate {
         self.limits.slots.is_some()
     }
 
+    /// Reports whether the pool has a rate, which then replaces the catch-up budget (CATCH-1).
+    pub(super) fn has_rate(&self) -> bool {
+        self.limits.rate.is_some()
+    }
+
     pub(super) fn is_open(&self) -> bool {
         self.limits == PoolLimits::default()
     }

@@ -385,12 +385,16 @@ impl Book {
                 *self.credits.get_mut(&session).unwrap() -= 1;
                 self.offers.insert(id, (session, self.now));
                 self.starts.entry(run.need.pool.clone()).or_default().push(self.now);
-                if run.class.is_recovery() {
+                if self.needs_budget(&run) {
                     self.recovery.push(self.now);
                 }
                 self.check_limits(&run);
             }
         }
+    }
+
+    fn needs_budget(&self, run: &ReadyRun) -> bool {
+        run.class.is_recovery() && self.pools.get(&run.need.pool).is_none_or(|limits| limits.rate.is_none())
     }
 
     fn check_limits(&self, run: &ReadyRun) {
@@ -419,7 +423,7 @@ impl Book {
             let (run, place) = &self.runs[id];
             let max = self.namespaces.get(&run.namespace).and_then(|limits| limits.max_running);
             let may_go = *place == Place::Ready
-                && (budget || !run.class.is_recovery())
+                && (budget || !self.needs_budget(run))
                 && self.pool_has_room(&run.need.pool, dispatch)
                 && max.is_none_or(|max| self.under_way(|other| other.namespace == run.namespace) < max)
                 && self.executors.keys().any(|session| self.takes(*session, run));

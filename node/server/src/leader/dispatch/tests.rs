@@ -488,6 +488,32 @@ fn the_budget_goes_round_the_pools() {
 }
 
 #[test]
+fn catch_1_a_pool_with_a_rate_catches_up_at_that_rate_and_leaves_the_budget() {
+    let mut now = Instant::now();
+    let mut dispatch = Dispatch::new(BUDGET);
+    let rate = Some(Rate { per: SECOND, count: 20 });
+    dispatch.set_pool(&"reminders".into(), PoolLimits { rate, ..PoolLimits::default() });
+    for (session, pool) in [(0, "reminders"), (1, "default")] {
+        let command = BTreeSet::from(["command".into()]);
+        let executor = Executor::new("01X".into(), "host".into(), "1".into(), pool.into(), command, 100);
+        dispatch.join(SessionId(session), executor);
+        dispatch.credit(SessionId(session), 100);
+        for id in 0..100 {
+            let run = with_class(Class::CatchUp, session * 1000 + id);
+            dispatch.offer(ReadyRun { need: need(pool, "command"), ..run }, now);
+        }
+    }
+    let mut counts = [0, 0];
+    for _ in 0..2 {
+        given(&mut dispatch, now).into_iter().for_each(|id| counts[id as usize / 1000] += 1);
+        let why = dispatch.why_waiting(RunId(99), now, &FakeLedger::default());
+        now += SECOND;
+        assert_eq!(why, Some(Waiting::PoolRate { until: Some(now) }));
+    }
+    assert_eq!(counts, [40, 6]);
+}
+
+#[test]
 fn a_full_pool_offers_nothing_more() {
     let now = Instant::now();
     let mut dispatch = with_executors(&[10]);

@@ -166,10 +166,10 @@ impl Dispatch {
             Stage::Beginning => return None,
             Stage::Queued => {}
         }
-        if lane.class.is_recovery() && self.open_budget(now) == 0 {
+        let pool = &self.lanes.pools[lane.pool];
+        if lane.class.is_recovery() && !pool.gate.has_rate() && self.open_budget(now) == 0 {
             return Some(Waiting::Budget { until: self.budget.next_at(now) });
         }
-        let pool = &self.lanes.pools[lane.pool];
         let running = || ledger.running_in_pool(self.lanes.pools.key(lane.pool));
         if let Err(why) = pool.gate.free(now, running) {
             return Some(why);
