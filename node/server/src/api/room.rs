@@ -30,6 +30,8 @@ pub(super) struct Reservation<'a> {
 
 impl Room {
     pub(super) fn new(quota: Quota, request_ids_max: u64) -> Self {
+        let request_ids_max =
+            if request_ids_max == 0 { request_ids_in(quota.memory_bytes) } else { request_ids_max };
         Self { quota, request_ids_max, reserved: Mutex::default() }
     }
 
@@ -65,6 +67,14 @@ impl Room {
     }
 }
 
+/// The default limit on an account's request ids. An id takes about 100 bytes, so they fill a fifth of the memory at most.
+fn request_ids_in(memory_bytes: u64) -> u64 {
+    const IN_A_GIB: u64 = 2_000_000;
+    // ANSWERS-2 needs fewer than 2^32 of all accounts.
+    const GIB_MAX: u64 = 64;
+    (memory_bytes >> 30).clamp(1, GIB_MAX) * IN_A_GIB
+}
+
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         let mut reserved = self.room.reserved.lock().unwrap_or_else(PoisonError::into_inner);
@@ -73,5 +83,17 @@ impl Drop for Reservation<'_> {
         if *bytes == 0 {
             reserved.remove(&self.demand.namespace);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_on_request_ids_follows_the_memory_unless_it_is_set() {
+        let limit =
+            |mib: u64, set| Room::new(Quota { memory_bytes: mib << 20, ..Quota::NONE }, set).request_ids_max;
+        assert_eq!([limit(256, 0), limit(8192, 0), limit(8192, 7)], [2_000_000, 16_000_000, 7]);
     }
 }

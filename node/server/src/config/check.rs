@@ -184,7 +184,7 @@ fn check_limits(config: &Config, check: &mut Check<'_>) {
     check.within("limits.connections_max", limits.connections_max, 16..=1_000_000);
     check.within("limits.watchers_max", limits.watchers_max, 0..=100_000);
     check.within("limits.namespace_bytes_max", limits.namespace_bytes_max, 1 << 16..=1 << 40);
-    check.within("limits.request_ids_max", limits.request_ids_max, 1..=1 << 32);
+    check.within("limits.request_ids_max", limits.request_ids_max, 0..=1 << 32);
     check.millis("limits.lease_min", limits.lease_min, 20, 3_600_000);
     check.period("limits.request_timeout_max", limits.request_timeout_max, 1, 3600);
 }

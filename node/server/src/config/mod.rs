@@ -280,8 +280,9 @@ section! {
         /// One namespace's schedules, calendars, backfills and waiting runs, if the cluster has a key. A node with
         /// less than 8 times this memory allows less. Only administrators can exceed it. See docs/sharing.md.
         namespace_bytes_max: u64 = 1024 * 1024 * 1024,
-        /// Request ids remembered per non-administrator account, for `retention.answers_for`.
-        request_ids_max: u64 = 2_000_000,
+        /// Request ids remembered per non-administrator account, for `retention.answers_for`. 0: two million for each GiB of the
+        /// node's memory, and at least two million.
+        request_ids_max: u64 = 0,
         /// Shortest lease for a schedule: at least two keep-alives, since one may be lost.
         lease_min: Period = Period(belfry_schedule::Limits::DEFAULT.lease_min),
         /// One gRPC message, in either direction.
@@ -335,7 +336,7 @@ section! {
     Dispatch {
         /// Time before an unstarted offer goes to another executor.
         offer_timeout: Period = Period::from_secs(5),
-        /// Catch-up and backfill starts, across all pools. On-time runs are unlimited and go first.
+        /// Catch-up and backfill starts, across all pools that have no rate of their own. On-time runs are unlimited and go first.
         catch_up_starts_per_second: u32 = 50,
         /// Time without executors after which the declared schedules of a service give way to those of the release that runs.
         roll_back_after: Period = Period::from_secs(60),
