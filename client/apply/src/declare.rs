@@ -20,7 +20,7 @@ pub const TRIES_MAX: u32 = 5;
 pub enum Mode {
     /// Changes the cluster.
     Write,
-    /// Changes the cluster, and asks for the consequences of each update. A check asks for them, too.
+    /// Changes the cluster, and asks for the consequences of each update.
     WriteAndExplain,
     /// Checks schedules as if these calendars were stored already.
     Check {
@@ -28,6 +28,8 @@ pub enum Mode {
         calendars: BTreeMap<String, pb::Calendar>,
         /// The names of the schedules among the documents. `after` may name them.
         schedules: BTreeSet<String>,
+        /// Asks for the consequences of each update, which may take the node seconds.
+        explains: bool,
     },
 }
 
@@ -37,8 +39,21 @@ impl Mode {
         matches!(self, Self::Check { .. })
     }
 
-    /// A check that assumes the calendars among these documents.
+    /// A check that assumes the calendars among these documents, and asks for consequences.
     pub fn check(documents: &[Document]) -> Self {
+        Self::assuming(documents, true)
+    }
+
+    /// Such a check that asks only for the resulting resources.
+    pub fn compare(documents: &[Document]) -> Self {
+        Self::assuming(documents, false)
+    }
+
+    fn explains(&self) -> bool {
+        matches!(self, Self::WriteAndExplain | Self::Check { explains: true, .. })
+    }
+
+    fn assuming(documents: &[Document], explains: bool) -> Self {
         let calendars = documents.iter().filter_map(|document| match document {
             Document::Calendar(calendar) => Some((calendar.name.clone(), calendar.clone())),
             Document::Namespace(_)
@@ -48,7 +63,7 @@ impl Mode {
             | Document::Schedule(_) => None,
         });
         let schedules = documents.iter().filter_map(Document::schedule).map(|schedule| schedule.name.clone());
-        Self::Check { calendars: calendars.collect(), schedules: schedules.collect() }
+        Self::Check { calendars: calendars.collect(), schedules: schedules.collect(), explains }
     }
 
     /// The schedules that a schedule names, and that will be written before it.
@@ -225,7 +240,7 @@ pub fn update(schedule: pb::Schedule, mode: &Mode) -> pb::UpdateScheduleRequest 
     pb::UpdateScheduleRequest {
         update_mask: Some(prost_types::FieldMask { paths: vec!["*".to_owned()] }),
         allow_missing: true,
-        explain: !matches!(mode, Mode::Write),
+        explain: mode.explains(),
         validate_only: mode.is_check(),
         assumed_calendars: mode.assumed(&schedule),
         assumed_schedules: mode.assumed_schedules(&schedule),

@@ -84,7 +84,7 @@ async fn diff(
         None => Vec::new(),
     };
     let mut comparing = Comparing {
-        mode: Mode::check(&documents),
+        mode: Mode::compare(&documents),
         client,
         changed_calendars: BTreeSet::new(),
         differences: Vec::new(),
