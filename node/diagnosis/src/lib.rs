@@ -13,6 +13,7 @@
 mod account;
 pub mod audit;
 pub mod calendar_change;
+pub mod catch_up;
 mod causes;
 pub mod consequences;
 pub mod deadline;

@@ -37,7 +37,7 @@ impl Sums {
     pub fn add(&mut self, state: &State, entry: &Entry, is_frozen: bool) {
         let target = &entry.target;
         self.frozen += u64::from(is_frozen);
-        self.runs += entry.runs + (target.triggers.len() + target.replaced.len()) as u64;
+        self.runs += run_count(entry);
         self.reruns += target.windows.stale.len() as u64;
         self.periods += entry.periods;
         self.resumed += u64::from(target.resumes);
@@ -98,6 +98,11 @@ impl Sums {
             count => format!("{plan} {} a person.", counted(count, "schedule needs", "schedules need")),
         }
     }
+}
+
+/// The number of runs that an entry makes.
+pub fn run_count(entry: &Entry) -> u64 {
+    entry.runs + (entry.target.triggers.len() + entry.target.replaced.len()) as u64
 }
 
 /// The order of a plan. If `post@lyon` runs 18:00 again, it has stage 1, `close` behind it 2, and `statements` 3. While a

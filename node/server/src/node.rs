@@ -378,6 +378,7 @@ impl Node {
         let notifier = Notifier::new(config, inquiry.clone(), clock.clone(), keyring.clone());
         let parts = api::ApiParts {
             quota: config.quota(),
+            catch_up_starts_per_second: config.dispatch.catch_up_starts_per_second,
             replica: replica.clone(),
             clock: clock.clone(),
             guarded: clock.clone(),

@@ -31,6 +31,7 @@ impl Api {
         let selector = found.take("selector", Selector::parse(&request.selector)).unwrap_or_default();
         let scope = found.or(scope)?;
         self.barrier(&permit(caller, &scope)?, freshness).await?;
+        let _turn = self.0.long_reads.turn(caller.party()).await;
         let scope = self.0.replica.read(|state| scope.by_present_name(state));
         let namespace = match &scope {
             Scope::Namespace(namespace) => Some(&**namespace),

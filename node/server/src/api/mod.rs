@@ -110,6 +110,7 @@ use crate::leader::{ExecutorSessions, Leader};
 use crate::metrics::Metrics;
 use crate::notify::Notifier;
 use crate::raft::Replica;
+use crate::shares::LongReads;
 use crate::timings::Timings;
 use crate::traces::Traces;
 use crate::transport::Dialer;
@@ -152,6 +153,8 @@ pub struct ApiParts<E = ExecutorSessions> {
     pub limits: Limits,
     /// Limits on the bytes of namespaces.
     pub quota: belfry_core::quota::Quota,
+    /// The cluster's rate of catch-up.
+    pub catch_up_starts_per_second: u32,
     /// Ends forwarded streams and watches.
     pub stop: CancellationToken,
     /// Opens connections to the leader.
@@ -224,6 +227,8 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> (Ro
         proposals,
         reach: Arc::new(Semaphore::new(admission::REACH_MAX)),
         room,
+        long_reads: LongReads::default(),
+        catch_up_starts_per_second: parts.catch_up_starts_per_second,
         clients,
         stop,
         guard,
@@ -298,6 +303,9 @@ struct Shared {
     /// Permits for the schedules that those commands visit (ADMIT-1).
     reach: Arc<Semaphore>,
     room: room::Room,
+    long_reads: LongReads,
+    /// The cluster's rate of catch-up, for plans.
+    catch_up_starts_per_second: u32,
     clients: RecentClients,
     /// Ends watches and streamed lists.
     stop: CancellationToken,

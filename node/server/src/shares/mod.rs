@@ -1,15 +1,18 @@
-//! Each caller's share of a node: places for calls, streams and bytes ([`places`]), and processor time ([`pace`]).
+//! Each caller's share of a node: places for calls, streams and bytes ([`places`]), processor time ([`pace`]), and turns
+//! for reads that need much memory ([`long_reads`]).
 //!
 //! - SHARE-1: an account takes a further place only while it holds fewer than are free. So it never holds more than
 //!   half of them, and what it leaves is shared by the same rule.
 //! - SHARE-2: callers that the node does not know have one share together.
 //! - SHARE-3: without a cluster key there is one caller, and it may take everything.
 
+mod long_reads;
 pub(crate) mod pace;
 mod places;
 
 use arcstr::ArcStr;
 
+pub(crate) use self::long_reads::LongReads;
 pub use self::places::{NoPlace, Stock};
 pub(crate) use self::places::{Place, Places};
 

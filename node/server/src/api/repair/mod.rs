@@ -69,6 +69,7 @@ impl Api {
         if question.takes_restored || given.as_ref().is_some_and(|plan| plan.request.takes_restored) {
             self.needs(Feature::Recovery, "restored")?;
         }
+        let _turn = self.0.long_reads.turn(caller.party()).await;
         let (plan, mut answer) = match given {
             Some(plan) => {
                 self.check_namespace(&plan, names::namespace_of(&request.parent))?;
@@ -121,6 +122,7 @@ impl Api {
         let permit = caller.may(Right::View, namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
         self.check_namespace(&plan, namespace)?;
+        let _turn = self.0.long_reads.turn(caller.party()).await;
         let mut tracker = self.0.replica.read(|state| Tracker::new(state, plan, started_at));
         self.take_steps(|state, read| tracker.step(state, read)).await;
         let now = self.0.clock.now();

@@ -6,6 +6,7 @@ use belfry_core::repair::Target;
 use belfry_core::repair::{Hindrance, Mode, PAGE_SIZE, Plan, Planner, Position, Request};
 use belfry_core::run::Resolution;
 use belfry_core::{Rejection, ScheduleKey, State};
+use belfry_diagnosis::catch_up::Starts;
 use belfry_diagnosis::left_out::{self, Omissions, Selection};
 use belfry_diagnosis::repair::{self as words, Stages, Sums};
 use belfry_proto::v1 as pb;
@@ -253,6 +254,7 @@ impl Api {
         let mut plan = Plan { request, targets: Vec::new() };
         let mut page = pb::RepairResponse { parent: names::namespace_name(namespace), ..Default::default() };
         let mut sums = Sums::default();
+        let mut starts = Starts::default();
         let mut stages = Stages::default();
         let mut omissions = Omissions::default();
         let mut last = after;
@@ -292,6 +294,9 @@ impl Api {
             size += entry.target.size();
             bytes += told.encoded_len();
             sums.add(state, &entry, freeze.is_some());
+            if question.mode != Mode::Done {
+                starts.add(state, &schedule.definition.pool, words::run_count(&entry));
+            }
             omissions.add(schedule, &entry);
             page.entries.push(told);
             plan.targets.push(entry.target);
@@ -300,6 +305,7 @@ impl Api {
         .await;
         page.left_out = question.in_words(namespace, |selection| omissions.told(selection, &plan.request));
         page.summary = sums.summary(&plan.request, &page.left_out);
+        page.summary += &starts.sentence(self.0.catch_up_starts_per_second);
         let excluded = question.excluded.iter().filter(|key| key.namespace == namespace);
         page.summary += &left_out::excluded(excluded.map(|key| &*key.name));
         Ok((plan, page))

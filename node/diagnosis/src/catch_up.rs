@@ -1,0 +1,71 @@
+//! The least time that the runs of a plan need, by the rates that limit their starts.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use belfry_core::State;
+use belfry_core::object::Rate;
+
+/// A plan that needs less says nothing about its time.
+const WORTH_SAYING: Duration = Duration::from_secs(10);
+
+/// The starts of a plan.
+#[derive(Debug, Default)]
+pub struct Starts {
+    /// The starts in pools without a rate, which share that of the cluster (CATCH-1).
+    shared: u64,
+    by_pool: BTreeMap<String, (Rate, u64)>,
+}
+
+impl Starts {
+    /// Adds starts in a pool.
+    pub fn add(&mut self, state: &State, pool: &str, count: u64) {
+        match state.pool(pool).and_then(|pool| pool.rate) {
+            Some(rate) => self.by_pool.entry(pool.to_owned()).or_insert((rate, 0)).1 += count,
+            None => self.shared += count,
+        }
+    }
+
+    /// A sentence about the rate that takes longest, with a blank in front, or an empty text.
+    pub fn sentence(&self, shared_per_second: u32) -> String {
+        let shared = (Rate { count: shared_per_second, per: Duration::from_secs(1) }, self.shared);
+        let pools = self.by_pool.iter().map(|(pool, starts)| (time(*starts), Some(pool)));
+        let (time, pool) = pools.fold((time(shared), None), Ord::max);
+        if time < WORTH_SAYING {
+            return String::new();
+        }
+        let time = belfry_timing::format_duration(time);
+        match pool {
+            Some(pool) => {
+                format!(" The rate of the pool {pool} lets the last run start after {time} at the earliest.")
+            }
+            None => format!(
+                " At {shared_per_second} catch-up starts a second, the last run starts after {time} at the earliest. \
+                 A pool with a `--rate` catches up at that rate instead."
+            ),
+        }
+    }
+}
+
+/// The time from the first start to the last. The starts of the first period need no wait.
+fn time((rate, starts): (Rate, u64)) -> Duration {
+    let periods = starts.saturating_sub(1) / u64::from(rate.count.max(1));
+    rate.per.saturating_mul(u32::try_from(periods).unwrap_or(u32::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_slowest_rate_is_named() {
+        let mut starts = Starts { shared: 500, ..Starts::default() };
+        assert_eq!(starts.sentence(50), "");
+        starts.shared = 10_000;
+        assert!(
+            starts.sentence(50).contains("At 50 catch-up starts a second, the last run starts after 3m19s")
+        );
+        starts.by_pool.insert("mail".into(), (Rate { count: 30, per: Duration::from_secs(60) }, 121));
+        assert!(starts.sentence(50).contains("pool mail lets the last run start after 4m "));
+    }
+}
