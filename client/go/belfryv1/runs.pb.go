@@ -3111,7 +3111,10 @@ type ReportRunsRequest struct {
 	Strict bool `protobuf:"varint,8,opt,name=strict,proto3" json:"strict,omitempty"`
 	// Gives the report as `belfry report` shows it: items are added to their schedule and have no reports of their own, and the
 	// last page has the verdict.
-	Summarize     bool `protobuf:"varint,9,opt,name=summarize,proto3" json:"summarize,omitempty"`
+	Summarize bool `protobuf:"varint,9,opt,name=summarize,proto3" json:"summarize,omitempty"`
+	// Lets the node add clean schedules up in `clean_sum`, instead of listing them. It still lists those that are paused, have
+	// items or have missed a deadline, and a few at the edges of pages. It may change from one page to the next.
+	SumClean      bool `protobuf:"varint,10,opt,name=sum_clean,json=sumClean,proto3" json:"sum_clean,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3209,6 +3212,13 @@ func (x *ReportRunsRequest) GetSummarize() bool {
 	return false
 }
 
+func (x *ReportRunsRequest) GetSumClean() bool {
+	if x != nil {
+		return x.SumClean
+	}
+	return false
+}
+
 type ReportRunsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A schedule with very many rows may continue on the next page, under the same uid. Its counts add up.
@@ -3223,7 +3233,10 @@ type ReportRunsResponse struct {
 	// Beside the verdict, unless the request has `to_time`: the answer of GetAttention for the same schedules.
 	Attention *Attention `protobuf:"bytes,6,opt,name=attention,proto3" json:"attention,omitempty"`
 	// Beside the verdict, if several schedules or items owe work: one command that repairs them all.
-	Repair        *Step `protobuf:"bytes,7,opt,name=repair,proto3" json:"repair,omitempty"`
+	Repair *Step `protobuf:"bytes,7,opt,name=repair,proto3" json:"repair,omitempty"`
+	// With `sum_clean`: the number of schedules that this page does not list, and the sum of their counts.
+	CleanCount    uint64          `protobuf:"varint,8,opt,name=clean_count,json=cleanCount,proto3" json:"clean_count,omitempty"`
+	CleanSum      *ScheduleReport `protobuf:"bytes,9,opt,name=clean_sum,json=cleanSum,proto3" json:"clean_sum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3303,6 +3316,20 @@ func (x *ReportRunsResponse) GetAttention() *Attention {
 func (x *ReportRunsResponse) GetRepair() *Step {
 	if x != nil {
 		return x.Repair
+	}
+	return nil
+}
+
+func (x *ReportRunsResponse) GetCleanCount() uint64 {
+	if x != nil {
+		return x.CleanCount
+	}
+	return 0
+}
+
+func (x *ReportRunsResponse) GetCleanSum() *ScheduleReport {
+	if x != nil {
+		return x.CleanSum
 	}
 	return nil
 }
@@ -5038,7 +5065,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x06counts\x18\x02 \x03(\rR\x06counts\x1aL\n" +
 	"\x05Names\x12\x1c\n" +
 	"\tschedules\x18\x01 \x03(\tR\tschedules\x12%\n" +
-	"\x0eschedule_count\x18\x02 \x01(\x04R\rscheduleCount\"\xde\x02\n" +
+	"\x0eschedule_count\x18\x02 \x01(\x04R\rscheduleCount\"\x83\x03\n" +
 	"\x11ReportRunsRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x1a\n" +
 	"\bselector\x18\x02 \x01(\tR\bselector\x127\n" +
@@ -5049,7 +5076,9 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12-\n" +
 	"\x12only_discrepancies\x18\a \x01(\bR\x11onlyDiscrepancies\x12\x16\n" +
 	"\x06strict\x18\b \x01(\bR\x06strict\x12$\n" +
-	"\tsummarize\x18\t \x01(\bB\x06\u0083\x1c\x028\bR\tsummarize\"\xe7\x03\n" +
+	"\tsummarize\x18\t \x01(\bB\x06\u0083\x1c\x028\bR\tsummarize\x12#\n" +
+	"\tsum_clean\x18\n" +
+	" \x01(\bB\x06\u0083\x1c\x028\tR\bsumClean\"\xd0\x04\n" +
 	"\x12ReportRunsResponse\x127\n" +
 	"\tschedules\x18\x01 \x03(\v2\x19.belfry.v1.ScheduleReportR\tschedules\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x127\n" +
@@ -5057,7 +5086,10 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\ato_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x06toTime\x12G\n" +
 	"\averdict\x18\x05 \x01(\x0e2%.belfry.v1.ReportRunsResponse.VerdictB\x06\u0083\x1c\x028\bR\averdict\x12:\n" +
 	"\tattention\x18\x06 \x01(\v2\x14.belfry.v1.AttentionB\x06\u0083\x1c\x028\bR\tattention\x12/\n" +
-	"\x06repair\x18\a \x01(\v2\x0f.belfry.v1.StepB\x06\u0083\x1c\x028\bR\x06repair\"L\n" +
+	"\x06repair\x18\a \x01(\v2\x0f.belfry.v1.StepB\x06\u0083\x1c\x028\bR\x06repair\x12'\n" +
+	"\vclean_count\x18\b \x01(\x04B\x06\u0083\x1c\x028\tR\n" +
+	"cleanCount\x12>\n" +
+	"\tclean_sum\x18\t \x01(\v2\x19.belfry.v1.ScheduleReportB\x06\u0083\x1c\x028\tR\bcleanSum\"L\n" +
 	"\aVerdict\x12\x17\n" +
 	"\x13VERDICT_UNSPECIFIED\x10\x00\x12\t\n" +
 	"\x05CLEAN\x10\x01\x12\r\n" +
@@ -5411,78 +5443,79 @@ var file_belfry_v1_runs_proto_depIdxs = []int32{
 	6,   // 50: belfry.v1.ReportRunsResponse.verdict:type_name -> belfry.v1.ReportRunsResponse.Verdict
 	22,  // 51: belfry.v1.ReportRunsResponse.attention:type_name -> belfry.v1.Attention
 	25,  // 52: belfry.v1.ReportRunsResponse.repair:type_name -> belfry.v1.Step
-	46,  // 53: belfry.v1.ScheduleReport.labels:type_name -> belfry.v1.ScheduleReport.LabelsEntry
-	44,  // 54: belfry.v1.ScheduleReport.states:type_name -> belfry.v1.ScheduleReport.StateCount
-	44,  // 55: belfry.v1.ScheduleReport.beside:type_name -> belfry.v1.ScheduleReport.StateCount
-	52,  // 56: belfry.v1.ScheduleReport.lateness_max:type_name -> google.protobuf.Duration
-	32,  // 57: belfry.v1.ScheduleReport.discrepancies:type_name -> belfry.v1.Discrepancy
-	48,  // 58: belfry.v1.ScheduleReport.created_inside_time:type_name -> google.protobuf.Timestamp
-	48,  // 59: belfry.v1.ScheduleReport.ledger_start_time:type_name -> google.protobuf.Timestamp
-	48,  // 60: belfry.v1.ScheduleReport.delete_time:type_name -> google.protobuf.Timestamp
-	48,  // 61: belfry.v1.ScheduleReport.success_missed_time:type_name -> google.protobuf.Timestamp
-	45,  // 62: belfry.v1.ScheduleReport.outcomes:type_name -> belfry.v1.ScheduleReport.Outcomes
-	52,  // 63: belfry.v1.ScheduleReport.deadline_lateness_max:type_name -> google.protobuf.Duration
-	7,   // 64: belfry.v1.Discrepancy.kind:type_name -> belfry.v1.Discrepancy.Kind
-	48,  // 65: belfry.v1.Discrepancy.nominal_time:type_name -> google.protobuf.Timestamp
-	0,   // 66: belfry.v1.Discrepancy.state:type_name -> belfry.v1.Run.State
-	1,   // 67: belfry.v1.Discrepancy.reason:type_name -> belfry.v1.Run.Reason
-	52,  // 68: belfry.v1.Discrepancy.lateness:type_name -> google.protobuf.Duration
-	5,   // 69: belfry.v1.Discrepancy.cause:type_name -> belfry.v1.Concern.Cause
-	25,  // 70: belfry.v1.Discrepancy.steps:type_name -> belfry.v1.Step
-	8,   // 71: belfry.v1.RunExplanation.finding:type_name -> belfry.v1.RunExplanation.Finding
-	48,  // 72: belfry.v1.RunExplanation.time:type_name -> google.protobuf.Timestamp
-	11,  // 73: belfry.v1.RunExplanation.run:type_name -> belfry.v1.Run
-	11,  // 74: belfry.v1.RunExplanation.stands_for:type_name -> belfry.v1.Run
-	35,  // 75: belfry.v1.RunExplanation.facts:type_name -> belfry.v1.Fact
-	48,  // 76: belfry.v1.RunExplanation.previous_time:type_name -> google.protobuf.Timestamp
-	48,  // 77: belfry.v1.RunExplanation.next_time:type_name -> google.protobuf.Timestamp
-	26,  // 78: belfry.v1.RunExplanation.concerns:type_name -> belfry.v1.Concern
-	25,  // 79: belfry.v1.RunExplanation.steps:type_name -> belfry.v1.Step
-	50,  // 80: belfry.v1.RunExplanation.period:type_name -> belfry.v1.Period
-	9,   // 81: belfry.v1.Fact.kind:type_name -> belfry.v1.Fact.Kind
-	48,  // 82: belfry.v1.Fact.time:type_name -> google.protobuf.Timestamp
-	0,   // 83: belfry.v1.Fact.state:type_name -> belfry.v1.Run.State
-	1,   // 84: belfry.v1.Fact.reason:type_name -> belfry.v1.Run.Reason
-	52,  // 85: belfry.v1.Fact.duration:type_name -> google.protobuf.Duration
-	10,  // 86: belfry.v1.Fact.wait:type_name -> belfry.v1.Fact.Wait
-	47,  // 87: belfry.v1.Fact.executor_labels:type_name -> belfry.v1.Fact.ExecutorLabelsEntry
-	0,   // 88: belfry.v1.WatchRunsRequest.states:type_name -> belfry.v1.Run.State
-	11,  // 89: belfry.v1.WatchRunsResponse.runs:type_name -> belfry.v1.Run
-	48,  // 90: belfry.v1.MissedDeadline.due_time:type_name -> google.protobuf.Timestamp
-	52,  // 91: belfry.v1.MissedDeadline.lateness:type_name -> google.protobuf.Duration
-	48,  // 92: belfry.v1.NextDeadline.Stage.start_time:type_name -> google.protobuf.Timestamp
-	48,  // 93: belfry.v1.NextDeadline.Stage.end_time:type_name -> google.protobuf.Timestamp
-	25,  // 94: belfry.v1.Concern.Card.primary_step:type_name -> belfry.v1.Step
-	0,   // 95: belfry.v1.ScheduleReport.StateCount.state:type_name -> belfry.v1.Run.State
-	13,  // 96: belfry.v1.RunService.GetRun:input_type -> belfry.v1.GetRunRequest
-	14,  // 97: belfry.v1.RunService.ListRuns:input_type -> belfry.v1.ListRunsRequest
-	16,  // 98: belfry.v1.RunService.CancelRun:input_type -> belfry.v1.CancelRunRequest
-	17,  // 99: belfry.v1.RunService.ResolveRun:input_type -> belfry.v1.ResolveRunRequest
-	18,  // 100: belfry.v1.RunService.RepeatRun:input_type -> belfry.v1.RepeatRunRequest
-	19,  // 101: belfry.v1.RunService.TailRun:input_type -> belfry.v1.TailRunRequest
-	21,  // 102: belfry.v1.RunService.GetAttention:input_type -> belfry.v1.GetAttentionRequest
-	53,  // 103: belfry.v1.RunService.GetTimeline:input_type -> belfry.v1.GetTimelineRequest
-	27,  // 104: belfry.v1.RunService.ForecastFires:input_type -> belfry.v1.ForecastFiresRequest
-	29,  // 105: belfry.v1.RunService.ReportRuns:input_type -> belfry.v1.ReportRunsRequest
-	33,  // 106: belfry.v1.RunService.ExplainRun:input_type -> belfry.v1.ExplainRunRequest
-	36,  // 107: belfry.v1.RunService.WatchRuns:input_type -> belfry.v1.WatchRunsRequest
-	11,  // 108: belfry.v1.RunService.GetRun:output_type -> belfry.v1.Run
-	15,  // 109: belfry.v1.RunService.ListRuns:output_type -> belfry.v1.ListRunsResponse
-	11,  // 110: belfry.v1.RunService.CancelRun:output_type -> belfry.v1.Run
-	11,  // 111: belfry.v1.RunService.ResolveRun:output_type -> belfry.v1.Run
-	11,  // 112: belfry.v1.RunService.RepeatRun:output_type -> belfry.v1.Run
-	20,  // 113: belfry.v1.RunService.TailRun:output_type -> belfry.v1.RunOutput
-	22,  // 114: belfry.v1.RunService.GetAttention:output_type -> belfry.v1.Attention
-	54,  // 115: belfry.v1.RunService.GetTimeline:output_type -> belfry.v1.Timeline
-	28,  // 116: belfry.v1.RunService.ForecastFires:output_type -> belfry.v1.FireForecast
-	30,  // 117: belfry.v1.RunService.ReportRuns:output_type -> belfry.v1.ReportRunsResponse
-	34,  // 118: belfry.v1.RunService.ExplainRun:output_type -> belfry.v1.RunExplanation
-	37,  // 119: belfry.v1.RunService.WatchRuns:output_type -> belfry.v1.WatchRunsResponse
-	108, // [108:120] is the sub-list for method output_type
-	96,  // [96:108] is the sub-list for method input_type
-	96,  // [96:96] is the sub-list for extension type_name
-	96,  // [96:96] is the sub-list for extension extendee
-	0,   // [0:96] is the sub-list for field type_name
+	31,  // 53: belfry.v1.ReportRunsResponse.clean_sum:type_name -> belfry.v1.ScheduleReport
+	46,  // 54: belfry.v1.ScheduleReport.labels:type_name -> belfry.v1.ScheduleReport.LabelsEntry
+	44,  // 55: belfry.v1.ScheduleReport.states:type_name -> belfry.v1.ScheduleReport.StateCount
+	44,  // 56: belfry.v1.ScheduleReport.beside:type_name -> belfry.v1.ScheduleReport.StateCount
+	52,  // 57: belfry.v1.ScheduleReport.lateness_max:type_name -> google.protobuf.Duration
+	32,  // 58: belfry.v1.ScheduleReport.discrepancies:type_name -> belfry.v1.Discrepancy
+	48,  // 59: belfry.v1.ScheduleReport.created_inside_time:type_name -> google.protobuf.Timestamp
+	48,  // 60: belfry.v1.ScheduleReport.ledger_start_time:type_name -> google.protobuf.Timestamp
+	48,  // 61: belfry.v1.ScheduleReport.delete_time:type_name -> google.protobuf.Timestamp
+	48,  // 62: belfry.v1.ScheduleReport.success_missed_time:type_name -> google.protobuf.Timestamp
+	45,  // 63: belfry.v1.ScheduleReport.outcomes:type_name -> belfry.v1.ScheduleReport.Outcomes
+	52,  // 64: belfry.v1.ScheduleReport.deadline_lateness_max:type_name -> google.protobuf.Duration
+	7,   // 65: belfry.v1.Discrepancy.kind:type_name -> belfry.v1.Discrepancy.Kind
+	48,  // 66: belfry.v1.Discrepancy.nominal_time:type_name -> google.protobuf.Timestamp
+	0,   // 67: belfry.v1.Discrepancy.state:type_name -> belfry.v1.Run.State
+	1,   // 68: belfry.v1.Discrepancy.reason:type_name -> belfry.v1.Run.Reason
+	52,  // 69: belfry.v1.Discrepancy.lateness:type_name -> google.protobuf.Duration
+	5,   // 70: belfry.v1.Discrepancy.cause:type_name -> belfry.v1.Concern.Cause
+	25,  // 71: belfry.v1.Discrepancy.steps:type_name -> belfry.v1.Step
+	8,   // 72: belfry.v1.RunExplanation.finding:type_name -> belfry.v1.RunExplanation.Finding
+	48,  // 73: belfry.v1.RunExplanation.time:type_name -> google.protobuf.Timestamp
+	11,  // 74: belfry.v1.RunExplanation.run:type_name -> belfry.v1.Run
+	11,  // 75: belfry.v1.RunExplanation.stands_for:type_name -> belfry.v1.Run
+	35,  // 76: belfry.v1.RunExplanation.facts:type_name -> belfry.v1.Fact
+	48,  // 77: belfry.v1.RunExplanation.previous_time:type_name -> google.protobuf.Timestamp
+	48,  // 78: belfry.v1.RunExplanation.next_time:type_name -> google.protobuf.Timestamp
+	26,  // 79: belfry.v1.RunExplanation.concerns:type_name -> belfry.v1.Concern
+	25,  // 80: belfry.v1.RunExplanation.steps:type_name -> belfry.v1.Step
+	50,  // 81: belfry.v1.RunExplanation.period:type_name -> belfry.v1.Period
+	9,   // 82: belfry.v1.Fact.kind:type_name -> belfry.v1.Fact.Kind
+	48,  // 83: belfry.v1.Fact.time:type_name -> google.protobuf.Timestamp
+	0,   // 84: belfry.v1.Fact.state:type_name -> belfry.v1.Run.State
+	1,   // 85: belfry.v1.Fact.reason:type_name -> belfry.v1.Run.Reason
+	52,  // 86: belfry.v1.Fact.duration:type_name -> google.protobuf.Duration
+	10,  // 87: belfry.v1.Fact.wait:type_name -> belfry.v1.Fact.Wait
+	47,  // 88: belfry.v1.Fact.executor_labels:type_name -> belfry.v1.Fact.ExecutorLabelsEntry
+	0,   // 89: belfry.v1.WatchRunsRequest.states:type_name -> belfry.v1.Run.State
+	11,  // 90: belfry.v1.WatchRunsResponse.runs:type_name -> belfry.v1.Run
+	48,  // 91: belfry.v1.MissedDeadline.due_time:type_name -> google.protobuf.Timestamp
+	52,  // 92: belfry.v1.MissedDeadline.lateness:type_name -> google.protobuf.Duration
+	48,  // 93: belfry.v1.NextDeadline.Stage.start_time:type_name -> google.protobuf.Timestamp
+	48,  // 94: belfry.v1.NextDeadline.Stage.end_time:type_name -> google.protobuf.Timestamp
+	25,  // 95: belfry.v1.Concern.Card.primary_step:type_name -> belfry.v1.Step
+	0,   // 96: belfry.v1.ScheduleReport.StateCount.state:type_name -> belfry.v1.Run.State
+	13,  // 97: belfry.v1.RunService.GetRun:input_type -> belfry.v1.GetRunRequest
+	14,  // 98: belfry.v1.RunService.ListRuns:input_type -> belfry.v1.ListRunsRequest
+	16,  // 99: belfry.v1.RunService.CancelRun:input_type -> belfry.v1.CancelRunRequest
+	17,  // 100: belfry.v1.RunService.ResolveRun:input_type -> belfry.v1.ResolveRunRequest
+	18,  // 101: belfry.v1.RunService.RepeatRun:input_type -> belfry.v1.RepeatRunRequest
+	19,  // 102: belfry.v1.RunService.TailRun:input_type -> belfry.v1.TailRunRequest
+	21,  // 103: belfry.v1.RunService.GetAttention:input_type -> belfry.v1.GetAttentionRequest
+	53,  // 104: belfry.v1.RunService.GetTimeline:input_type -> belfry.v1.GetTimelineRequest
+	27,  // 105: belfry.v1.RunService.ForecastFires:input_type -> belfry.v1.ForecastFiresRequest
+	29,  // 106: belfry.v1.RunService.ReportRuns:input_type -> belfry.v1.ReportRunsRequest
+	33,  // 107: belfry.v1.RunService.ExplainRun:input_type -> belfry.v1.ExplainRunRequest
+	36,  // 108: belfry.v1.RunService.WatchRuns:input_type -> belfry.v1.WatchRunsRequest
+	11,  // 109: belfry.v1.RunService.GetRun:output_type -> belfry.v1.Run
+	15,  // 110: belfry.v1.RunService.ListRuns:output_type -> belfry.v1.ListRunsResponse
+	11,  // 111: belfry.v1.RunService.CancelRun:output_type -> belfry.v1.Run
+	11,  // 112: belfry.v1.RunService.ResolveRun:output_type -> belfry.v1.Run
+	11,  // 113: belfry.v1.RunService.RepeatRun:output_type -> belfry.v1.Run
+	20,  // 114: belfry.v1.RunService.TailRun:output_type -> belfry.v1.RunOutput
+	22,  // 115: belfry.v1.RunService.GetAttention:output_type -> belfry.v1.Attention
+	54,  // 116: belfry.v1.RunService.GetTimeline:output_type -> belfry.v1.Timeline
+	28,  // 117: belfry.v1.RunService.ForecastFires:output_type -> belfry.v1.FireForecast
+	30,  // 118: belfry.v1.RunService.ReportRuns:output_type -> belfry.v1.ReportRunsResponse
+	34,  // 119: belfry.v1.RunService.ExplainRun:output_type -> belfry.v1.RunExplanation
+	37,  // 120: belfry.v1.RunService.WatchRuns:output_type -> belfry.v1.WatchRunsResponse
+	109, // [109:121] is the sub-list for method output_type
+	97,  // [97:109] is the sub-list for method input_type
+	97,  // [97:97] is the sub-list for extension type_name
+	97,  // [97:97] is the sub-list for extension extendee
+	0,   // [0:97] is the sub-list for field type_name
 }
 
 func init() { file_belfry_v1_runs_proto_init() }

@@ -12,10 +12,10 @@ use std::time::Duration;
 use belfry_core::command::Freeze;
 use belfry_core::coverage::{Kind as Time, Periods, Stretch, Window};
 use belfry_core::deadline::LateEnd;
-use belfry_core::liveness::{Fault, Judgement, START_GRACE, overdue_at};
+use belfry_core::liveness::{self, Fault, Judgement, START_GRACE, overdue_at};
 use belfry_core::run::{Ending, RunState, Series};
 use belfry_core::state::Merges;
-use belfry_core::{Run, Schedule, State, UnixMillis};
+use belfry_core::{Feature, Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 use pb::discrepancy::Kind;
@@ -45,7 +45,8 @@ pub enum Strictness {
 }
 
 impl Strictness {
-    fn is_strict(self) -> bool {
+    /// Reports whether these are the strict rules.
+    pub fn is_strict(self) -> bool {
         self == Strictness::Strict
     }
 }
@@ -372,6 +373,25 @@ impl Tally {
         self.lateness_max = self.lateness_max.max(lateness);
         Some(lateness)
     }
+}
+
+/// Reports whether a schedule has nothing to count or tell in a range, by the usual rules. It reads little, because most
+/// schedules of a large cluster sleep. A schedule that it rejects may be clean, too.
+pub fn is_idle(state: &State, schedule: &Schedule, range: Window, now: UnixMillis) -> bool {
+    let id = schedule.id;
+    let has_row =
+        || state.rows_from(id, range.start.next()).next().is_some_and(|run| range.has(run.nominal_at));
+    let has_no_work =
+        || state.active_counts(id) == (0, 0) && state.unknown_run_ids(id).next().is_none() && !has_row();
+    state.has(Feature::Coverage)
+        && schedule.coverage().is_none()
+        && schedule.pause.is_none()
+        && schedule.late_ends().is_empty()
+        && schedule.counters.consecutive_failures == 0
+        && !schedule.is_group()
+        && state.next_instant(schedule).is_none_or(|next| next > now)
+        && (state.row_count(id) == 0 || has_no_work())
+        && liveness::judge(state, id, (now, Freeze::Open), &mut 0).is_well()
 }
 
 /// Findings about a schedule as it is now, whatever the range.

@@ -18,6 +18,8 @@ use crate::text;
 
 /// Schedules per call.
 const PAGE_SIZE: i32 = 500;
+/// Schedules above which a terminal gets only the sum of the clean ones.
+const LISTED_MAX: u64 = 1000;
 /// Kinds of discrepancies shown per schedule. `-o wide` shows all that nodes report.
 const WAYS_SHOWN: usize = 3;
 /// Schedules with advice: as many as a person reads.
@@ -123,6 +125,13 @@ impl Sum {
         self.lateness_max_ms = self.lateness_max_ms.max(report.lateness_max_ms());
     }
 
+    /// Adds clean schedules that the node has added up.
+    fn add_clean(&mut self, count: u64, sum: pb::ScheduleReport) {
+        let schedules = self.schedules + count;
+        self.add(&sum.into());
+        self.schedules = schedules;
+    }
+
     /// The headers of [`Self::cells`].
     const HEADERS: [&'static str; 8] =
         ["EXPECTED", "SUCCEEDED", "MERGED", "SKIPPED", "OPEN", "BAD", "LATE", "BY"];
@@ -165,6 +174,9 @@ struct Report {
     /// The repairs that are not over. The work that they hold is no discrepancy, however long it waits.
     #[serde(skip)]
     repairs: Vec<pb::RepairStatus>,
+    /// True if the clean schedules are left out, because they are too many for a terminal.
+    #[serde(skip)]
+    is_shortened: bool,
 }
 
 pub(crate) fn run(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
@@ -174,11 +186,12 @@ pub(crate) fn run(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
 async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
     let request = request(context, args)?;
     let client = context.client()?;
+    let may_shorten = args.by == Grouping::Schedule && context.printer.is_for_glance();
     let give_up_at = tokio::time::Instant::now() + COMPLETE_WITHIN;
-    let mut report = read(&client, args, request.clone()).await?;
+    let mut report = read(&client, args, request.clone(), may_shorten).await?;
     while !report.incomplete.is_empty() && tokio::time::Instant::now() < give_up_at {
         tokio::time::sleep(ASK_AGAIN_AFTER).await;
-        report = read(&client, args, request.clone()).await?;
+        report = read(&client, args, request.clone(), may_shorten).await?;
     }
     if !context.printer.is_document() {
         let parent = format!("namespaces/{}", text::namespace_of(&request.parent));
@@ -240,6 +253,7 @@ fn request(context: &Context, args: &ReportArgs) -> Result<pb::ReportRunsRequest
         strict: args.strict,
         page_token: String::new(),
         summarize: true,
+        sum_clean: args.only_discrepancies && args.by == Grouping::Schedule,
     })
 }
 
@@ -247,19 +261,21 @@ async fn read(
     client: &Client,
     args: &ReportArgs,
     mut request: pb::ReportRunsRequest,
+    may_shorten: bool,
 ) -> Result<Report, Failure> {
     let mut report = Report::default();
     // Hold the last schedule back, because the next page may continue it.
     let mut last: Option<ScheduleReportView> = None;
     // Schedules with items come last. An older node reports on each item, some time after its schedule.
     let mut groups = BTreeMap::<String, ScheduleReportView>::new();
-    let mut has_restarted = false;
+    let (mut has_restarted, sums_clean) = (false, request.sum_clean);
     let end = loop {
         let mut page = match client.report_runs(request.clone()).await {
             // During an upgrade, a leader of the other release cannot go on with the report.
             Err(error) if error.reason() == Some("INVALID_PAGE_TOKEN") && !has_restarted => {
                 has_restarted = true;
                 (report, last, groups, request.page_token) = Default::default();
+                request.sum_clean = sums_clean;
                 continue;
             }
             page => page?,
@@ -282,6 +298,11 @@ async fn read(
                 Some(last) if last.continues(&next) => last.add(next.into()),
                 _ => report.take(last.replace(next.into()), args),
             }
+        }
+        report.summary.add_clean(page.clean_count, page.clean_sum.take().unwrap_or_default());
+        if may_shorten && !request.sum_clean && report.summary.schedules > LISTED_MAX {
+            (request.sum_clean, report.is_shortened) = (true, true);
+            report.schedules.retain(|one| !one.is_clean());
         }
         if page.next_page_token.is_empty() {
             break page;
@@ -325,7 +346,7 @@ impl Report {
         if one.paused && one.delete_time.is_none() {
             self.paused.push(one.shown());
         }
-        if !args.only_discrepancies || !one.is_clean() {
+        if !(args.only_discrepancies || self.is_shortened) || !one.is_clean() {
             self.schedules.push(one);
         }
     }
@@ -382,6 +403,9 @@ fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
         text.push_str(&format!("Repair {name} is not over: {summary}\n\n"));
     }
     text.push_str(&named("Paused", &report.paused));
+    if report.is_shortened {
+        text.push_str("The clean schedules are too many to list. `-o wide` or a pipe lists them.\n\n");
+    }
     text.push_str(&summary(report));
     text
 }
@@ -596,6 +620,7 @@ mod tests {
     fn reported(by: Grouping) -> String {
         let args = args(by);
         let mut report = Report {
+            is_shortened: false,
             incomplete: Vec::new(),
             from_time: Some(Instant(0)),
             to_time: Some(Instant(86_400_000)),

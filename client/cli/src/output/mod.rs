@@ -67,6 +67,11 @@ impl Printer {
         self.format
     }
 
+    /// Returns true for the usual table on a terminal, which may leave out what nobody would read.
+    pub(crate) fn is_for_glance(&self) -> bool {
+        self.format == Format::Table && self.width.is_some()
+    }
+
     pub(crate) fn is_wide(&self) -> bool {
         self.format == Format::Wide
     }

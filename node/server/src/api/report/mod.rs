@@ -5,6 +5,7 @@
 //! steps, and returns a token that continues, even in the middle of a schedule.
 
 mod order;
+mod page;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,14 +18,14 @@ use belfry_core::run::Series;
 use belfry_core::{
     Definition, DrawnId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness,
 };
-use belfry_diagnosis::range::{Strictness, Tally, USUAL_RANGE, WrongNow};
+use belfry_diagnosis::range::{self, Strictness, Tally, USUAL_RANGE, WrongNow};
 use belfry_diagnosis::repairable::{self, Repairable};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_schedule::selector::Selector;
-use prost::Message as _;
 
 use self::order::Position;
+use self::page::{Clean, Page};
 use super::pages::{self, Place, Summary};
 use super::runs::Scope;
 use super::{Api, Freshness, encode};
@@ -60,10 +61,33 @@ struct Question {
     timings: Timings,
     /// True if items are added to their schedules.
     sums: bool,
+    /// True if [idle](range::is_idle) schedules need no report of their own.
+    skips_idle: bool,
     /// The connected executors, if they are known here.
     executors: Option<Vec<pb::ExecutorStatus>>,
     /// The namespaces that the caller may view, unless it may view the whole scope.
     own: Option<BTreeSet<String>>,
+}
+
+impl Question {
+    fn is_about(&self, schedule: &Schedule) -> bool {
+        let is_inside = match &self.scope {
+            Scope::Namespace(namespace) => *schedule.key.namespace == **namespace,
+            Scope::Everything => self.own.as_ref().is_none_or(|own| own.contains(&*schedule.key.namespace)),
+            Scope::Schedule(_) => true,
+        };
+        is_inside && self.selector.fits(&schedule.definition.labels)
+    }
+
+    /// Reports whether a schedule existed at some time of the range.
+    fn has_life_of(&self, schedule: &Schedule) -> bool {
+        schedule.created_at < self.to && schedule.rare().deleted_at.is_none_or(|at| at >= self.from)
+    }
+
+    fn is_idle(&self, state: &State, schedule: &Schedule) -> bool {
+        !self.strictness.is_strict()
+            && range::is_idle(state, schedule, Window::of_range(self.from, self.to), self.now)
+    }
 }
 
 /// The position in the ledger.
@@ -94,6 +118,8 @@ struct Draft {
     repairable: Option<Repairable>,
     /// For an item in a summary: the report of its schedule, without counts.
     group: Option<pb::ScheduleReport>,
+    /// In debug builds: another question would have passed over it.
+    is_idle: bool,
 }
 
 impl Api {
@@ -110,7 +136,8 @@ impl Api {
         let list = list_name(&request);
         let place = pages::place(&list, &request.page_token, &mut found);
         let now = self.0.clock.now();
-        let mut page = Page { only_discrepancies: request.only_discrepancies, ..Page::default() };
+        let clean = Clean::of(&request);
+        let mut page = Page::new(clean, place.is_some());
         let (range, mut cursor) = match place {
             Some(Place::Report { range, schedule, before, summary }) => {
                 page.has_discrepancy = summary.is_some_and(|it| it.has_discrepancy);
@@ -148,11 +175,13 @@ impl Api {
             is_current,
             timings,
             sums,
+            skips_idle: clean != Clean::Listed,
             executors,
             own,
         };
         self.barrier(&permit, freshness).await?;
 
+        let turn = self.0.long_reads.turn(caller.party()).await;
         let mut steps = 0;
         let mut draft = None;
         let mut more = true;
@@ -166,6 +195,7 @@ impl Api {
                 return Err(ApiError::ScheduleNotFound { name: request.parent });
             }
             steps += slice.steps;
+            page.add_idle(slice.idle);
             breathe().await;
             for done in slice.done {
                 page.add(done.repairable, encoded(done, &question).await);
@@ -177,13 +207,12 @@ impl Api {
         if let Some(unfinished) = draft {
             page.add(unfinished.repairable, encoded(unfinished, &question).await);
         }
-        page.close_last();
-        let Page { schedules, has_discrepancy, repairable, .. } = page;
+        drop(turn);
+        let Page { has_discrepancy, repairable, .. } = page;
         let mut response = pb::ReportRunsResponse {
-            schedules,
             from_time: Some(encode::timestamp(from)),
             to_time: Some(encode::timestamp(to)),
-            ..Default::default()
+            ..page.finish(more)
         };
         if more {
             let Cursor { at: Position { head, schedule }, before } = cursor;
@@ -212,51 +241,6 @@ impl Api {
             Err(ApiError::ScheduleNotFound { .. }) => Ok(None),
             attention => attention.map(Some),
         }
-    }
-}
-
-/// The reports of one answer.
-#[derive(Default)]
-struct Page {
-    only_discrepancies: bool,
-    schedules: Vec<pb::ScheduleReport>,
-    bytes: usize,
-    /// The last report, which further items may add to.
-    last: Option<pb::ScheduleReport>,
-    /// True if this page or an earlier one has a discrepancy.
-    has_discrepancy: bool,
-    /// The work of this page and the earlier ones that a repair can take.
-    repairable: Option<Repairable>,
-}
-
-impl Page {
-    fn add(&mut self, repairable: Option<Repairable>, report: pb::ScheduleReport) {
-        self.repairable = self.repairable.into_iter().chain(repairable).reduce(Repairable::and);
-        self.has_discrepancy |= report.discrepancy_count > 0;
-        match &mut self.last {
-            Some(last) if last.schedule_uid == report.schedule_uid => {
-                belfry_diagnosis::report::add(last, report)
-            }
-            Some(_) | None => {
-                self.close_last();
-                self.last = Some(report);
-            }
-        }
-    }
-
-    fn close_last(&mut self) {
-        if let Some(last) = self.last.take().filter(|last| self.wants(last)) {
-            self.bytes += last.encoded_len();
-            self.schedules.push(last);
-        }
-    }
-
-    fn len(&self) -> usize {
-        self.schedules.len() + usize::from(self.last.as_ref().is_some_and(|last| self.wants(last)))
-    }
-
-    fn wants(&self, report: &pb::ScheduleReport) -> bool {
-        report.discrepancy_count > 0 || !self.only_discrepancies
     }
 }
 
@@ -305,8 +289,11 @@ pub(super) fn instant(time: &prost_types::Timestamp) -> UnixMillis {
 }
 
 /// The result of reading one slice.
+#[derive(Default)]
 struct Slice {
     done: Vec<Draft>,
+    /// The number of idle schedules that were passed over.
+    idle: u64,
     unfinished: Option<Draft>,
     /// The position to continue at; `None` at the end.
     next: Option<Cursor>,
@@ -317,10 +304,9 @@ struct Slice {
 /// Reads one slice from `cursor` on, and continues `draft`.
 fn read(state: &State, question: &Question, cursor: Cursor, draft: Option<Draft>, room: usize) -> Slice {
     let Some(positions) = order::positions(state, &question.scope, cursor.at, question.sums) else {
-        return Slice { done: Vec::new(), unfinished: None, next: None, steps: 0, scope_is_missing: true };
+        return Slice { scope_is_missing: true, ..Slice::default() };
     };
-    let mut slice =
-        Slice { done: Vec::new(), unfinished: None, next: None, steps: 0, scope_is_missing: false };
+    let mut slice = Slice::default();
     let (mut before, mut draft) = (cursor.before, draft);
     let room = match question.scope {
         // Each slice would list all of its items again.
@@ -340,15 +326,19 @@ fn read(state: &State, question: &Question, cursor: Cursor, draft: Option<Draft>
         if group.is_some() && id == at.head {
             continue;
         }
+        let Some(schedule) = state.schedule(id).filter(|it| question.is_about(it)) else { continue };
+        if question.skips_idle && group.is_none() && here.is_none() && question.is_idle(state, schedule) {
+            slice.idle += u64::from(question.has_life_of(schedule));
+            continue;
+        }
         let carried = draft.take().filter(|draft| draft.id == id);
         let Some(mut current) =
-            carried.or_else(|| begin(state, question, id, here.is_none(), &mut slice.steps))
+            carried.or_else(|| begin(state, question, schedule, here.is_none(), &mut slice.steps))
         else {
             continue;
         };
         heads += usize::from(id == at.head);
         current.group = group.map(without_counts);
-        let schedule = state.schedule(id).expect("a draft is made of a schedule that is there");
         let end = here.unwrap_or((question.to, Series::Timing));
         for run in state.rows_before(id, end).take_while(|run| run.nominal_at >= question.from) {
             current.tally.row(state, schedule, run);
@@ -364,29 +354,19 @@ fn read(state: &State, question: &Question, cursor: Cursor, draft: Option<Draft>
     slice
 }
 
-/// The draft of a schedule that the question is about. Adds the rows that it looks at to `steps`.
+/// The draft of a schedule, unless it has no part in the range. Adds the rows that it looks at to `steps`.
 fn begin(
     state: &State,
     question: &Question,
-    id: ScheduleId,
+    schedule: &Schedule,
     whole: bool,
     steps: &mut usize,
 ) -> Option<Draft> {
-    let schedule = state.schedule(id)?;
-    let inside = match &question.scope {
-        Scope::Namespace(namespace) => *schedule.key.namespace == **namespace,
-        Scope::Everything => question.own.as_ref().is_none_or(|own| own.contains(&*schedule.key.namespace)),
-        Scope::Schedule(_) => true,
-    };
-    let there =
-        schedule.created_at < question.to && schedule.rare().deleted_at.is_none_or(|at| at >= question.from);
-    if !inside || !question.selector.fits(&schedule.definition.labels) {
-        return None;
-    }
+    let id = schedule.id;
     let range = Window::of_range(question.from, question.to);
     let moment = crate::freeze::moment(state, &question.timings, schedule, question.now, steps);
     let mut tally = Tally::new(state, schedule, range, question.strictness, moment, steps);
-    if !there && !tally.has_debts() {
+    if !question.has_life_of(schedule) && !tally.has_debts() {
         return None;
     }
     let ledger_start = ledger::starts_at(state, id).filter(|start| *start > question.from);
@@ -419,6 +399,7 @@ fn begin(
         repairable: if whole { tally.repairable(state, schedule, question.is_current) } else { None },
         tally,
         group: None,
+        is_idle: cfg!(debug_assertions) && question.is_idle(state, schedule),
     })
 }
 
@@ -455,6 +436,11 @@ async fn encoded(mut draft: Draft, question: &Question) -> pb::ScheduleReport {
         ..Default::default()
     };
     let mut report = draft.tally.finish(draft.wrong_now, report);
+    debug_assert!(
+        !draft.is_idle
+            || (report.expected_count + report.discrepancy_count == 0 && draft.repairable.is_none()),
+        "an idle schedule has something to tell: {report:?}"
+    );
     let Some(mut group) = draft.group else { return report };
     if group.paused {
         for one in &mut report.discrepancies {
@@ -519,6 +505,7 @@ mod tests {
             is_current: true,
             timings: Timings::default(),
             sums: false,
+            skips_idle: false,
             executors: None,
             own: None,
         };
@@ -550,6 +537,7 @@ mod tests {
             is_current: true,
             timings: Timings::default(),
             sums: false,
+            skips_idle: false,
             executors: None,
             own: None,
         };

@@ -176,3 +176,42 @@ async fn a_range_is_half_open_and_a_wrong_one_is_refused() {
     assert_eq!(told(&unknown), (Code::NotFound, "SCHEDULE_NOT_FOUND".into()));
     alone.stop().await;
 }
+
+#[belfry_limit::test(paused)]
+async fn the_sum_of_clean_schedules_has_what_their_reports_have() {
+    let alone = start().await;
+    for number in 0..5 {
+        minutely(&alone, "team", &format!("waits-{number}"), &[]).await;
+    }
+    pass(&alone, 2 * MINUTE).await;
+    for number in 0..7 {
+        minutely(&alone, "team", &format!("sleeps-{number}"), &[]).await;
+    }
+    let pause = pb::PauseScheduleRequest {
+        name: "namespaces/team/schedules/sleeps-3".into(),
+        reason: "for a while".into(),
+        ..Default::default()
+    };
+    alone.schedules().pause_schedule(pause).await.unwrap();
+    let all = report(&alone, on(ALL)).await.unwrap();
+    let expected: u64 = all.iter().map(|one| one.expected_count).sum();
+    assert_eq!((all.len(), expected), (12, 10));
+
+    for page_size in [1, 2, 100] {
+        let mut request = pb::ReportRunsRequest { sum_clean: true, summarize: true, page_size, ..on(ALL) };
+        let (mut listed, mut sums) = (Vec::new(), (0, 0));
+        loop {
+            let page = alone.runs().report_runs(request.clone()).await.unwrap().into_inner();
+            let instants = page.schedules.iter().chain(&page.clean_sum).map(|one| one.expected_count);
+            sums = (sums.0 + page.clean_count + page.schedules.len() as u64, sums.1 + instants.sum::<u64>());
+            listed.extend(page.schedules.into_iter().map(|one| one.schedule));
+            request.page_token = page.next_page_token;
+            if request.page_token.is_empty() {
+                break;
+            }
+        }
+        assert_eq!(sums, (12, 10), "pages of {page_size}");
+        listed.retain(|name| page_size == 100 || name.contains("sleeps"));
+        assert_eq!(listed, ["namespaces/team/schedules/sleeps-3"], "pages of {page_size}");
+    }
+}
