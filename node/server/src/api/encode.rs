@@ -344,11 +344,18 @@ fn pause(pause: &Pause) -> pb::Pause {
 pub(super) fn schedule_state(schedule: &Schedule, next: Option<UnixMillis>) -> pb::schedule::State {
     if schedule.pause.is_some() {
         pb::schedule::State::Paused
-    } else if next.is_none() {
+    } else if next.is_none() && !repeats_for_ever(schedule) {
         pb::schedule::State::Completed
     } else {
         pb::schedule::State::Active
     }
+}
+
+/// Reports whether a schedule has a fixed delay without an end. It has no next instant while its run waits or runs.
+fn repeats_for_ever(schedule: &Schedule) -> bool {
+    let timing = &schedule.definition.timing;
+    let is_over = || schedule.is_exhausted() || schedule.is_retired() || schedule.is_deleted();
+    timing.fixed_delay.is_some() && timing.end_at.is_none() && !is_over()
 }
 
 fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::ScheduleStatus {
