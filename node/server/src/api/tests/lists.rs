@@ -158,14 +158,14 @@ async fn runs_are_listed_by_time_and_by_the_labels_of_their_schedule() {
 
 #[belfry_limit::test(paused)]
 async fn a_fixed_delay_is_active_while_its_run_waits() {
-    let alone = super::report::start().await;
+    let alone = start().await;
     let delay = pb::FixedDelay { delay: Some(prost_types::Duration { seconds: 60, nanos: 0 }) };
     let rule = pb::Rule { rule: Some(pb::rule::Rule::FixedDelay(delay)) };
     let timing = Some(pb::Timing { include: vec![rule], ..Default::default() });
     let schedule = Some(pb::Schedule { timing, ..schedule() });
     let request = pb::CreateScheduleRequest { schedule, ..creation("team", "poll") };
     let name = alone.schedules().create_schedule(request).await.unwrap().into_inner().name;
-    super::report::pass(&alone, std::time::Duration::from_secs(61)).await;
+    pass(&alone, 2 * MINUTE).await;
     let read = alone.schedules().get_schedule(pb::GetScheduleRequest { name }).await.unwrap().into_inner();
     assert_eq!((read.state(), read.status.unwrap().due_count), (pb::schedule::State::Active, 1));
 }

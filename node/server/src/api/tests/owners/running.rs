@@ -80,7 +80,11 @@ async fn the_set_in_force_follows_a_rollout_and_its_roll_back() {
     let (old, new) =
         ([paying("pay", "good"), paying("dunning", "")], [paying("pay", "bad"), paying("score", "")]);
     let mut first = service.process("first", &old).await;
-    let second = service.process("second", &new).await;
+    let refusal = service.answer_to(hello("forgetful", &new)).await.unwrap_err();
+    assert!(refusal.message().contains("name dunning in `remove`"), "{refusal}");
+    let declaration = pb::DeclareSchedulesRequest { remove: vec!["dunning".into()], ..set(0, &new) };
+    let second = pb::Hello { declaration: declaration.encode_to_vec().into(), ..hello("second", &new) };
+    let second = Hand::dial_with(service.site.alone.channel.clone(), second).await;
     let restarted = service.answer_to(hello("restarted", &[old[1].clone(), old[0].clone()])).await.unwrap();
     assert!(restarted.notes[0].contains("are version 1, and come into force once"), "{restarted:?}");
     sleep(MINUTE).await;
