@@ -5,6 +5,7 @@ use std::sync::Arc;
 use belfry_proto::v1 as pb;
 use pb::completion::Result::Succeeded;
 
+use crate::book::Book;
 use crate::breach::{Breach, check};
 use crate::lock::Lock;
 use crate::stage::Stage;
@@ -36,9 +37,11 @@ pub(super) async fn tls_of_another_cluster(stage: &mut Stage) -> Result<(), Brea
     lock.state().is_foreign = true;
     // An end of the stream would leave its connection open.
     stage.crash();
-    let has_decided = |_: &_| {
+    let streams = stage.book.streams;
+    let has_decided = |book: &Book| {
         let state = lock.state();
-        state.foreign_handshakes >= HANDSHAKES || state.exposed_on.is_some()
+        // After a slow Welcome, an executor has a verified connection to the other node already, and needs no handshake.
+        state.foreign_handshakes >= HANDSHAKES || state.exposed_on.is_some() || book.streams > streams
     };
     stage.until("DIAL-1", "the executor dials again", has_decided).await?;
     is_secret("TOKEN-2", &lock)?;
