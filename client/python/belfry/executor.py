@@ -139,8 +139,8 @@ class Executor:
         that it can find without one. A new set comes into force when its first executor connects, and the owner's other
         schedules are retired. After a roll-back the former set returns by itself.
 
-        ``remove`` confirms that schedules go: it is needed if the set is empty, or if a new schedule has the target of
-        one that goes.
+        ``remove`` confirms that schedules go: it is needed if the set is empty, or if a new schedule may be the
+        renamed form of one that goes.
         """
         if self._declared is not None:
             raise RuntimeError("the executor has declared its schedules already: give all of them in one call")

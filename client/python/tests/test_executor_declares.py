@@ -105,7 +105,7 @@ def test_the_former_set_returns_after_a_roll_back_and_not_at_a_restart(client: b
     old = release(PAY, DUNNING)
     with connected(old):
         assert active(client) == {"pay", "dunning"}
-    with connected(release(PAY, SCORE)):
+    with connected(release(PAY, SCORE, remove="dunning")):
         assert active(client) == {"pay", "score"}
         with connected(release(PAY, DUNNING)):
             until("the new schedule has run", lambda: client.runs("score", states=["SUCCEEDED"]))

@@ -16,12 +16,12 @@ const WELCOME = { keepAliveMs: 60_000 };
 const far = (name: string, labels = {}) => schedule(name, { at: FAR, handler: name, labels });
 
 /** A process of the service `billing`. Each of its handlers prints the name of the release. */
-function release(name: string, schedules: NamedSchedule[], options: ExecutorOptions) {
+function release(name: string, schedules: NamedSchedule[], options: ExecutorOptions, remove: string[] = []) {
   const log: string[] = [];
   const logger = { ...QUIET, info: (text: string) => log.push(`info ${text}`), warn: (text: string) => log.push(`warn ${text}`) };
   const executor = new Executor({ endpoints, logger, ...options });
   for (const one of schedules) executor.handler(one.name, (run) => { run.write(name); });
-  executor.declare("billing", schedules);
+  executor.declare("billing", schedules, { remove });
   return { executor, log, connected: () => until(`${name} is connected`, () => executor.isConnected()) };
 }
 
@@ -60,7 +60,7 @@ test("an old process that restarts changes nothing, and a roll-back needs no com
   await old.connected();
   assert.deepEqual(await inForce(), [1, 1, ["dunning", "pay"]]);
 
-  const bad = release("bad", [far("pay"), far("score")], options);
+  const bad = release("bad", [far("pay"), far("score")], options, ["dunning"]);
   serve(t, bad.executor);
   await bad.connected();
   assert.deepEqual(await inForce(), [2, 2, ["pay", "score"]]);
