@@ -3,8 +3,8 @@
 #
 # The script that reads this file sets `steps` (all names), `without` (names to leave out) and `all` (not empty: skip nothing).
 
-# The limit ends a step that hangs. The longest one takes a quarter of this on two slow processors.
-limit=60m
+# The limit ends a step that hangs. One at the lowest priority may wait for a processor until all suites have ended.
+limit=80m
 work=$(mktemp -d)
 # Outside the checkout, so that a new clone on this machine knows what has passed.
 passed=${XDG_CACHE_HOME:-$HOME/.cache}/belfry/gate

@@ -51,8 +51,8 @@ def build(folder: Path, options: argparse.Namespace) -> None:
         if change:
             subprocess.run(["git", "apply", HERE / change], cwd=source, check=True)
         subprocess.run([*maven, "package"], cwd=source, check=True)
-        unpack = [JAVA, "-Djarmode=tools", "-jar", "target/billing.jar", "extract", "--destination", folder / release]
-        subprocess.run(unpack, cwd=source, check=True)
+        unpack = [JAVA, "-Djarmode=tools", "-jar", "target/billing.jar", "extract", "--destination"]
+        subprocess.run([*unpack, folder / release], cwd=source, check=True)
 
 
 @dataclass
