@@ -120,8 +120,9 @@ fn key() -> ScheduleKey {
 
 fn definition(pool: &str) -> Arc<Definition> {
     let target = Target { handler: "h".into(), payload: Default::default() };
-    let defined = Definition::new(Declaration::default(), Timing::of("at 10"), target);
-    Arc::new(Definition { pool: pool.into(), ..defined })
+    let mut defined = Definition::new(Declaration::default(), Timing::of("at 10"), target);
+    defined.pool = pool.into();
+    Arc::new(defined)
 }
 
 fn create() -> Action {
@@ -263,7 +264,8 @@ fn a_change_of_an_account_has_it_before_and_after() {
 impl Log {
     /// Sets reminders in a namespace, each with a name of its own.
     fn remind(&mut self, namespace: &str, count: usize) {
-        let timing = Timing { is_one_off: true, ..definition("p").timing.clone() };
+        let mut timing = definition("p").timing.clone();
+        timing.is_one_off = true;
         let definition = Arc::new(Definition { timing, ..(*definition("p")).clone() });
         for _ in 0..count {
             let name = format!("r{:05}", self.index);

@@ -562,10 +562,9 @@ fn definition() -> impl Strategy<Value = Arc<Definition>> {
             };
             let target = Target { handler: "h".into(), payload: vec![text.0].into() };
             let declaration = Declaration { bytes: text.1.to_string().into(), former: None };
-            Arc::new(Definition {
-                policies,
-                ..Definition::new(declaration, Timing::of(every.to_string()), target)
-            })
+            let mut definition = Definition::new(declaration, Timing::of(every.to_string()), target);
+            definition.policies = policies;
+            Arc::new(definition)
         },
     )
 }

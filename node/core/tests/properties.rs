@@ -19,7 +19,7 @@ use belfry_core::command::{
 use belfry_core::coverage::Window;
 use belfry_core::definition::{
     CompletionAction, Declaration, Definition, Liveness, MisfirePolicy, OverlapPolicy, Owes, Policies, Retry,
-    Target, Timing, UnknownOutcomePolicy,
+    Settings, Target, Timing, UnknownOutcomePolicy,
 };
 use belfry_core::each::{Each, RosterChange};
 use belfry_core::object::{Calendar, Declared, Namespace, ObjectName, Pool};
@@ -53,9 +53,10 @@ fn definition() -> impl Strategy<Value = Arc<Definition>> {
         } else {
             vec![]
         };
-        let timing = Timing { calendars, ..Timing::of("every second") };
+        let mut timing = Timing::of("every second");
+        timing.calendars = calendars;
         let target = Target { handler: "h".into(), payload: vec![payload].into() };
-        Arc::new(Definition {
+        let settings = Settings {
             policies: Policies {
                 start_deadline: deadline.map(Duration::from_secs),
                 overlap,
@@ -77,7 +78,13 @@ fn definition() -> impl Strategy<Value = Arc<Definition>> {
                 ..Liveness::default()
             },
             completion: if delete { CompletionAction::Delete } else { CompletionAction::Keep },
-            ..Definition::new(Declaration::default(), timing, target)
+            ..Settings::default()
+        };
+        Arc::new(Definition {
+            declaration: Declaration::default(),
+            timing,
+            target,
+            settings: settings.into(),
         })
     })
 }
@@ -95,16 +102,17 @@ fn chain() -> impl Strategy<Value = Option<Box<Chain>>> {
     )
 }
 
+fn without_end(mut definition: Definition) -> Definition {
+    (definition.max_runs, definition.completion) = (None, CompletionAction::Keep);
+    definition
+}
+
 /// A definition that may have items. A node refuses those with an end of their own.
 fn declared_with_items() -> impl Strategy<Value = Arc<Definition>> {
     let each = (prop::sample::subsequence(vec!["a", "b", "c"], 0..3), prop::option::of(1..3u32));
     (definition(), prop::option::weighted(0.3, each)).prop_map(|(definition, each)| {
         let Some((items, running_max)) = each else { return definition };
-        let plain = Definition {
-            max_runs: None,
-            completion: CompletionAction::Keep,
-            ..Definition::clone(&definition)
-        };
+        let plain = without_end(Definition::clone(&definition));
         let items: Vec<_> = items.into_iter().map(Into::into).collect();
         Arc::new(super::group(
             plain,
@@ -625,9 +633,10 @@ fn linked() -> impl Strategy<Value = Vec<Action>> {
             let links = named[number].iter().map(|n| Link { schedule: format!("s{n}"), when }).collect();
             let chain = (number > 0).then(|| Box::new(Chain { links, follows: follows || number == 1 }));
             let mut definition =
-                Definition { chain, timing: Timing::of("every second"), ..Definition::clone(&drawn) };
+                Definition { timing: Timing::of("every second"), ..Definition::clone(&drawn) };
+            definition.chain = chain;
             if number == with_items {
-                let plain = Definition { max_runs: None, completion: CompletionAction::Keep, ..definition };
+                let plain = without_end(definition);
                 definition = super::group(
                     plain,
                     Each { items: ('a'..='e').map(|it| it.to_string().into()).collect(), ..Each::default() },

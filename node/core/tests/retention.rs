@@ -51,11 +51,12 @@ impl World {
         let target = Target { handler: "h".into(), payload: Default::default() };
         let timing = Timing::of("at 10");
         for number in 0..count {
-            let definition = Definition::new(Declaration::default(), timing.clone(), target.clone());
+            let mut definition = Definition::new(Declaration::default(), timing.clone(), target.clone());
+            definition.history = history(number);
             let action = Action::CreateSchedule {
                 key: ScheduleKey::new(namespace, format!("s{number}")),
                 uid: format!("uid-{number}").into(),
-                definition: Arc::new(Definition { history: history(number), ..definition }),
+                definition: Arc::new(definition),
                 next_fire_at: Some(UnixMillis(10)),
                 calendars: Default::default(),
                 pause: None,

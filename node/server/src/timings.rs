@@ -361,7 +361,8 @@ mod tests {
     #[test]
     fn calendars_are_read_when_they_are_needed_and_only_their_current_version_is_kept() {
         let (mut state, timings) = (State::default(), Timings::default());
-        let timing = Timing { calendars: vec!["closed".into()], ..Timing::of(Vec::new()) };
+        let mut timing = Timing::of(Vec::new());
+        timing.calendars = vec!["closed".into()];
         for index in 1..=3 {
             let given = pb::Calendar { days: vec![format!("*-01-0{index}")], ..Default::default() };
             let declared = normal::read_calendar(ScheduleKey::new("n", "closed"), given);

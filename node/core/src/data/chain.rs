@@ -18,7 +18,7 @@ use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 pub const DEPENDENTS_MAX: usize = 1000;
 
 /// The part of a definition that names other schedules.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Chain {
     /// At least one.
     pub links: Vec<Link>,
@@ -27,7 +27,7 @@ pub struct Chain {
 }
 
 /// A schedule whose work the runs of another one wait for.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Link {
     /// Its name, in the same namespace.
     pub schedule: String,
@@ -36,7 +36,7 @@ pub struct Link {
 }
 
 /// The result that releases a run.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum When {
     /// The work is served.
     Succeeded,

@@ -1,8 +1,14 @@
 //! A schedule as its user declared it, and the rules that follow from the declaration.
+//!
+//! Reminders differ in their instants and payloads, and seldom in more. So [`Settings`] and [`TimingRules`] lie behind
+//! pointers, and the state keeps equal ones once. Both read as fields of their owners. A write makes a copy if it must.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,16 +21,23 @@ use crate::data::params::Param;
 
 /// The definition of a schedule: its declaration, and the rules by which the cluster decides. All rules follow
 /// from the declaration.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Definition {
     /// The schedule as the contract writes it.
     pub declaration: Declaration,
     /// The instants at which it fires.
     pub timing: Timing,
-    /// The schedules that its runs wait for. Waiting runs follow the present definition, not their own.
-    pub chain: Option<Box<Chain>>,
     /// The work.
     pub target: Target,
+    /// All other rules.
+    pub settings: Arc<Settings>,
+}
+
+/// The rules of a definition besides its timing and its target.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct Settings {
+    /// The schedules that its runs wait for. Waiting runs follow the present definition, not their own.
+    pub chain: Option<Box<Chain>>,
     /// The values that a trigger may give.
     pub params: Vec<Param>,
     /// The rules for its runs.
@@ -49,14 +62,10 @@ pub struct Definition {
     pub labels: BTreeMap<String, String>,
 }
 
-impl Definition {
-    /// A definition with the default of every rule that has one.
-    pub fn new(declaration: Declaration, timing: Timing, target: Target) -> Self {
+impl Default for Settings {
+    fn default() -> Self {
         Self {
-            declaration,
-            timing,
             chain: None,
-            target,
             params: Vec::new(),
             policies: Policies::default(),
             pool: "default".to_owned(),
@@ -69,6 +78,28 @@ impl Definition {
             liveness: Liveness::default(),
             labels: BTreeMap::new(),
         }
+    }
+}
+
+impl Deref for Definition {
+    type Target = Settings;
+
+    #[inline]
+    fn deref(&self) -> &Settings {
+        &self.settings
+    }
+}
+
+impl DerefMut for Definition {
+    fn deref_mut(&mut self) -> &mut Settings {
+        Arc::make_mut(&mut self.settings)
+    }
+}
+
+impl Definition {
+    /// A definition with the default of every rule that has one.
+    pub fn new(declaration: Declaration, timing: Timing, target: Target) -> Self {
+        Self { declaration, timing, target, settings: Arc::default() }
     }
 
     /// The schedules that its runs wait for.
@@ -135,6 +166,12 @@ impl PartialEq for Declaration {
 
 impl Eq for Declaration {}
 
+impl Hash for Declaration {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.bytes.hash(hasher);
+    }
+}
+
 impl fmt::Debug for Declaration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes", self.bytes.len())
@@ -143,10 +180,17 @@ impl fmt::Debug for Declaration {
 
 /// The instants at which a schedule fires. Proposers alone evaluate it, because time-zone tables differ between
 /// builds.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Timing {
     /// The part of the declaration that says when. Equal timings have equal bytes.
     pub declared: Bytes,
+    /// The rules that follow from it.
+    pub rules: Arc<TimingRules>,
+}
+
+/// The part of a timing that the state machine reads.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct TimingRules {
     /// Names of the calendars that restrict it.
     pub calendars: Vec<String>,
     /// One of the calendars is a freeze calendar.
@@ -174,8 +218,28 @@ pub struct Timing {
 impl Timing {
     /// A timing in UTC without bounds.
     pub fn of(declared: impl Into<Bytes>) -> Self {
+        Self { declared: declared.into(), rules: Arc::default() }
+    }
+}
+
+impl Deref for Timing {
+    type Target = TimingRules;
+
+    #[inline]
+    fn deref(&self) -> &TimingRules {
+        &self.rules
+    }
+}
+
+impl DerefMut for Timing {
+    fn deref_mut(&mut self) -> &mut TimingRules {
+        Arc::make_mut(&mut self.rules)
+    }
+}
+
+impl Default for TimingRules {
+    fn default() -> Self {
         Self {
-            declared: declared.into(),
             calendars: Vec::new(),
             can_freeze: false,
             moves: false,
@@ -191,7 +255,7 @@ impl Timing {
 }
 
 /// The work of a run: a handler and its payload.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Target {
     /// Name of the handler. An executor must offer it.
     pub handler: String,
@@ -200,7 +264,7 @@ pub struct Target {
 }
 
 /// Rank of a run among waiting runs: 1 to 9, the greatest first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Priority(u8);
 
 impl Priority {
@@ -222,7 +286,7 @@ impl Default for Priority {
 }
 
 /// The fate of a schedule after its last run. The numbers are those of the wire.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub enum CompletionAction {
     /// It stays as COMPLETED.
     #[default]
@@ -232,7 +296,7 @@ pub enum CompletionAction {
 }
 
 /// Limits of one schedule's ledger, in place of the cluster's retention.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct History {
     /// Greatest age of ended rows.
     pub keep_for: Option<Duration>,
@@ -241,7 +305,7 @@ pub struct History {
 }
 
 /// Conditions under which a schedule counts as overdue.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Liveness {
     /// Longest wait for a begin after the scheduled time. `None` means 5 minutes.
     pub start_grace: Option<Duration>,
@@ -258,7 +322,7 @@ pub struct Liveness {
 }
 
 /// The debts of a schedule that need a person. The account is the same under both.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub enum Owes {
     /// A debt needs a person until a later run succeeds.
     #[default]
@@ -268,7 +332,7 @@ pub enum Owes {
 }
 
 /// The rules for the runs of a schedule. Higher feature levels may add variants.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Policies {
     /// The fate of an instant that comes while the previous run is running.
     pub overlap: OverlapPolicy,
@@ -310,7 +374,7 @@ impl Default for Policies {
 }
 
 /// The window of a run: the time that it stands for. The numbers are those of the wire.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub enum WindowPolicy {
     /// The time since the instant before its own.
     #[default]
@@ -320,7 +384,7 @@ pub enum WindowPolicy {
 }
 
 /// The fate of an instant that comes while the previous run is running.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum OverlapPolicy {
     /// The newest instant waits, and older ones are merged into it.
     HoldOne,
@@ -365,7 +429,7 @@ impl OverlapPolicy {
 }
 
 /// The fate of instants that passed while Belfry was away.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum MisfirePolicy {
     /// The newest one runs, and the others are merged into it.
     Coalesce,
@@ -384,7 +448,7 @@ pub enum MisfirePolicy {
 }
 
 /// The fate of a run whose executor vanished. The numbers are those of the wire.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum UnknownOutcomePolicy {
     /// The run stays UNKNOWN and is never started again.
     Hold = 1,
@@ -397,7 +461,7 @@ pub enum UnknownOutcomePolicy {
 }
 
 /// The attempts after one that failed.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Retry {
     /// Number of all attempts, at least 1.
     pub max_attempts: u32,

@@ -29,7 +29,7 @@ pub const ITEMS_MAX: usize = 10_000;
 const SEPARATOR: char = '@';
 
 /// The part of a definition that is about items.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Each {
     /// The listed items. Empty for a roster, and in the definition of an item.
     pub items: Vec<ArcStr>,

@@ -16,7 +16,7 @@ use crate::data::ids::ScheduleKey;
 use crate::data::run::Run;
 
 /// A parameter as its schedule declares it.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Param {
     /// Its name.
     pub name: String,

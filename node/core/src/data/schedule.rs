@@ -1,6 +1,7 @@
 //! A schedule as the state machine keeps it.
 
 use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use arcstr::ArcStr;
@@ -48,7 +49,7 @@ pub struct Schedule {
     /// The newest revision of the calendars that its next instant was computed with.
     pub timed_with: Revision,
     /// Counts of the endings of its runs.
-    pub counters: Counters,
+    pub counters: CountersBox,
     /// Rare data, without memory for schedules that have none (see [`Schedule::rare`]).
     rare: Option<Box<Rare>>,
 }
@@ -87,6 +88,32 @@ pub struct Rare {
     pub covered_until: Option<UnixMillis>,
 }
 
+impl Rare {
+    /// Reports whether it equals the default. It is many times faster than that comparison.
+    pub fn is_empty(&self) -> bool {
+        matches!(self, Rare {
+            retired,
+            occurrences,
+            coverage: None,
+            judgements,
+            took_ms,
+            late_ends: None,
+            pruned_until: None,
+            kept_wait_ms: 0,
+            is_removed: false,
+            departed,
+            ownership: None,
+            trials_until: None,
+            deleted_at: None,
+            covered_until: None,
+        } if retired.is_empty()
+            && occurrences.is_empty()
+            && judgements.is_empty()
+            && took_ms.is_empty()
+            && departed.is_empty())
+    }
+}
+
 impl Schedule {
     /// The value of [`Schedule::timed_with`] if the next instant is unknown. No calendar has this revision.
     pub const UNTIMED: Revision = Revision(u64::MAX);
@@ -114,7 +141,7 @@ impl Schedule {
             created_at: now,
             updated_at: now,
             timed_with: Revision::default(),
-            counters: Counters::default(),
+            counters: CountersBox::default(),
             rare: None,
         }
     }
@@ -149,7 +176,7 @@ impl Schedule {
     pub fn change_rare(&mut self, change: impl FnOnce(&mut Rare)) {
         let mut rare = self.rare.take().unwrap_or_default();
         change(&mut rare);
-        self.rare = Some(rare).filter(|rare| **rare != Rare::default());
+        self.rare = Some(rare).filter(|rare| !rare.is_empty());
     }
 
     /// Its [occurrences](Rare::occurrences), if it has had rows and now gets a timing that moves. They are the line
@@ -392,6 +419,53 @@ impl Counters {
     /// Number of rows that have ended.
     pub fn ended(&self) -> u64 {
         [self.succeeded, self.unsuccessful, self.not_started].into_iter().map(u64::from).sum()
+    }
+}
+
+/// [`Counters`] that take no memory before their first change: a reminder sleeps until its only run.
+#[derive(Clone, Eq, Default)]
+pub struct CountersBox(Option<Box<Counters>>);
+
+impl Deref for CountersBox {
+    type Target = Counters;
+
+    #[inline]
+    fn deref(&self) -> &Counters {
+        const NO_RUN: LastRun = LastRun { run: RunId(0), ended_at: UnixMillis(0) };
+        self.0.as_deref().unwrap_or(&Counters {
+            succeeded: 0,
+            unsuccessful: 0,
+            not_started: 0,
+            consecutive_failures: 0,
+            last_success: NO_RUN,
+            last_failure: NO_RUN,
+            begun: 0,
+        })
+    }
+}
+
+impl DerefMut for CountersBox {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut Counters {
+        self.0.get_or_insert_default()
+    }
+}
+
+impl From<Counters> for CountersBox {
+    fn from(counters: Counters) -> Self {
+        Self((counters != Counters::default()).then(|| Box::new(counters)))
+    }
+}
+
+impl PartialEq for CountersBox {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
+}
+
+impl std::fmt::Debug for CountersBox {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        (**self).fmt(f)
     }
 }
 

@@ -8,7 +8,7 @@ use belfry_core::chain::{Chain, Link, When};
 use belfry_core::channel::{Channel, Secrets};
 use belfry_core::definition::{
     CompletionAction, Declaration, Definition, History, Liveness, MisfirePolicy, OverlapPolicy, Owes,
-    Policies, Retry, Target, Timing, UnknownOutcomePolicy, WindowPolicy,
+    Policies, Retry, Settings, Target, Timing, TimingRules, UnknownOutcomePolicy, WindowPolicy,
 };
 use belfry_core::each::Each;
 use belfry_core::object::{Calendar, Declared, Namespace, Pool};
@@ -62,7 +62,7 @@ pub(super) fn declared(words: &Words<'_>) -> Declared {
 }
 
 pub(super) fn definition(words: &Words<'_>) -> Definition {
-    let timing = Timing {
+    let rules = TimingRules {
         end_at: instant(words.options.get("end")),
         calendars: words.options.get("freeze").iter().map(ToString::to_string).collect(),
         is_one_off: words.options.contains_key("one-off"),
@@ -70,8 +70,10 @@ pub(super) fn definition(words: &Words<'_>) -> Definition {
         moves: words.options.contains_key("moves"),
         can_freeze: words.options.contains_key("freeze"),
         fixed_delay: words.seconds("delay"),
-        ..Timing::of(words.options.get("every").copied().unwrap_or("10").to_owned())
+        ..TimingRules::default()
     };
+    let every = words.options.get("every").copied().unwrap_or("10");
+    let timing = Timing { declared: every.to_owned().into(), rules: rules.into() };
     let payload = words.options.get("payload").copied().unwrap_or_default();
     let handler = words.options.get("handler").copied().unwrap_or("command");
     let target = Target { handler: handler.into(), payload: payload.as_bytes().to_vec().into() };
@@ -84,7 +86,7 @@ pub(super) fn definition(words: &Words<'_>) -> Definition {
         None => Link { schedule: word.into(), when: When::Succeeded },
     };
     let follows = !words.options.contains_key("every");
-    Definition {
+    let settings = Settings {
         params: pairs(words, "params")
             .map(|(name, default)| Param { name, default, choices: vec![] })
             .collect(),
@@ -110,8 +112,9 @@ pub(super) fn definition(words: &Words<'_>) -> Definition {
         } else {
             CompletionAction::Keep
         },
-        ..Definition::new(declaration, timing, target)
-    }
+        ..Settings::default()
+    };
+    Definition { declaration, timing, target, settings: settings.into() }
 }
 
 /// Adds `each=a,b`, `each=none`, `roster=yes` and `each-max=1`.

@@ -12,11 +12,12 @@ pub(crate) fn group(definition: Definition, each: Each) -> Definition {
         Digest::of_bytes(format!("{definition:?} {of_item:?} {:?}", definition.declaration.bytes).as_bytes());
     let declaration = Declaration { bytes: hash.to_string().into(), former: None };
     let target = Target { handler: String::new(), payload: Default::default() };
-    let stand_in =
-        Definition { each: Some(Box::default()), ..Definition::new(declaration, Timing::of(""), target) };
-    let item = Definition {
-        each: Some(Box::new(Each { stand_in: Some(stand_in.into()), ..of_item })),
-        ..definition.clone()
-    };
-    Definition { each: Some(Box::new(Each { of_items: Some(item.into()), ..each })), ..definition }
+    let stand_in = with_each(Definition::new(declaration, Timing::of(""), target), Each::default());
+    let item = with_each(definition.clone(), Each { stand_in: Some(stand_in.into()), ..of_item });
+    with_each(definition, Each { of_items: Some(item.into()), ..each })
+}
+
+fn with_each(mut definition: Definition, each: Each) -> Definition {
+    definition.each = Some(Box::new(each));
+    definition
 }

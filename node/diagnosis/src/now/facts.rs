@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use belfry_core::command::Freeze;
 use belfry_core::coverage::{Stretch, Window};
+use belfry_core::definition::Settings;
 use belfry_core::each::Taker;
 use belfry_core::liveness::{self, Fault};
 use belfry_core::run::{RunState, Series};
@@ -319,7 +320,8 @@ pub struct Unsettled {
 
 impl Need {
     pub(crate) fn of(schedule: &Schedule, generation: Generation) -> Self {
-        let Definition { pool, target, params, executor_labels, .. } = &**schedule.definition_of(generation);
+        let Definition { target, settings, .. } = &**schedule.definition_of(generation);
+        let Settings { pool, params, executor_labels, .. } = &**settings;
         let (handler, labels) = (target.handler.clone(), executor_labels.clone());
         let has_params = !params.is_empty();
         Self { pool: pool.clone(), handler, has_params, labels, taker: schedule.taker() }

@@ -9,12 +9,13 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::thread::LocalKey;
 
 use belfry_core::chain::{Chain, Link, When};
 use belfry_core::definition::{
     CompletionAction, Declaration, Definition, History, Liveness, MisfirePolicy, OverlapPolicy, Owes,
-    Policies, Priority, Retry, Target, Timing, UnknownOutcomePolicy, WindowPolicy,
+    Policies, Priority, Retry, Settings, Target, Timing, TimingRules, UnknownOutcomePolicy, WindowPolicy,
 };
 use belfry_core::each::Each;
 use belfry_core::params::Param;
@@ -86,6 +87,8 @@ thread_local! {
     /// The last declaration that this thread has decoded. Neighbours in a list often share one, and the message is
     /// kept from the second one on.
     static DECLARED: RefCell<(Bytes, Option<pb::Schedule>)> = const { RefCell::new((Bytes::new(), None)) };
+    static SETTINGS: RefCell<Weak<Settings>> = const { RefCell::new(Weak::new()) };
+    static TIMING_RULES: RefCell<Weak<TimingRules>> = const { RefCell::new(Weak::new()) };
 }
 
 /// Reads a declaration.
@@ -136,7 +139,7 @@ fn rules(mut schedule: pb::Schedule, declaration: Declaration) -> Result<Definit
     let target = target_of(target, &part(&declaration.bytes, TARGET));
     let (history, liveness) = (schedule.history.unwrap_or_default(), schedule.liveness.unwrap_or_default());
     let priority = CodecError::Unknown { field: "priority", value: schedule.priority.into() };
-    Ok(Definition {
+    let settings = Settings {
         params: schedule.params.into_iter().map(param_of).collect(),
         policies: policies_of(&schedule.policies.unwrap_or_default())?,
         chain,
@@ -165,7 +168,16 @@ fn rules(mut schedule: pb::Schedule, declaration: Declaration) -> Result<Definit
             },
         },
         labels: schedule.labels,
-        ..Definition::new(declaration, timing, target)
+    };
+    Ok(Definition { declaration, timing, target, settings: as_before(&SETTINGS, settings) })
+}
+
+/// Gives the value that this thread has made last, if it is equal. The state then has no copy to replace.
+fn as_before<T: PartialEq>(last: &'static LocalKey<RefCell<Weak<T>>>, value: T) -> Arc<T> {
+    last.with_borrow_mut(|last| {
+        let shared = last.upgrade().filter(|last| **last == value).unwrap_or_else(|| Arc::new(value));
+        *last = Arc::downgrade(&shared);
+        shared
     })
 }
 
@@ -244,8 +256,7 @@ fn timing_of(timing: pb::Timing, declared: Bytes) -> Timing {
         [pb::Rule { rule: Some(Rule::FixedDelay(fixed)) }] => fixed.delay.map(span),
         _ => None,
     };
-    Timing {
-        declared,
+    let rules = TimingRules {
         allows_never: belfry_schedule::allows_never(&timing),
         is_one_off: belfry_schedule::is_one_off(&timing),
         moves: belfry_schedule::moves(&timing),
@@ -256,7 +267,8 @@ fn timing_of(timing: pb::Timing, declared: Bytes) -> Timing {
         end_at: timing.end_time.as_ref().and_then(instant),
         spread: timing.spread.map(span),
         fixed_delay,
-    }
+    };
+    Timing { declared, rules: as_before(&TIMING_RULES, rules) }
 }
 
 /// The handler of a target and its payload. The payload of a stock handler is the message that declares it.

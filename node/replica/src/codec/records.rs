@@ -235,8 +235,9 @@ impl BlockDecoder {
             last_failure: last(counters.last_failure)?,
             consecutive_failures: counters.consecutive_failures,
             begun: counters.begun,
-        };
-        if rare != Rare::default() {
+        }
+        .into();
+        if !rare.is_empty() {
             decoded.change_rare(|kept| *kept = rare);
         }
         Ok(decoded)

@@ -115,7 +115,7 @@ impl ScheduleView {
             let oldest = self.owed.filter(|owed| owed.oldest.end < more.oldest.end).unwrap_or(more);
             self.owed = Some(Owed { count: self.owed.map_or(0, |owed| owed.count) + more.count, ..oldest });
         }
-        let (sum, more) = (&mut self.schedule.counters, &item.counters);
+        let (sum, more) = (&mut *self.schedule.counters, &item.counters);
         sum.succeeded = sum.succeeded.saturating_add(more.succeeded);
         sum.unsuccessful = sum.unsuccessful.saturating_add(more.unsuccessful);
         sum.not_started = sum.not_started.saturating_add(more.not_started);

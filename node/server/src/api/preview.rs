@@ -82,7 +82,8 @@ impl Api {
     /// Compiles a timing that is not stored, with the calendars of its namespace.
     fn compile_unstored(&self, namespace: &str, timing: &pb::Timing) -> Result<CompiledTiming, ApiError> {
         let used = timing.calendars.iter().map(|used| used.calendar.clone()).collect();
-        let rules = Timing { calendars: used, ..Timing::of(timing.encode_to_vec()) };
+        let mut rules = Timing::of(timing.encode_to_vec());
+        rules.calendars = used;
         let calendars = self.0.replica.read(|state| {
             let mut found = Violations::default();
             for (index, calendar) in rules.calendars.iter().enumerate() {

@@ -519,7 +519,7 @@ fn warned(mut schedule: pb::Schedule, dropped: &str, at: UnixMillis) -> pb::Sche
 /// Returns true if an assumed calendar can move the next instant: the schedule uses it, and `max_runs` has
 /// not ended it.
 fn may_move(schedule: &Schedule, assumed: &Assumed) -> bool {
-    let Definition { timing, max_runs, .. } = &*schedule.definition;
+    let (timing, max_runs) = (&schedule.definition.timing, &schedule.definition.max_runs);
     let is_spent = schedule.next_fire_at.is_none() && max_runs.is_some();
     let is_assumed = |name: &String| {
         assumed.keys().any(|key| key.namespace == schedule.key.namespace && *key.name == **name)

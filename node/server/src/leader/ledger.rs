@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arcstr::ArcStr;
+use belfry_core::definition::Settings;
 use belfry_core::each::Taker;
 use belfry_core::object::{ObjectKind, ObjectName};
 use belfry_core::run::Trigger;
@@ -57,7 +58,8 @@ impl Needs {
         {
             return need.clone();
         }
-        let Definition { pool, target, params, executor_labels, .. } = &**definition;
+        let (target, Settings { pool, params, executor_labels, .. }) =
+            (&definition.target, &*definition.settings);
         let selector = executor_labels.iter().map(|(key, value)| (key.into(), value.into())).collect();
         let need =
             self.intern(pool, &target.handler, Extras { selector, has_params: !params.is_empty(), taker });

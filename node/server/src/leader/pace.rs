@@ -156,11 +156,12 @@ mod tests {
         let mut chained = running().0;
         let leader = chained.schedule(chained.run(run).unwrap().schedule).unwrap().clone();
         let links = vec![Link { schedule: leader.key.name.to_string(), when: When::Succeeded }];
-        let chain = Some(Box::new(Chain { links, follows: true }));
+        let mut definition = (*leader.definition).clone();
+        definition.chain = Some(Box::new(Chain { links, follows: true }));
         let follower = Action::CreateSchedule {
             key: belfry_core::ScheduleKey::new(leader.key.namespace, "follower"),
             uid: leader.uid,
-            definition: belfry_core::Definition { chain, ..(*leader.definition).clone() }.into(),
+            definition: definition.into(),
             next_fire_at: None,
             calendars: belfry_core::Revision::default(),
             pause: None,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_core::command::{Fire, FireGroup, Freeze};
-use belfry_core::definition::MisfirePolicy;
+use belfry_core::definition::{MisfirePolicy, Settings};
 use belfry_core::run::Ending;
 use belfry_core::{
     Action, Definition, FEATURE_LEVEL, Outcome, Rejection, Revision, ScheduleId, ScheduleKey, UnixMillis,
@@ -261,7 +261,7 @@ impl Outage {
                 }
             }
             if fate.missed > 0 {
-                let Definition { pool, policies, .. } = &*schedule.definition;
+                let Settings { pool, policies, .. } = &*schedule.definition.settings;
                 simulated.affected.push(Affected {
                     name: declared.name.clone(),
                     pool: pool.clone(),

@@ -1,16 +1,20 @@
 //! Definitions, each kept once.
 //!
 //! The schedules of a team are often declared alike. Shared definitions take less memory, and a storm reads
-//! one place instead of thousands.
+//! one place instead of thousands. Definitions that differ may still share their settings and the rules of their timings.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::{Arc, Weak};
 
-use crate::data::definition::Definition;
-use crate::data::digest::Digest;
+use xxhash_rust::xxh3::xxh3_64;
 
-/// Number of entries that may be dead before [`Definitions`] looks for dead ones.
+use crate::data::definition::{Definition, Settings, TimingRules};
+
+/// Number of entries that may be dead before [`InUse`] looks for dead ones.
 const DEAD_MIN: usize = 1024;
+/// Number of values that are remembered of a kind that may have millions. An entry for each would cost more than it saves.
+const RECENT: usize = 4096;
 
 /// Bytes of definitions that [`ByDefinition`] remembers: two thousand usual ones, or a few with large
 /// payloads.
@@ -66,12 +70,62 @@ impl<T> ByDefinition<T> {
     }
 }
 
-/// Definitions in use, by their digest. No decision depends on which of them are shared.
-#[derive(Clone, Default)]
-pub(crate) struct Definitions {
-    by_digest: BTreeMap<Digest, Weak<Definition>>,
+/// Values in use, by their hashes. It starts anew when it has more than `MAX`.
+#[derive(Clone)]
+struct InUse<T, const MAX: usize> {
+    by_hash: BTreeMap<u64, Weak<T>>,
     /// Number of entries after the dead ones were last dropped.
     kept: usize,
+    /// The value that was shared last. Comparing with it is faster than hashing.
+    last: Weak<T>,
+}
+
+impl<T, const MAX: usize> Default for InUse<T, MAX> {
+    fn default() -> Self {
+        Self { by_hash: BTreeMap::new(), kept: 0, last: Weak::new() }
+    }
+}
+
+impl<T: Eq, const MAX: usize> InUse<T, MAX> {
+    fn get(&self, hash: u64, value: &Arc<T>) -> Option<Arc<T>> {
+        self.by_hash.get(&hash)?.upgrade().filter(|known| known == value)
+    }
+
+    fn add(&mut self, hash: u64, value: &Arc<T>) {
+        if self.by_hash.len() >= MAX {
+            *self = Self::default();
+        } else if self.by_hash.len() >= self.kept * 2 + DEAD_MIN {
+            self.by_hash.retain(|_, weak| weak.strong_count() > 0);
+            self.kept = self.by_hash.len();
+        }
+        self.by_hash.insert(hash, Arc::downgrade(value));
+    }
+
+    /// Gives the equal value that is in use already, or else takes this one into use.
+    fn share(&mut self, value: &Arc<T>) -> Arc<T>
+    where
+        T: Hash,
+    {
+        if let Some(last) = self.last.upgrade().filter(|last| last == value) {
+            return last;
+        }
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(value);
+        let shared = self.get(hash, value).unwrap_or_else(|| {
+            self.add(hash, value);
+            value.clone()
+        });
+        self.last = Arc::downgrade(&shared);
+        shared
+    }
+}
+
+/// Definitions in use, and their parts. No decision depends on which of them are shared.
+#[derive(Clone, Default)]
+pub(crate) struct Definitions {
+    standing: InUse<Definition, { usize::MAX }>,
+    one_offs: InUse<Definition, RECENT>,
+    settings: InUse<Settings, RECENT>,
+    timings: InUse<TimingRules, RECENT>,
     /// The shared definition for each one that a caller passed in. Callers often pass the same ones for a
     /// whole batch.
     shared: ByDefinition<Weak<Definition>>,
@@ -100,17 +154,34 @@ impl Definitions {
     fn find_or_add(&mut self, definition: Arc<Definition>) -> Arc<Definition> {
         let declaration = &definition.declaration;
         // Replicas compare the two forms of a declaration by different bytes, so the forms are not shared.
-        let form = Digest(declaration.former.is_some().into());
-        let digest = Digest::of_bytes(&declaration.bytes).plus(form);
-        if let Some(shared) = self.by_digest.get(&digest).and_then(Weak::upgrade)
-            && shared == definition
-        {
-            return shared;
+        let hash = xxh3_64(&declaration.bytes) << 1 | u64::from(declaration.former.is_some());
+        let is_one_off = definition.timing.is_one_off;
+        let known = if is_one_off {
+            self.one_offs.get(hash, &definition)
+        } else {
+            self.standing.get(hash, &definition)
+        };
+        known.unwrap_or_else(|| {
+            let definition = self.with_shared_parts(definition);
+            if is_one_off {
+                self.one_offs.add(hash, &definition);
+            } else {
+                self.standing.add(hash, &definition);
+            }
+            definition
+        })
+    }
+
+    fn with_shared_parts(&mut self, mut definition: Arc<Definition>) -> Arc<Definition> {
+        // The settings of a schedule with items have whole definitions in them, which seldom repeat.
+        if definition.each.is_some() {
+            return definition;
         }
-        self.by_digest.insert(digest, Arc::downgrade(&definition));
-        if self.by_digest.len() > self.kept * 2 + DEAD_MIN {
-            self.by_digest.retain(|_, weak| weak.strong_count() > 0);
-            self.kept = self.by_digest.len();
+        let (settings, rules) =
+            (self.settings.share(&definition.settings), self.timings.share(&definition.timing.rules));
+        if !Arc::ptr_eq(&settings, &definition.settings) || !Arc::ptr_eq(&rules, &definition.timing.rules) {
+            let own = Arc::make_mut(&mut definition);
+            (own.settings, own.timing.rules) = (settings, rules);
         }
         definition
     }
@@ -139,6 +210,24 @@ mod tests {
         assert!(Arc::ptr_eq(&definitions.share(one.clone()), &one));
         assert!(Arc::ptr_eq(&definitions.share(definition(1)), &one));
         assert!(!Arc::ptr_eq(&definitions.share(definition(2)), &one));
+    }
+
+    #[test]
+    fn reminders_share_all_but_their_declarations_and_need_no_entry_each() {
+        let mut definitions = Definitions::default();
+        let mut remind = |number: u64| {
+            let mut own = Definition::clone(&definition(number));
+            (own.timing.is_one_off, own.pool) = (true, format!("pool-{}", number % 3));
+            definitions.share(own.into())
+        };
+        let all: Vec<_> = (0..3 * RECENT as u64).map(&mut remind).collect();
+        for (number, reminder) in all.iter().enumerate() {
+            assert_eq!(reminder.pool, format!("pool-{}", number % 3));
+            assert!(Arc::ptr_eq(&reminder.settings, &all[number % 3].settings));
+            assert!(Arc::ptr_eq(&reminder.timing.rules, &all[0].timing.rules));
+        }
+        assert!(Arc::ptr_eq(&remind(7), &remind(7)));
+        assert!(definitions.one_offs.by_hash.len() <= RECENT && definitions.standing.by_hash.is_empty());
     }
 
     #[test]
@@ -178,7 +267,8 @@ mod tests {
         let mut definitions = Definitions::default();
         let used = definitions.share(definition(1));
         (2..5000).for_each(|number| drop(definitions.share(definition(number))));
-        assert!(definitions.by_digest.len() <= DEAD_MIN + 4, "{} are kept", definitions.by_digest.len());
+        let kept = definitions.standing.by_hash.len();
+        assert!(kept <= DEAD_MIN + 4, "{kept} are kept");
         assert!(Arc::ptr_eq(&definitions.share(definition(1)), &used));
     }
 }

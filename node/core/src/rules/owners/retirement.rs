@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::data::command::Retime;
 use crate::data::coverage::{Kind, Window};
-use crate::data::definition::{Owes, Timing};
+use crate::data::definition::{Owes, TimingRules};
 use crate::data::feature::Feature;
 use crate::data::ids::{Revision, ScheduleId, UnixMillis};
 use crate::data::owner::{Declare, Ownership, RETIRED_FOR, Set};
@@ -40,7 +40,7 @@ impl Step<'_> {
             withdrawn: Vec::new(),
             ..it.clone()
         });
-        let Timing { moves, fixed_delay, end_at, .. } = schedule.definition.timing;
+        let TimingRules { moves, fixed_delay, end_at, .. } = *schedule.definition.timing;
         let watermark = schedule.watermark;
         self.owe_withdrawn(id);
         self.set_ownership(id, ownership.map(Arc::new));

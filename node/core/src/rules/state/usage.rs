@@ -210,7 +210,8 @@ mod tests {
         let mut up =
             Definition::new(Declaration { bytes: Bytes::new(), former: None }, Timing::of("1"), target);
         let links = vec![Link { schedule: "up".into(), when: When::Succeeded }];
-        let down = Definition { chain: Some(Box::new(Chain { links, follows: true })), ..up.clone() };
+        let mut down = up.clone();
+        down.chain = Some(Box::new(Chain { links, follows: true }));
         up.policies.overlap = OverlapPolicy::BufferAll { waiting_max: 100 };
         let [up, down] = [("up", up), ("down", down)].map(|(name, definition)| {
             let key = ScheduleKey::new("own", name);
