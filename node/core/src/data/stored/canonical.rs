@@ -394,9 +394,12 @@ fn write_schedule(out: Canonical, schedule: &Schedule, definitions: &mut Written
         .text(&schedule.key.name)
         .number(schedule.generation.0)
         .number(schedule.revision.0);
-    let definition = definitions
-        .get_or_make(&schedule.definition, || schedule.definition.declaration.canonical().into_owned());
-    let out = out.written(definition);
+    let declaration = &schedule.definition.declaration;
+    let out = match declaration.former {
+        Some(_) => out
+            .written(definitions.get_or_make(&schedule.definition, || declaration.canonical().into_owned())),
+        None => out.bytes(&declaration.bytes),
+    };
     out.each(rare.retired.iter(), |out, (generation, definition)| {
         out.number(generation.0).written(&definition.declaration.canonical())
     })

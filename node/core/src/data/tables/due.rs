@@ -15,6 +15,17 @@ pub struct DueIndex {
 }
 
 impl DueIndex {
+    /// Builds the index at once. That takes a fraction of the time of single insertions, and fills the nodes of the tree.
+    pub(crate) fn of(mut all: Vec<(UnixMillis, ScheduleId)>) -> Self {
+        all.sort_unstable();
+        let bucket = |alike: &[(UnixMillis, ScheduleId)]| {
+            let mut ids = HandleSet::default();
+            alike.iter().for_each(|(_, id)| _ = ids.insert(*id));
+            (alike[0].0, ids)
+        };
+        Self { buckets: all.chunk_by(|one, next| one.0 == next.0).map(bucket).collect() }
+    }
+
     pub(crate) fn insert(&mut self, at: UnixMillis, schedule: ScheduleId) {
         self.buckets.entry(at).or_default().insert(schedule);
     }
@@ -78,6 +89,7 @@ mod tests {
                 }
             }
             prop_assert!(due.all().eq(set.iter().copied()));
+            prop_assert_eq!(&DueIndex::of(set.iter().rev().copied().collect()), &due);
             let until = set.iter().filter(|(at, _)| *at <= UnixMillis(now)).copied();
             prop_assert!(due.until(UnixMillis(now)).eq(until));
             let mut latest: Vec<_> =

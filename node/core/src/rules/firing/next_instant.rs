@@ -218,6 +218,12 @@ impl State {
         }
     }
 
+    /// Builds the index of next instants from all schedules.
+    pub(crate) fn restore_next_instants(&mut self) {
+        let all = self.slots.iter().filter_map(|(id, slot)| Some((slot.schedule.next_fire_at?, id)));
+        self.firing.due = DueIndex::of(all.collect());
+    }
+
     pub(crate) fn set_outdated(&mut self, id: ScheduleId, is_outdated: bool) {
         if is_outdated {
             self.firing.outdated.insert(id);

@@ -42,6 +42,7 @@ impl State {
         }
         let twice = |id: ScheduleId| RestoreError::Twice { what: "schedule", id: id.0 };
         state.restore_names(names.into_index().map_err(twice)?);
+        state.restore_next_instants();
         state.restore_links();
         // Runs enter their lanes in order of creation.
         runs.sort_by_key(|run| run.id);
@@ -92,7 +93,6 @@ impl State {
         if is_timed && !schedule.is_deleted() {
             timed.push(id);
         }
-        self.watch_next_instant(&schedule);
         self.watch_late_ends(&schedule);
         let has_coverage = schedule.coverage().is_some();
         let has_items = schedule.definition.each.is_some() && !schedule.is_deleted();
