@@ -109,7 +109,9 @@ impl<T> Page<T> {
     /// The index of the item of a place, if there is one. A run looks up some fifty records on its way.
     #[inline]
     fn find(&self, place: u32) -> Option<usize> {
-        if place < self.present.trailing_ones() { Some(place as usize) } else { self.find_behind_gap(place) }
+        // The shift leaves the gaps up to this place.
+        let has_no_gap = !self.present << (LAST - place) == 0;
+        if has_no_gap { Some(place as usize) } else { self.find_behind_gap(place) }
     }
 
     #[cold]
@@ -275,7 +277,8 @@ impl<H: Handle, T> Table<H, T> {
         self.groups.binary_search_by_key(&group, |(number, _)| *number)
     }
 
-    #[inline]
+    /// It is always inlined, so that the compiler can drop repeated look-ups of one record.
+    #[inline(always)]
     pub(crate) fn get(&self, handle: &H) -> Option<&T> {
         let place = Place::of(handle.number());
         let index = self.index(place.group).ok()?;
