@@ -1,5 +1,5 @@
 //! The calls to `sled`, and the work that it leaves to us: syncing (CHECK-1), sizes (CHECK-2), panics
-//! (CHECK-4), freeing (CHECK-6), and the translation of its errors.
+//! (CHECK-4), freeing (CHECK-6, CHECK-9), and the translation of its errors.
 
 use std::fs::File;
 use std::io;
@@ -23,8 +23,7 @@ const SEGMENT_BYTES: usize = 4 << 20;
 /// Most values of a leaf. sled splits one at more than 16, and a few more may arrive before that.
 const LEAF_VALUES_MAX: usize = 20;
 /// The largest value that we store. A leaf full of them, with keys and headers, still fits into a
-/// quarter of a segment. Small values also bound sled's cache, which evicts only after some 16 000 accesses, whatever
-/// their size. Readers take values of any size.
+/// quarter of a segment. Readers take values of any size.
 pub(super) const CHUNK_BYTES: usize = 8 << 10;
 const _: () = assert!((CHUNK_BYTES + 64) * LEAF_VALUES_MAX < SEGMENT_BYTES / 4);
 /// Longest wait for sled's own threads to release its file. They take milliseconds.
@@ -32,6 +31,8 @@ const LET_GO_MAX: Duration = Duration::from_secs(5);
 /// Most steps of [`free_replaced`]. Each one frees some hundred values. A checkpoint of a million
 /// schedules takes fewer.
 const FREE_STEPS_MAX: u32 = 10_000;
+/// Look-ups of each value that was read or written (CHECK-9). A leaf has eight values or more, as a rule.
+const LOOKS: usize = 8;
 const TREE_PREFIX: &str = "blocks-";
 /// The beginning of the message of sled's panic when it gets no memory.
 const NO_MEMORY: &str = "failed to allocate";
@@ -156,6 +157,7 @@ impl Engine {
     pub(super) fn apply(&self, tree: &sled::Tree, writes: Writes) -> Result<(), StoreError> {
         #[cfg(test)]
         super::tests::tear_if_due(tree, &writes);
+        let written: Vec<_> = writes.iter().map(|(key, _)| key.clone()).collect();
         let mut batch = sled::Batch::default();
         for (key, value) in writes {
             match value {
@@ -165,6 +167,10 @@ impl Engine {
         }
         tree.apply_batch(batch).map_err(|error| self.error("write to", error))?;
         self.make_durable()?;
+        written
+            .iter()
+            .try_for_each(|key| let_cache_evict(tree, key))
+            .map_err(|error| self.error("read", error))?;
         free_replaced();
         Ok(())
     }
@@ -197,6 +203,11 @@ fn remove_unfinished(folder: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Upholds CHECK-9. Each of the 256 parts of sled's cache evicts only at every 64th access.
+fn let_cache_evict(tree: &sled::Tree, key: &[u8]) -> sled::Result<()> {
+    (0..LOOKS).try_for_each(|_| tree.contains_key(key).map(drop))
 }
 
 /// Frees the memory that sled has replaced, by calls from this thread (CHECK-6). After a large checkpoint its
@@ -239,13 +250,14 @@ struct Chunk {
 /// after its first error.
 pub(super) struct StoredBlocks {
     folder: PathBuf,
+    tree: sled::Tree,
     values: sled::Iter,
     failed: bool,
 }
 
 impl StoredBlocks {
     pub(super) fn new(tree: &sled::Tree, folder: &Path) -> Self {
-        Self { folder: folder.to_path_buf(), values: tree.iter(), failed: false }
+        Self { folder: folder.to_path_buf(), tree: tree.clone(), values: tree.iter(), failed: false }
     }
 
     fn read(&mut self) -> Result<Option<(BlockKey, Bytes)>, StoreError> {
@@ -270,7 +282,9 @@ impl StoredBlocks {
         else {
             return Ok(None);
         };
-        let (key, value) = item.map_err(|error| engine_error("read", &self.folder, error))?;
+        let unreadable = |error| engine_error("read", &self.folder, error);
+        let (key, value) = item.map_err(unreadable)?;
+        let_cache_evict(&self.tree, &key).map_err(unreadable)?;
         match codec::parse_chunk_key(&key).zip(codec::parse_chunk_value(&key, &value)) {
             Some(((block, found), (chunks, bytes))) if found == number && found < chunks => {
                 Ok(Some(Chunk { block, chunks, bytes: bytes.to_vec() }))
@@ -296,6 +310,9 @@ impl Iterator for StoredBlocks {
         let folder = self.folder.clone();
         let block = fenced(&folder, || self.read());
         self.failed = block.is_err();
+        if matches!(block, Ok(None)) {
+            free_replaced();
+        }
         block.transpose()
     }
 }

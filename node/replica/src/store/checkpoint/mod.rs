@@ -25,6 +25,8 @@
 //!   start, and would take its own half-written file for damage at every later one.
 //! - CHECK-8 releases below feature level 8 ignore the journal. While one of them may open the store, a commit is one
 //!   batch. A journal counts only for the checkpoint that it names, because such a release may have written others since.
+//! - CHECK-9 the cache of `sled` stays near its limit. It evicts by the count of accesses, and each of our large values has
+//!   only one or two, so it would keep a gigabyte of them. We look each value up some more times.
 //!
 //! `sled` may silently go back to an older checkpoint when its file is damaged. This module cannot notice
 //! that. Its caller compares the head with the log ([`DataFolder::verify`](super::DataFolder::verify)), and
