@@ -6,6 +6,8 @@
 //!   is purged only behind the head.
 //! - CKPT-3 at open, the digest of all records must equal the one in the head (APPLY-1).
 //! - CKPT-4 one task at a time reads, commits or replaces blocks: the one that holds the digests.
+//! - CKPT-5 a node never holds two states: the quotas allow one that takes most of its memory. While it loads a snapshot, it is
+//!   as empty as a new node, except that it knows its members.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -178,7 +180,8 @@ impl Checkpoints {
         let (this, shared) = (self.clone(), shared.clone());
         self.offload
             .run(move || {
-                if let Some(head) = this.head().filter(|head| head.applied == shared.applied()) {
+                // A snapshot that could not be loaded leaves an empty state beside its checkpoint (CKPT-5).
+                if let Some(head) = this.head().filter(|head| head.applied >= shared.applied()) {
                     return Ok(head);
                 }
                 if shared.read(|state| state.has(Feature::CheckpointSteps)) {
@@ -214,10 +217,12 @@ impl Checkpoints {
         self.offload
             .run(move || {
                 let head = &file.head;
-                // The disk comes first, as the file is verified (SNAP-2). A node without memory for two states then
-                // starts again with the new one, instead of failing at each snapshot.
+                // The disk comes first, as the file is verified (SNAP-2). A node that ends now starts again with the new state.
                 let replaced = this.port.replace(head.encode(), &mut file.blocks()?);
                 replaced.map_err(failed("replace the checkpoint by a snapshot"))?;
+                this.head.send_replace(Some(head.clone()));
+                // CKPT-5.
+                shared.replace(Replicated { membership: shared.membership(), ..Replicated::default() });
                 let (state, fresh) = read_state(file.blocks()?)?;
                 head.must_have(fresh.total)?;
                 *digests = fresh;
@@ -225,7 +230,6 @@ impl Checkpoints {
                     index = head.index(),
                     "installed a snapshot of the leader: the log did not go back far enough"
                 );
-                this.head.send_replace(Some(head.clone()));
                 shared.replace(Replicated {
                     state,
                     applied: head.applied,

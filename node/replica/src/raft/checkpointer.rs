@@ -4,7 +4,8 @@
 //! verifies. A node that stops writes one, because reading it is faster than applying the log again.
 //!
 //! - WRITE-1 the log is purged only up to a durable checkpoint. Its last bytes are kept for followers that
-//!   were away for a moment: they get entries instead of a whole snapshot.
+//!   were away for a moment: they get entries instead of a whole snapshot. A large state keeps more, because a node
+//!   needs longer to load it. Otherwise the log could be gone again whenever a snapshot is installed.
 //! - WRITE-2 nodes write at different moments, because a cluster that pauses all at once is late.
 //! - WRITE-3 checkpoints that are brought forward take a small share of the time, however much changes. A
 //!   storm changes the same blocks again and again, so a checkpoint in its midst is written for nothing.
@@ -30,6 +31,10 @@ const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(60);
 /// (WRITE-3). So these checkpoints use a fifth of one core at most, which a storm hardly notices. Regular
 /// checkpoints do not wait for this pause.
 const REST: u32 = 4;
+
+/// Log that is kept for each schedule (WRITE-1). Sending and loading one takes about 10 µs, so a follower catches up unless the log
+/// grows by over 3 MB a second.
+const KEPT_BYTES_PER_SCHEDULE: u64 = 32;
 
 /// Log per second that indicates a storm: some 30 000 runs, or a thousand changed schedules (WRITE-4).
 const STORM_BYTES_PER_SECOND: u64 = 256 << 10;
@@ -95,7 +100,10 @@ impl Checkpointer {
     }
 
     async fn purge(&self) -> Result<(), CoreEnded> {
-        let Some(upto) = self.log.purgeable(self.config.log_keep_bytes) else { return Ok(()) };
+        let schedules = self.shared.read(belfry_core::State::schedule_count) as u64;
+        let Some(upto) = self.log.purgeable(kept_bytes(self.config.log_keep_bytes, schedules)) else {
+            return Ok(());
+        };
         // WRITE-1.
         let upto = upto.min(self.checkpoints.index());
         let purged = self.log.port().state().purged.map_or(0, |id| id.index);
@@ -104,6 +112,11 @@ impl Checkpointer {
         }
         self.raft.trigger().purge_log(upto).await.map_err(|_| CoreEnded)
     }
+}
+
+/// The bytes of log that stay behind a checkpoint (WRITE-1). A configuration that keeps none is followed.
+fn kept_bytes(configured: u64, schedules: u64) -> u64 {
+    if configured == 0 { 0 } else { configured.max(schedules * KEPT_BYTES_PER_SCHEDULE) }
 }
 
 /// Waits until a checkpoint is due: after `pause`, or earlier if `rest` is over and much has changed.
@@ -198,6 +211,11 @@ mod tests {
         assert!(storm < waited && waited < storm + STORM_LOOK * (CALM_LOOKS + 1), "{waited:?}");
         due(&shared, pause, rest).await;
         assert_eq!(began.elapsed(), waited + pause + STORM_LOOK * CALM_LOOKS);
+    }
+
+    #[test]
+    fn write_1_a_large_state_keeps_more_log() {
+        assert_eq!([0, 1_000_000, 10_000_000].map(|count| kept_bytes(32 << 20, count) >> 20), [32, 32, 305]);
     }
 
     #[test]

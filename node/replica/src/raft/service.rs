@@ -101,8 +101,10 @@ impl Peer {
     fn check_log(&self, acknowledged: Acknowledged) -> Result<(), Status> {
         // The installation of a snapshot removes entries before it has applied them.
         let is_installing = self.receiving.available_permits() == 0;
-        let (log, applied) =
-            (self.parts.log.port().state(), self.parts.shared.watch_applied().borrow().index);
+        let log = self.parts.log.port().state();
+        // The state is empty while it is loaded (CKPT-5), and the sender may have hung up.
+        let applied = self.parts.shared.watch_applied().borrow().index;
+        let applied = if applied == 0 { self.parts.checkpoints.index() } else { applied };
         let Some(last) = acknowledged.lost_after(&log, applied).filter(|_| !is_installing) else {
             return Ok(());
         };

@@ -337,7 +337,18 @@ impl Api {
     async fn barrier(&self, _: &Permit, freshness: Freshness) -> Result<(), ApiError> {
         match freshness {
             Freshness::Linearizable => Ok(self.0.replica.read_barrier().await?),
-            Freshness::Stale => Ok(()),
+            Freshness::Stale => self.has_its_state(),
+        }
+    }
+
+    /// Refuses a read while this node loads a snapshot. It would find nothing (CKPT-5).
+    fn has_its_state(&self) -> Result<(), ApiError> {
+        if self.0.replica.applied().borrow().index > 0 {
+            return Ok(());
+        }
+        match self.0.replica.status().checkpoint_index {
+            0 => Ok(()),
+            asked => Err(ApiError::NodeBehind { asked, newest: 0 }),
         }
     }
 }

@@ -247,7 +247,8 @@ section! {
         /// deleted. They come earlier after many changes, and up to 16 MiB of log later in a burst. A restart
         /// replays the log since the last one.
         checkpoint_interval: Period = Period::from_secs(30),
-        /// Log kept from before the last checkpoint, so that a briefly absent node needs no snapshot.
+        /// Log kept from before the last checkpoint, so that a briefly absent node needs no snapshot. A node keeps at least
+        /// 32 bytes for each schedule.
         log_keep_mib: u64 = 32,
     }
 }

@@ -62,6 +62,25 @@ fn is_compressed(value: &Bytes) -> bool {
 }
 
 #[belfry_limit::test]
+async fn ckpt_5_the_former_state_is_gone_before_a_snapshot_is_loaded() {
+    let (mut leader, mut away) = (Node::open(Arc::default()), Node::open(Arc::default()));
+    away.create(0..3);
+    leader.create(0..10);
+    leader.save().await;
+    let snapshot = leader.checkpoints.clone().write_snapshot(leader.shared.applied()).await.unwrap();
+    let (port, mut applied) = (away.port.clone(), away.shared.watch_applied());
+    // A wrong digest stops the installation between the two states.
+    let mut wrong = Arc::into_inner(snapshot).unwrap();
+    wrong.head.digest = Default::default();
+    away.checkpoints.install(Arc::new(wrong), &away.shared).await.unwrap_err();
+    assert_eq!((away.shared.read(State::schedule_count), applied.borrow_and_update().index), (0, 0));
+
+    let stored = port.head().unwrap();
+    away.save().await;
+    assert_eq!(port.head().unwrap(), stored, "the empty state is no checkpoint");
+}
+
+#[belfry_limit::test]
 async fn blocks_that_are_not_compressed_stay_readable() {
     let mut node = Node::open(Arc::default());
     node.create(0..2 * SPAN);
