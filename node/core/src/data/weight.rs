@@ -24,6 +24,20 @@ const FREE_PAUSE_BYTES: u64 = 1200;
 /// Number of rows of a chain that may always wait beyond the limit of their policy.
 pub(crate) const APART_SCARCE: usize = 2;
 
+/// The most bytes of a reminder that [`relief_of`] takes off. A larger payload may lie in memory twice, during a checkpoint.
+const RELIEF_BYTES_MAX: u64 = 480;
+
+/// The bytes of a schedule that do not count toward the memory of a node. That has room for four times the stored bytes,
+/// because schedules bring rows again and again. A reminder has one row, and needs five thirds.
+pub(crate) fn relief_of(definition: &Definition) -> u64 {
+    if !definition.timing.is_one_off || definition.each.is_some() || definition.chain.is_some() {
+        return 0;
+    }
+    let relief = ((SCHEDULE_BYTES + ROW_BYTES + of_definition(definition)) * 7 / 12).min(RELIEF_BYTES_MAX);
+    // Each reminder may have labels of its own, and then shares no settings with the others.
+    if definition.labels.is_empty() && definition.executor_labels.is_empty() { relief } else { relief / 2 }
+}
+
 /// A schedule without its definitions.
 pub(crate) fn of_schedule(schedule: &Schedule) -> u64 {
     let retired = schedule.rare().retired.len() as u64 * RETIRED_BYTES;

@@ -128,7 +128,7 @@ impl State {
     pub fn places_on_roster(&self, group: &Schedule, quota: Quota) -> usize {
         let Some(item) = group.definition.of_items() else { return 0 };
         let namespace = &group.key.namespace;
-        let free = quota.of(self, namespace).saturating_sub(self.stored_bytes(namespace));
+        let free = quota.of(self, namespace, 0).saturating_sub(self.stored_bytes(namespace));
         let each = self.item_bytes(group.key.name.len() + HOST_NAME_BYTES, item, group.pause.as_deref());
         usize::try_from(free / each).unwrap_or(usize::MAX).min(self.room_on_roster(&group.key))
     }
@@ -173,7 +173,8 @@ impl State {
         };
         let whole =
             |definition: &Definition| weight::of_definition(definition) + weight::of_waiting_rows(definition);
-        let (mut added, mut freed) = (whole(new) + keeping * RETIRED_BYTES, whole(former));
+        let lost_relief = weight::relief_of(former).saturating_sub(weight::relief_of(new));
+        let (mut added, mut freed) = (whole(new) + keeping * RETIRED_BYTES + lost_relief, whole(former));
         let (Some(item), Some(former_item)) = (new.of_items(), former.of_items()) else {
             let kept = if keeping > 0 { weight::of_definition(former) } else { 0 };
             return (added + kept).saturating_sub(freed);

@@ -54,8 +54,9 @@ impl Room {
             return Ok(None);
         }
         let mut reserved = self.reserved.lock().unwrap_or_else(PoisonError::into_inner);
-        let stored = state.stored_bytes(&namespace) + reserved.get(&namespace).unwrap_or(&0);
-        let max = self.quota.beside(state.stored_bytes_in_all() + reserved.values().sum::<u64>() - stored);
+        let own = reserved.get(&namespace).copied().unwrap_or(0);
+        let stored = state.stored_bytes(&namespace) + own;
+        let max = self.quota.of(state, &namespace, reserved.values().sum::<u64>() - own);
         if stored + more <= max {
             *reserved.entry(namespace).or_default() += more;
             Ok(Some(Reservation { room: self, demand }))

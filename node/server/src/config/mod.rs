@@ -278,9 +278,9 @@ section! {
         label_bytes_max: usize = belfry_schedule::Limits::DEFAULT.label_bytes_max,
         /// Schedule descriptions and pause reasons.
         description_bytes_max: usize = belfry_schedule::Limits::DEFAULT.description_bytes_max,
-        /// One namespace's schedules, calendars, backfills and waiting runs, if the cluster has a key. A node with
-        /// less than 8 times this memory allows less. Only administrators can exceed it. See docs/sharing.md.
-        namespace_bytes_max: u64 = 1024 * 1024 * 1024,
+        /// One namespace's schedules, calendars, backfills and waiting runs, if the cluster has a key. Its share of a
+        /// node's memory is a limit, too, and as a rule the lower one. Only administrators can exceed them. See docs/sharing.md.
+        namespace_bytes_max: u64 = 1 << 40,
         /// Request ids remembered per non-administrator account, for `retention.answers_for`. 0: two million for each GiB of the
         /// node's memory, and at least two million.
         request_ids_max: u64 = 0,

@@ -30,7 +30,9 @@ const DEFAULT_POOL: &str = "default";
 pub(crate) struct Usage {
     /// Stored bytes by namespace.
     bytes: Counts,
-    in_all: u64,
+    /// The part of them that is no [load](crate::quota), by namespace.
+    relief: Counts,
+    load_in_all: u64,
     /// Ended rows that count, by namespace.
     heavy_rows: Counts,
     /// Rows that wait for other schedules, by namespace.
@@ -63,10 +65,17 @@ impl Sign {
 
 impl Usage {
     fn bytes(&mut self, sign: Sign, namespace: &str, bytes: u64) {
+        self.relieved_bytes(sign, namespace, bytes, 0);
+    }
+
+    fn relieved_bytes(&mut self, sign: Sign, namespace: &str, bytes: u64, relief: u64) {
         sign.count(&mut self.bytes, namespace, bytes);
+        if relief > 0 {
+            sign.count(&mut self.relief, namespace, relief);
+        }
         match sign {
-            Sign::Plus => self.in_all += bytes,
-            Sign::Minus => self.in_all -= bytes,
+            Sign::Plus => self.load_in_all += bytes - relief,
+            Sign::Minus => self.load_in_all -= bytes - relief,
         }
     }
 
@@ -83,7 +92,7 @@ impl Usage {
                 bytes += weight::of_definition(definition);
             }
         }
-        self.bytes(sign, namespace, bytes);
+        self.relieved_bytes(sign, namespace, bytes, weight::relief_of(&schedule.definition));
         if *schedule.definition.pool == **namespace {
             sign.count(&mut self.in_own_pool, namespace, 1);
         }
@@ -152,9 +161,14 @@ impl State {
         self.usage.bytes.get(namespace)
     }
 
-    /// The bytes of all namespaces together.
-    pub fn stored_bytes_in_all(&self) -> u64 {
-        self.usage.in_all
+    /// The part of those bytes that counts toward [the memory of a node](crate::quota).
+    pub(crate) fn load_bytes(&self, namespace: &str) -> u64 {
+        self.stored_bytes(namespace) - self.usage.relief.get(namespace)
+    }
+
+    /// The load of all namespaces together.
+    pub(crate) fn load_bytes_in_all(&self) -> u64 {
+        self.usage.load_in_all
     }
 
     /// The namespaces with ended rows that count, because of their long texts.
