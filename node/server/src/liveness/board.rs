@@ -16,7 +16,7 @@ use crate::timings::Timings;
 use crate::{freeze, names};
 
 /// Schedules judged under one lock.
-const SLICE_MAX: usize = 2048;
+pub(super) const SLICE_MAX: usize = 2048;
 /// Rows read for them.
 const ROWS_MAX: usize = 3 * SLICE_MAX;
 

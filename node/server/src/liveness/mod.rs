@@ -42,8 +42,11 @@ use crate::timings::Timings;
 /// 2.5 seconds, and a million in 25.
 const SLICE_PERIOD: Duration = Duration::from_millis(50);
 
-/// Pause between slices in the first round after a start. People wait for its result.
-const FIRST_SLICE_PERIOD: Duration = Duration::from_millis(5);
+/// Longest sum of the pauses of a round. Millions of reminders must not delay the alert about another schedule.
+const PAUSES_MAX: Duration = Duration::from_secs(30);
+
+/// The first round after a start is this many times as fast. People wait for its result.
+const FIRST_SPEED: u32 = 10;
 
 /// Shortest time from the start of a round to the next.
 const ROUND_PERIOD: Duration = Duration::from_secs(5);
@@ -108,8 +111,9 @@ pub(crate) async fn run(parts: Parts, webhooks: Webhooks, config: crate::config:
 }
 
 async fn sweep(parts: Arc<Parts>, told: mpsc::Sender<Transition>) {
-    let mut slice_period = FIRST_SLICE_PERIOD;
+    let mut speed = FIRST_SPEED;
     loop {
+        let slice_period = slice_period(parts.replica.read(belfry_core::State::schedule_count)) / speed;
         let round_at = tokio::time::Instant::now();
         // A round over the empty state of a node that joins says nothing.
         let has_state = parts.replica.applied().borrow().index > 0;
@@ -137,7 +141,22 @@ async fn sweep(parts: Arc<Parts>, told: mpsc::Sender<Transition>) {
         }
         parts.board.round_ended(parts.clock.now(), has_state);
         parts.totals.set(round);
-        slice_period = SLICE_PERIOD;
+        speed = 1;
         tokio::time::sleep_until(round_at + ROUND_PERIOD).await;
+    }
+}
+
+fn slice_period(schedules: usize) -> Duration {
+    let slices = u32::try_from(schedules / board::SLICE_MAX).unwrap_or(u32::MAX);
+    SLICE_PERIOD.min(PAUSES_MAX / slices.max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_schedules_make_the_pauses_of_a_round_shorter() {
+        assert_eq!([0, 1_000_000, 10_000_000].map(|count| slice_period(count).as_millis()), [50, 50, 6]);
     }
 }
