@@ -226,6 +226,32 @@ fn check_closing_of_the_demo(dev: &Dev) {
 }
 
 #[belfry_limit::test]
+fn a_terminal_gets_the_sum_of_many_clean_schedules() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(&folder.path().join("data"));
+    let document = |number: u32| {
+        format!(
+            "---\nname: namespaces/default/schedules/idle-{number}\nlabels: {{half: h{}}}\n\
+             timing: {{include: [{{at_time: 2099-01-01T00:00:00Z}}]}}\ntarget: {{handler: {{handler: h}}}}\n",
+            number % 2
+        )
+    };
+    let file = folder.path().join("idle.yaml");
+    std::fs::write(&file, (0..2000).map(document).collect::<String>()).unwrap();
+    let applied = dev.run(&["apply", "-f", file.to_str().unwrap()]);
+    assert_eq!(applied.code, Some(0), "{}", applied.stderr);
+
+    let screen = dev.at_terminal("report", 200);
+    assert!(screen.contains("too many to list") && screen.contains("2000 schedules"), "{screen}");
+    assert!(!screen.contains("idle-"), "{screen}");
+    assert_eq!(dev.run(&["report"]).stdout.matches("idle-").count(), 2000);
+    let halves = dev.at_terminal("report --by label=half", 200);
+    for half in ["h0", "h1"] {
+        assert!(halves.lines().any(|line| line.split_whitespace().take(2).eq([half, "1000"])), "{halves}");
+    }
+}
+
+#[belfry_limit::test]
 fn logs_shows_the_newest_run_of_a_schedule_that_runs_by_hand() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(folder.path());

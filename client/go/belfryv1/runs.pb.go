@@ -816,7 +816,7 @@ func (x Discrepancy_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Discrepancy_Kind.Descriptor instead.
 func (Discrepancy_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{21, 0}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{22, 0}
 }
 
 type RunExplanation_Finding int32
@@ -888,7 +888,7 @@ func (x RunExplanation_Finding) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RunExplanation_Finding.Descriptor instead.
 func (RunExplanation_Finding) EnumDescriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{23, 0}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{24, 0}
 }
 
 type Fact_Kind int32
@@ -1088,7 +1088,7 @@ func (x Fact_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Fact_Kind.Descriptor instead.
 func (Fact_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{24, 0}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{25, 0}
 }
 
 // The reason why a run waits.
@@ -1202,7 +1202,7 @@ func (x Fact_Wait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Fact_Wait.Descriptor instead.
 func (Fact_Wait) EnumDescriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{24, 1}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{25, 1}
 }
 
 type Run struct {
@@ -3112,9 +3112,11 @@ type ReportRunsRequest struct {
 	// Gives the report as `belfry report` shows it: items are added to their schedule and have no reports of their own, and the
 	// last page has the verdict.
 	Summarize bool `protobuf:"varint,9,opt,name=summarize,proto3" json:"summarize,omitempty"`
-	// Lets the node add clean schedules up in `clean_sum`, instead of listing them. It still lists those that are paused, have
+	// Lets the node add clean schedules up in `clean_sums`, instead of listing them. It still lists those that are paused, have
 	// items or have missed a deadline, and a few at the edges of pages. It may change from one page to the next.
-	SumClean      bool `protobuf:"varint,10,opt,name=sum_clean,json=sumClean,proto3" json:"sum_clean,omitempty"`
+	SumClean bool `protobuf:"varint,10,opt,name=sum_clean,json=sumClean,proto3" json:"sum_clean,omitempty"`
+	// With `sum_clean`: the key of a label. Each of its values gets a sum of its own.
+	SumLabel      string `protobuf:"bytes,11,opt,name=sum_label,json=sumLabel,proto3" json:"sum_label,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3219,6 +3221,13 @@ func (x *ReportRunsRequest) GetSumClean() bool {
 	return false
 }
 
+func (x *ReportRunsRequest) GetSumLabel() string {
+	if x != nil {
+		return x.SumLabel
+	}
+	return ""
+}
+
 type ReportRunsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A schedule with very many rows may continue on the next page, under the same uid. Its counts add up.
@@ -3234,9 +3243,8 @@ type ReportRunsResponse struct {
 	Attention *Attention `protobuf:"bytes,6,opt,name=attention,proto3" json:"attention,omitempty"`
 	// Beside the verdict, if several schedules or items owe work: one command that repairs them all.
 	Repair *Step `protobuf:"bytes,7,opt,name=repair,proto3" json:"repair,omitempty"`
-	// With `sum_clean`: the number of schedules that this page does not list, and the sum of their counts.
-	CleanCount    uint64          `protobuf:"varint,8,opt,name=clean_count,json=cleanCount,proto3" json:"clean_count,omitempty"`
-	CleanSum      *ScheduleReport `protobuf:"bytes,9,opt,name=clean_sum,json=cleanSum,proto3" json:"clean_sum,omitempty"`
+	// With `sum_clean`: the schedules that this page does not list, by namespace and `sum_label`.
+	CleanSums     []*CleanSum `protobuf:"bytes,8,rep,name=clean_sums,json=cleanSums,proto3" json:"clean_sums,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3320,16 +3328,65 @@ func (x *ReportRunsResponse) GetRepair() *Step {
 	return nil
 }
 
-func (x *ReportRunsResponse) GetCleanCount() uint64 {
+func (x *ReportRunsResponse) GetCleanSums() []*CleanSum {
 	if x != nil {
-		return x.CleanCount
+		return x.CleanSums
+	}
+	return nil
+}
+
+// Clean schedules that the node has added up.
+type CleanSum struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Their number.
+	ScheduleCount uint64 `protobuf:"varint,1,opt,name=schedule_count,json=scheduleCount,proto3" json:"schedule_count,omitempty"`
+	// The sum of their counts. Its `schedule` is `namespaces/NAMESPACE/schedules/-`, and its only label is the `sum_label`, if they
+	// have that.
+	Sum           *ScheduleReport `protobuf:"bytes,2,opt,name=sum,proto3" json:"sum,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CleanSum) Reset() {
+	*x = CleanSum{}
+	mi := &file_belfry_v1_runs_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CleanSum) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CleanSum) ProtoMessage() {}
+
+func (x *CleanSum) ProtoReflect() protoreflect.Message {
+	mi := &file_belfry_v1_runs_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CleanSum.ProtoReflect.Descriptor instead.
+func (*CleanSum) Descriptor() ([]byte, []int) {
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *CleanSum) GetScheduleCount() uint64 {
+	if x != nil {
+		return x.ScheduleCount
 	}
 	return 0
 }
 
-func (x *ReportRunsResponse) GetCleanSum() *ScheduleReport {
+func (x *CleanSum) GetSum() *ScheduleReport {
 	if x != nil {
-		return x.CleanSum
+		return x.Sum
 	}
 	return nil
 }
@@ -3383,7 +3440,7 @@ type ScheduleReport struct {
 
 func (x *ScheduleReport) Reset() {
 	*x = ScheduleReport{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[20]
+	mi := &file_belfry_v1_runs_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3452,7 @@ func (x *ScheduleReport) String() string {
 func (*ScheduleReport) ProtoMessage() {}
 
 func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[20]
+	mi := &file_belfry_v1_runs_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3465,7 @@ func (x *ScheduleReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport.ProtoReflect.Descriptor instead.
 func (*ScheduleReport) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{20}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ScheduleReport) GetSchedule() string {
@@ -3581,7 +3638,7 @@ type Discrepancy struct {
 
 func (x *Discrepancy) Reset() {
 	*x = Discrepancy{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[21]
+	mi := &file_belfry_v1_runs_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3593,7 +3650,7 @@ func (x *Discrepancy) String() string {
 func (*Discrepancy) ProtoMessage() {}
 
 func (x *Discrepancy) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[21]
+	mi := &file_belfry_v1_runs_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3606,7 +3663,7 @@ func (x *Discrepancy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Discrepancy.ProtoReflect.Descriptor instead.
 func (*Discrepancy) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{21}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Discrepancy) GetKind() Discrepancy_Kind {
@@ -3693,7 +3750,7 @@ type ExplainRunRequest struct {
 
 func (x *ExplainRunRequest) Reset() {
 	*x = ExplainRunRequest{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[22]
+	mi := &file_belfry_v1_runs_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3705,7 +3762,7 @@ func (x *ExplainRunRequest) String() string {
 func (*ExplainRunRequest) ProtoMessage() {}
 
 func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[22]
+	mi := &file_belfry_v1_runs_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3718,7 +3775,7 @@ func (x *ExplainRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRunRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRunRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{22}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ExplainRunRequest) GetName() string {
@@ -3771,7 +3828,7 @@ type RunExplanation struct {
 
 func (x *RunExplanation) Reset() {
 	*x = RunExplanation{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[23]
+	mi := &file_belfry_v1_runs_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3783,7 +3840,7 @@ func (x *RunExplanation) String() string {
 func (*RunExplanation) ProtoMessage() {}
 
 func (x *RunExplanation) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[23]
+	mi := &file_belfry_v1_runs_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3796,7 +3853,7 @@ func (x *RunExplanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunExplanation.ProtoReflect.Descriptor instead.
 func (*RunExplanation) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{23}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RunExplanation) GetFinding() RunExplanation_Finding {
@@ -3937,7 +3994,7 @@ type Fact struct {
 
 func (x *Fact) Reset() {
 	*x = Fact{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[24]
+	mi := &file_belfry_v1_runs_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3949,7 +4006,7 @@ func (x *Fact) String() string {
 func (*Fact) ProtoMessage() {}
 
 func (x *Fact) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[24]
+	mi := &file_belfry_v1_runs_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3962,7 +4019,7 @@ func (x *Fact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fact.ProtoReflect.Descriptor instead.
 func (*Fact) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{24}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Fact) GetKind() Fact_Kind {
@@ -4120,7 +4177,7 @@ type WatchRunsRequest struct {
 
 func (x *WatchRunsRequest) Reset() {
 	*x = WatchRunsRequest{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[25]
+	mi := &file_belfry_v1_runs_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4132,7 +4189,7 @@ func (x *WatchRunsRequest) String() string {
 func (*WatchRunsRequest) ProtoMessage() {}
 
 func (x *WatchRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[25]
+	mi := &file_belfry_v1_runs_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4145,7 +4202,7 @@ func (x *WatchRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRunsRequest.ProtoReflect.Descriptor instead.
 func (*WatchRunsRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{25}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WatchRunsRequest) GetParent() string {
@@ -4190,7 +4247,7 @@ type WatchRunsResponse struct {
 
 func (x *WatchRunsResponse) Reset() {
 	*x = WatchRunsResponse{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[26]
+	mi := &file_belfry_v1_runs_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4202,7 +4259,7 @@ func (x *WatchRunsResponse) String() string {
 func (*WatchRunsResponse) ProtoMessage() {}
 
 func (x *WatchRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[26]
+	mi := &file_belfry_v1_runs_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4215,7 +4272,7 @@ func (x *WatchRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRunsResponse.ProtoReflect.Descriptor instead.
 func (*WatchRunsResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{26}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WatchRunsResponse) GetRuns() []*Run {
@@ -4245,7 +4302,7 @@ type MissedDeadline struct {
 
 func (x *MissedDeadline) Reset() {
 	*x = MissedDeadline{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[27]
+	mi := &file_belfry_v1_runs_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4257,7 +4314,7 @@ func (x *MissedDeadline) String() string {
 func (*MissedDeadline) ProtoMessage() {}
 
 func (x *MissedDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[27]
+	mi := &file_belfry_v1_runs_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4270,7 +4327,7 @@ func (x *MissedDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MissedDeadline.ProtoReflect.Descriptor instead.
 func (*MissedDeadline) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{27}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MissedDeadline) GetDueTime() *timestamppb.Timestamp {
@@ -4299,7 +4356,7 @@ type NextDeadline_Stage struct {
 
 func (x *NextDeadline_Stage) Reset() {
 	*x = NextDeadline_Stage{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[29]
+	mi := &file_belfry_v1_runs_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4311,7 +4368,7 @@ func (x *NextDeadline_Stage) String() string {
 func (*NextDeadline_Stage) ProtoMessage() {}
 
 func (x *NextDeadline_Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[29]
+	mi := &file_belfry_v1_runs_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4378,7 +4435,7 @@ type Concern_Card struct {
 
 func (x *Concern_Card) Reset() {
 	*x = Concern_Card{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[30]
+	mi := &file_belfry_v1_runs_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4390,7 +4447,7 @@ func (x *Concern_Card) String() string {
 func (*Concern_Card) ProtoMessage() {}
 
 func (x *Concern_Card) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[30]
+	mi := &file_belfry_v1_runs_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4494,7 +4551,7 @@ type FireForecast_Pool struct {
 
 func (x *FireForecast_Pool) Reset() {
 	*x = FireForecast_Pool{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[31]
+	mi := &file_belfry_v1_runs_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4506,7 +4563,7 @@ func (x *FireForecast_Pool) String() string {
 func (*FireForecast_Pool) ProtoMessage() {}
 
 func (x *FireForecast_Pool) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[31]
+	mi := &file_belfry_v1_runs_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4548,7 +4605,7 @@ type FireForecast_Names struct {
 
 func (x *FireForecast_Names) Reset() {
 	*x = FireForecast_Names{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[32]
+	mi := &file_belfry_v1_runs_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4560,7 +4617,7 @@ func (x *FireForecast_Names) String() string {
 func (*FireForecast_Names) ProtoMessage() {}
 
 func (x *FireForecast_Names) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[32]
+	mi := &file_belfry_v1_runs_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4600,7 +4657,7 @@ type ScheduleReport_StateCount struct {
 
 func (x *ScheduleReport_StateCount) Reset() {
 	*x = ScheduleReport_StateCount{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[33]
+	mi := &file_belfry_v1_runs_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4612,7 +4669,7 @@ func (x *ScheduleReport_StateCount) String() string {
 func (*ScheduleReport_StateCount) ProtoMessage() {}
 
 func (x *ScheduleReport_StateCount) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[33]
+	mi := &file_belfry_v1_runs_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4625,7 +4682,7 @@ func (x *ScheduleReport_StateCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport_StateCount.ProtoReflect.Descriptor instead.
 func (*ScheduleReport_StateCount) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{20, 0}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{21, 0}
 }
 
 func (x *ScheduleReport_StateCount) GetState() Run_State {
@@ -4661,7 +4718,7 @@ type ScheduleReport_Outcomes struct {
 
 func (x *ScheduleReport_Outcomes) Reset() {
 	*x = ScheduleReport_Outcomes{}
-	mi := &file_belfry_v1_runs_proto_msgTypes[34]
+	mi := &file_belfry_v1_runs_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4673,7 +4730,7 @@ func (x *ScheduleReport_Outcomes) String() string {
 func (*ScheduleReport_Outcomes) ProtoMessage() {}
 
 func (x *ScheduleReport_Outcomes) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_runs_proto_msgTypes[34]
+	mi := &file_belfry_v1_runs_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4686,7 +4743,7 @@ func (x *ScheduleReport_Outcomes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleReport_Outcomes.ProtoReflect.Descriptor instead.
 func (*ScheduleReport_Outcomes) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{20, 1}
+	return file_belfry_v1_runs_proto_rawDescGZIP(), []int{21, 1}
 }
 
 func (x *ScheduleReport_Outcomes) GetSucceeded() uint64 {
@@ -5065,7 +5122,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x06counts\x18\x02 \x03(\rR\x06counts\x1aL\n" +
 	"\x05Names\x12\x1c\n" +
 	"\tschedules\x18\x01 \x03(\tR\tschedules\x12%\n" +
-	"\x0eschedule_count\x18\x02 \x01(\x04R\rscheduleCount\"\x83\x03\n" +
+	"\x0eschedule_count\x18\x02 \x01(\x04R\rscheduleCount\"\xa8\x03\n" +
 	"\x11ReportRunsRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x1a\n" +
 	"\bselector\x18\x02 \x01(\tR\bselector\x127\n" +
@@ -5078,7 +5135,8 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x06strict\x18\b \x01(\bR\x06strict\x12$\n" +
 	"\tsummarize\x18\t \x01(\bB\x06\u0083\x1c\x028\bR\tsummarize\x12#\n" +
 	"\tsum_clean\x18\n" +
-	" \x01(\bB\x06\u0083\x1c\x028\tR\bsumClean\"\xd0\x04\n" +
+	" \x01(\bB\x06\u0083\x1c\x028\tR\bsumClean\x12#\n" +
+	"\tsum_label\x18\v \x01(\tB\x06\u0083\x1c\x028\tR\bsumLabel\"\xa3\x04\n" +
 	"\x12ReportRunsResponse\x127\n" +
 	"\tschedules\x18\x01 \x03(\v2\x19.belfry.v1.ScheduleReportR\tschedules\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x127\n" +
@@ -5086,16 +5144,18 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\ato_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x06toTime\x12G\n" +
 	"\averdict\x18\x05 \x01(\x0e2%.belfry.v1.ReportRunsResponse.VerdictB\x06\u0083\x1c\x028\bR\averdict\x12:\n" +
 	"\tattention\x18\x06 \x01(\v2\x14.belfry.v1.AttentionB\x06\u0083\x1c\x028\bR\tattention\x12/\n" +
-	"\x06repair\x18\a \x01(\v2\x0f.belfry.v1.StepB\x06\u0083\x1c\x028\bR\x06repair\x12'\n" +
-	"\vclean_count\x18\b \x01(\x04B\x06\u0083\x1c\x028\tR\n" +
-	"cleanCount\x12>\n" +
-	"\tclean_sum\x18\t \x01(\v2\x19.belfry.v1.ScheduleReportB\x06\u0083\x1c\x028\tR\bcleanSum\"L\n" +
+	"\x06repair\x18\a \x01(\v2\x0f.belfry.v1.StepB\x06\u0083\x1c\x028\bR\x06repair\x12:\n" +
+	"\n" +
+	"clean_sums\x18\b \x03(\v2\x13.belfry.v1.CleanSumB\x06\u0083\x1c\x028\tR\tcleanSums\"L\n" +
 	"\aVerdict\x12\x17\n" +
 	"\x13VERDICT_UNSPECIFIED\x10\x00\x12\t\n" +
 	"\x05CLEAN\x10\x01\x12\r\n" +
 	"\tNOT_CLEAN\x10\x02\x12\x0e\n" +
 	"\n" +
-	"INCOMPLETE\x10\x03\"\x8a\v\n" +
+	"INCOMPLETE\x10\x03\"^\n" +
+	"\bCleanSum\x12%\n" +
+	"\x0eschedule_count\x18\x01 \x01(\x04R\rscheduleCount\x12+\n" +
+	"\x03sum\x18\x02 \x01(\v2\x19.belfry.v1.ScheduleReportR\x03sum\"\x8a\v\n" +
 	"\x0eScheduleReport\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x12!\n" +
 	"\fschedule_uid\x18\x02 \x01(\tR\vscheduleUid\x12=\n" +
@@ -5331,7 +5391,7 @@ func file_belfry_v1_runs_proto_rawDescGZIP() []byte {
 }
 
 var file_belfry_v1_runs_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_belfry_v1_runs_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_belfry_v1_runs_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_belfry_v1_runs_proto_goTypes = []any{
 	(Run_State)(0),                    // 0: belfry.v1.Run.State
 	(Run_Reason)(0),                   // 1: belfry.v1.Run.Reason
@@ -5364,158 +5424,160 @@ var file_belfry_v1_runs_proto_goTypes = []any{
 	(*FireForecast)(nil),              // 28: belfry.v1.FireForecast
 	(*ReportRunsRequest)(nil),         // 29: belfry.v1.ReportRunsRequest
 	(*ReportRunsResponse)(nil),        // 30: belfry.v1.ReportRunsResponse
-	(*ScheduleReport)(nil),            // 31: belfry.v1.ScheduleReport
-	(*Discrepancy)(nil),               // 32: belfry.v1.Discrepancy
-	(*ExplainRunRequest)(nil),         // 33: belfry.v1.ExplainRunRequest
-	(*RunExplanation)(nil),            // 34: belfry.v1.RunExplanation
-	(*Fact)(nil),                      // 35: belfry.v1.Fact
-	(*WatchRunsRequest)(nil),          // 36: belfry.v1.WatchRunsRequest
-	(*WatchRunsResponse)(nil),         // 37: belfry.v1.WatchRunsResponse
-	(*MissedDeadline)(nil),            // 38: belfry.v1.MissedDeadline
-	nil,                               // 39: belfry.v1.Run.ParamsEntry
-	(*NextDeadline_Stage)(nil),        // 40: belfry.v1.NextDeadline.Stage
-	(*Concern_Card)(nil),              // 41: belfry.v1.Concern.Card
-	(*FireForecast_Pool)(nil),         // 42: belfry.v1.FireForecast.Pool
-	(*FireForecast_Names)(nil),        // 43: belfry.v1.FireForecast.Names
-	(*ScheduleReport_StateCount)(nil), // 44: belfry.v1.ScheduleReport.StateCount
-	(*ScheduleReport_Outcomes)(nil),   // 45: belfry.v1.ScheduleReport.Outcomes
-	nil,                               // 46: belfry.v1.ScheduleReport.LabelsEntry
-	nil,                               // 47: belfry.v1.Fact.ExecutorLabelsEntry
-	(*timestamppb.Timestamp)(nil),     // 48: google.protobuf.Timestamp
-	(*OutputFile)(nil),                // 49: belfry.v1.OutputFile
-	(*Period)(nil),                    // 50: belfry.v1.Period
-	(*Consequences)(nil),              // 51: belfry.v1.Consequences
-	(*durationpb.Duration)(nil),       // 52: google.protobuf.Duration
-	(*GetTimelineRequest)(nil),        // 53: belfry.v1.GetTimelineRequest
-	(*Timeline)(nil),                  // 54: belfry.v1.Timeline
+	(*CleanSum)(nil),                  // 31: belfry.v1.CleanSum
+	(*ScheduleReport)(nil),            // 32: belfry.v1.ScheduleReport
+	(*Discrepancy)(nil),               // 33: belfry.v1.Discrepancy
+	(*ExplainRunRequest)(nil),         // 34: belfry.v1.ExplainRunRequest
+	(*RunExplanation)(nil),            // 35: belfry.v1.RunExplanation
+	(*Fact)(nil),                      // 36: belfry.v1.Fact
+	(*WatchRunsRequest)(nil),          // 37: belfry.v1.WatchRunsRequest
+	(*WatchRunsResponse)(nil),         // 38: belfry.v1.WatchRunsResponse
+	(*MissedDeadline)(nil),            // 39: belfry.v1.MissedDeadline
+	nil,                               // 40: belfry.v1.Run.ParamsEntry
+	(*NextDeadline_Stage)(nil),        // 41: belfry.v1.NextDeadline.Stage
+	(*Concern_Card)(nil),              // 42: belfry.v1.Concern.Card
+	(*FireForecast_Pool)(nil),         // 43: belfry.v1.FireForecast.Pool
+	(*FireForecast_Names)(nil),        // 44: belfry.v1.FireForecast.Names
+	(*ScheduleReport_StateCount)(nil), // 45: belfry.v1.ScheduleReport.StateCount
+	(*ScheduleReport_Outcomes)(nil),   // 46: belfry.v1.ScheduleReport.Outcomes
+	nil,                               // 47: belfry.v1.ScheduleReport.LabelsEntry
+	nil,                               // 48: belfry.v1.Fact.ExecutorLabelsEntry
+	(*timestamppb.Timestamp)(nil),     // 49: google.protobuf.Timestamp
+	(*OutputFile)(nil),                // 50: belfry.v1.OutputFile
+	(*Period)(nil),                    // 51: belfry.v1.Period
+	(*Consequences)(nil),              // 52: belfry.v1.Consequences
+	(*durationpb.Duration)(nil),       // 53: google.protobuf.Duration
+	(*GetTimelineRequest)(nil),        // 54: belfry.v1.GetTimelineRequest
+	(*Timeline)(nil),                  // 55: belfry.v1.Timeline
 }
 var file_belfry_v1_runs_proto_depIdxs = []int32{
 	0,   // 0: belfry.v1.Run.state:type_name -> belfry.v1.Run.State
 	1,   // 1: belfry.v1.Run.reason:type_name -> belfry.v1.Run.Reason
 	2,   // 2: belfry.v1.Run.trigger:type_name -> belfry.v1.Run.Trigger
-	48,  // 3: belfry.v1.Run.nominal_time:type_name -> google.protobuf.Timestamp
-	48,  // 4: belfry.v1.Run.scheduled_time:type_name -> google.protobuf.Timestamp
-	48,  // 5: belfry.v1.Run.create_time:type_name -> google.protobuf.Timestamp
-	48,  // 6: belfry.v1.Run.begin_time:type_name -> google.protobuf.Timestamp
-	48,  // 7: belfry.v1.Run.end_time:type_name -> google.protobuf.Timestamp
-	48,  // 8: belfry.v1.Run.window_start_time:type_name -> google.protobuf.Timestamp
-	39,  // 9: belfry.v1.Run.params:type_name -> belfry.v1.Run.ParamsEntry
+	49,  // 3: belfry.v1.Run.nominal_time:type_name -> google.protobuf.Timestamp
+	49,  // 4: belfry.v1.Run.scheduled_time:type_name -> google.protobuf.Timestamp
+	49,  // 5: belfry.v1.Run.create_time:type_name -> google.protobuf.Timestamp
+	49,  // 6: belfry.v1.Run.begin_time:type_name -> google.protobuf.Timestamp
+	49,  // 7: belfry.v1.Run.end_time:type_name -> google.protobuf.Timestamp
+	49,  // 8: belfry.v1.Run.window_start_time:type_name -> google.protobuf.Timestamp
+	40,  // 9: belfry.v1.Run.params:type_name -> belfry.v1.Run.ParamsEntry
 	12,  // 10: belfry.v1.Run.cancel:type_name -> belfry.v1.Verdict
 	12,  // 11: belfry.v1.Run.resolution:type_name -> belfry.v1.Verdict
-	48,  // 12: belfry.v1.Run.next_attempt_time:type_name -> google.protobuf.Timestamp
-	49,  // 13: belfry.v1.Run.output_file:type_name -> belfry.v1.OutputFile
-	50,  // 14: belfry.v1.Run.period:type_name -> belfry.v1.Period
-	38,  // 15: belfry.v1.Run.missed_deadline:type_name -> belfry.v1.MissedDeadline
-	51,  // 16: belfry.v1.Run.consequences:type_name -> belfry.v1.Consequences
-	48,  // 17: belfry.v1.Verdict.time:type_name -> google.protobuf.Timestamp
+	49,  // 12: belfry.v1.Run.next_attempt_time:type_name -> google.protobuf.Timestamp
+	50,  // 13: belfry.v1.Run.output_file:type_name -> belfry.v1.OutputFile
+	51,  // 14: belfry.v1.Run.period:type_name -> belfry.v1.Period
+	39,  // 15: belfry.v1.Run.missed_deadline:type_name -> belfry.v1.MissedDeadline
+	52,  // 16: belfry.v1.Run.consequences:type_name -> belfry.v1.Consequences
+	49,  // 17: belfry.v1.Verdict.time:type_name -> google.protobuf.Timestamp
 	0,   // 18: belfry.v1.ListRunsRequest.states:type_name -> belfry.v1.Run.State
-	48,  // 19: belfry.v1.ListRunsRequest.from_time:type_name -> google.protobuf.Timestamp
-	48,  // 20: belfry.v1.ListRunsRequest.to_time:type_name -> google.protobuf.Timestamp
+	49,  // 19: belfry.v1.ListRunsRequest.from_time:type_name -> google.protobuf.Timestamp
+	49,  // 20: belfry.v1.ListRunsRequest.to_time:type_name -> google.protobuf.Timestamp
 	11,  // 21: belfry.v1.ListRunsResponse.runs:type_name -> belfry.v1.Run
 	3,   // 22: belfry.v1.ResolveRunRequest.outcome:type_name -> belfry.v1.ResolveRunRequest.Outcome
 	0,   // 23: belfry.v1.RunOutput.state:type_name -> belfry.v1.Run.State
 	26,  // 24: belfry.v1.Attention.concerns:type_name -> belfry.v1.Concern
-	48,  // 25: belfry.v1.Attention.next_time:type_name -> google.protobuf.Timestamp
+	49,  // 25: belfry.v1.Attention.next_time:type_name -> google.protobuf.Timestamp
 	26,  // 26: belfry.v1.Attention.past_concerns:type_name -> belfry.v1.Concern
 	23,  // 27: belfry.v1.Attention.next_deadline:type_name -> belfry.v1.NextDeadline
 	24,  // 28: belfry.v1.Attention.upcoming:type_name -> belfry.v1.ScheduleTime
-	48,  // 29: belfry.v1.NextDeadline.due_time:type_name -> google.protobuf.Timestamp
-	48,  // 30: belfry.v1.NextDeadline.expected_end_time:type_name -> google.protobuf.Timestamp
+	49,  // 29: belfry.v1.NextDeadline.due_time:type_name -> google.protobuf.Timestamp
+	49,  // 30: belfry.v1.NextDeadline.expected_end_time:type_name -> google.protobuf.Timestamp
 	24,  // 31: belfry.v1.NextDeadline.blockers:type_name -> belfry.v1.ScheduleTime
-	40,  // 32: belfry.v1.NextDeadline.stages:type_name -> belfry.v1.NextDeadline.Stage
-	48,  // 33: belfry.v1.ScheduleTime.time:type_name -> google.protobuf.Timestamp
+	41,  // 32: belfry.v1.NextDeadline.stages:type_name -> belfry.v1.NextDeadline.Stage
+	49,  // 33: belfry.v1.ScheduleTime.time:type_name -> google.protobuf.Timestamp
 	4,   // 34: belfry.v1.Step.action:type_name -> belfry.v1.Step.Action
-	48,  // 35: belfry.v1.Step.time:type_name -> google.protobuf.Timestamp
-	48,  // 36: belfry.v1.Step.first_time:type_name -> google.protobuf.Timestamp
+	49,  // 35: belfry.v1.Step.time:type_name -> google.protobuf.Timestamp
+	49,  // 36: belfry.v1.Step.first_time:type_name -> google.protobuf.Timestamp
 	5,   // 37: belfry.v1.Concern.cause:type_name -> belfry.v1.Concern.Cause
-	48,  // 38: belfry.v1.Concern.since:type_name -> google.protobuf.Timestamp
+	49,  // 38: belfry.v1.Concern.since:type_name -> google.protobuf.Timestamp
 	25,  // 39: belfry.v1.Concern.steps:type_name -> belfry.v1.Step
-	41,  // 40: belfry.v1.Concern.card:type_name -> belfry.v1.Concern.Card
-	48,  // 41: belfry.v1.FireForecast.from_time:type_name -> google.protobuf.Timestamp
-	42,  // 42: belfry.v1.FireForecast.pools:type_name -> belfry.v1.FireForecast.Pool
-	52,  // 43: belfry.v1.FireForecast.step:type_name -> google.protobuf.Duration
-	43,  // 44: belfry.v1.FireForecast.steps:type_name -> belfry.v1.FireForecast.Names
-	48,  // 45: belfry.v1.ReportRunsRequest.from_time:type_name -> google.protobuf.Timestamp
-	48,  // 46: belfry.v1.ReportRunsRequest.to_time:type_name -> google.protobuf.Timestamp
-	31,  // 47: belfry.v1.ReportRunsResponse.schedules:type_name -> belfry.v1.ScheduleReport
-	48,  // 48: belfry.v1.ReportRunsResponse.from_time:type_name -> google.protobuf.Timestamp
-	48,  // 49: belfry.v1.ReportRunsResponse.to_time:type_name -> google.protobuf.Timestamp
+	42,  // 40: belfry.v1.Concern.card:type_name -> belfry.v1.Concern.Card
+	49,  // 41: belfry.v1.FireForecast.from_time:type_name -> google.protobuf.Timestamp
+	43,  // 42: belfry.v1.FireForecast.pools:type_name -> belfry.v1.FireForecast.Pool
+	53,  // 43: belfry.v1.FireForecast.step:type_name -> google.protobuf.Duration
+	44,  // 44: belfry.v1.FireForecast.steps:type_name -> belfry.v1.FireForecast.Names
+	49,  // 45: belfry.v1.ReportRunsRequest.from_time:type_name -> google.protobuf.Timestamp
+	49,  // 46: belfry.v1.ReportRunsRequest.to_time:type_name -> google.protobuf.Timestamp
+	32,  // 47: belfry.v1.ReportRunsResponse.schedules:type_name -> belfry.v1.ScheduleReport
+	49,  // 48: belfry.v1.ReportRunsResponse.from_time:type_name -> google.protobuf.Timestamp
+	49,  // 49: belfry.v1.ReportRunsResponse.to_time:type_name -> google.protobuf.Timestamp
 	6,   // 50: belfry.v1.ReportRunsResponse.verdict:type_name -> belfry.v1.ReportRunsResponse.Verdict
 	22,  // 51: belfry.v1.ReportRunsResponse.attention:type_name -> belfry.v1.Attention
 	25,  // 52: belfry.v1.ReportRunsResponse.repair:type_name -> belfry.v1.Step
-	31,  // 53: belfry.v1.ReportRunsResponse.clean_sum:type_name -> belfry.v1.ScheduleReport
-	46,  // 54: belfry.v1.ScheduleReport.labels:type_name -> belfry.v1.ScheduleReport.LabelsEntry
-	44,  // 55: belfry.v1.ScheduleReport.states:type_name -> belfry.v1.ScheduleReport.StateCount
-	44,  // 56: belfry.v1.ScheduleReport.beside:type_name -> belfry.v1.ScheduleReport.StateCount
-	52,  // 57: belfry.v1.ScheduleReport.lateness_max:type_name -> google.protobuf.Duration
-	32,  // 58: belfry.v1.ScheduleReport.discrepancies:type_name -> belfry.v1.Discrepancy
-	48,  // 59: belfry.v1.ScheduleReport.created_inside_time:type_name -> google.protobuf.Timestamp
-	48,  // 60: belfry.v1.ScheduleReport.ledger_start_time:type_name -> google.protobuf.Timestamp
-	48,  // 61: belfry.v1.ScheduleReport.delete_time:type_name -> google.protobuf.Timestamp
-	48,  // 62: belfry.v1.ScheduleReport.success_missed_time:type_name -> google.protobuf.Timestamp
-	45,  // 63: belfry.v1.ScheduleReport.outcomes:type_name -> belfry.v1.ScheduleReport.Outcomes
-	52,  // 64: belfry.v1.ScheduleReport.deadline_lateness_max:type_name -> google.protobuf.Duration
-	7,   // 65: belfry.v1.Discrepancy.kind:type_name -> belfry.v1.Discrepancy.Kind
-	48,  // 66: belfry.v1.Discrepancy.nominal_time:type_name -> google.protobuf.Timestamp
-	0,   // 67: belfry.v1.Discrepancy.state:type_name -> belfry.v1.Run.State
-	1,   // 68: belfry.v1.Discrepancy.reason:type_name -> belfry.v1.Run.Reason
-	52,  // 69: belfry.v1.Discrepancy.lateness:type_name -> google.protobuf.Duration
-	5,   // 70: belfry.v1.Discrepancy.cause:type_name -> belfry.v1.Concern.Cause
-	25,  // 71: belfry.v1.Discrepancy.steps:type_name -> belfry.v1.Step
-	8,   // 72: belfry.v1.RunExplanation.finding:type_name -> belfry.v1.RunExplanation.Finding
-	48,  // 73: belfry.v1.RunExplanation.time:type_name -> google.protobuf.Timestamp
-	11,  // 74: belfry.v1.RunExplanation.run:type_name -> belfry.v1.Run
-	11,  // 75: belfry.v1.RunExplanation.stands_for:type_name -> belfry.v1.Run
-	35,  // 76: belfry.v1.RunExplanation.facts:type_name -> belfry.v1.Fact
-	48,  // 77: belfry.v1.RunExplanation.previous_time:type_name -> google.protobuf.Timestamp
-	48,  // 78: belfry.v1.RunExplanation.next_time:type_name -> google.protobuf.Timestamp
-	26,  // 79: belfry.v1.RunExplanation.concerns:type_name -> belfry.v1.Concern
-	25,  // 80: belfry.v1.RunExplanation.steps:type_name -> belfry.v1.Step
-	50,  // 81: belfry.v1.RunExplanation.period:type_name -> belfry.v1.Period
-	9,   // 82: belfry.v1.Fact.kind:type_name -> belfry.v1.Fact.Kind
-	48,  // 83: belfry.v1.Fact.time:type_name -> google.protobuf.Timestamp
-	0,   // 84: belfry.v1.Fact.state:type_name -> belfry.v1.Run.State
-	1,   // 85: belfry.v1.Fact.reason:type_name -> belfry.v1.Run.Reason
-	52,  // 86: belfry.v1.Fact.duration:type_name -> google.protobuf.Duration
-	10,  // 87: belfry.v1.Fact.wait:type_name -> belfry.v1.Fact.Wait
-	47,  // 88: belfry.v1.Fact.executor_labels:type_name -> belfry.v1.Fact.ExecutorLabelsEntry
-	0,   // 89: belfry.v1.WatchRunsRequest.states:type_name -> belfry.v1.Run.State
-	11,  // 90: belfry.v1.WatchRunsResponse.runs:type_name -> belfry.v1.Run
-	48,  // 91: belfry.v1.MissedDeadline.due_time:type_name -> google.protobuf.Timestamp
-	52,  // 92: belfry.v1.MissedDeadline.lateness:type_name -> google.protobuf.Duration
-	48,  // 93: belfry.v1.NextDeadline.Stage.start_time:type_name -> google.protobuf.Timestamp
-	48,  // 94: belfry.v1.NextDeadline.Stage.end_time:type_name -> google.protobuf.Timestamp
-	25,  // 95: belfry.v1.Concern.Card.primary_step:type_name -> belfry.v1.Step
-	0,   // 96: belfry.v1.ScheduleReport.StateCount.state:type_name -> belfry.v1.Run.State
-	13,  // 97: belfry.v1.RunService.GetRun:input_type -> belfry.v1.GetRunRequest
-	14,  // 98: belfry.v1.RunService.ListRuns:input_type -> belfry.v1.ListRunsRequest
-	16,  // 99: belfry.v1.RunService.CancelRun:input_type -> belfry.v1.CancelRunRequest
-	17,  // 100: belfry.v1.RunService.ResolveRun:input_type -> belfry.v1.ResolveRunRequest
-	18,  // 101: belfry.v1.RunService.RepeatRun:input_type -> belfry.v1.RepeatRunRequest
-	19,  // 102: belfry.v1.RunService.TailRun:input_type -> belfry.v1.TailRunRequest
-	21,  // 103: belfry.v1.RunService.GetAttention:input_type -> belfry.v1.GetAttentionRequest
-	53,  // 104: belfry.v1.RunService.GetTimeline:input_type -> belfry.v1.GetTimelineRequest
-	27,  // 105: belfry.v1.RunService.ForecastFires:input_type -> belfry.v1.ForecastFiresRequest
-	29,  // 106: belfry.v1.RunService.ReportRuns:input_type -> belfry.v1.ReportRunsRequest
-	33,  // 107: belfry.v1.RunService.ExplainRun:input_type -> belfry.v1.ExplainRunRequest
-	36,  // 108: belfry.v1.RunService.WatchRuns:input_type -> belfry.v1.WatchRunsRequest
-	11,  // 109: belfry.v1.RunService.GetRun:output_type -> belfry.v1.Run
-	15,  // 110: belfry.v1.RunService.ListRuns:output_type -> belfry.v1.ListRunsResponse
-	11,  // 111: belfry.v1.RunService.CancelRun:output_type -> belfry.v1.Run
-	11,  // 112: belfry.v1.RunService.ResolveRun:output_type -> belfry.v1.Run
-	11,  // 113: belfry.v1.RunService.RepeatRun:output_type -> belfry.v1.Run
-	20,  // 114: belfry.v1.RunService.TailRun:output_type -> belfry.v1.RunOutput
-	22,  // 115: belfry.v1.RunService.GetAttention:output_type -> belfry.v1.Attention
-	54,  // 116: belfry.v1.RunService.GetTimeline:output_type -> belfry.v1.Timeline
-	28,  // 117: belfry.v1.RunService.ForecastFires:output_type -> belfry.v1.FireForecast
-	30,  // 118: belfry.v1.RunService.ReportRuns:output_type -> belfry.v1.ReportRunsResponse
-	34,  // 119: belfry.v1.RunService.ExplainRun:output_type -> belfry.v1.RunExplanation
-	37,  // 120: belfry.v1.RunService.WatchRuns:output_type -> belfry.v1.WatchRunsResponse
-	109, // [109:121] is the sub-list for method output_type
-	97,  // [97:109] is the sub-list for method input_type
-	97,  // [97:97] is the sub-list for extension type_name
-	97,  // [97:97] is the sub-list for extension extendee
-	0,   // [0:97] is the sub-list for field type_name
+	31,  // 53: belfry.v1.ReportRunsResponse.clean_sums:type_name -> belfry.v1.CleanSum
+	32,  // 54: belfry.v1.CleanSum.sum:type_name -> belfry.v1.ScheduleReport
+	47,  // 55: belfry.v1.ScheduleReport.labels:type_name -> belfry.v1.ScheduleReport.LabelsEntry
+	45,  // 56: belfry.v1.ScheduleReport.states:type_name -> belfry.v1.ScheduleReport.StateCount
+	45,  // 57: belfry.v1.ScheduleReport.beside:type_name -> belfry.v1.ScheduleReport.StateCount
+	53,  // 58: belfry.v1.ScheduleReport.lateness_max:type_name -> google.protobuf.Duration
+	33,  // 59: belfry.v1.ScheduleReport.discrepancies:type_name -> belfry.v1.Discrepancy
+	49,  // 60: belfry.v1.ScheduleReport.created_inside_time:type_name -> google.protobuf.Timestamp
+	49,  // 61: belfry.v1.ScheduleReport.ledger_start_time:type_name -> google.protobuf.Timestamp
+	49,  // 62: belfry.v1.ScheduleReport.delete_time:type_name -> google.protobuf.Timestamp
+	49,  // 63: belfry.v1.ScheduleReport.success_missed_time:type_name -> google.protobuf.Timestamp
+	46,  // 64: belfry.v1.ScheduleReport.outcomes:type_name -> belfry.v1.ScheduleReport.Outcomes
+	53,  // 65: belfry.v1.ScheduleReport.deadline_lateness_max:type_name -> google.protobuf.Duration
+	7,   // 66: belfry.v1.Discrepancy.kind:type_name -> belfry.v1.Discrepancy.Kind
+	49,  // 67: belfry.v1.Discrepancy.nominal_time:type_name -> google.protobuf.Timestamp
+	0,   // 68: belfry.v1.Discrepancy.state:type_name -> belfry.v1.Run.State
+	1,   // 69: belfry.v1.Discrepancy.reason:type_name -> belfry.v1.Run.Reason
+	53,  // 70: belfry.v1.Discrepancy.lateness:type_name -> google.protobuf.Duration
+	5,   // 71: belfry.v1.Discrepancy.cause:type_name -> belfry.v1.Concern.Cause
+	25,  // 72: belfry.v1.Discrepancy.steps:type_name -> belfry.v1.Step
+	8,   // 73: belfry.v1.RunExplanation.finding:type_name -> belfry.v1.RunExplanation.Finding
+	49,  // 74: belfry.v1.RunExplanation.time:type_name -> google.protobuf.Timestamp
+	11,  // 75: belfry.v1.RunExplanation.run:type_name -> belfry.v1.Run
+	11,  // 76: belfry.v1.RunExplanation.stands_for:type_name -> belfry.v1.Run
+	36,  // 77: belfry.v1.RunExplanation.facts:type_name -> belfry.v1.Fact
+	49,  // 78: belfry.v1.RunExplanation.previous_time:type_name -> google.protobuf.Timestamp
+	49,  // 79: belfry.v1.RunExplanation.next_time:type_name -> google.protobuf.Timestamp
+	26,  // 80: belfry.v1.RunExplanation.concerns:type_name -> belfry.v1.Concern
+	25,  // 81: belfry.v1.RunExplanation.steps:type_name -> belfry.v1.Step
+	51,  // 82: belfry.v1.RunExplanation.period:type_name -> belfry.v1.Period
+	9,   // 83: belfry.v1.Fact.kind:type_name -> belfry.v1.Fact.Kind
+	49,  // 84: belfry.v1.Fact.time:type_name -> google.protobuf.Timestamp
+	0,   // 85: belfry.v1.Fact.state:type_name -> belfry.v1.Run.State
+	1,   // 86: belfry.v1.Fact.reason:type_name -> belfry.v1.Run.Reason
+	53,  // 87: belfry.v1.Fact.duration:type_name -> google.protobuf.Duration
+	10,  // 88: belfry.v1.Fact.wait:type_name -> belfry.v1.Fact.Wait
+	48,  // 89: belfry.v1.Fact.executor_labels:type_name -> belfry.v1.Fact.ExecutorLabelsEntry
+	0,   // 90: belfry.v1.WatchRunsRequest.states:type_name -> belfry.v1.Run.State
+	11,  // 91: belfry.v1.WatchRunsResponse.runs:type_name -> belfry.v1.Run
+	49,  // 92: belfry.v1.MissedDeadline.due_time:type_name -> google.protobuf.Timestamp
+	53,  // 93: belfry.v1.MissedDeadline.lateness:type_name -> google.protobuf.Duration
+	49,  // 94: belfry.v1.NextDeadline.Stage.start_time:type_name -> google.protobuf.Timestamp
+	49,  // 95: belfry.v1.NextDeadline.Stage.end_time:type_name -> google.protobuf.Timestamp
+	25,  // 96: belfry.v1.Concern.Card.primary_step:type_name -> belfry.v1.Step
+	0,   // 97: belfry.v1.ScheduleReport.StateCount.state:type_name -> belfry.v1.Run.State
+	13,  // 98: belfry.v1.RunService.GetRun:input_type -> belfry.v1.GetRunRequest
+	14,  // 99: belfry.v1.RunService.ListRuns:input_type -> belfry.v1.ListRunsRequest
+	16,  // 100: belfry.v1.RunService.CancelRun:input_type -> belfry.v1.CancelRunRequest
+	17,  // 101: belfry.v1.RunService.ResolveRun:input_type -> belfry.v1.ResolveRunRequest
+	18,  // 102: belfry.v1.RunService.RepeatRun:input_type -> belfry.v1.RepeatRunRequest
+	19,  // 103: belfry.v1.RunService.TailRun:input_type -> belfry.v1.TailRunRequest
+	21,  // 104: belfry.v1.RunService.GetAttention:input_type -> belfry.v1.GetAttentionRequest
+	54,  // 105: belfry.v1.RunService.GetTimeline:input_type -> belfry.v1.GetTimelineRequest
+	27,  // 106: belfry.v1.RunService.ForecastFires:input_type -> belfry.v1.ForecastFiresRequest
+	29,  // 107: belfry.v1.RunService.ReportRuns:input_type -> belfry.v1.ReportRunsRequest
+	34,  // 108: belfry.v1.RunService.ExplainRun:input_type -> belfry.v1.ExplainRunRequest
+	37,  // 109: belfry.v1.RunService.WatchRuns:input_type -> belfry.v1.WatchRunsRequest
+	11,  // 110: belfry.v1.RunService.GetRun:output_type -> belfry.v1.Run
+	15,  // 111: belfry.v1.RunService.ListRuns:output_type -> belfry.v1.ListRunsResponse
+	11,  // 112: belfry.v1.RunService.CancelRun:output_type -> belfry.v1.Run
+	11,  // 113: belfry.v1.RunService.ResolveRun:output_type -> belfry.v1.Run
+	11,  // 114: belfry.v1.RunService.RepeatRun:output_type -> belfry.v1.Run
+	20,  // 115: belfry.v1.RunService.TailRun:output_type -> belfry.v1.RunOutput
+	22,  // 116: belfry.v1.RunService.GetAttention:output_type -> belfry.v1.Attention
+	55,  // 117: belfry.v1.RunService.GetTimeline:output_type -> belfry.v1.Timeline
+	28,  // 118: belfry.v1.RunService.ForecastFires:output_type -> belfry.v1.FireForecast
+	30,  // 119: belfry.v1.RunService.ReportRuns:output_type -> belfry.v1.ReportRunsResponse
+	35,  // 120: belfry.v1.RunService.ExplainRun:output_type -> belfry.v1.RunExplanation
+	38,  // 121: belfry.v1.RunService.WatchRuns:output_type -> belfry.v1.WatchRunsResponse
+	110, // [110:122] is the sub-list for method output_type
+	98,  // [98:110] is the sub-list for method input_type
+	98,  // [98:98] is the sub-list for extension type_name
+	98,  // [98:98] is the sub-list for extension extendee
+	0,   // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_belfry_v1_runs_proto_init() }
@@ -5529,14 +5591,14 @@ func file_belfry_v1_runs_proto_init() {
 	file_belfry_v1_options_proto_init()
 	file_belfry_v1_timeline_proto_init()
 	file_belfry_v1_runs_proto_msgTypes[0].OneofWrappers = []any{}
-	file_belfry_v1_runs_proto_msgTypes[24].OneofWrappers = []any{}
+	file_belfry_v1_runs_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_belfry_v1_runs_proto_rawDesc), len(file_belfry_v1_runs_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

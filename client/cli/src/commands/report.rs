@@ -126,9 +126,9 @@ impl Sum {
     }
 
     /// Adds clean schedules that the node has added up.
-    fn add_clean(&mut self, count: u64, sum: pb::ScheduleReport) {
+    fn add_clean(&mut self, count: u64, sum: &ScheduleReportView) {
         let schedules = self.schedules + count;
-        self.add(&sum.into());
+        self.add(sum);
         self.schedules = schedules;
     }
 
@@ -186,7 +186,7 @@ pub(crate) fn run(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
 async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
     let request = request(context, args)?;
     let client = context.client()?;
-    let may_shorten = args.by == Grouping::Schedule && context.printer.is_for_glance();
+    let may_shorten = context.printer.is_for_glance();
     let give_up_at = tokio::time::Instant::now() + COMPLETE_WITHIN;
     let mut report = read(&client, args, request.clone(), may_shorten).await?;
     while !report.incomplete.is_empty() && tokio::time::Instant::now() < give_up_at {
@@ -253,7 +253,11 @@ fn request(context: &Context, args: &ReportArgs) -> Result<pb::ReportRunsRequest
         strict: args.strict,
         page_token: String::new(),
         summarize: true,
-        sum_clean: args.only_discrepancies && args.by == Grouping::Schedule,
+        sum_clean: args.only_discrepancies,
+        sum_label: match &args.by {
+            Grouping::Label(key) => key.clone(),
+            Grouping::Schedule | Grouping::Namespace => String::new(),
+        },
     })
 }
 
@@ -299,7 +303,7 @@ async fn read(
                 _ => report.take(last.replace(next.into()), args),
             }
         }
-        report.summary.add_clean(page.clean_count, page.clean_sum.take().unwrap_or_default());
+        std::mem::take(&mut page.clean_sums).into_iter().for_each(|clean| report.take_clean(clean, args));
         if may_shorten && !request.sum_clean && report.summary.schedules > LISTED_MAX {
             (request.sum_clean, report.is_shortened) = (true, true);
             report.schedules.retain(|one| !one.is_clean());
@@ -331,6 +335,14 @@ async fn read(
 }
 
 impl Report {
+    fn take_clean(&mut self, clean: pb::CleanSum, args: &ReportArgs) {
+        let sum = clean.sum.unwrap_or_default().into();
+        self.summary.add_clean(clean.schedule_count, &sum);
+        if args.by != Grouping::Schedule {
+            self.groups.entry(args.by.of(&sum)).or_default().add_clean(clean.schedule_count, &sum);
+        }
+    }
+
     fn take(&mut self, one: Option<ScheduleReportView>, args: &ReportArgs) {
         let Some(one) = one else { return };
         self.summary.add(&one);
@@ -403,7 +415,7 @@ fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
         text.push_str(&format!("Repair {name} is not over: {summary}\n\n"));
     }
     text.push_str(&named("Paused", &report.paused));
-    if report.is_shortened {
+    if report.is_shortened && args.by == Grouping::Schedule {
         text.push_str("The clean schedules are too many to list. `-o wide` or a pipe lists them.\n\n");
     }
     text.push_str(&summary(report));

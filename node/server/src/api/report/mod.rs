@@ -25,7 +25,7 @@ use belfry_schedule::Violations;
 use belfry_schedule::selector::Selector;
 
 use self::order::Position;
-use self::page::{Clean, Page};
+use self::page::{Class, Clean, Page};
 use super::pages::{self, Place, Summary};
 use super::runs::Scope;
 use super::{Api, Freshness, encode};
@@ -63,6 +63,8 @@ struct Question {
     sums: bool,
     /// True if [idle](range::is_idle) schedules need no report of their own.
     skips_idle: bool,
+    /// The label by which they are counted.
+    sum_label: String,
     /// The connected executors, if they are known here.
     executors: Option<Vec<pb::ExecutorStatus>>,
     /// The namespaces that the caller may view, unless it may view the whole scope.
@@ -85,7 +87,8 @@ impl Question {
     }
 
     fn is_idle(&self, state: &State, schedule: &Schedule) -> bool {
-        !self.strictness.is_strict()
+        // The strict rules count dropped rows, too.
+        (!self.strictness.is_strict() || ledger::starts_at(state, schedule.id).is_none())
             && range::is_idle(state, schedule, Window::of_range(self.from, self.to), self.now)
     }
 }
@@ -136,8 +139,7 @@ impl Api {
         let list = list_name(&request);
         let place = pages::place(&list, &request.page_token, &mut found);
         let now = self.0.clock.now();
-        let clean = Clean::of(&request);
-        let mut page = Page::new(clean, place.is_some());
+        let mut page = Page::new(&request, place.is_some());
         let (range, mut cursor) = match place {
             Some(Place::Report { range, schedule, before, summary }) => {
                 page.has_discrepancy = summary.is_some_and(|it| it.has_discrepancy);
@@ -175,7 +177,8 @@ impl Api {
             is_current,
             timings,
             sums,
-            skips_idle: clean != Clean::Listed,
+            skips_idle: Clean::of(&request) != Clean::Listed,
+            sum_label: request.sum_label.clone(),
             executors,
             own,
         };
@@ -195,7 +198,7 @@ impl Api {
                 return Err(ApiError::ScheduleNotFound { name: request.parent });
             }
             steps += slice.steps;
-            page.add_idle(slice.idle);
+            slice.idle.into_iter().for_each(|(class, count)| page.add_idle(class, count));
             breathe().await;
             for done in slice.done {
                 page.add(done.repairable, encoded(done, &question).await);
@@ -292,13 +295,22 @@ pub(super) fn instant(time: &prost_types::Timestamp) -> UnixMillis {
 #[derive(Default)]
 struct Slice {
     done: Vec<Draft>,
-    /// The number of idle schedules that were passed over.
-    idle: u64,
+    /// The numbers of idle schedules that were passed over. Neighbours of one class share an entry.
+    idle: Vec<(Class, u64)>,
     unfinished: Option<Draft>,
     /// The position to continue at; `None` at the end.
     next: Option<Cursor>,
     steps: usize,
     scope_is_missing: bool,
+}
+
+impl Slice {
+    fn count_idle(&mut self, namespace: &str, value: Option<&String>) {
+        match self.idle.last_mut() {
+            Some((class, count)) if class.is(namespace, value) => *count += 1,
+            Some(_) | None => self.idle.push((Class::of(namespace, value), 1)),
+        }
+    }
 }
 
 /// Reads one slice from `cursor` on, and continues `draft`.
@@ -328,7 +340,10 @@ fn read(state: &State, question: &Question, cursor: Cursor, draft: Option<Draft>
         }
         let Some(schedule) = state.schedule(id).filter(|it| question.is_about(it)) else { continue };
         if question.skips_idle && group.is_none() && here.is_none() && question.is_idle(state, schedule) {
-            slice.idle += u64::from(question.has_life_of(schedule));
+            if question.has_life_of(schedule) {
+                slice
+                    .count_idle(&schedule.key.namespace, schedule.definition.labels.get(&question.sum_label));
+            }
             continue;
         }
         let carried = draft.take().filter(|draft| draft.id == id);
@@ -506,6 +521,7 @@ mod tests {
             timings: Timings::default(),
             sums: false,
             skips_idle: false,
+            sum_label: String::new(),
             executors: None,
             own: None,
         };
@@ -538,6 +554,7 @@ mod tests {
             timings: Timings::default(),
             sums: false,
             skips_idle: false,
+            sum_label: String::new(),
             executors: None,
             own: None,
         };

@@ -1,5 +1,7 @@
 //! Collects the reports of one answer, and leaves the clean ones out or adds them up.
 
+use std::collections::BTreeMap;
+
 use belfry_diagnosis::repairable::Repairable;
 use belfry_diagnosis::report::add;
 use belfry_proto::v1 as pb;
@@ -24,10 +26,33 @@ impl Clean {
     }
 }
 
+/// Bytes of a sum besides its texts, about.
+const SUM_BYTES: usize = 100;
+
+/// The schedules of one sum.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Class {
+    namespace: String,
+    /// Their value of the label that the request names.
+    value: Option<String>,
+}
+
+impl Class {
+    pub(super) fn of(namespace: &str, value: Option<&String>) -> Self {
+        Self { namespace: namespace.to_owned(), value: value.cloned() }
+    }
+
+    pub(super) fn is(&self, namespace: &str, value: Option<&String>) -> bool {
+        self.namespace == namespace && self.value.as_ref() == value
+    }
+}
+
 /// The reports of one answer.
 #[derive(Default)]
 pub(super) struct Page {
     clean: Clean,
+    sum_label: String,
+    sums: BTreeMap<Class, pb::CleanSum>,
     answer: pb::ReportRunsResponse,
     pub(super) bytes: usize,
     /// The last report, which further items may add to.
@@ -41,8 +66,9 @@ pub(super) struct Page {
 }
 
 impl Page {
-    pub(super) fn new(clean: Clean, follows_another: bool) -> Self {
-        Self { clean, is_last_divided: follows_another, ..Self::default() }
+    pub(super) fn new(request: &pb::ReportRunsRequest, follows_another: bool) -> Self {
+        let (clean, sum_label) = (Clean::of(request), request.sum_label.clone());
+        Self { clean, sum_label, is_last_divided: follows_another, ..Self::default() }
     }
 
     pub(super) fn add(&mut self, repairable: Option<Repairable>, report: pb::ScheduleReport) {
@@ -58,10 +84,20 @@ impl Page {
     }
 
     /// Counts schedules that have nothing to add up.
-    pub(super) fn add_idle(&mut self, count: u64) {
+    pub(super) fn add_idle(&mut self, class: Class, count: u64) {
         if self.clean == Clean::Summed {
-            self.answer.clean_count += count;
+            self.sum_of(class).schedule_count += count;
         }
+    }
+
+    fn sum_of(&mut self, class: Class) -> &mut pb::CleanSum {
+        self.sums.entry(class).or_insert_with_key(|Class { namespace, value }| {
+            let labels = value.iter().map(|value| (self.sum_label.clone(), value.clone())).collect();
+            let schedule = format!("namespaces/{namespace}/schedules/-");
+            let sum = pb::ScheduleReport { schedule, labels, ..Default::default() };
+            self.bytes += SUM_BYTES + sum.encoded_len();
+            pb::CleanSum { schedule_count: 0, sum: Some(sum) }
+        })
     }
 
     /// The number of listed reports. It allows for a last one that the end of the page divides.
@@ -75,7 +111,7 @@ impl Page {
     pub(super) fn finish(mut self, has_next_page: bool) -> pb::ReportRunsResponse {
         self.is_last_divided |= has_next_page;
         self.close_last();
-        self.answer
+        pb::ReportRunsResponse { clean_sums: self.sums.into_values().collect(), ..self.answer }
     }
 
     fn close_last(&mut self) {
@@ -85,8 +121,10 @@ impl Page {
         match self.clean {
             Clean::LeftOut if last.discrepancy_count == 0 => {}
             Clean::Summed if last.discrepancy_count == 0 && !is_notable && !is_divided => {
-                self.answer.clean_count += 1;
-                add(self.answer.clean_sum.get_or_insert_default(), last);
+                let namespace = last.schedule.split('/').nth(1).unwrap_or_default();
+                let sum = self.sum_of(Class::of(namespace, last.labels.get(&self.sum_label)));
+                sum.schedule_count += 1;
+                add(sum.sum.get_or_insert_default(), last);
             }
             Clean::Listed | Clean::Summed | Clean::LeftOut => {
                 self.bytes += last.encoded_len();

@@ -202,8 +202,10 @@ async fn the_sum_of_clean_schedules_has_what_their_reports_have() {
         let (mut listed, mut sums) = (Vec::new(), (0, 0));
         loop {
             let page = alone.runs().report_runs(request.clone()).await.unwrap().into_inner();
-            let instants = page.schedules.iter().chain(&page.clean_sum).map(|one| one.expected_count);
-            sums = (sums.0 + page.clean_count + page.schedules.len() as u64, sums.1 + instants.sum::<u64>());
+            let summed = page.clean_sums.iter().flat_map(|clean| &clean.sum);
+            let instants = page.schedules.iter().chain(summed).map(|one| one.expected_count);
+            let count: u64 = page.clean_sums.iter().map(|clean| clean.schedule_count).sum();
+            sums = (sums.0 + count + page.schedules.len() as u64, sums.1 + instants.sum::<u64>());
             listed.extend(page.schedules.into_iter().map(|one| one.schedule));
             request.page_token = page.next_page_token;
             if request.page_token.is_empty() {
@@ -214,4 +216,34 @@ async fn the_sum_of_clean_schedules_has_what_their_reports_have() {
         listed.retain(|name| page_size == 100 || name.contains("sleeps"));
         assert_eq!(listed, ["namespaces/team/schedules/sleeps-3"], "pages of {page_size}");
     }
+}
+
+#[belfry_limit::test(paused)]
+async fn clean_schedules_are_added_up_by_namespace_and_label() {
+    let alone = start().await;
+    minutely(&alone, "team", "waits", &[("tier", "gold")]).await;
+    pass(&alone, 2 * MINUTE).await;
+    let sleepers = [("team", "gold"), ("other", "gold"), ("team", "tin"), ("team", ""), ("team", "gold")];
+    for (number, (namespace, tier)) in sleepers.into_iter().enumerate() {
+        let labels = [("tier", tier), ("number", &number.to_string())];
+        minutely(&alone, namespace, &format!("sleeps-{number}"), &labels[usize::from(tier.is_empty())..])
+            .await;
+    }
+    let request = pb::ReportRunsRequest { sum_clean: true, sum_label: "tier".into(), ..on(ALL) };
+    let page = alone.runs().report_runs(request).await.unwrap().into_inner();
+    let line = |clean: pb::CleanSum| {
+        let pb::ScheduleReport { schedule, labels, expected_count, .. } = clean.sum.unwrap();
+        format!("{schedule} {labels:?} {} {expected_count}", clean.schedule_count)
+    };
+    assert_eq!(
+        page.clean_sums.into_iter().map(line).collect::<Vec<_>>(),
+        [
+            r#"namespaces/other/schedules/- {"tier": "gold"} 1 0"#,
+            "namespaces/team/schedules/- {} 1 0",
+            r#"namespaces/team/schedules/- {"tier": "gold"} 3 2"#,
+            r#"namespaces/team/schedules/- {"tier": "tin"} 1 0"#,
+        ]
+    );
+    assert_eq!(page.schedules, []);
+    alone.stop().await;
 }
