@@ -153,9 +153,13 @@ impl Request {
         })
     }
 
-    /// Limits the concurrent runs in the pool that all schedules are in. 0 removes the limit.
+    /// Limits the concurrent runs in the pool that all schedules are in. 0 removes the limit. An even limit comes with a rate,
+    /// at which the pool also catches up.
     pub fn put_pool(slots: u32) -> Self {
-        let pool = pb::Pool { name: POOL.to_owned(), slots, ..pb::Pool::default() };
+        let per = Some(prost_types::Duration { seconds: 1, nanos: 0 });
+        let rate =
+            (slots > 0 && slots.is_multiple_of(2)).then_some(pb::pool::Rate { count: 10 * slots, per });
+        let pool = pb::Pool { name: POOL.to_owned(), slots, rate, ..pb::Pool::default() };
         Self::PutPool(pb::PutPoolRequest { pool: Some(pool), ..pb::PutPoolRequest::default() })
     }
 

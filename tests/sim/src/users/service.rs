@@ -243,7 +243,8 @@ impl Service {
             let stored = if name == "pay" && last >= 2 { "payments" } else { name };
             let parent = format!("namespaces/shop/schedules/{stored}");
             let schedule = client.get_schedule(pb::GetScheduleRequest { name: parent.clone() }).await;
-            let report = client.report_runs(pb::ReportRunsRequest { parent, ..Default::default() }).await;
+            let request = pb::ReportRunsRequest { parent, sum_clean: true, ..Default::default() };
+            let report = client.report_runs(request).await;
             let (Ok(schedule), Ok(answer)) = (schedule, report) else {
                 return Some(format!("{name} has no report"));
             };
