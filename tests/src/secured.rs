@@ -54,7 +54,12 @@ impl Key {
 
     /// Adds the key to the options of a client.
     pub fn show(&self, options: ClientOptions) -> anyhow::Result<ClientOptions> {
-        Ok(options.credentials(Credentials::key_file(&self.path)?))
+        Ok(options.credentials(self.credentials()?))
+    }
+
+    /// The key as a client or an executor shows it.
+    pub fn credentials(&self) -> anyhow::Result<Credentials> {
+        Ok(Credentials::key_file(&self.path)?)
     }
 
     /// A connection to a node, for requests with headers of their own.

@@ -9,6 +9,9 @@
 //! cargo run --release -p belfry-tests --bin overload -- teams
 //! cargo run --release -p belfry-tests --bin overload -- limits
 //! cargo run --release -p belfry-tests --bin overload -- repair
+//! cargo run --release -p belfry-tests --bin overload -- asleep
+//! cargo run --release -p belfry-tests --bin overload -- quota
+//! cargo run --release -p belfry-tests --bin overload -- churn
 //! ```
 
 mod backlog;
@@ -17,6 +20,7 @@ mod callers;
 mod flood;
 mod limits;
 mod repair;
+mod sizing;
 mod teams;
 mod vices;
 
@@ -42,6 +46,12 @@ enum Command {
     Limits(limits::LimitsOptions),
     /// The plan of a large repair and its forecast, beside another team.
     Repair(repair::RepairOptions),
+    /// Many sleeping reminders on one node: memory, everyday commands, a snapshot and restarts.
+    Asleep(sizing::asleep::AsleepOptions),
+    /// One team that fills its quota with reminders, which all come due without an executor.
+    Quota(sizing::quota::QuotaOptions),
+    /// Reminders that are created, moved, deleted and sent at a steady rate, on three nodes.
+    Churn(sizing::churn::ChurnOptions),
     /// An executor for this program, which starts it by itself.
     Executor(begins::ExecutorOptions),
     /// The callers of a flood, which this program starts by itself.
@@ -56,6 +66,9 @@ async fn main() -> anyhow::Result<()> {
         Command::Teams(options) => Box::pin(teams::run(options)).await,
         Command::Limits(options) => Box::pin(limits::run(options)).await,
         Command::Repair(options) => Box::pin(repair::run(options)).await,
+        Command::Asleep(options) => Box::pin(sizing::asleep::run(options)).await,
+        Command::Quota(options) => Box::pin(sizing::quota::run(options)).await,
+        Command::Churn(options) => Box::pin(sizing::churn::run(options)).await,
         Command::Executor(options) => begins::run(options).await,
         Command::Callers(options) => callers::run(options).await,
     }
