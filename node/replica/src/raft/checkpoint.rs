@@ -7,7 +7,7 @@
 //! - CKPT-3 at open, the digest of all records must equal the one in the head (APPLY-1).
 //! - CKPT-4 one task at a time reads, commits or replaces blocks: the one that holds the digests.
 //! - CKPT-5 a node never holds two states: the quotas allow one that takes most of its memory. While it loads a snapshot, it is
-//!   as empty as a new node, except that it knows its members.
+//!   as empty as a new node, except that it knows its members. [`Loads`](super::Loads) tells readers of that.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -222,20 +222,22 @@ impl Checkpoints {
                 replaced.map_err(failed("replace the checkpoint by a snapshot"))?;
                 this.head.send_replace(Some(head.clone()));
                 // CKPT-5.
-                shared.replace(Replicated { membership: shared.membership(), ..Replicated::default() });
-                let (state, fresh) = read_state(file.blocks()?)?;
-                head.must_have(fresh.total)?;
-                *digests = fresh;
-                tracing::info!(
-                    index = head.index(),
-                    "installed a snapshot of the leader: the log did not go back far enough"
-                );
-                shared.replace(Replicated {
-                    state,
-                    applied: head.applied,
-                    membership: head.membership.clone(),
-                });
-                Ok(())
+                shared.loads.during(|| {
+                    shared.replace(Replicated { membership: shared.membership(), ..Replicated::default() });
+                    let (state, fresh) = read_state(file.blocks()?)?;
+                    head.must_have(fresh.total)?;
+                    *digests = fresh;
+                    tracing::info!(
+                        index = head.index(),
+                        "installed a snapshot of the leader: the log did not go back far enough"
+                    );
+                    shared.replace(Replicated {
+                        state,
+                        applied: head.applied,
+                        membership: head.membership.clone(),
+                    });
+                    Ok(())
+                })
             })
             .await
     }

@@ -322,6 +322,11 @@ impl Replica {
         self.inner.shared.read_at(read)
     }
 
+    /// The loads of snapshots, during which the state is empty.
+    pub fn loads(&self) -> &super::Loads {
+        &self.inner.shared.loads
+    }
+
     /// The leadership, as this node knows it, and every change of it.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.clone()

@@ -27,6 +27,7 @@ use super::checkpoint::{Checkpoints, Head, corrupt};
 use super::crash::{Crash, Told};
 use super::effects::Effects;
 use super::fault::Faults;
+use super::loads::Loads;
 use super::snapshot::SnapshotData;
 use super::types::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::codec::{CommandDecoder, decode_command};
@@ -68,6 +69,7 @@ pub(super) struct Shared {
     /// Bytes of the commands applied since the start.
     applied_bytes: AtomicU64,
     pub(super) bulk: Bulk,
+    pub(super) loads: Loads,
 }
 
 impl Shared {
@@ -84,6 +86,7 @@ impl Shared {
             told: Notify::new(),
             applied_bytes: AtomicU64::new(0),
             bulk: Bulk::new(),
+            loads: Loads::default(),
         })
     }
 

@@ -111,7 +111,7 @@ impl Guard {
     /// Knows the caller of a request, by the state of this node as it is now.
     pub(crate) fn identify(&self, headers: &HeaderMap, purpose: Purpose) -> Result<Caller, UnknownCaller> {
         let Some(on) = &self.0 else { return Ok(Caller::anybody()) };
-        on.in_force(on.shown_in(headers)?, purpose)
+        on.replica.loads().outside(|| on.in_force(on.shown_in(headers)?, purpose))?
     }
 
     /// Knows the caller of a request. Waits for a moment if its token or the issuer's key may be too new for this node.
@@ -127,14 +127,15 @@ impl Guard {
     /// Knows the person that a single sign-on has named.
     pub(crate) async fn sign_on(&self, sign_on: &SignOn) -> Result<Caller, ApiError> {
         let on = self.0.as_ref().ok_or(ApiError::NoKey)?;
-        on.patiently(|| on.in_force(on.shown_by(sign_on)?, Purpose::Call)).await
+        let judge = || on.in_force(on.shown_by(sign_on)?, Purpose::Call);
+        on.patiently(|| on.replica.loads().outside(judge)?).await
     }
 
     /// Knows a caller again, with the rights that it has now (ACCESS-1, ACCESS-5).
     pub(crate) fn again(&self, caller: &Caller, purpose: Purpose) -> Result<Caller, UnknownCaller> {
         let Some(on) = &self.0 else { return Ok(caller.clone()) };
         self.note_stranger(caller);
-        Ok(on.in_force(caller.shown(), purpose)?.like(caller))
+        Ok(on.replica.loads().outside(|| on.in_force(caller.shown(), purpose))??.like(caller))
     }
 
     /// Notes when this node loses its leader. It never returns.

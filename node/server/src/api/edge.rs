@@ -33,6 +33,7 @@ use crate::config::Limits;
 use crate::errors::{ApiError, code_name};
 use crate::leader::Leader;
 use crate::metrics::Metrics;
+use crate::raft::{Loads, Reading};
 use crate::shares::{self, Party};
 use crate::traces::{CallSpan, Traces};
 use crate::transport;
@@ -50,6 +51,7 @@ impl std::fmt::Debug for Edge {
 struct Shared {
     forward: Forward,
     guard: Guard,
+    loads: Loads,
     metrics: Metrics,
     traces: Traces,
     failures: Failures,
@@ -64,6 +66,7 @@ impl Edge {
     pub(super) fn new(
         forward: Forward,
         guard: Guard,
+        loads: Loads,
         metrics: Metrics,
         traces: Traces,
         limits: &Limits,
@@ -75,6 +78,7 @@ impl Edge {
         Self(Arc::new(Shared {
             forward,
             guard,
+            loads,
             metrics,
             traces,
             failures,
@@ -330,18 +334,34 @@ impl Call {
             Place::LeaderUnlessStale => is_stale(request.headers()),
         };
         if here {
-            return self.answer_here(inner, request).await;
+            return self.answer_whole(inner, request).await;
         }
         // Wait less than the deadline, so that the answer can still say that nothing was done.
         let patience = self.limit(request.headers()) * 9 / 10;
         match self.shared.forward.find(request.headers(), patience).await {
-            Ok(None) => self.answer_here(inner, request).await,
+            Ok(None) => self.answer_whole(inner, request).await,
             Ok(Some(leader)) => {
                 self.shared.metrics.rpcs_forwarded.inc();
                 Ok(self.shared.forward.pass(leader, request, self.method.kind).await)
             }
             Err(error) => Ok(error.status().into_http()),
         }
+    }
+
+    /// Answers a call here, unless it may read the empty state of a node that loads a snapshot (CKPT-5).
+    async fn answer_whole<S>(&self, inner: S, request: Request<Body>) -> Result<Response<Body>, S::Error>
+    where
+        S: Service<Request<Body>, Response = Response<Body>>,
+    {
+        let refuse = |loading| Ok(ApiError::Loading(loading).status().into_http());
+        let reading = (self.method.needs != Needs::Nothing).then(|| self.shared.loads.begin_read());
+        let reading = match reading.transpose() {
+            // A change may be done by its end, and then keeps its answer.
+            Ok(reading) => reading.filter(|_| !self.method.is_change),
+            Err(loading) => return refuse(loading),
+        };
+        let response = self.answer_here(inner, request).await?;
+        reading.map_or(Ok(()), Reading::end).map_or_else(refuse, |()| Ok(response))
     }
 
     async fn answer_here<S>(

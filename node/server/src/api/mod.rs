@@ -177,8 +177,8 @@ pub(crate) fn server<E: ExecutorService>(
     let leadership = parts.replica.leadership();
     let forward = Forward::new(parts.replica.node_id(), leadership, parts.stop.clone(), parts.dialer.clone())
         .unless(parts.replica.standing_down());
-    let edge =
-        Edge::new(forward, parts.guard.clone(), parts.metrics.clone(), parts.traces.clone(), &parts.limits);
+    let (guard, loads) = (parts.guard.clone(), parts.replica.loads().clone());
+    let edge = Edge::new(forward, guard, loads, parts.metrics.clone(), parts.traces.clone(), &parts.limits);
     edge.tell(parts.leader.clone());
     // A forwarding node can send all executor streams and all calls through one connection. Beyond the
     // default of 200 streams, calls would wait without an error.
@@ -337,18 +337,7 @@ impl Api {
     async fn barrier(&self, _: &Permit, freshness: Freshness) -> Result<(), ApiError> {
         match freshness {
             Freshness::Linearizable => Ok(self.0.replica.read_barrier().await?),
-            Freshness::Stale => self.has_its_state(),
-        }
-    }
-
-    /// Refuses a read while this node loads a snapshot. It would find nothing (CKPT-5).
-    fn has_its_state(&self) -> Result<(), ApiError> {
-        if self.0.replica.applied().borrow().index > 0 {
-            return Ok(());
-        }
-        match self.0.replica.status().checkpoint_index {
-            0 => Ok(()),
-            asked => Err(ApiError::NodeBehind { asked, newest: 0 }),
+            Freshness::Stale => Ok(()),
         }
     }
 }

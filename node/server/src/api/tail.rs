@@ -170,7 +170,8 @@ impl Reader {
         loop {
             self.watching.go_on(&self.api.0.guard)?;
             self.applied.borrow_and_update();
-            let now = self.api.0.replica.read(|state| Now::of(state, self.run));
+            let replica = &self.api.0.replica;
+            let now = replica.loads().outside(|| replica.read(|state| Now::of(state, self.run)))?;
             let now = now.ok_or_else(|| ApiError::RunNotFound { name: self.name.clone() })?;
             if let Some(output) = self.look(now).await? {
                 self.told_at = Some(Instant::now());

@@ -67,6 +67,9 @@ pub enum UnknownCaller {
         "this node has been without a leader for too long (security.cut_off_for), and cannot know whether your token was revoked: ask another node, or use --key-file"
     )]
     CutOff,
+    /// This node has no tokens and accounts for a while.
+    #[error(transparent)]
+    Loading(#[from] crate::raft::Loading),
     /// Its statement about the cluster key is refused.
     #[error(transparent)]
     Statement(StatementError),
@@ -84,6 +87,7 @@ impl UnknownCaller {
             Self::Token { .. } | Self::KeyRemoved { .. } => "TOKEN_UNKNOWN",
             Self::Expired { .. } | Self::LoginExpired { .. } | Self::SessionExpired => "TOKEN_EXPIRED",
             Self::CutOff => "CUT_OFF",
+            Self::Loading(_) => "NODE_BEHIND",
             Self::Statement(_) => "KEY_REFUSED",
             Self::Jwt(JwtError::NotReady { .. }) => "ISSUER_NOT_READ",
             Self::Jwt(_) => "LOGIN_REFUSED",
@@ -92,7 +96,7 @@ impl UnknownCaller {
 
     /// Returns true if the cause lies with this node, so that another node or a later try may know the caller.
     pub(crate) fn is_of_node(&self) -> bool {
-        matches!(self, Self::CutOff | Self::Jwt(JwtError::NotReady { .. }))
+        matches!(self, Self::CutOff | Self::Loading(_) | Self::Jwt(JwtError::NotReady { .. }))
     }
 }
 

@@ -28,7 +28,7 @@ use tonic_types::{ErrorDetails, StatusExt as _, pb};
 pub use self::callers::{Denied, NoRoom, UnknownCaller};
 use crate::names;
 use crate::raft::{
-    Leadership, Member, MembershipError, NodeId, ProposeError, Replica, SavingError, TransferError,
+    Leadership, Loading, Member, MembershipError, NodeId, ProposeError, Replica, SavingError, TransferError,
 };
 use crate::shares::{NoPlace, Stock};
 use crate::timings::TimingFault;
@@ -231,6 +231,9 @@ pub enum ApiError {
         /// The oldest revision that is kept.
         oldest: u64,
     },
+    /// This node has no state for a while.
+    #[error(transparent)]
+    Loading(#[from] Loading),
     /// The requested revision is newer than the state of this node.
     #[error("revision {asked} is ahead of this node, which is at {newest}: ask another one")]
     NodeBehind {
@@ -412,6 +415,7 @@ impl ApiError {
             ApiError::RevisionAhead { asked, newest } => Row::new(Code::OutOfRange, "REVISION_AHEAD")
                 .with("start_revision", asked)
                 .with("newest_revision", newest),
+            ApiError::Loading(_) => Row::new(Code::Unavailable, "NODE_BEHIND").retry(RETRY_LEADER),
             ApiError::NodeBehind { asked, newest } => Row::new(Code::Unavailable, "NODE_BEHIND")
                 .with("start_revision", asked)
                 .with("newest_revision", newest)

@@ -94,6 +94,7 @@ fn errors() -> Vec<ApiError> {
         ApiError::RevisionCompacted { asked: 1, oldest: 2 },
         ApiError::RevisionAhead { asked: 2, newest: 1 },
         ApiError::NodeBehind { asked: 2, newest: 1 },
+        ApiError::Loading(Loading),
         UnknownCaller::Plain.into(),
         UnknownCaller::NoToken.into(),
         UnknownCaller::Malformed.into(),

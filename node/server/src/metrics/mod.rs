@@ -85,7 +85,7 @@ const OWN_COMMANDS: [&str; 11] = [
     "raise feature level",
 ];
 /// The reasons of refused calls, as callers get them.
-const REFUSALS: [&str; 9] = [
+const REFUSALS: [&str; 10] = [
     "NO_TLS",
     "NO_TOKEN",
     "TOKEN_UNKNOWN",
@@ -94,6 +94,7 @@ const REFUSALS: [&str; 9] = [
     "LOGIN_REFUSED",
     "ISSUER_NOT_READ",
     "CUT_OFF",
+    "NODE_BEHIND",
     "NOT_ALLOWED",
 ];
 /// The results of events for webhooks.

@@ -74,6 +74,7 @@ async fn ckpt_5_the_former_state_is_gone_before_a_snapshot_is_loaded() {
     wrong.head.digest = Default::default();
     away.checkpoints.install(Arc::new(wrong), &away.shared).await.unwrap_err();
     assert_eq!((away.shared.read(State::schedule_count), applied.borrow_and_update().index), (0, 0));
+    assert!(away.shared.loads.begin_read().is_err());
 
     let stored = port.head().unwrap();
     away.save().await;

@@ -453,6 +453,23 @@ async fn tokens_expire_and_are_revoked_and_their_watches_end() {
 }
 
 #[belfry_limit::test(paused)]
+async fn ckpt_5_a_watch_is_sent_to_another_node_while_a_snapshot_is_loaded() {
+    let guarded = Guarded::start().await;
+    let token = guarded.account("shop", &[("shop", Right::View)], &[]).await;
+    let request =
+        pb::WatchSchedulesRequest { parent: "namespaces/shop/schedules/-".into(), ..Default::default() };
+    let mut watch = guarded.schedules_by(&token).watch_schedules(request).await.unwrap().into_inner();
+    watch.message().await.unwrap();
+    guarded.alone.replica().loads().during(|| Err(())).unwrap_err();
+    let mut ended = None;
+    for _bookmark in 0..3 {
+        ended = ended.or(watch.message().await.err());
+    }
+    assert_eq!(told(&ended.unwrap()), (Code::Unavailable, "NODE_BEHIND".into()));
+    guarded.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn the_holder_of_the_key_is_administrator_and_of_another_key_nobody() {
     let guarded = Guarded::start().await;
     let who = guarded.accounts().who_am_i(pb::WhoAmIRequest {}).await.unwrap().into_inner();

@@ -24,6 +24,7 @@ use crate::api::edge::Edge;
 use crate::api::forward::Forward;
 use crate::api::{Runtimes, Server as ApiServer};
 use crate::metrics::{Format, Metrics, Sample};
+use crate::raft::Loads;
 use crate::raft::{Member, NodeId};
 use crate::traces::Traces;
 use crate::transport::{Dialer, Incoming};
@@ -170,7 +171,14 @@ impl Site {
             counted.fetch_add(1, Ordering::SeqCst);
         });
         let served = Server::builder()
-            .layer(Edge::new(forward, Guard::default(), metrics.clone(), Traces::default(), &limits))
+            .layer(Edge::new(
+                forward,
+                Guard::default(),
+                Loads::default(),
+                metrics.clone(),
+                Traces::default(),
+                &limits,
+            ))
             .add_service(RunServiceServer::new(stand_in.clone()))
             .add_service(ExecutorServiceServer::new(stand_in.clone()))
             .serve_with_incoming(incoming);
@@ -239,6 +247,33 @@ async fn fwd_1_a_call_is_passed_on_once() {
 }
 
 #[belfry_limit::test(paused)]
+async fn ckpt_5_no_read_is_answered_that_a_load_may_have_disturbed() {
+    let (_leadership, watched) = watch::channel(Leadership::Leader { term: 1 });
+    let forward = Forward::new(NodeId(1), watched, CancellationToken::new(), Dialer::default());
+    let (loads, limits) = (Loads::default(), crate::config::Limits::default());
+    let edge =
+        Edge::new(forward, Guard::default(), loads.clone(), Metrics::new(), Traces::default(), &limits);
+    let code = async |method: &str, meanwhile: Option<Result<(), ()>>| {
+        let loads = loads.clone();
+        let service = tower::service_fn(move |_request| {
+            assert_eq!(meanwhile.map(|end| loads.during(|| end)), meanwhile);
+            async { Ok::<_, Infallible>(Status::ok("here").into_http::<Body>()) }
+        });
+        let request = http::Request::post(method).body(Body::empty()).unwrap();
+        Status::from_header_map(edge.layer(service).oneshot(request).await.unwrap().headers()).unwrap().code()
+    };
+    let (read, change) = ("/belfry.v1.RunService/ReportRuns", "/belfry.v1.RunService/CancelRun");
+    assert_eq!(code(read, Some(Ok(()))).await, Code::Unavailable);
+    assert_eq!(code(read, None).await, Code::Ok);
+    // This load does not end.
+    assert_eq!(code(change, Some(Err(()))).await, Code::Ok);
+    for method in [read, change, "/belfry.v1.ClusterService/GetClusterStatus"] {
+        assert_eq!(code(method, None).await, Code::Unavailable, "{method}");
+    }
+    assert_eq!(code("/grpc.health.v1.Health/Check", None).await, Code::Ok);
+}
+
+#[belfry_limit::test(paused)]
 async fn a_call_waits_for_a_leader_to_come() {
     let (leadership, watched) = watch::channel(Leadership::Follower { leader: None });
     let forward = Forward::new(NodeId(1), watched, CancellationToken::new(), Dialer::default());
@@ -246,9 +281,10 @@ async fn a_call_waits_for_a_leader_to_come() {
     let here =
         tower::service_fn(|_request| async { Ok::<_, Infallible>(Status::ok("here").into_http::<Body>()) });
     let request = http::Request::post("/belfry.v1.RunService/GetRun").body(Body::empty()).unwrap();
-    let answer = Edge::new(forward, Guard::default(), Metrics::new(), Traces::default(), &limits)
-        .layer(here)
-        .oneshot(request);
+    let answer =
+        Edge::new(forward, Guard::default(), Loads::default(), Metrics::new(), Traces::default(), &limits)
+            .layer(here)
+            .oneshot(request);
     let elected = async {
         // The node is elected but not ready: it is no leader yet, and no other node is.
         leadership.send_replace(leader_at(1, "nowhere:1"));
@@ -390,7 +426,8 @@ async fn answer_within(leadership: Leadership) -> (Status, Metrics) {
         tower::service_fn(|_request| std::future::pending::<Result<http::Response<Body>, Infallible>>());
     let request = http::Request::post("/belfry.v1.RunService/GetRun").header("grpc-timeout", "50m");
     let edge =
-        Edge::new(forward, Guard::default(), metrics.clone(), Traces::default(), &limits).layer(silent);
+        Edge::new(forward, Guard::default(), Loads::default(), metrics.clone(), Traces::default(), &limits)
+            .layer(silent);
     let answer = edge.oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
     (Status::from_header_map(answer.headers()).unwrap(), metrics)
 }
@@ -437,8 +474,9 @@ async fn serve_1_executors_are_heard_while_the_threads_of_callers_are_busy() {
     let stand_in = StandIn { name: "one", ..StandIn::default() };
     let routes = tonic::service::Routes::new(RunServiceServer::new(stand_in.clone()));
     let routes = routes.add_service(ExecutorServiceServer::new(stand_in));
-    let service = Edge::new(forward, Guard::default(), Metrics::new(), Traces::default(), &limits)
-        .layer(routes.prepare());
+    let service =
+        Edge::new(forward, Guard::default(), Loads::default(), Metrics::new(), Traces::default(), &limits)
+            .layer(routes.prepare());
     let callers = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let runtimes =
         Runtimes { callers: callers.handle().clone(), executors: tokio::runtime::Handle::current() };
