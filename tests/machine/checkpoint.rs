@@ -104,7 +104,8 @@ impl Alone {
         let client =
             pb::cluster_service_client::ClusterServiceClient::connect(self.cluster.endpoint(1)).await;
         let Ok(mut client) = client else { return false };
-        client.save_snapshot(pb::SaveSnapshotRequest::default()).await.is_ok()
+        let Ok(parts) = client.save_snapshot(pb::SaveSnapshotRequest::default()).await else { return false };
+        matches!(parts.into_inner().message().await, Ok(Some(_)))
     }
 
     /// Asks for a checkpoint, and returns true if that has failed and ended the node. Otherwise it kills the node.

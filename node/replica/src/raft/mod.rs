@@ -79,7 +79,7 @@ pub use progress::Stuck;
 pub use proposer::Haste;
 pub use reachability::{ApiPort, Reach};
 pub use replica::{MemberLevel, Prepared, ProposeError, Replica, TOGETHER_MAX, TransferError};
-pub use saving::{SavedSnapshot, SavingError};
+pub use saving::{SavedSnapshot, Saving, SavingError};
 pub use service::{Peer, PeerService};
 pub use split_brain::Lineage;
 pub use status::{MemberStatus, RaftStatus, Role};

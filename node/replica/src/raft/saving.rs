@@ -17,8 +17,8 @@ use super::snapshot::SnapshotFile;
 
 /// Bytes of the file that are read and sent at once.
 const CHUNK_BYTES: usize = 1 << 20;
-/// Longest wait for the checkpoint that becomes the snapshot. A slow disk takes seconds for a large state.
-const CHECKPOINT_WAIT: Duration = Duration::from_secs(60);
+/// Longest wait for the checkpoint that becomes the snapshot. One of millions of changed schedules takes minutes.
+const CHECKPOINT_WAIT: Duration = Duration::from_secs(600);
 /// Pause between two looks for that checkpoint.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// Tries to write the snapshot. The checkpoint may move on before it is read.
@@ -52,13 +52,25 @@ pub struct SavedSnapshot {
     permit: OwnedSemaphorePermit,
 }
 
+/// The right to save the next snapshot of a node.
+#[derive(Debug)]
+pub struct Saving {
+    /// The index that the snapshot must include.
+    wanted: u64,
+    permit: OwnedSemaphorePermit,
+}
+
 impl Replica {
-    /// Saves the committed state. The snapshot includes everything that was acknowledged before the call.
-    pub async fn save_snapshot(&self, now: UnixMillis) -> Result<SavedSnapshot, SavingError> {
-        let inner = &self.inner;
-        let permit = inner.saving.clone().try_acquire_owned().map_err(|_| SavingError::Busy)?;
+    /// Admits a snapshot, which will include everything that was acknowledged before the call.
+    pub async fn begin_saving(&self) -> Result<Saving, SavingError> {
+        let permit = self.inner.saving.clone().try_acquire_owned().map_err(|_| SavingError::Busy)?;
         self.read_barrier().await?;
-        let wanted = self.read_at(|at: LogPosition, _: &State| at.index);
+        Ok(Saving { wanted: self.read_at(|at: LogPosition, _: &State| at.index), permit })
+    }
+
+    /// Writes that snapshot. For a large state this takes longer than a client waits for an answer.
+    pub async fn save_snapshot(&self, saving: Saving, now: UnixMillis) -> Result<SavedSnapshot, SavingError> {
+        let (inner, Saving { wanted, permit }) = (&self.inner, saving);
         let mut tries = 0;
         let file = loop {
             self.checkpoint_reaches(wanted).await?;

@@ -10,7 +10,7 @@ use belfry_proto::v1::cluster_service_server::ClusterService;
 use belfry_schedule::Violations;
 use belfry_schedule::names::check_segment;
 use belfry_trust::Fingerprint;
-use futures_util::{Stream, StreamExt as _, stream};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use tonic::{Request, Response, Status};
 
 use super::Api;
@@ -20,7 +20,7 @@ use crate::access::{Caller, Purpose, Stranger};
 use crate::clock::Comparison;
 use crate::errors::{ApiError, not_leader};
 use crate::names;
-use crate::raft::{Leadership, MemberStatus, NodeId, SavingError};
+use crate::raft::{Leadership, MemberStatus, NodeId, Saving, SavingError};
 use crate::release::Release;
 
 /// The header that asks for the digest however long it takes. Its only value is `full`.
@@ -142,8 +142,26 @@ impl ClusterService for Api {
         &self,
         request: Request<pb::SaveSnapshotRequest>,
     ) -> Result<Response<Self::SaveSnapshotStream>, Status> {
-        let (caller, guard) = (Caller::of(&request), self.0.guard.clone());
-        let saved = self.0.replica.save_snapshot(self.0.clock.now()).await.map_err(ApiError::Saving)?;
+        let saving = self.0.replica.begin_saving().await.map_err(ApiError::Saving)?;
+        // The answer begins before the file is written. Clients give a silent node up after some seconds, and begin again.
+        let parts = self.clone().snapshot_parts(Caller::of(&request), saving, request.get_ref().will_confirm);
+        // A client that stops reading must not block the next one for ever.
+        let parts = stream::once(parts).try_flatten().take_until(tokio::time::sleep(SAVING_MAX));
+        Ok(Response::new(Box::pin(parts)))
+    }
+}
+
+impl Api {
+    /// Writes a snapshot, and returns its head and its bytes.
+    async fn snapshot_parts(
+        self,
+        caller: Caller,
+        saving: Saving,
+        will_confirm: bool,
+    ) -> Result<impl Stream<Item = Result<pb::SnapshotPart, Status>>, Status> {
+        let guard = self.0.guard.clone();
+        let saved =
+            self.0.replica.save_snapshot(saving, self.0.clock.now()).await.map_err(ApiError::Saving)?;
         self.record(&caller, "SaveSnapshot", CLUSTER.to_owned()).await;
         let head = pb::snapshot_part::Head {
             cluster_id: saved.info.cluster_id.clone(),
@@ -152,7 +170,6 @@ impl ClusterService for Api {
             bytes: saved.bytes,
         };
         let (api, receiver, cluster_id) = (self.clone(), caller.clone(), head.cluster_id.clone());
-        let will_confirm = request.get_ref().will_confirm;
         let confirm = async move {
             if !will_confirm {
                 // The caller has the whole file, whether or not the cluster can record that.
@@ -176,13 +193,9 @@ impl ClusterService for Api {
         });
         // An error ends the call before this.
         let data = data.chain(stream::once(confirm).filter_map(async |()| None));
-        // A client that stops reading must not block the next one for ever.
-        let parts = stream::iter([Ok(part(pb::snapshot_part::Part::Head(head)))]).chain(data);
-        Ok(Response::new(Box::pin(parts.take_until(tokio::time::sleep(SAVING_MAX)))))
+        Ok(stream::iter([Ok(part(pb::snapshot_part::Part::Head(head)))]).chain(data))
     }
-}
 
-impl Api {
     fn cluster_status(&self, caller: &Caller, whole_digest: bool) -> pb::ClusterStatus {
         let replica = &self.0.replica;
         let raft = replica.status();

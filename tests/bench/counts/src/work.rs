@@ -81,7 +81,9 @@ impl Work {
         // This handle keeps the state, so that freeing it is not counted.
         let replica = node.replica().clone();
         // A snapshot forces a checkpoint, so the next one has only the changes of the work.
-        runtime.block_on(async { replica.save_snapshot(CREATED_AT).await.map(drop) })?;
+        runtime.block_on(async {
+            replica.save_snapshot(replica.begin_saving().await?, CREATED_AT).await.map(drop)
+        })?;
 
         let work = async {
             tokio::time::timeout(PATIENCE, work).await??;

@@ -3,11 +3,12 @@
 //! A test on paused time has all three in memory, so it cannot tell a slow machine from a fast one. A test with `threads` has the
 //! real ones. It is for sockets and their addresses, files, races between threads, and receivers of webhooks and traces.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use belfry_core::UnixMillis;
 use futures_util::future::BoxFuture;
@@ -42,6 +43,8 @@ const ADMIN: u8 = 3;
 // A test in memory has one thread, and shares it with no other test.
 thread_local! {
     static BEGUN_AT: Instant = Instant::now();
+    /// The time that a call to the disk takes.
+    pub(super) static DISK_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
     static LISTENERS: RefCell<HashMap<SocketAddr, mpsc::UnboundedSender<DuplexStream>>> = RefCell::default();
 }
 
@@ -200,6 +203,9 @@ struct ThisThread;
 impl OffloadPort for ThisThread {
     fn run(&self, call: DiskCall) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(async move {
+            if !DISK_TIME.get().is_zero() {
+                tokio::time::sleep(DISK_TIME.get()).await;
+            }
             call();
             Ok(())
         })

@@ -1,5 +1,7 @@
 //! Marks that prove a set-back, the record of snapshots, and the limits of a repair of restored time.
 
+use std::time::Duration;
+
 use belfry_internal::Mark;
 use belfry_trust::{ClusterKeys, Signer};
 use futures_util::StreamExt as _;
@@ -107,5 +109,19 @@ async fn restored_time_is_taken_only_with_its_bounds() {
     let from_time = Some(prost_types::Timestamp { seconds: 60, nanos: 0 });
     let done = pb::RepairRequest { from_time, mode: pb::repair_request::Mode::Done.into(), ..asked };
     assert_eq!(fields(&repairs.repair(done).await.unwrap_err()), ["to_time"]);
+    alone.stop().await;
+}
+
+/// A client waits three seconds for one of several nodes.
+#[belfry_limit::test(paused)]
+async fn the_answer_begins_before_a_slow_snapshot_is_written() {
+    let alone = Alone::start().await;
+    machine::DISK_TIME.set(Duration::from_secs(90));
+    let begun = tokio::time::Instant::now();
+    let parts = alone.cluster().save_snapshot(pb::SaveSnapshotRequest::default()).await.unwrap();
+    assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
+    let parts: Vec<_> = parts.into_inner().map(|part| part.unwrap().part.unwrap()).collect().await;
+    assert!(matches!(parts[..], [pb::snapshot_part::Part::Head(_), _, ..]), "{parts:?}");
+    assert!(begun.elapsed() >= machine::DISK_TIME.replace(Duration::ZERO));
     alone.stop().await;
 }
