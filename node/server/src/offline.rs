@@ -17,12 +17,12 @@ use std::sync::{Arc, Mutex};
 use belfry_core::archive::{Archive, Position};
 use belfry_core::object::{ObjectKind, token_id};
 use belfry_core::state::{Restoration, RestoreTally};
-use belfry_core::{LogPosition, ScheduleKey, State, UnixMillis};
+use belfry_core::{ScheduleKey, State, UnixMillis};
 use belfry_proto::v1::ArchivePage;
 
 use crate::api::ArchiveReader;
 use crate::clock::{Clock as _, SystemClock};
-use crate::raft::{Backup, BackupInfo, LeftOut, Member, NewCluster, NodeId, Stores};
+use crate::raft::{Backup, LeftOut, Member, NewCluster, NodeId, Stores, Summary};
 use crate::store::{
     DataFolder, FolderError, Identity, Offload, SledCheckpoint, StoreError, WalLog, WalOptions,
 };
@@ -78,54 +78,14 @@ pub enum OfflineError {
     },
 }
 
-/// The content of a snapshot.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Summary {
-    /// The origin of the snapshot.
-    pub info: BackupInfo,
-    /// The position in the log of the former cluster.
-    pub position: LogPosition,
-    /// The digest of the state.
-    pub digest: String,
-    /// The members of the former cluster.
-    pub members: Vec<(NodeId, Member)>,
-    /// The feature level.
-    pub feature_level: u32,
-    /// The number of schedules.
-    pub schedules: u64,
-    /// The number of rows of the ledger.
-    pub runs: u64,
-    /// Rows that wait to begin.
-    pub due: u64,
-    /// Rows that an executor had begun.
-    pub running: u64,
-    /// The newest instant that has a row.
-    pub watermark: Option<UnixMillis>,
-}
-
-impl Summary {
-    fn of(backup: &Backup) -> Self {
-        let state = &backup.state;
-        let count = |name: &str| state.census().get(name);
-        let schedules = state.schedule_ids_from(Default::default()).filter_map(|id| state.schedule(id));
-        Self {
-            info: backup.info.clone(),
-            position: backup.position,
-            digest: state.digest().to_string(),
-            members: backup.members.clone(),
-            feature_level: state.feature_level(),
-            schedules: state.schedule_count() as u64,
-            runs: state.run_count() as u64,
-            due: count("DUE"),
-            running: count("RUNNING"),
-            watermark: schedules.map(|schedule| schedule.watermark).max(),
-        }
-    }
-}
-
-/// Reads and verifies a whole snapshot, and returns its content.
+/// Verifies a whole snapshot, and builds its state as a restore does.
 pub fn verify(file: &Path) -> Result<Summary, OfflineError> {
-    Ok(Summary::of(&read(file)?))
+    Ok(read(file)?.summary())
+}
+
+/// Verifies a whole snapshot without building its state.
+pub fn scan(file: &Path) -> Result<Summary, OfflineError> {
+    Summary::read(file).map_err(|source| unusable(file, source))
 }
 
 /// Reads the ended runs and the audit of a snapshot as the pages of an archive, of one namespace or of all.
@@ -146,10 +106,14 @@ pub fn archive_pages(
 }
 
 fn read(file: &Path) -> Result<Backup, OfflineError> {
-    Backup::read(file).map_err(|source| match source.kind() {
+    Backup::read(file).map_err(|source| unusable(file, source))
+}
+
+fn unusable(file: &Path, source: io::Error) -> OfflineError {
+    match source.kind() {
         io::ErrorKind::Unsupported => OfflineError::Newer { path: file.to_path_buf(), source },
         _damaged => OfflineError::Snapshot { path: file.to_path_buf(), source },
-    })
+    }
 }
 
 /// Saves a snapshot of a stopped node, from its checkpoint and its log up to the entry `stop_before`.
@@ -165,7 +129,7 @@ pub fn save(data: &Path, file: &Path, stop_before: Option<u64>) -> Result<(Summa
     stores.checkpoint.close().map_err(damaged)?;
     let unwritable = |source| OfflineError::Write { path: file.to_path_buf(), source };
     backup.write(file).map_err(unwritable)?;
-    Ok((Summary::of(&backup), left_out))
+    Ok((backup.summary(), left_out))
 }
 
 /// The options of a restore.
@@ -268,7 +232,7 @@ fn accounts(state: &State, now: UnixMillis) -> Vec<RestoredAccount> {
 /// Makes a snapshot the data folder of the first node of a new cluster.
 pub fn restore(file: &Path, options: &RestoreOptions) -> Result<Restored, OfflineError> {
     let mut backup = read(file)?;
-    let summary = Summary::of(&backup);
+    let summary = backup.summary();
     let now = SystemClock.now();
     if now >= RESTORE_AT_MAX {
         return Err(OfflineError::ClockAhead);

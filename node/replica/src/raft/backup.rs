@@ -13,14 +13,18 @@
 //! - BACKUP-3 the log of the new cluster begins at an index above those of all former clusters, so that
 //!   revisions and etags are not used twice.
 //! - BACKUP-4 a file of a newer feature level is refused as such. No node of this program could start from it.
+//! - BACKUP-5 saving a backup of a running cluster does not build its state. The daily one runs on a node's host, which may not have
+//!   the memory for a second state.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read as _, Write as _};
+use std::iter::Peekable;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 
-use belfry_core::state::{Record, counter_after_restore};
+use belfry_core::digest::Digest;
+use belfry_core::state::{Contents, Digester, Record, counter_after_restore};
 use belfry_core::{Action, FEATURE_LEVEL, LogPosition, State, UnixMillis};
 use belfry_internal as pb;
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -36,7 +40,7 @@ use super::snapshot::{self, BlockReader, TemporaryPath};
 use super::state_machine::{Replicated, Shared};
 use super::types::{Entry, LeaderId, LogId, Membership, StoredMembership};
 use super::{Member, NodeId};
-use crate::codec::{decode_block, decode_command};
+use crate::codec::{BlockDecoder, decode_block, decode_command};
 use crate::store::{CheckpointPort, Durable, LogPort, Vote};
 
 const MAGIC: &[u8; 8] = b"BELFBAK1";
@@ -95,6 +99,39 @@ pub struct Backup {
     pub state: State,
 }
 
+/// A backup without its state.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Summary {
+    /// The origin of the backup.
+    pub info: BackupInfo,
+    /// Its position in the log.
+    pub position: LogPosition,
+    /// The members at that position.
+    pub members: Vec<(NodeId, Member)>,
+    /// The sums of its records.
+    pub contents: Contents,
+}
+
+impl Summary {
+    /// Reads and verifies a file (BACKUP-1), with the memory of one block (BACKUP-5).
+    pub fn read(path: &Path) -> io::Result<Self> {
+        let (info, head, blocks) = open(path)?;
+        let (mut decoder, mut digester) = (BlockDecoder::default(), Digester::default());
+        let (mut stored, mut fault) = (Digest::default(), None);
+        let decoded = blocks.map(|block| decoder.decode(&block?.1).map_err(corrupt));
+        let sound = decoded.map_while(|records| records.map_err(|error| fault = Some(error)).ok());
+        let contents =
+            Contents::of(sound.inspect(|records| stored = stored.plus(digester.digest_of(records))));
+        fault.map_or_else(|| head.must_have(stored), Err)?;
+        Ok(Self {
+            info,
+            position: position_of(head.applied),
+            members: members_of(&head.membership),
+            contents,
+        })
+    }
+}
+
 /// The end of a log that a backup leaves out.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LeftOut {
@@ -145,20 +182,7 @@ pub struct NewCluster {
 impl Backup {
     /// Reads and verifies a file (BACKUP-1).
     pub fn read(path: &Path) -> io::Result<Backup> {
-        let mut input = BufReader::with_capacity(1 << 20, File::open(path)?);
-        let mut magic = [0; MAGIC.len()];
-        input.read_exact(&mut magic).map_err(|_| corrupt("it is too short to be a snapshot"))?;
-        if &magic != MAGIC {
-            return Err(corrupt(
-                "it is not a snapshot that `belfry cluster snapshot save` of this release writes",
-            ));
-        }
-        let info = BackupInfo::decode(snapshot::read_frame(&mut input)?)?;
-        let (head, blocks) = BlockReader::read(input)?;
-        let mut blocks = blocks.peekable();
-        if let Some(Ok((_, totals))) = blocks.peek() {
-            refuse_newer(totals, &info)?;
-        }
+        let (info, head, blocks) = open(path)?;
         let (state, ledger) = read_state(blocks)?;
         head.must_have(ledger.total)?;
         let replicated = Replicated { state, applied: head.applied, membership: head.membership };
@@ -214,11 +238,13 @@ impl Backup {
 
     fn of(info: BackupInfo, replicated: Replicated) -> Backup {
         let Replicated { state, applied, membership } = replicated;
-        let position = applied
-            .map_or_else(LogPosition::default, |id| LogPosition { term: id.leader_id.term, index: id.index });
-        let members = membership.membership().nodes();
-        let members = members.map(|(id, member)| (NodeId(*id), member.clone())).collect();
-        Backup { info, position, members, state }
+        Backup { info, position: position_of(applied), members: members_of(&membership), state }
+    }
+
+    /// Describes the backup.
+    pub fn summary(&self) -> Summary {
+        let (info, members) = (self.info.clone(), self.members.clone());
+        Summary { info, position: self.position, members, contents: self.state.contents() }
     }
 
     /// Writes the backup into a temporary file, syncs it and renames it.
@@ -268,6 +294,33 @@ impl Backup {
         log.close();
         checkpoint.close()
     }
+}
+
+/// Reads a file up to its blocks.
+fn open(path: &Path) -> io::Result<(BackupInfo, Head, Peekable<BlockReader>)> {
+    let mut input = BufReader::with_capacity(1 << 20, File::open(path)?);
+    let mut magic = [0; MAGIC.len()];
+    input.read_exact(&mut magic).map_err(|_| corrupt("it is too short to be a snapshot"))?;
+    if &magic != MAGIC {
+        return Err(corrupt(
+            "it is not a snapshot that `belfry cluster snapshot save` of this release writes",
+        ));
+    }
+    let info = BackupInfo::decode(snapshot::read_frame(&mut input)?)?;
+    let (head, blocks) = BlockReader::read(input)?;
+    let mut blocks = blocks.peekable();
+    if let Some(Ok((_, totals))) = blocks.peek() {
+        refuse_newer(totals, &info)?;
+    }
+    Ok((info, head, blocks))
+}
+
+fn position_of(applied: Option<LogId>) -> LogPosition {
+    applied.map_or_else(LogPosition::default, |id| LogPosition { term: id.leader_id.term, index: id.index })
+}
+
+fn members_of(membership: &StoredMembership) -> Vec<(NodeId, Member)> {
+    membership.membership().nodes().map(|(id, member)| (NodeId(*id), member.clone())).collect()
 }
 
 /// Upholds BACKUP-4. The totals are the first block, and every release can read their level.

@@ -60,7 +60,7 @@ mod types;
 use std::fmt;
 
 pub use backpressure::BulkTurn;
-pub use backup::{Backup, BackupInfo, LeftOut, NewCluster};
+pub use backup::{Backup, BackupInfo, LeftOut, NewCluster, Summary};
 pub use changes::{Change, ChangeCursor, ChangeLog, ChangePart, Compacted};
 pub use config::{Addresses, ConfigError, RaftConfig};
 pub use crash::Told;

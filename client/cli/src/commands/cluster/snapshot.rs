@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 use belfry_core::Feature;
 use belfry_sdk::pb;
 use belfry_server::offline::{
-    self, Missed, OfflineError, RestoreOptions, Restored, RestoredAccount, SealedChannels, Summary,
+    self, Missed, OfflineError, RestoreOptions, Restored, RestoredAccount, SealedChannels,
 };
-use belfry_server::raft::LeftOut;
+use belfry_server::raft::{LeftOut, Summary};
 use belfry_timing::{TimeZone, format_time, parse_time};
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -159,14 +159,14 @@ impl From<Summary> for SummaryView {
             release: summary.info.release,
             term: summary.position.term,
             index: summary.position.index,
-            digest: summary.digest,
-            feature_level: summary.feature_level,
+            digest: summary.contents.digest.to_string(),
+            feature_level: summary.contents.feature_level,
             members: summary.members.iter().map(|(id, _)| id.0).collect(),
-            schedule_count: summary.schedules,
-            run_count: summary.runs,
-            due_count: summary.due,
-            running_count: summary.running,
-            watermark: summary.watermark.map(|at| format_time(at.0)),
+            schedule_count: summary.contents.schedules,
+            run_count: summary.contents.runs.iter().map(|(_, count)| count).sum(),
+            due_count: summary.contents.runs.get("DUE"),
+            running_count: summary.contents.runs.get("RUNNING"),
+            watermark: summary.contents.watermark.map(|at| format_time(at.0)),
             left_out: None,
         }
     }
@@ -235,7 +235,7 @@ async fn save_as(context: &Context, file: &Path, args: &SaveArgs) -> Result<(), 
 
 /// Tells the cluster that its snapshot is safe. A failure is only a warning, because the file is whole.
 async fn confirm(context: &Context, summary: &Summary) -> Result<(), Failure> {
-    if summary.feature_level < Feature::Recovery.level() {
+    if summary.contents.feature_level < Feature::Recovery.level() {
         return Ok(());
     }
     let request =
@@ -285,7 +285,7 @@ async fn receive(context: &Context, path: &Path) -> Result<(), Failure> {
 }
 
 fn put_in_place(partial: &Path, file: &Path) -> Result<Summary, Failure> {
-    let summary = offline::verify(partial)?;
+    let summary = offline::scan(partial)?;
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let renamed = std::fs::rename(partial, file).and_then(|()| std::fs::File::open(folder)?.sync_all());
     renamed
@@ -363,7 +363,7 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
                 "Restored from",
                 format!("cluster {}, index {}", summary.info.cluster_id, summary.position.index).into(),
             ),
-            ("Schedules", summary.schedules.to_string().into()),
+            ("Schedules", summary.contents.schedules.to_string().into()),
             (
                 "Taken back",
                 format!("{} waiting run(s), {} backfill(s) paused", tally.not_run, tally.paused_backfills)
@@ -408,7 +408,7 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         args.node_id,
         args.data.display()
     ));
-    if args.paused && summary.feature_level < Feature::Recovery.level() {
+    if args.paused && summary.contents.feature_level < Feature::Recovery.level() {
         warning(
             "--paused has raised the feature level: the program that saved the snapshot cannot start from this folder",
         );

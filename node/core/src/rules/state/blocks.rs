@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::data::digest::Digest;
 use crate::data::ids::{ObjectId, RunId, ScheduleId};
-use crate::data::stored::{BlockId, BlockKind, Digester, Record};
+use crate::data::stored::{BlockId, BlockKind, Contents, Digester, Record};
 use crate::rules::State;
 
 impl State {
@@ -81,6 +81,11 @@ impl State {
     /// The digest by which replicas are compared (APPLY-1). Linear in the number of records.
     pub fn digest(&self) -> Digest {
         self.digest_by(Digester::of_replicas())
+    }
+
+    /// The sums of all records. Linear in their number.
+    pub fn contents(&self) -> Contents {
+        Contents::of(self.blocks().into_iter().map(|block| self.block(block)))
     }
 
     /// The digest that checkpoints and snapshots carry.

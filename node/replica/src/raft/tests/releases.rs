@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use belfry_core::run::Ending;
-use belfry_core::state::Record;
+use belfry_core::state::{Contents, Record};
 use belfry_core::{FEATURE_LEVEL, Feature, Run, RunId, Schedule, ScheduleKey, State, UnixMillis};
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use crate::codec::{decode_command, encode_command};
 use crate::raft::snapshot::{BlockReader, read_frame};
 use crate::raft::state_machine::{Replicated, Shared};
-use crate::raft::{Backup, LeftOut, NodeId, Stores, convert};
+use crate::raft::{Backup, LeftOut, NodeId, Stores, Summary, convert};
 use crate::store::{BlockKey, DataFolder, LogPort as _, Offload, SledCheckpoint, WalLog, WalOptions};
 
 const RELEASES: [&str; 2] = ["6f31d2e9", "54c701cc"];
@@ -154,12 +154,32 @@ fn the_folder_and_the_snapshot_of_a_release_hold_the_states_that_they_held() {
         let backup = Backup::read(&path("snapshot")).unwrap();
         assert_eq!(backup.state.digest().to_string(), digests[&backup.position.index], "{release}");
         assert_eq!(backup.state.violations(), []);
+        let (summary, state) = (Summary::read(&path("snapshot")).unwrap(), &backup.state);
+        assert_eq!(summary, backup.summary(), "{release}");
+        let Contents { digest, feature_level, schedules, runs, .. } = &summary.contents;
+        assert_eq!((*digest, *feature_level), (state.digest(), state.feature_level()));
+        assert_eq!((*schedules, runs), (state.schedule_count() as u64, state.census()));
         let lacking =
             FEATURES.iter().filter(|(feature, _, holds)| backup.state.has(*feature) && !holds(&backup.state));
         assert_eq!(lacking.map(|(_, what, _)| *what).collect::<Vec<_>>(), [""; 0], "{release} lacks them");
         // Until the level rises, nodes of that release must read the blocks that this one writes.
         backup.write(&path("again")).unwrap();
         assert!(blocks_of(&path("again")) == blocks_of(&path("snapshot")), "{release}: the blocks differ");
+    }
+}
+
+#[test]
+fn backup_5_a_summary_is_refused_for_a_file_that_is_not_whole() {
+    let (files, _) = unpack(RELEASES[1]);
+    let path = files.path().join("snapshot");
+    let whole = fs::read(&path).unwrap();
+    for at in (0..whole.len()).step_by(whole.len() / 20).chain([whole.len() - 1]) {
+        let mut flipped = whole.clone();
+        flipped[at] ^= 1;
+        for damaged in [&flipped, &whole[..at]] {
+            fs::write(&path, damaged).unwrap();
+            assert!(Summary::read(&path).is_err(), "at byte {at}");
+        }
     }
 }
 
