@@ -12,8 +12,8 @@ const WORTH_SAYING: Duration = Duration::from_secs(10);
 /// The starts of a plan.
 #[derive(Debug, Default)]
 pub struct Starts {
-    /// The starts in pools without a rate, which share that of the cluster (CATCH-1).
-    shared: u64,
+    /// The starts in pools without a rate.
+    unrated: u64,
     by_pool: BTreeMap<String, (Rate, u64)>,
 }
 
@@ -22,14 +22,20 @@ impl Starts {
     pub fn add(&mut self, state: &State, pool: &str, count: u64) {
         match state.pool(pool).and_then(|pool| pool.rate) {
             Some(rate) => self.by_pool.entry(pool.to_owned()).or_insert((rate, 0)).1 += count,
-            None => self.shared += count,
+            None => self.unrated += count,
         }
     }
 
-    /// A sentence about the rate that takes longest, with a blank in front, or an empty text.
+    /// A sentence about the rate that takes longest (CATCH-1), with a blank in front, or an empty text.
     pub fn sentence(&self, shared_per_second: u32) -> String {
-        let shared = (Rate { count: shared_per_second, per: Duration::from_secs(1) }, self.shared);
-        let pools = self.by_pool.iter().map(|(pool, starts)| (time(*starts), Some(pool)));
+        let each_second = |count| Rate { count, per: Duration::from_secs(1) };
+        let own = |rate: &Rate| rate.catch_up_per_second(shared_per_second).map(each_second);
+        let sharing = self.by_pool.values().filter(|(rate, _)| own(rate).is_none()).map(|(_, starts)| starts);
+        let shared = (each_second(shared_per_second), self.unrated + sharing.sum::<u64>());
+        let pools = self
+            .by_pool
+            .iter()
+            .map(|(pool, (rate, starts))| (time((own(rate).unwrap_or(*rate), *starts)), Some(pool)));
         let (time, pool) = pools.fold((time(shared), None), Ord::max);
         if time < WORTH_SAYING {
             return String::new();
@@ -41,7 +47,7 @@ impl Starts {
             }
             None => format!(
                 " At {shared_per_second} catch-up starts a second, the last run starts after {time} at the earliest. \
-                 A pool with a `--rate` catches up at that rate instead."
+                 A pool catches up at half of its `--rate`, if that is more."
             ),
         }
     }
@@ -59,13 +65,15 @@ mod tests {
 
     #[test]
     fn the_slowest_rate_is_named() {
-        let mut starts = Starts { shared: 500, ..Starts::default() };
+        let mut starts = Starts { unrated: 500, ..Starts::default() };
         assert_eq!(starts.sentence(50), "");
-        starts.shared = 10_000;
+        starts.unrated = 10_000;
         assert!(
             starts.sentence(50).contains("At 50 catch-up starts a second, the last run starts after 3m19s")
         );
         starts.by_pool.insert("mail".into(), (Rate { count: 30, per: Duration::from_secs(60) }, 121));
         assert!(starts.sentence(50).contains("pool mail lets the last run start after 4m "));
+        starts.by_pool.insert("shop".into(), (Rate { count: 200, per: Duration::from_secs(1) }, 30_001));
+        assert!(starts.sentence(50).contains("pool shop lets the last run start after 5m "));
     }
 }

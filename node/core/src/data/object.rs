@@ -210,6 +210,15 @@ pub struct Rate {
     pub per: Duration,
 }
 
+impl Rate {
+    /// The starts a second at which a pool with this rate catches up on its own. `None` if the cluster's `shared` ones are
+    /// no fewer. Half of the rate stays for runs that are on time.
+    pub fn catch_up_per_second(self, shared: u32) -> Option<u32> {
+        let half = u128::from(self.count) * 500 / self.per.as_millis().max(1);
+        Some(u32::try_from(half).unwrap_or(u32::MAX)).filter(|half| *half > shared)
+    }
+}
+
 /// A tenant. A namespace that is not declared has no limits and weight 1.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Namespace {

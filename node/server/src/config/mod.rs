@@ -337,7 +337,7 @@ section! {
     Dispatch {
         /// Time before an unstarted offer goes to another executor.
         offer_timeout: Period = Period::from_secs(5),
-        /// Catch-up and backfill starts, across all pools that have no rate of their own. On-time runs are unlimited and go first.
+        /// Catch-up and backfill starts, across all pools. A pool takes half of its own rate instead, if that is more. On-time runs are unlimited and go first.
         catch_up_starts_per_second: u32 = 50,
         /// Time without executors after which the declared schedules of a service give way to those of the release that runs.
         roll_back_after: Period = Period::from_secs(60),

@@ -1,6 +1,6 @@
 //! Checks CATCH-1: recovery starts stay within the budget. No period has more starts than the budget allows for it,
 //! and one full budget at its beginning. A start may come later than its grant, which uses the budget. A new
-//! leader begins with a full budget.
+//! leader begins with a full budget. The pool's own budget counts as well, for as long as its starts are looked at.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -34,10 +34,18 @@ const LONGEST: Duration = Duration::from_secs(10);
 pub(super) struct Budget {
     seen: usize,
     recovering: VecDeque<Duration>,
+    /// The greatest budget that the pool has had of late, and the time until which it counts.
+    own: (u32, Duration),
 }
 
 impl Invariant for Budget {
     fn look(&mut self, look: &mut Look<'_>, say: &mut Say<'_>) {
+        let rate = look.state.pool("default").and_then(|pool| pool.rate);
+        let own = if look.now < self.own.1 { self.own.0 } else { 0 };
+        self.own = match rate.and_then(|rate| rate.catch_up_per_second(BUDGET)) {
+            Some(present) => (own.max(present), look.now + LONGEST + GRANTED_WITHIN),
+            None => (own, self.own.1),
+        };
         while let Some(start) = look.starts.get(self.seen) {
             let Some(run) = look.names.find(look.state, &start.run) else { return };
             self.seen += 1;
@@ -55,7 +63,7 @@ impl Invariant for Budget {
                 let paid_from = since.saturating_sub(granted_within);
                 let reigns = look.reigns.iter().filter(|at| (paid_from..=start.at).contains(*at)).count();
                 let seconds = (start.at - paid_from).as_secs() as usize + 1;
-                let allowed = BUDGET as usize * (seconds + 1 + reigns);
+                let allowed = (BUDGET + self.own.0) as usize * (seconds + 1 + reigns);
                 if count > allowed {
                     let took = start.at - *since;
                     say("CATCH-1", format!("{count} recovery runs started within {took:?}, {allowed} may"));

@@ -154,7 +154,7 @@ impl Request {
     }
 
     /// Limits the concurrent runs in the pool that all schedules are in. 0 removes the limit. An even limit comes with a rate,
-    /// at which the pool also catches up.
+    /// which gives the pool its own budget for catch-up.
     pub fn put_pool(slots: u32) -> Self {
         let per = Some(prost_types::Duration { seconds: 1, nanos: 0 });
         let rate =

@@ -22,6 +22,15 @@ pub(crate) struct Rate {
     pub(crate) count: u32,
 }
 
+impl Rate {
+    /// The budget for catch-up of a pool with this rate, unless it uses the `shared` starts a second.
+    pub(super) fn own_budget(self, shared: u32) -> Option<Self> {
+        let count =
+            belfry_core::object::Rate { count: self.count, per: self.per }.catch_up_per_second(shared)?;
+        Some(Self { per: Duration::from_secs(1), count })
+    }
+}
+
 /// The unused part of a rate.
 #[derive(Debug)]
 pub(super) struct Allowance {

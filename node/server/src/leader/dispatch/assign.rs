@@ -131,10 +131,10 @@ impl Dispatch {
             }
             return;
         }
-        let (paced, pools): (Vec<_>, Vec<_>) =
-            pools.into_iter().partition(|pool| self.lanes.pools[*pool].gate.has_rate());
-        for pool in paced {
-            self.assign_pool(pool, class, usize::MAX, round);
+        let (apart, pools): (Vec<_>, Vec<_>) =
+            pools.into_iter().partition(|pool| self.lanes.pools[*pool].gate.budget.is_some());
+        for pool in apart {
+            self.assign_by_own_budget(pool, class, round);
         }
         let mut is_first = true;
         while !pools.is_empty() {
@@ -157,6 +157,22 @@ impl Dispatch {
             }
             is_first = false;
         }
+    }
+
+    fn assign_by_own_budget<L: Ledger, R: Fn(SessionId) -> usize>(
+        &mut self,
+        pool: Id<Pool>,
+        class: Class,
+        round: &mut Round<'_, L, R>,
+    ) {
+        let tokens = self.lanes.pools[pool].gate.budget.as_ref().map_or(0, |budget| budget.left(round.now));
+        let given = self.assign_pool(pool, class, tokens as usize, round);
+        let Some(budget) = &mut self.lanes.pools[pool].gate.budget else { return };
+        if given > 0 {
+            budget.draw(round.now, u32::try_from(given).unwrap_or(u32::MAX));
+        }
+        let next_at = budget.next_at(round.now).filter(|_| budget.left(round.now) == 0);
+        self.wake_for_token(next_at);
     }
 
     /// Gives out at most `max` runs of one class and pool. Returns their number.
@@ -343,14 +359,15 @@ impl Dispatch {
             }
             lane.queue.pop();
             let run = self.runs.get_mut(&id).expect("what waits in a lane is known");
-            if run.promoted_from.is_some() && !self.lanes.pools[lane.pool].gate.has_rate() {
+            if run.promoted_from.is_some() {
                 // PROMOTE-1.
-                if self.budget.left(round.now) == 0 {
+                let budget = self.lanes.pools[lane.pool].gate.budget.as_mut().unwrap_or(&mut self.budget);
+                if budget.left(round.now) == 0 {
                     demoted.extend(self.runs.remove(&id).map(|known| (id, known)));
                     dropped += 1;
                     continue;
                 }
-                self.budget.draw(round.now, 1);
+                budget.draw(round.now, 1);
             }
             desk.bytes += weight;
             run.stage = Stage::Offered(number);

@@ -76,26 +76,27 @@ impl UnderWay {
 pub(super) struct PoolGate {
     limits: PoolLimits,
     allowance: Option<Allowance>,
+    /// The pool's own budget for catch-up, which replaces that of the cluster (CATCH-1).
+    pub(super) budget: Option<Allowance>,
     pub(super) under_way: UnderWay,
 }
 
 impl PoolGate {
-    pub(super) fn set(&mut self, limits: PoolLimits) {
+    /// Changes the limits. The cluster's budget has `shared` starts a second.
+    pub(super) fn set(&mut self, limits: PoolLimits, shared: u32) {
         self.limits = limits;
-        match (limits.rate, &mut self.allowance) {
-            (None, allowance) => *allowance = None,
-            (Some(rate), Some(allowance)) => allowance.set(rate),
-            (Some(rate), allowance) => *allowance = Some(Allowance::new(rate)),
+        let budget = limits.rate.and_then(|rate| rate.own_budget(shared));
+        for (rate, allowance) in [(limits.rate, &mut self.allowance), (budget, &mut self.budget)] {
+            match (rate, allowance) {
+                (None, allowance) => *allowance = None,
+                (Some(rate), Some(allowance)) => allowance.set(rate),
+                (Some(rate), allowance) => *allowance = Some(Allowance::new(rate)),
+            }
         }
     }
 
     pub(super) fn has_slots(&self) -> bool {
         self.limits.slots.is_some()
-    }
-
-    /// Reports whether the pool has a rate, which then replaces the catch-up budget (CATCH-1).
-    pub(super) fn has_rate(&self) -> bool {
-        self.limits.rate.is_some()
     }
 
     pub(super) fn is_open(&self) -> bool {

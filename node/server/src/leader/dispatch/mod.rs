@@ -16,8 +16,8 @@
 //! - DISPATCH-6: offered, beginning and running runs together never exceed the slots of a pool or the limit
 //!   of a namespace. Offers never exceed the rate of a pool. A paused pool gets no offers.
 //! - DISPATCH-7: an executor that names namespaces is offered no run of another one.
-//! - Upholds CATCH-1: catch-up and backfill runs offered in any one second never exceed the budget, over all pools
-//!   without a rate. A pool with a rate takes nothing of the budget.
+//! - Upholds CATCH-1: catch-up and backfill runs offered in any one second never exceed the budget, over all pools.
+//!   A pool with a high rate has a budget of its own instead.
 //! - Upholds DUE-1: no ready run waits while a fitting credit is free, except for its own
 //!   back-off and the limits above.
 //!
@@ -177,7 +177,7 @@ impl Dispatch {
     /// Sets the limits of a pool. Runs that are already offered or running stay.
     pub(crate) fn set_pool(&mut self, name: &ArcStr, limits: PoolLimits) {
         let pool = self.lanes.pool(name);
-        self.lanes.pools[pool].gate.set(limits);
+        self.lanes.pools[pool].gate.set(limits, self.budget.count());
         self.lanes.drop_pool_without_use(pool);
     }
 

@@ -96,7 +96,7 @@ fn happening() -> impl Strategy<Value = Happening> {
         3 => nth().prop_map(|nth| Ends { nth }),
         1 => nth().prop_map(|nth| Declines { nth }),
         1 => nth().prop_map(|nth| Cancelled { nth }),
-        1 => (0..2usize, small(), proptest::option::of(1..4u32), prop::bool::weighted(0.2)).prop_map(
+        1 => (0..2usize, small(), proptest::option::of(prop_oneof![3 => 1..4u32, 1 => 6..8u32]), prop::bool::weighted(0.2)).prop_map(
             |(pool, slots, rate, paused)| {
                 let rate = rate.map(|count| Rate { per: Duration::from_millis(700), count });
                 PoolSet { pool, limits: PoolLimits { slots, rate, paused } }
@@ -130,7 +130,7 @@ struct Book {
     pools: BTreeMap<ArcStr, PoolLimits>,
     namespaces: BTreeMap<ArcStr, NamespaceLimits>,
     /// The times at which recovery runs were given out.
-    recovery: Vec<Instant>,
+    recovery: BTreeMap<Option<ArcStr>, Vec<Instant>>,
     /// The times at which runs of each pool were given out.
     starts: BTreeMap<ArcStr, Vec<Instant>>,
 }
@@ -345,6 +345,9 @@ impl Book {
                 }
                 self.pools.insert(POOLS[pool].into(), limits);
                 self.starts.remove(POOLS[pool]);
+                if limits.rate.and_then(|rate| rate.own_budget(BUDGET.count)).is_none() {
+                    self.recovery.remove(&Some(POOLS[pool].into()));
+                }
                 dispatch.set_pool(&POOLS[pool].into(), limits);
             }
             Happening::NamespaceSet { namespace, limits } => {
@@ -385,16 +388,24 @@ impl Book {
                 *self.credits.get_mut(&session).unwrap() -= 1;
                 self.offers.insert(id, (session, self.now));
                 self.starts.entry(run.need.pool.clone()).or_default().push(self.now);
-                if self.needs_budget(&run) {
-                    self.recovery.push(self.now);
+                if run.class.is_recovery() {
+                    let (_, owner) = self.budget_of(&run);
+                    self.recovery.entry(owner).or_default().push(self.now);
                 }
                 self.check_limits(&run);
             }
         }
     }
 
-    fn needs_budget(&self, run: &ReadyRun) -> bool {
-        run.class.is_recovery() && self.pools.get(&run.need.pool).is_none_or(|limits| limits.rate.is_none())
+    /// The budget for the catch-up of a run, and the pool that owns it, if one does.
+    fn budget_of(&self, run: &ReadyRun) -> (Rate, Option<ArcStr>) {
+        let own = self.pools.get(&run.need.pool).and_then(|limits| limits.rate?.own_budget(BUDGET.count));
+        own.map_or((BUDGET, None), |own| (own, Some(run.need.pool.clone())))
+    }
+
+    fn has_budget(&self, run: &ReadyRun) -> bool {
+        let (budget, owner) = self.budget_of(run);
+        self.recovery.get(&owner).is_none_or(|starts| Self::left_of(budget, starts, self.now) > 0)
     }
 
     fn check_limits(&self, run: &ReadyRun) {
@@ -410,11 +421,11 @@ impl Book {
         let max = self.namespaces.get(&run.namespace).and_then(|limits| limits.max_running);
         let in_use = self.under_way(|other| other.namespace == run.namespace);
         assert!(max.is_none_or(|max| in_use <= max), "DISPATCH-6: {in_use} of {max:?}");
-        assert!(within(BUDGET, &self.recovery), "CATCH-1");
+        let (budget, owner) = self.budget_of(run);
+        assert!(!run.class.is_recovery() || within(budget, &self.recovery[&owner]), "CATCH-1");
     }
 
     fn check_due_1(&self, dispatch: &mut Dispatch) {
-        let budget = Self::left_of(BUDGET, &self.recovery, self.now) > 0;
         let mut queued = Vec::new();
         for (id, known) in &dispatch.runs {
             if !matches!(known.stage, Stage::Queued) {
@@ -423,7 +434,7 @@ impl Book {
             let (run, place) = &self.runs[id];
             let max = self.namespaces.get(&run.namespace).and_then(|limits| limits.max_running);
             let may_go = *place == Place::Ready
-                && (budget || !self.needs_budget(run))
+                && (!run.class.is_recovery() || self.has_budget(run))
                 && self.pool_has_room(&run.need.pool, dispatch)
                 && max.is_none_or(|max| self.under_way(|other| other.namespace == run.namespace) < max)
                 && self.executors.keys().any(|session| self.takes(*session, run));
@@ -459,7 +470,7 @@ proptest! {
             credits: BTreeMap::new(),
             pools: BTreeMap::new(),
             namespaces: BTreeMap::new(),
-            recovery: Vec::new(),
+            recovery: BTreeMap::new(),
             starts: BTreeMap::new(),
         };
         for happening in what {

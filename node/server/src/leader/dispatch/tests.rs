@@ -488,10 +488,10 @@ fn the_budget_goes_round_the_pools() {
 }
 
 #[test]
-fn catch_1_a_pool_with_a_rate_catches_up_at_that_rate_and_leaves_the_budget() {
+fn catch_1_a_pool_catches_up_at_half_of_its_rate_and_leaves_the_budget() {
     let mut now = Instant::now();
     let mut dispatch = Dispatch::new(BUDGET);
-    let rate = Some(Rate { per: SECOND, count: 20 });
+    let rate = Some(Rate { per: 2 * SECOND, count: 80 });
     dispatch.set_pool(&"reminders".into(), PoolLimits { rate, ..PoolLimits::default() });
     for (session, pool) in [(0, "reminders"), (1, "default")] {
         let command = BTreeSet::from(["command".into()]);
@@ -511,6 +511,12 @@ fn catch_1_a_pool_with_a_rate_catches_up_at_that_rate_and_leaves_the_budget() {
         assert_eq!(why, Some(Waiting::PoolRate { until: Some(now) }));
     }
     assert_eq!(counts, [40, 6]);
+
+    now -= SECOND;
+    for id in 500..540 {
+        dispatch.offer(ReadyRun { need: need("reminders", "command"), ..with_class(Class::OnTime, id) }, now);
+    }
+    assert_eq!(given(&mut dispatch, now), (500..540).collect::<Vec<_>>(), "the other half is for them");
 }
 
 #[test]

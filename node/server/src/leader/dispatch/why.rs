@@ -167,8 +167,14 @@ impl Dispatch {
             Stage::Queued => {}
         }
         let pool = &self.lanes.pools[lane.pool];
-        if lane.class.is_recovery() && !pool.gate.has_rate() && self.open_budget(now) == 0 {
-            return Some(Waiting::Budget { until: self.budget.next_at(now) });
+        match &pool.gate.budget {
+            Some(own) if lane.class.is_recovery() && own.left(now) == 0 => {
+                return Some(Waiting::PoolRate { until: own.next_at(now) });
+            }
+            None if lane.class.is_recovery() && self.open_budget(now) == 0 => {
+                return Some(Waiting::Budget { until: self.budget.next_at(now) });
+            }
+            Some(_) | None => {}
         }
         let running = || ledger.running_in_pool(self.lanes.pools.key(lane.pool));
         if let Err(why) = pool.gate.free(now, running) {
