@@ -34,8 +34,12 @@ pub(crate) fn relief_of(definition: &Definition) -> u64 {
         return 0;
     }
     let relief = ((SCHEDULE_BYTES + ROW_BYTES + of_definition(definition)) * 7 / 12).min(RELIEF_BYTES_MAX);
-    // Each reminder may have labels of its own, and then shares no settings with the others.
-    if definition.labels.is_empty() && definition.executor_labels.is_empty() { relief } else { relief / 2 }
+    // These may be each reminder's own, which then shares no settings with the others.
+    let may_differ = !definition.labels.is_empty()
+        || !definition.executor_labels.is_empty()
+        || !definition.params.is_empty()
+        || definition.policies.start_deadline.is_some();
+    if may_differ { relief / 2 } else { relief }
 }
 
 /// A schedule without its definitions.

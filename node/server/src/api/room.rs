@@ -14,9 +14,13 @@ use belfry_core::{DrawnId, State};
 
 use crate::errors::NoRoom;
 
+/// Request ids for each GiB of a node. An id takes about 100 bytes, so they fill a fifth of it.
+const IDS_IN_A_GIB: u64 = 2_000_000;
+
 /// The limits, and the room of the commands that are being proposed.
 pub(super) struct Room {
     pub(super) quota: Quota,
+    /// 0 follows the memory.
     request_ids_max: u64,
     /// Bytes by namespace. No entry is 0.
     reserved: Mutex<BTreeMap<ArcStr, u64>>,
@@ -30,9 +34,19 @@ pub(super) struct Reservation<'a> {
 
 impl Room {
     pub(super) fn new(quota: Quota, request_ids_max: u64) -> Self {
-        let request_ids_max =
-            if request_ids_max == 0 { request_ids_in(quota.memory_bytes) } else { request_ids_max };
         Self { quota, request_ids_max, reserved: Mutex::default() }
+    }
+
+    /// The limit on an account's request ids, while other accounts have so many. By default, all accounts share those that exceed
+    /// [`IDS_IN_A_GIB`].
+    fn request_ids_beside(&self, others: u64) -> u64 {
+        // ANSWERS-2 needs fewer than 2^32 of all accounts.
+        const GIB_MAX: u64 = 64;
+        let in_all = (self.quota.memory_bytes >> 30).min(GIB_MAX) * IDS_IN_A_GIB;
+        match self.request_ids_max {
+            0 => in_all.saturating_sub(others).max(IDS_IN_A_GIB),
+            set => set,
+        }
     }
 
     /// Refuses a demand that exceeds a limit. Gives `None` if it needs no room.
@@ -44,10 +58,14 @@ impl Room {
     ) -> Result<Option<Reservation<'_>>, NoRoom> {
         match request {
             Some(id) if state.has_answered(id) => return Ok(None),
-            Some(id) if state.answers_beside(id) >= self.request_ids_max => {
-                return Err(NoRoom::RequestIds { max: self.request_ids_max });
+            Some(id) => {
+                let own = state.answers_beside(id);
+                let max = self.request_ids_beside(state.answer_count().saturating_sub(own));
+                if own >= max {
+                    return Err(NoRoom::RequestIds { max });
+                }
             }
-            Some(_) | None => {}
+            None => {}
         }
         let (namespace, more) = (demand.namespace.clone(), demand.bytes);
         if more == 0 {
@@ -68,14 +86,6 @@ impl Room {
     }
 }
 
-/// The default limit on an account's request ids. An id takes about 100 bytes, so they fill a fifth of the memory at most.
-fn request_ids_in(memory_bytes: u64) -> u64 {
-    const IN_A_GIB: u64 = 2_000_000;
-    // ANSWERS-2 needs fewer than 2^32 of all accounts.
-    const GIB_MAX: u64 = 64;
-    (memory_bytes >> 30).clamp(1, GIB_MAX) * IN_A_GIB
-}
-
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         let mut reserved = self.room.reserved.lock().unwrap_or_else(PoisonError::into_inner);
@@ -93,8 +103,10 @@ mod tests {
 
     #[test]
     fn the_limit_on_request_ids_follows_the_memory_unless_it_is_set() {
-        let limit =
-            |mib: u64, set| Room::new(Quota { memory_bytes: mib << 20, ..Quota::NONE }, set).request_ids_max;
+        let room = |mib: u64, set| Room::new(Quota { memory_bytes: mib << 20, ..Quota::NONE }, set);
+        let limit = |mib, set| room(mib, set).request_ids_beside(0);
         assert_eq!([limit(256, 0), limit(8192, 0), limit(8192, 7)], [2_000_000, 16_000_000, 7]);
+        let beside = |others| room(8192, 0).request_ids_beside(others);
+        assert_eq!([beside(10_000_000), beside(16_000_000)], [6_000_000, 2_000_000]);
     }
 }

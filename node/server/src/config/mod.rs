@@ -281,8 +281,8 @@ section! {
         /// One namespace's schedules, calendars, backfills and waiting runs, if the cluster has a key. Its share of a
         /// node's memory is a limit, too, and as a rule the lower one. Only administrators can exceed them. See docs/sharing.md.
         namespace_bytes_max: u64 = 1 << 40,
-        /// Request ids remembered per non-administrator account, for `retention.answers_for`. 0: two million for each GiB of the
-        /// node's memory, and at least two million.
+        /// Request ids remembered per non-administrator account, for `retention.answers_for`. 0: two million, and more while
+        /// all accounts together have fewer than two million for each GiB of the node's memory.
         request_ids_max: u64 = 0,
         /// Shortest lease for a schedule: at least two keep-alives, since one may be lost.
         lease_min: Period = Period(belfry_schedule::Limits::DEFAULT.lease_min),

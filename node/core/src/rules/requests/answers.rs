@@ -140,6 +140,11 @@ impl State {
         self.requests.answers.get(id).is_some()
     }
 
+    /// Number of answers that are kept for all accounts.
+    pub fn answer_count(&self) -> u64 {
+        self.requests.answers.len() as u64
+    }
+
     /// Number of answers that are kept for the account of a request id.
     pub fn answers_beside(&self, id: &DrawnId) -> u64 {
         account_of(id).map_or(0, |account| self.requests.answers_by_account.get(account))
