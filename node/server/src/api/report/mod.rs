@@ -539,6 +539,9 @@ mod tests {
         }
         assert_eq!(done, 100);
         assert!(steps > rows, "{steps} steps");
+
+        let of_another = Question { scope: Scope::of(Some("small"), None), ..question };
+        assert_eq!(read(&state, &of_another, Cursor::default(), None, usize::MAX).steps, 0);
     }
 
     /// The report on the only schedule of a state, from its beginning to `now`.

@@ -5,6 +5,9 @@ use belfry_core::{Schedule, ScheduleId, State};
 
 use crate::api::runs::Scope;
 
+/// Most schedules of a namespace that each slice lists and sorts. A larger one is picked out of all schedules.
+const LISTED_MAX: usize = 5000;
+
 /// A place in that order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
 pub(super) struct Position {
@@ -55,15 +58,25 @@ fn ids<'a>(
     scope: &Scope,
     from: ScheduleId,
 ) -> Option<Box<dyn Iterator<Item = ScheduleId> + 'a>> {
-    match scope {
+    let all = || Some(Box::new(state.schedule_ids_from(from)) as _);
+    let mut ids: Vec<_> = match scope {
         Scope::Schedule(key) => {
             let named = state.schedule_named(key).into_iter().chain(state.deleted_named(key));
-            let named = named.chain(state.items_of(key)).chain(state.removed_items_of(key));
-            let mut ids: Vec<_> = named.map(|schedule| schedule.id).collect();
-            ids.sort();
-            let is_missing = ids.is_empty();
-            (!is_missing).then(|| Box::new(ids.into_iter().filter(move |id| *id >= from)) as _)
+            let mut named = named.chain(state.items_of(key)).chain(state.removed_items_of(key)).peekable();
+            named.peek()?;
+            named.map(|schedule| schedule.id).collect()
         }
-        Scope::Namespace(_) | Scope::Everything => Some(Box::new(state.schedule_ids_from(from))),
-    }
+        Scope::Namespace(namespace) if state.schedules_in(namespace) <= LISTED_MAX as u64 => {
+            // Its deleted schedules may be many.
+            let ids: Vec<_> = state.schedule_ids_in(namespace).take(LISTED_MAX + 1).collect();
+            if ids.len() > LISTED_MAX {
+                return all();
+            }
+            ids
+        }
+        Scope::Namespace(_) | Scope::Everything => return all(),
+    };
+    ids.retain(|id| *id >= from);
+    ids.sort_unstable();
+    Some(Box::new(ids.into_iter()))
 }
