@@ -177,6 +177,9 @@ struct Report {
     /// True if the clean schedules are left out, because they are too many for a terminal.
     #[serde(skip)]
     is_shortened: bool,
+    /// The latest time before which a schedule has dropped rows, listed or not.
+    #[serde(skip)]
+    pruned_before: Option<Instant>,
 }
 
 pub(crate) fn run(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
@@ -209,12 +212,9 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
         // Fail: a check with a mistyped name would always pass.
         return Err(Failure::usage(nothing));
     }
-    let pruned: Vec<_> =
-        report.schedules.iter().filter_map(|one| Instant::of(one.ledger_start_time.as_ref())).collect();
-    if let Some(latest) = pruned.iter().max() {
+    if let Some((schedules, latest)) = report.pruned() {
         warning(&format!(
-            "the ledger has dropped rows of {} from before {latest}: the counts leave them out, unless they are owed",
-            counted(pruned.len() as u64, "schedule", "schedules")
+            "the ledger has dropped rows of {schedules} from before {latest}: the counts leave them out, unless they are owed"
         ));
     }
     if report.clean { Ok(()) } else { Err(Failure::silent(Exit::Failed)) }
@@ -337,15 +337,31 @@ async fn read(
 impl Report {
     fn take_clean(&mut self, clean: pb::CleanSum, args: &ReportArgs) {
         let sum = clean.sum.unwrap_or_default().into();
+        self.note_pruned(&sum);
         self.summary.add_clean(clean.schedule_count, &sum);
         if args.by != Grouping::Schedule {
             self.groups.entry(args.by.of(&sum)).or_default().add_clean(clean.schedule_count, &sum);
         }
     }
 
+    /// The schedules with dropped rows, in words, and the latest time before which they have.
+    fn pruned(&self) -> Option<(String, Instant)> {
+        if self.is_shortened {
+            return Some(("some schedules".to_owned(), self.pruned_before?));
+        }
+        let times: Vec<_> =
+            self.schedules.iter().filter_map(|one| Instant::of(one.ledger_start_time.as_ref())).collect();
+        Some((counted(times.len() as u64, "schedule", "schedules"), *times.iter().max()?))
+    }
+
+    fn note_pruned(&mut self, one: &ScheduleReportView) {
+        self.pruned_before = self.pruned_before.max(Instant::of(one.ledger_start_time.as_ref()));
+    }
+
     fn take(&mut self, one: Option<ScheduleReportView>, args: &ReportArgs) {
         let Some(one) = one else { return };
         self.summary.add(&one);
+        self.note_pruned(&one);
         if args.by != Grouping::Schedule {
             self.groups.entry(args.by.of(&one)).or_default().add(&one);
         }
@@ -633,6 +649,7 @@ mod tests {
         let args = args(by);
         let mut report = Report {
             is_shortened: false,
+            pruned_before: None,
             incomplete: Vec::new(),
             from_time: Some(Instant(0)),
             to_time: Some(Instant(86_400_000)),

@@ -87,8 +87,9 @@ impl Question {
     }
 
     fn is_idle(&self, state: &State, schedule: &Schedule) -> bool {
-        // The strict rules count dropped rows, too.
-        (!self.strictness.is_strict() || ledger::starts_at(state, schedule.id).is_none())
+        // A report tells of dropped rows in its range, and the strict rules count them.
+        ledger::starts_at(state, schedule.id)
+            .is_none_or(|start| start <= self.from && !self.strictness.is_strict())
             && range::is_idle(state, schedule, Window::of_range(self.from, self.to), self.now)
     }
 }

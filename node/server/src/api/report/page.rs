@@ -124,12 +124,34 @@ impl Page {
                 let namespace = last.schedule.split('/').nth(1).unwrap_or_default();
                 let sum = self.sum_of(Class::of(namespace, last.labels.get(&self.sum_label)));
                 sum.schedule_count += 1;
-                add(sum.sum.get_or_insert_default(), last);
+                let sum = sum.sum.get_or_insert_default();
+                let starts = sum.ledger_start_time.into_iter().chain(last.ledger_start_time);
+                sum.ledger_start_time = starts.max_by_key(|it| (it.seconds, it.nanos));
+                add(sum, last);
             }
             Clean::Listed | Clean::Summed | Clean::LeftOut => {
                 self.bytes += last.encoded_len();
                 self.answer.schedules.push(last);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sum_tells_of_dropped_rows() {
+        let mut page = Page::new(&pb::ReportRunsRequest { sum_clean: true, ..Default::default() }, false);
+        let at = |seconds| Some(prost_types::Timestamp { seconds, nanos: 0 });
+        for (uid, ledger_start_time) in [("a", at(5)), ("b", at(9)), ("c", None)] {
+            page.add(
+                None,
+                pb::ScheduleReport { schedule_uid: uid.into(), ledger_start_time, ..Default::default() },
+            );
+        }
+        let sums = page.finish(false).clean_sums;
+        assert_eq!(sums[0].sum.as_ref().unwrap().ledger_start_time, at(9));
     }
 }
