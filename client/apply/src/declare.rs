@@ -197,7 +197,7 @@ async fn declare(
                 Some(_) | None => String::new(),
             };
             let calendar = Some(pb::Calendar { etag, ..calendar });
-            let explain = !matches!(mode, Mode::Write);
+            let explain = mode.explains();
             let request = pb::PutCalendarRequest { calendar, request_id, validate_only, explain };
             client.put_calendar(request).await.map(Document::Calendar)
         }

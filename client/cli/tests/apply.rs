@@ -241,6 +241,23 @@ fn a_diff_shows_what_pruning_would_delete() {
 }
 
 #[belfry_limit::test]
+fn a_diff_asks_for_no_consequences() {
+    let node = StandIn::start();
+    let version = |day: u8| {
+        let calendar = format!("kind: Calendar\nname: c\ndays: ['*-01-0{day}']\n");
+        [document("a", &format!("description: day {day}\n")), calendar]
+    };
+    let files = folder(&version(1));
+    ok(&node, &["apply", "-f", &path(&files)]);
+    write(files.path(), &version(2));
+    let before = node.forecasts();
+    assert_eq!(run(&node, &["diff", "-f", &path(&files)]).code, Some(1));
+    assert_eq!(node.forecasts(), before);
+    ok(&node, &["apply", "--dry-run", "-f", &path(&files)]);
+    assert_eq!(node.forecasts(), before + 2);
+}
+
+#[belfry_limit::test]
 fn a_table_has_one_width_from_its_first_line_on() {
     let node = StandIn::start();
     let files = folder(&[document("a", ""), document("a-much-longer-name", ""), document("b", "")]);

@@ -68,6 +68,7 @@ struct Node(Arc<Mutex<State>>);
 struct State {
     schedules: BTreeMap<String, pb::Schedule>,
     calls: Vec<String>,
+    forecasts: usize,
     revision: u64,
     interferes: bool,
     is_leaderless: bool,
@@ -110,6 +111,11 @@ impl StandIn {
     /// The writes so far.
     pub(crate) fn calls(&self) -> Vec<String> {
         self.node.state().calls.clone()
+    }
+
+    /// The number of calls so far that asked for consequences.
+    pub(crate) fn forecasts(&self) -> usize {
+        self.node.state().forecasts
     }
 
     /// Changes the description of the next schedule that is read, right after it was read.
@@ -350,6 +356,7 @@ impl ScheduleService for Node {
         }
         check_not_passed(&wanted)?;
         let mut state = self.state();
+        state.forecasts += usize::from(request.explain);
         if request.allow_missing && !state.schedules.contains_key(&wanted.name) {
             let made = pb::Schedule { pause: None, ..as_made(wanted) };
             return Ok(Response::new(state.store(made, "create", request.validate_only)));

@@ -57,13 +57,14 @@ macro_rules! documents {
     ($service:ident, $map:ident, $document:ident, $field:ident,
      $put:ident($put_request:ident), $get:ident($get_request:ident),
      $list:ident($list_request:ident) -> $list_answer:ident by $parent:expr,
-     $delete:ident($delete_request:ident)) => {
+     $delete:ident($delete_request:ident) $(, forecasts with $explain:ident)?) => {
         #[tonic::async_trait]
         impl $service for Node {
             async fn $put(&self, request: Request<pb::$put_request>) -> Answer<pb::$document> {
                 let request = request.into_inner();
                 let mut document = request.$field.unwrap_or_default();
                 let mut state = self.state();
+                $(state.forecasts += usize::from(request.$explain);)?
                 if state.resources.conflicts > 0 {
                     state.resources.conflicts -= 1;
                     return Err(Status::aborted("somebody else was faster"));
@@ -123,7 +124,7 @@ documents!(
     CalendarService, calendars, Calendar, calendar,
     put_calendar(PutCalendarRequest), get_calendar(GetCalendarRequest),
     list_calendars(ListCalendarsRequest) -> ListCalendarsResponse by |request| &request.parent,
-    delete_calendar(DeleteCalendarRequest)
+    delete_calendar(DeleteCalendarRequest), forecasts with explain
 );
 documents!(
     PoolService, pools, Pool, pool,
