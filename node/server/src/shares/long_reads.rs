@@ -48,7 +48,8 @@ impl LongReads {
             return line;
         }
         by_party.retain(|_, line| line.strong_count() > 0);
-        let line = Arc::new(Semaphore::new(OF_ONE_MAX));
+        // SHARE-3.
+        let line = Arc::new(Semaphore::new(if party == Party::Anybody { IN_ALL_MAX } else { OF_ONE_MAX }));
         by_party.insert(party, Arc::downgrade(&line));
         line
     }
@@ -71,5 +72,7 @@ mod tests {
         drop(held);
         assert_eq!(all("eve").len(), OF_ONE_MAX);
         assert_eq!(reads.by_party.lock().unwrap().len(), 1);
+        let of_anybody: Vec<_> = std::iter::from_fn(|| reads.turn(Party::Anybody).now_or_never()).collect();
+        assert_eq!(of_anybody.len(), IN_ALL_MAX);
     }
 }

@@ -69,7 +69,7 @@ impl Api {
         if question.takes_restored || given.as_ref().is_some_and(|plan| plan.request.takes_restored) {
             self.needs(Feature::Recovery, "restored")?;
         }
-        let _turn = self.0.long_reads.turn(caller.party()).await;
+        let turn = self.0.long_reads.turn(caller.party()).await;
         let (plan, mut answer) = match given {
             Some(plan) => {
                 self.check_namespace(&plan, names::namespace_of(&request.parent))?;
@@ -92,6 +92,7 @@ impl Api {
             let foreseen = self.look_ahead(&permit, flags, request_key.as_ref(), &action).await?;
             answer.consequences = foreseen.consequences.map(|told| *told);
         }
+        drop(turn);
         if request.validate_only {
             return Ok(answer);
         }
