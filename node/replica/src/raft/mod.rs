@@ -81,6 +81,7 @@ pub use reachability::{ApiPort, Reach};
 pub use replica::{MemberLevel, Prepared, ProposeError, Replica, TOGETHER_MAX, TransferError};
 pub use saving::{SavedSnapshot, Saving, SavingError};
 pub use service::{Peer, PeerService};
+pub use snapshot::SyncSteps;
 pub use split_brain::Lineage;
 pub use status::{MemberStatus, RaftStatus, Role};
 

@@ -112,6 +112,24 @@ pub(super) fn clear_folder(folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Decides when the writer of a large file syncs it. One sync of gigabytes holds up the log on the same disk for seconds.
+#[derive(Debug, Default)]
+pub struct SyncSteps {
+    unsynced: usize,
+}
+
+impl SyncSteps {
+    const BYTES: usize = 16 << 20;
+
+    /// Counts written bytes. Returns true if a sync is due.
+    pub fn is_due_after(&mut self, bytes: usize) -> bool {
+        self.unsynced += bytes;
+        let is_due = self.unsynced >= Self::BYTES;
+        self.unsynced %= Self::BYTES;
+        is_due
+    }
+}
+
 /// Writes a snapshot into a temporary file, syncs it, renames it and syncs the folder.
 pub(super) fn write_file(
     path: &Path,
@@ -119,7 +137,15 @@ pub(super) fn write_file(
     blocks: impl Iterator<Item = io::Result<(BlockKey, Bytes)>>,
 ) -> io::Result<SnapshotFile> {
     let temporary = TemporaryPath::new(path.with_extension("new"));
-    let mut out = BufWriter::with_capacity(1 << 20, File::create(temporary.path())?);
+    let (file, mut steps) = (File::create(temporary.path())?, SyncSteps::default());
+    let blocks = blocks.map(|block| {
+        let (key, value) = block?;
+        if steps.is_due_after(value.len()) {
+            file.sync_data()?;
+        }
+        Ok((key, value))
+    });
+    let mut out = BufWriter::with_capacity(1 << 20, &file);
     write_to(&mut out, head, blocks)?;
     out.into_inner().map_err(io::IntoInnerError::into_error)?.sync_all()?;
     fs::rename(temporary.path(), path)?;
@@ -301,6 +327,13 @@ mod tests {
         assert_eq!(file.head, head());
         drop(file);
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn a_large_file_is_synced_in_steps() {
+        let mut steps = SyncSteps::default();
+        let due: Vec<_> = (1..=40).filter(|_| steps.is_due_after(1 << 20)).collect();
+        assert_eq!(due, [16, 32]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use belfry_sdk::pb;
 use belfry_server::offline::{
     self, Missed, OfflineError, RestoreOptions, Restored, RestoredAccount, SealedChannels,
 };
-use belfry_server::raft::{LeftOut, Summary};
+use belfry_server::raft::{LeftOut, Summary, SyncSteps};
 use belfry_timing::{TimeZone, format_time, parse_time};
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -265,12 +265,16 @@ async fn receive(context: &Context, path: &Path) -> Result<(), Failure> {
     let mut options = tokio::fs::OpenOptions::new();
     let opened = options.write(true).create(true).truncate(true).mode(0o600).open(path).await;
     let mut out = opened.map_err(unwritable)?;
-    let (mut written, mut said) = (0, Instant::now());
+    let (mut written, mut said, mut steps) = (0, Instant::now(), SyncSteps::default());
     let is_watched = std::io::stderr().is_terminal();
     while let Some(part) = parts.next().await? {
         let pb::snapshot_part::Part::Data(data) = part else { return Err(cut_off()) };
         out.write_all(&data).await.map_err(unwritable)?;
         written += data.len() as u64;
+        if steps.is_due_after(data.len()) {
+            out.flush().await.map_err(unwritable)?;
+            out.sync_data().await.map_err(unwritable)?;
+        }
         if is_watched && said.elapsed() >= SAY_EVERY {
             prose(&format!("{} of {} MiB", written >> 20, head.bytes >> 20));
             said = Instant::now();
