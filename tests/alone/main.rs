@@ -8,6 +8,7 @@
 mod backlog;
 mod hosts;
 mod limits;
+mod plans;
 mod rolling;
 mod securing;
 mod strangers;
@@ -40,6 +41,7 @@ tests! {
     backlog: [what_nobody_carries_out_stays_due_and_rows_stay_within_their_limit],
     hosts: [of_500_hosts_the_one_that_is_away_is_named_and_runs_late],
     limits: [items_times_size, items_times_links, depth_times_width, parameters_times_triggers, repair_of_items_times_links, running_sets_times_items],
+    plans: [many_plans_at_once_take_turns],
     rolling: [a_rolling_deploy_under_load_is_not_noticed],
     securing: [a_running_cluster_is_secured_without_a_failed_call],
     strangers: [strangers_take_no_room_from_callers],

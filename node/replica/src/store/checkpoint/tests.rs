@@ -71,6 +71,16 @@ fn large_blocks_are_kept_and_never_become_blob_files() {
 }
 
 #[test]
+fn check_9_the_cache_does_not_keep_a_large_checkpoint() {
+    let (folder, store) = store();
+    commit(&store, 10_000, 4 << 20);
+    // Only what the cache has kept can be read now.
+    fs::File::create(folder.path().join("db")).unwrap();
+    let kept = store.blocks().map_or(0, |blocks| blocks.map_while(Result::ok).count());
+    assert!(kept < 10, "all blocks are in the cache");
+}
+
+#[test]
 fn check_7_a_start_that_was_cut_off_leaves_a_store_that_opens() {
     let (folder, mut store) = store();
     for (number, written) in [(1, 0), (2, 100)] {
