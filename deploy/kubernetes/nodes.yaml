@@ -64,7 +64,7 @@ spec:
             httpGet: {path: /readyz, port: admin}
             periodSeconds: 2
             timeoutSeconds: 5
-          # No limit of memory: all nodes hold the same state and would reach it together. docs/performance.md has the size of the state.
+          # No limit of memory: all nodes hold the same state and would reach it together. docs/sizing.md has the size of the state.
           resources:
             requests: {cpu: 250m, memory: 1Gi}
           securityContext:
