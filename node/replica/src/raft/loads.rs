@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What a reader has seen may be the empty state.
+/// A reader may have seen the empty state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
     "this node is loading a snapshot of the leader, because it was far behind: ask another node, or try again"

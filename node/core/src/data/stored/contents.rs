@@ -5,7 +5,7 @@ use crate::data::digest::Digest;
 use crate::data::ids::UnixMillis;
 use crate::data::run::Census;
 
-/// What the records of a state add up to.
+/// The sums over the records of a state.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Contents {
     /// The digest by which replicas are compared.
