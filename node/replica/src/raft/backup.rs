@@ -37,7 +37,7 @@ use super::crash::Told;
 use super::loading::read_state;
 use super::node::Stores;
 use super::snapshot::{self, BlockReader, TemporaryPath};
-use super::state_machine::{Replicated, Shared};
+use super::state_machine::{Replicated, Shared, position_of};
 use super::types::{Entry, LeaderId, LogId, Membership, StoredMembership};
 use super::{Member, NodeId};
 use crate::codec::{BlockDecoder, decode_block, decode_command};
@@ -125,7 +125,7 @@ impl Summary {
         fault.map_or_else(|| head.must_have(stored), Err)?;
         Ok(Self {
             info,
-            position: position_of(head.applied),
+            position: position_of(head.applied.as_ref()),
             members: members_of(&head.membership),
             contents,
         })
@@ -238,7 +238,7 @@ impl Backup {
 
     fn of(info: BackupInfo, replicated: Replicated) -> Backup {
         let Replicated { state, applied, membership } = replicated;
-        Backup { info, position: position_of(applied), members: members_of(&membership), state }
+        Backup { info, position: position_of(applied.as_ref()), members: members_of(&membership), state }
     }
 
     /// Describes the backup.
@@ -313,10 +313,6 @@ fn open(path: &Path) -> io::Result<(BackupInfo, Head, Peekable<BlockReader>)> {
         refuse_newer(totals, &info)?;
     }
     Ok((info, head, blocks))
-}
-
-fn position_of(applied: Option<LogId>) -> LogPosition {
-    applied.map_or_else(LogPosition::default, |id| LogPosition { term: id.leader_id.term, index: id.index })
 }
 
 fn members_of(membership: &StoredMembership) -> Vec<(NodeId, Member)> {

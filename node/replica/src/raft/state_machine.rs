@@ -301,7 +301,7 @@ impl Shared {
     }
 }
 
-fn position_of(id: Option<&LogId>) -> LogPosition {
+pub(super) fn position_of(id: Option<&LogId>) -> LogPosition {
     id.map_or_else(LogPosition::default, |id| LogPosition { term: id.leader_id.term, index: id.index })
 }
 
