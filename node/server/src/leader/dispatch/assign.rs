@@ -140,7 +140,7 @@ impl Dispatch {
         while !pools.is_empty() {
             let before = round.left;
             for (position, pool) in pools.iter().enumerate() {
-                let tokens = self.open_budget(round.now) as usize;
+                let tokens = self.open_part(&self.budget, round.now) as usize;
                 if tokens == 0 {
                     self.wake_for_token(self.budget.next_at(round.now));
                     return;
@@ -165,13 +165,14 @@ impl Dispatch {
         class: Class,
         round: &mut Round<'_, L, R>,
     ) {
-        let tokens = self.lanes.pools[pool].gate.budget.as_ref().map_or(0, |budget| budget.left(round.now));
+        let Some(budget) = &self.lanes.pools[pool].gate.budget else { return };
+        let tokens = self.open_part(budget, round.now);
         let given = self.assign_pool(pool, class, tokens as usize, round);
         let Some(budget) = &mut self.lanes.pools[pool].gate.budget else { return };
         if given > 0 {
             budget.draw(round.now, u32::try_from(given).unwrap_or(u32::MAX));
         }
-        let next_at = budget.next_at(round.now).filter(|_| budget.left(round.now) == 0);
+        let next_at = budget.next_at(round.now).filter(|_| given == tokens as usize);
         self.wake_for_token(next_at);
     }
 

@@ -145,7 +145,7 @@ pub(crate) struct Dispatch {
     delayed: BTreeSet<(Instant, RunId)>,
     /// The allowance for starts of catch-up and backfill runs.
     budget: Allowance,
-    /// The time until which one start of the budget is kept for promoted runs.
+    /// The time until which one start of each budget is kept for promoted runs.
     reserved_until: Option<Instant>,
     /// The time at which the next token comes back that runs wait for.
     token_at: Option<Instant>,
@@ -552,7 +552,7 @@ impl Dispatch {
 
     /// Catch-up and backfill runs that the budget allows now.
     pub(crate) fn budget_left(&self, now: Instant) -> u32 {
-        self.open_budget(now)
+        self.open_part(&self.budget, now)
     }
 }
 

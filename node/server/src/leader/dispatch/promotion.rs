@@ -4,7 +4,7 @@
 //!
 //! - PROMOTE-1: a promoted run still needs the catch-up budget (CATCH-1). If that is used up at its turn, the run returns to
 //!   its class, so that it holds up no other schedule.
-//! - PROMOTE-2: while such a run waits, the others leave one start of the budget. A backlog in another pool would take all.
+//! - PROMOTE-2: while such a run waits, the others leave one start of each budget. Their backlog would take all.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,6 +12,7 @@ use std::time::Duration;
 use belfry_core::RunId;
 use tokio::time::Instant;
 
+use super::allowance::Allowance;
 use super::lanes::LaneKey;
 use super::{Class, Dispatch, Known, ReadyRun, Stage};
 
@@ -43,10 +44,10 @@ impl Dispatch {
         }
     }
 
-    /// The starts that the budget has left for runs that are not promoted (PROMOTE-2).
-    pub(super) fn open_budget(&self, now: Instant) -> u32 {
-        let is_reserved = self.reserved_until.is_some_and(|until| now < until) && self.budget.count() > 1;
-        self.budget.left(now).saturating_sub(is_reserved.into())
+    /// The starts that a budget, the cluster's or a pool's, has left for runs that are not promoted (PROMOTE-2).
+    pub(super) fn open_part(&self, budget: &Allowance, now: Instant) -> u32 {
+        let is_reserved = self.reserved_until.is_some_and(|until| now < until) && budget.count() > 1;
+        budget.left(now).saturating_sub(is_reserved.into())
     }
 
     fn as_ready(&self, id: RunId) -> ReadyRun {

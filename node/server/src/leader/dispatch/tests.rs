@@ -131,15 +131,20 @@ fn promote_1_promoted_runs_keep_to_the_budget_and_hold_up_no_other() {
 
 #[test]
 fn promote_2_a_backlog_leaves_a_start_for_a_promoted_run() {
-    let now = Instant::now();
-    let mut dispatch = with_executors(&[10]);
-    (1..=5).for_each(|id| dispatch.offer(with_class(Class::CatchUp, id), now));
-    dispatch.offer(ReadyRun { need: need("default", "rare"), ..with_class(Class::Backfill, 6) }, now);
-    dispatch.promote(&[RunId(6)], now);
-    assert_eq!(given(&mut dispatch, now), [1, 2]);
-    dispatch.join(SessionId(1), executor(1, "rare"));
-    dispatch.credit(SessionId(1), 1);
-    assert_eq!(given(&mut dispatch, now), [6]);
+    // The cluster's budget has three starts, and the pool's own four.
+    for (rate, first) in [(None, &[1, 2][..]), (Some(Rate { per: SECOND, count: 8 }), &[1, 2, 3])] {
+        let now = Instant::now();
+        let mut dispatch = with_executors(&[10]);
+        dispatch.set_pool(&"default".into(), PoolLimits { rate, ..PoolLimits::default() });
+        (1..=5).for_each(|id| dispatch.offer(with_class(Class::CatchUp, id), now));
+        dispatch.offer(ReadyRun { need: need("default", "rare"), ..with_class(Class::Backfill, 6) }, now);
+        dispatch.promote(&[RunId(6)], now);
+        assert_eq!(given(&mut dispatch, now), first);
+        assert_eq!(dispatch.next_wake(10 * SECOND), Some(now + SECOND));
+        dispatch.join(SessionId(1), executor(1, "rare"));
+        dispatch.credit(SessionId(1), 1);
+        assert_eq!(given(&mut dispatch, now), [6]);
+    }
 }
 
 #[test]

@@ -168,10 +168,10 @@ impl Dispatch {
         }
         let pool = &self.lanes.pools[lane.pool];
         match &pool.gate.budget {
-            Some(own) if lane.class.is_recovery() && own.left(now) == 0 => {
+            Some(own) if lane.class.is_recovery() && self.open_part(own, now) == 0 => {
                 return Some(Waiting::PoolRate { until: own.next_at(now) });
             }
-            None if lane.class.is_recovery() && self.open_budget(now) == 0 => {
+            None if lane.class.is_recovery() && self.open_part(&self.budget, now) == 0 => {
                 return Some(Waiting::Budget { until: self.budget.next_at(now) });
             }
             Some(_) | None => {}
