@@ -645,6 +645,16 @@ mod tests {
         assert!(screen.ends_with("0 open, 2 missed deadlines.\n"), "{screen}");
     }
 
+    #[test]
+    fn a_shortened_report_tells_of_rows_that_its_clean_schedules_dropped() {
+        let mut report = Report { is_shortened: true, ..Report::default() };
+        assert!(report.pruned().is_none());
+        let sum = pb::ScheduleReport { ledger_start_time: Some(text::timestamp(9000)), ..Default::default() };
+        let clean = pb::CleanSum { schedule_count: 2000, sum: Some(sum) };
+        report.take_clean(clean, &args(Grouping::Schedule));
+        assert_eq!(report.pruned(), Some(("some schedules".to_owned(), Instant(9000))));
+    }
+
     fn reported(by: Grouping) -> String {
         let args = args(by);
         let mut report = Report {

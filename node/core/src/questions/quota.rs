@@ -122,6 +122,22 @@ mod tests {
     }
 
     #[test]
+    fn a_reminder_with_a_deadline_or_a_parameter_counts_like_one_with_a_label() {
+        let mut all = [definition(true), definition(true)];
+        all[0].policies.start_deadline = Some(std::time::Duration::from_secs(60));
+        all[1].params.push(crate::data::params::Param {
+            name: "order".into(),
+            default: None,
+            choices: Vec::new(),
+        });
+        for definition in all {
+            let state = filled(SMALL, &definition);
+            let tenths = state.load_bytes("shop") * 10 / state.stored_bytes("shop");
+            assert_eq!(tenths, 7);
+        }
+    }
+
+    #[test]
     fn a_full_namespace_may_move_a_reminder_but_not_make_it_repeat() {
         let state = filled(Quota { namespace_bytes_max: 80_500, ..SMALL }, &definition(true));
         let edit = |is_one_off| Action::UpdateSchedule {
