@@ -5,7 +5,7 @@
 //!
 //! - WRITE-1 the log is purged only up to a durable checkpoint. Its last bytes are kept for followers that
 //!   were away for a moment: they get entries instead of a whole snapshot. A large state keeps more, because a node
-//!   needs longer to load it. Otherwise the log could be gone again whenever a snapshot is installed.
+//!   needs longer to restart. A leader also waits for its [`Stragglers`].
 //! - WRITE-2 nodes write at different moments, because a cluster that pauses all at once is late.
 //! - WRITE-3 checkpoints that are brought forward take a small share of the time, however much changes. A
 //!   storm changes the same blocks again and again, so a checkpoint in its midst is written for nothing.
@@ -15,12 +15,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::Instant;
 
 use super::checkpoint::Checkpoints;
 use super::config::RaftConfig;
 use super::log::RaftLog;
 use super::state_machine::Shared;
+use super::stragglers::Stragglers;
 use super::types::{LogId, Raft};
 
 /// Longest wait for a checkpoint. After that the checkpointer logs a warning and goes on, and so does the
@@ -32,9 +34,12 @@ const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(60);
 /// checkpoints do not wait for this pause.
 const REST: u32 = 4;
 
-/// Log that is kept for each schedule (WRITE-1). Sending and loading one takes about 10 µs, so a follower catches up unless the log
-/// grows by over 3 MB a second.
+/// Log that is kept for each schedule (WRITE-1). Loading one takes about 10 µs, so a follower that restarts needs no snapshot
+/// unless the log grows by over 3 MB a second.
 const KEPT_BYTES_PER_SCHEDULE: u64 = 32;
+
+/// A leader keeps at most this many times as much log for the receiver of a snapshot (STRAGGLE-2).
+const STRAGGLER_TIMES: u64 = 8;
 
 /// Log per second that indicates a storm: some 30 000 runs, or a thousand changed schedules (WRITE-4).
 const STORM_BYTES_PER_SECOND: u64 = 256 << 10;
@@ -57,6 +62,7 @@ pub(super) struct Checkpointer {
     pub(super) shared: Arc<Shared>,
     pub(super) checkpoints: Arc<Checkpoints>,
     pub(super) log: RaftLog,
+    pub(super) stragglers: Stragglers,
 }
 
 impl Checkpointer {
@@ -101,16 +107,24 @@ impl Checkpointer {
 
     async fn purge(&self) -> Result<(), CoreEnded> {
         let schedules = self.shared.read(belfry_core::State::schedule_count) as u64;
-        let Some(upto) = self.log.purgeable(kept_bytes(self.config.log_keep_bytes, schedules)) else {
-            return Ok(());
-        };
+        let kept = kept_bytes(self.config.log_keep_bytes, schedules);
+        let Some(upto) = self.log.purgeable(kept) else { return Ok(()) };
         // WRITE-1.
         let upto = upto.min(self.checkpoints.index());
         let purged = self.log.port().state().purged.map_or(0, |id| id.index);
         if upto <= purged {
             return Ok(());
         }
+        let forced = self.log.purgeable(kept * STRAGGLER_TIMES).unwrap_or(purged);
+        let upto = self.stragglers.purgeable(upto, forced, |member| self.matched(member));
         self.raft.trigger().purge_log(upto).await.map_err(|_| CoreEnded)
+    }
+
+    /// The last entry that a member has. `None` if this node does not lead it.
+    fn matched(&self, member: u64) -> Option<u64> {
+        let metrics = self.raft.metrics();
+        let matched = *metrics.borrow_watched().replication.as_ref()?.get(&member)?;
+        Some(matched.map_or(0, |id| id.index))
     }
 }
 

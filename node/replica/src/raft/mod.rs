@@ -52,6 +52,7 @@ mod snapshot;
 mod split_brain;
 mod state_machine;
 mod status;
+mod stragglers;
 mod syncs;
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,7 @@
 //! - NET-2 every call names both ends (IDENT-1).
 //! - NET-3 keep-alive notices a peer that falls silent, on every open stream.
 //! - NET-5 a request that only tells how far the log is committed waits a moment for entries, which tell it too.
+//! - NET-6 a snapshot is written only for a member that answers. openraft tries a dead one twice a second.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -41,6 +42,7 @@ use super::heartbeat_stream::Standing;
 use super::identity::Identity;
 use super::reversion::Acknowledged;
 use super::snapshot::{SnapshotData, SnapshotFile};
+use super::stragglers::Stragglers;
 use super::types::{RpcError, Snapshot, TypeConfig, Vote};
 use crate::store::Offload;
 
@@ -88,11 +90,13 @@ pub(super) struct Network {
     channels: Arc<Mutex<BTreeMap<(Lane, String), Channel>>>,
     /// The last refusal of each member. It is logged once, not with every heartbeat.
     refusals: Arc<Mutex<BTreeMap<u64, String>>>,
+    pub(super) stragglers: Stragglers,
 }
 
 impl Network {
     pub(super) fn new(config: Arc<RaftConfig>, identity: Arc<Identity>, offload: Offload) -> Self {
-        Self { config, identity, offload, channels: Arc::default(), refusals: Arc::default() }
+        let (channels, refusals, stragglers) = Default::default();
+        Self { config, identity, offload, channels, refusals, stragglers }
     }
 
     fn connection(&self, lane: Lane, target: u64, member: &Member) -> Connection {
@@ -110,6 +114,7 @@ impl Network {
             vote_timeout: self.config.propose_timeout.max(self.config.election_timeout_min),
             acknowledged: Arc::default(),
             refusals: self.refusals.clone(),
+            stragglers: self.stragglers.clone(),
             client: channel.ok().map(client),
             lane,
             standing: None,
@@ -212,6 +217,7 @@ pub(super) struct Connection {
     /// The last index that the member has acknowledged on this lane.
     acknowledged: Arc<AtomicU64>,
     refusals: Arc<Mutex<BTreeMap<u64, String>>>,
+    stragglers: Stragglers,
     /// `None` if the address of the member is not valid.
     client: Option<RaftServiceClient<Channel>>,
     lane: Lane,
@@ -413,11 +419,15 @@ impl NetSnapshot<TypeConfig> for Connection {
                 last_log_id: snapshot.meta.last_log_id.as_ref().map(convert::log_id_to_wire),
                 membership: Some(convert::stored_membership_to_wire(&snapshot.meta.last_membership)),
             };
+            // NET-6.
+            let (mut question, error_of) = (self.request(pb::IdentifyRequest {}), self.error_of());
+            question.set_timeout(SNAPSHOT_KEEP_ALIVE);
+            self.client()?.identify(question).await.map_err(&error_of)?;
+            self.stragglers.note(self.target, snapshot.meta.last_log_id.map_or(0, |id| id.index));
             // This fails if the checkpoint has moved on. openraft then asks for the newer one.
             let file = snapshot.snapshot.into_file().await.map_err(network_error)?;
             let mut request = self.request(snapshot_chunks(head, file, self.offload.clone()));
             request.set_timeout(SNAPSHOT_TIMEOUT);
-            let error_of = self.error_of();
             let response = self.client()?.install_snapshot(request).await.map_err(error_of)?;
             let vote = convert::vote(response.into_inner().vote, "snapshot response").map_err(malformed)?;
             Ok::<_, RpcError>(SnapshotResponse::new(vote))

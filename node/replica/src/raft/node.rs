@@ -206,6 +206,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         network: network.clone(),
         heard: heard.clone(),
     };
+    let stragglers = network.stragglers.clone();
     let bootstrap =
         Bootstrap { config: config.clone(), identity, raft: raft.clone(), network, faults: faults.clone() };
     let patience = Patience {
@@ -215,7 +216,8 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         core_write: log.core_write(),
     };
     let packer = packer::run(shared.clone());
-    let checkpointer = Checkpointer { raft: raft.clone(), config: config.clone(), shared, checkpoints, log };
+    let checkpointer =
+        Checkpointer { raft: raft.clone(), config: config.clone(), shared, checkpoints, log, stragglers };
     let by_itself = !config.join.is_empty();
     let owner = owner(faults.clone(), stopping.clone());
     let watch =

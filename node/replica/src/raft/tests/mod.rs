@@ -9,6 +9,7 @@ mod packing;
 mod releases;
 mod replication;
 mod site;
+mod stragglers;
 mod suite;
 
 use std::time::Duration;
