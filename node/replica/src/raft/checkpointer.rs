@@ -38,9 +38,6 @@ const REST: u32 = 4;
 /// unless the log grows by over 3 MB a second.
 const KEPT_BYTES_PER_SCHEDULE: u64 = 32;
 
-/// A leader keeps at most this many times as much log for the receiver of a snapshot (STRAGGLE-2).
-const STRAGGLER_TIMES: u64 = 8;
-
 /// Log per second that indicates a storm: some 30 000 runs, or a thousand changed schedules (WRITE-4).
 const STORM_BYTES_PER_SECOND: u64 = 256 << 10;
 /// Log that a storm may bring before a checkpoint begins in its midst. A node that restarts has to apply it
@@ -115,7 +112,7 @@ impl Checkpointer {
         if upto <= purged {
             return Ok(());
         }
-        let forced = self.log.purgeable(kept * STRAGGLER_TIMES).unwrap_or(purged);
+        let forced = |bytes| self.log.purgeable(kept + bytes).unwrap_or(purged);
         let upto = self.stragglers.purgeable(upto, forced, |member| self.matched(member));
         self.raft.trigger().purge_log(upto).await.map_err(|_| CoreEnded)
     }

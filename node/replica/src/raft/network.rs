@@ -42,7 +42,7 @@ use super::heartbeat_stream::Standing;
 use super::identity::Identity;
 use super::reversion::Acknowledged;
 use super::snapshot::{SnapshotData, SnapshotFile};
-use super::stragglers::Stragglers;
+use super::stragglers::{Sent, Stragglers};
 use super::types::{RpcError, Snapshot, TypeConfig, Vote};
 use crate::store::Offload;
 
@@ -423,9 +423,12 @@ impl NetSnapshot<TypeConfig> for Connection {
             let (mut question, error_of) = (self.request(pb::IdentifyRequest {}), self.error_of());
             question.set_timeout(SNAPSHOT_KEEP_ALIVE);
             self.client()?.identify(question).await.map_err(&error_of)?;
-            self.stragglers.note(self.target, snapshot.meta.last_log_id.map_or(0, |id| id.index));
             // This fails if the checkpoint has moved on. openraft then asks for the newer one.
             let file = snapshot.snapshot.into_file().await.map_err(network_error)?;
+            let path = file.path().to_owned();
+            let bytes = self.offload.run(move || path.metadata()).await.map_err(network_error)?.len();
+            let index = snapshot.meta.last_log_id.map_or(0, |id| id.index);
+            self.stragglers.note(self.target, Sent { index, bytes });
             let mut request = self.request(snapshot_chunks(head, file, self.offload.clone()));
             request.set_timeout(SNAPSHOT_TIMEOUT);
             let response = self.client()?.install_snapshot(request).await.map_err(error_of)?;

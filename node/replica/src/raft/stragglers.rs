@@ -2,28 +2,40 @@
 //!
 //! - STRAGGLE-1 a leader keeps the log behind a snapshot until its receiver has caught up. A large state takes minutes to
 //!   load. If the log moved on meanwhile, the receiver would need the next snapshot, and so on for as long as the load lasts.
-//! - STRAGGLE-2 that log has a limit. A member that does not catch up must not fill the leader's disk.
+//! - STRAGGLE-2 that log exceeds the usual one by the size of the snapshot at most. It lies in memory, too, and
+//!   a member that is further behind is served as well by a new snapshot.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The index of the last snapshot that each member was sent. Clones share them.
+/// A snapshot: its last entry, and the size of its file.
+#[derive(Clone, Copy)]
+pub(super) struct Sent {
+    pub(super) index: u64,
+    pub(super) bytes: u64,
+}
+
+/// The last snapshot that each member was sent. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Stragglers(Arc<Mutex<BTreeMap<u64, u64>>>);
+pub(super) struct Stragglers(Arc<Mutex<BTreeMap<u64, Sent>>>);
 
 impl Stragglers {
-    /// Notes a snapshot before its file is written.
-    pub(super) fn note(&self, member: u64, index: u64) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(member, index);
+    pub(super) fn note(&self, member: u64, sent: Sent) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(member, sent);
     }
 
-    /// The index up to which the log may go, at most `wanted`. A member that needs entries up to `forced` is not waited
-    /// for (STRAGGLE-2). `matched` gives the last entry of a member, or `None` if this node sends it no log.
-    pub(super) fn purgeable(&self, wanted: u64, forced: u64, matched: impl Fn(u64) -> Option<u64>) -> u64 {
+    /// The index up to which the log may go, at most `wanted`. `forced` gives that index for a log that is longer by some
+    /// bytes (STRAGGLE-2). `matched` gives the last entry of a member, or `None` if this node sends it no log.
+    pub(super) fn purgeable(
+        &self,
+        wanted: u64,
+        forced: impl Fn(u64) -> u64,
+        matched: impl Fn(u64) -> Option<u64>,
+    ) -> u64 {
         let mut upto = wanted;
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|member, snapshot| {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|member, sent| {
             let behind = matched(*member).filter(|matched| *matched < wanted);
-            let has = behind.map(|matched| matched.max(*snapshot)).filter(|has| *has >= forced);
+            let has = behind.map(|matched| matched.max(sent.index)).filter(|has| *has >= forced(sent.bytes));
             upto = upto.min(has.unwrap_or(wanted));
             has.is_some()
         });
@@ -37,22 +49,23 @@ mod tests {
 
     fn with_snapshot_at_100() -> Stragglers {
         let stragglers = Stragglers::default();
-        stragglers.note(2, 100);
+        stragglers.note(2, Sent { index: 100, bytes: 800 });
         stragglers
     }
 
     #[test]
     fn straggle_1_the_log_follows_the_member_until_it_has_caught_up() {
         let stragglers = with_snapshot_at_100();
-        let purgeable = |(wanted, matched)| stragglers.purgeable(wanted, 0, |_| Some(matched));
+        let purgeable = |(wanted, matched)| stragglers.purgeable(wanted, |_| 0, |_| Some(matched));
         let steps = [(90, 5), (200, 5), (300, 250), (400, 400), (500, 400)];
         assert_eq!(steps.map(purgeable), [90, 100, 250, 400, 500]);
     }
 
     #[test]
     fn straggle_2_no_log_stays_for_a_member_that_is_too_far_behind_or_gone() {
-        assert_eq!(with_snapshot_at_100().purgeable(900, 100, |_| Some(5)), 100);
-        assert_eq!(with_snapshot_at_100().purgeable(900, 101, |_| Some(5)), 900);
-        assert_eq!(with_snapshot_at_100().purgeable(900, 0, |_| None), 900);
+        // Each entry has one byte.
+        let purgeable =
+            |wanted, matched| with_snapshot_at_100().purgeable(wanted, |bytes| wanted - bytes, |_| matched);
+        assert_eq!([purgeable(900, Some(5)), purgeable(901, Some(5)), purgeable(900, None)], [100, 901, 900]);
     }
 }

@@ -65,7 +65,11 @@ pub(super) fn command(action: Action) -> Command {
 
 /// Creates a schedule. A repeated proposal is the same request.
 pub(super) fn create(name: &str) -> Command {
-    let target = pb::HandlerTarget { handler: "http".to_owned(), payload: vec![7; 300].into() };
+    create_with(name, vec![7; 300])
+}
+
+fn create_with(name: &str, payload: Vec<u8>) -> Command {
+    let target = pb::HandlerTarget { handler: "http".to_owned(), payload: payload.into() };
     let target = pb::Target { target: Some(pb::target::Target::Handler(target)) };
     let declared = pb::Schedule { target: Some(target), ..schedule(vec![every(60)]) };
     let action = Action::CreateSchedule {

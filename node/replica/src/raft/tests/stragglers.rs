@@ -3,14 +3,14 @@
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
+use std::time::Duration;
 
 use belfry_core::LogPosition;
 use bytes::Bytes;
 
 use super::cluster::Cluster;
 use super::site::Disk;
-use super::{create, until};
-use crate::codec::encode_command;
+use super::{create, create_with, until};
 use crate::store::{BlockKey, Blocks, CheckpointPort, MemoryCheckpoint};
 
 const KEPT_BYTES: u64 = 64 << 10;
@@ -35,7 +35,13 @@ async fn begin_gated(cluster: &mut Cluster, id: u64) -> (Arc<Gated>, mpsc::Sende
 
 async fn three_with_a_short_log() -> (Cluster, LogPosition) {
     let disks = [Disk::twin(), Disk::twin(), Disk::twin()];
-    let cluster = Cluster::start_tuned(disks, |config| config.log_keep_bytes = KEPT_BYTES).await;
+    let cluster = Cluster::start_tuned(disks, |config| {
+        config.log_keep_bytes = KEPT_BYTES;
+        // The tests need one leader throughout.
+        config.election_timeout_min = Duration::from_secs(3);
+        config.election_timeout_max = Duration::from_secs(4);
+    })
+    .await;
     let first = cluster.write(&create("first")).await;
     cluster.agree(first).await;
     (cluster, first)
@@ -70,10 +76,11 @@ impl CheckpointPort for Gated {
     }
 }
 
-/// Writes three times as much log as the nodes keep.
-async fn outrun_the_log(cluster: &Cluster, name: &str) -> LogPosition {
-    for number in 0..3 * KEPT_BYTES / encode_command(&create(name)).len() as u64 {
-        cluster.write(&create(&format!("{name}-{number}"))).await;
+/// Writes several times as much log as the nodes keep. It takes as much room in a snapshot.
+async fn outrun_the_log(cluster: &Cluster, name: &str, times: u64) -> LogPosition {
+    for number in 0..4 * times {
+        let noise = (0..KEPT_BYTES / 4).map(|_| crate::random::number() as u8).collect();
+        cluster.write(&create_with(&format!("{name}-{number}"), noise)).await;
     }
     cluster.write(&create(name)).await
 }
@@ -84,13 +91,13 @@ async fn straggle_1_one_snapshot_is_enough_although_the_log_goes_on() {
     let (id, leader) = cluster.leader().await;
     let (away, other) = (id % 3 + 1, cluster.replica((id + 1) % 3 + 1));
     cluster.stop(away).await;
-    let missed = outrun_the_log(&cluster, "missed").await;
+    let missed = outrun_the_log(&cluster, "missed", 6).await;
     until("a checkpoint", || leader.status().checkpoint_index >= missed.index).await;
     until("the log to be purged", || leader.status().purged_index > first.index + 1).await;
 
     let (store, hold) = begin_gated(&mut cluster, away).await;
     until("a snapshot", || store.snapshots.load(Ordering::SeqCst) > 0).await;
-    let mut last = outrun_the_log(&cluster, "meanwhile").await;
+    let mut last = outrun_the_log(&cluster, "meanwhile", 3).await;
     until("the other follower to purge", || other.status().purged_index > missed.index + 1).await;
     // The leader's purge lies between two of its checkpoints.
     for name in ["later", "last"] {
@@ -113,11 +120,11 @@ async fn net_6_no_snapshot_is_written_for_a_member_that_is_down() {
     let stores = [begin_gated(&mut cluster, 1).await.0, begin_gated(&mut cluster, 2).await.0];
     let reads = || stores.iter().map(|store| store.reads.load(Ordering::SeqCst)).sum::<usize>();
     let at_the_start = reads();
-    outrun_the_log(&cluster, "missed").await;
+    outrun_the_log(&cluster, "missed", 6).await;
     let (_, leader) = cluster.leader().await;
     until("the log to be purged", || leader.status().purged_index > first.index + 10).await;
     // openraft waits half a second between two tries.
-    tokio::time::sleep(std::time::Duration::from_millis(1500)).await;
+    tokio::time::sleep(Duration::from_millis(1500)).await;
     assert_eq!(reads(), at_the_start);
 
     let last = cluster.write(&create("last")).await;
