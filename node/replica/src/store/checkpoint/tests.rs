@@ -70,14 +70,19 @@ fn large_blocks_are_kept_and_never_become_blob_files() {
     assert_eq!(content(&SledCheckpoint::open(folder.path()).unwrap()), expected);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn check_9_the_cache_does_not_keep_a_large_checkpoint() {
-    let (folder, store) = store();
+    let read_from_files = || -> usize {
+        let counters = fs::read_to_string("/proc/thread-self/io").unwrap();
+        counters.lines().find_map(|line| line.strip_prefix("rchar: ")).unwrap().parse().unwrap()
+    };
+    let (_folder, store) = store();
     commit(&store, 10_000, 4 << 20);
-    // Only what the cache has kept can be read now.
-    fs::File::create(folder.path().join("db")).unwrap();
-    let kept = store.blocks().map_or(0, |blocks| blocks.map_while(Result::ok).count());
-    assert!(kept < 10, "all blocks are in the cache");
+    let before = read_from_files();
+    let bytes: usize = store.blocks().unwrap().map(|block| block.unwrap().1.len()).sum();
+    let read = read_from_files() - before;
+    assert!(read > bytes / 2, "only {read} of {bytes} bytes come from the file");
 }
 
 #[test]
