@@ -172,8 +172,10 @@ impl Dispatch {
         if given > 0 {
             budget.draw(round.now, u32::try_from(given).unwrap_or(u32::MAX));
         }
-        let next_at = budget.next_at(round.now).filter(|_| given == tokens as usize);
-        self.wake_for_token(next_at);
+        if given == tokens as usize {
+            let next_at = budget.next_at(round.now);
+            self.wake_for_token(next_at);
+        }
     }
 
     /// Gives out at most `max` runs of one class and pool. Returns their number.
