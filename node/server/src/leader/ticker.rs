@@ -8,9 +8,10 @@
 //! outdated after each row, and the ticker then stores which occurrences have passed. So no calendar changes in between,
 //! and a `Fire` carries nothing for it.
 
+mod lookout;
 pub(super) mod searches;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use belfry_core::definition::Timing;
 use belfry_core::{Definition, DrawnId, Generation, Revision, Schedule, ScheduleId, State, UnixMillis};
 use bytes::Bytes;
 
+use self::lookout::{Due, FOUND_PART, Lookout};
 use self::searches::{Handover, Search};
 use super::right_of_way::Held;
 use super::{Shared, Watchdog, pace};
@@ -37,7 +39,7 @@ const FIRST_BATCH: usize = 256;
 /// The part of a full batch that is reserved for the latest instants. They do not wait for the end of a storm
 /// or of a backlog that is still being fired; otherwise a schedule that fires often would fall behind. A
 /// fourth is more than is usually due beside a storm, and makes the storm a third longer at most. Schedules
-/// due at the very instant of the storm belong to the storm and wait in order of handle.
+/// that are due within the storm wait in order of instant and handle, unless the [`Lookout`] finds them.
 const LATEST_PART: usize = 4;
 
 /// Longest sleep. The ticker notices a jump of the wall clock after at most this time.
@@ -74,6 +76,14 @@ struct DueSchedule {
     calendars: Calendars,
     /// The uid and the spread window of a schedule whose runs are spread.
     spread: Option<(DrawnId, Duration)>,
+}
+
+/// The schedules of one round of firing.
+struct Batch {
+    due: Vec<DueSchedule>,
+    is_full: bool,
+    /// The earliest instant of a schedule that can fire.
+    next: Option<UnixMillis>,
 }
 
 /// A schedule whose calendars changed since its next instant was computed.
@@ -140,6 +150,8 @@ pub(super) async fn run(shared: Arc<Shared>, watchdog: Arc<Watchdog>, mut handov
     let (mut left_out, mut known) = (LeftOut::new(), 0);
     let batch_max = shared.limits.fire_batch_max;
     let mut batch = FIRST_BATCH.min(batch_max);
+    // It exists from a full batch to the end of that storm.
+    let mut lookout = None::<Lookout>;
     let mut returned = Vec::new();
     loop {
         if left_out.len() > known {
@@ -171,9 +183,10 @@ pub(super) async fn run(shared: Arc<Shared>, watchdog: Arc<Watchdog>, mut handov
         }
         let now = shared.clock.now();
         let mut held = Held::new(&shared.right_of_way);
-        let (due, next) =
-            shared.replica.read(|state| collect(state, timings, now, batch, &mut left_out, &mut held));
-        let is_full = due.len() == batch;
+        let Batch { due, is_full, next } = shared
+            .replica
+            .read(|state| collect(state, timings, now, (batch, lookout.as_mut()), &mut left_out, &mut held));
+        lookout = is_full.then(|| lookout.take().unwrap_or_default());
         if !due.is_empty() {
             let pace = pace::FIRES.begin();
             let size = due.len();
@@ -223,18 +236,22 @@ fn tell(shared: &Shared, left_out: &mut LeftOut) {
     }
 }
 
-/// Collects at most `batch_max` due schedules, and the instant at which the next one is due. If more are due,
-/// the batch has those that have waited longest and some of the latest instants.
+/// Collects at most `batch_max` due schedules. If more are due, the batch has those that the lookout has found, those
+/// that have waited longest, and some of the latest instants.
 fn collect(
     state: &State,
     timings: &Timings,
     now: UnixMillis,
-    batch_max: usize,
+    (batch_max, lookout): (usize, Option<&mut Lookout>),
     left_out: &mut LeftOut,
     held: &mut Held<'_>,
-) -> (Vec<DueSchedule>, Option<UnixMillis>) {
-    let mut due = Vec::new();
+) -> Batch {
     let mut look = |due| if held.holds(state, due) { None } else { look_at(state, timings, due, left_out) };
+    let found = lookout.map_or_else(BTreeSet::new, |lookout| lookout.take_turn(state, now, batch_max));
+    let mut due: Vec<_> = found.iter().copied().filter_map(&mut look).collect();
+    // `compute` gives the free room to the first schedules that are behind.
+    let batch_max = if due.is_empty() { batch_max } else { batch_max - batch_max / FOUND_PART };
+    let mut look = |due| if found.contains(&due) { None } else { look(due) };
     let mut earliest = state.due().until(now).peekable();
     let earliest_max = batch_max - batch_max / LATEST_PART;
     while due.len() < earliest_max {
@@ -255,14 +272,14 @@ fn collect(
         })
     };
     let mut rest = state.due().all().filter(|(_, id)| !is_left_out(*id) && !held.contains(*id));
-    (due, rest.next().map(|(at, _)| at))
+    Batch { is_full: due.len() == batch_max, due, next: rest.next().map(|(at, _)| at) }
 }
 
 /// Gathers the data that firing a schedule needs. Returns `None` if it is left out, or has to wait for a retiming or for chores.
 fn look_at(
     state: &State,
     timings: &Timings,
-    (nominal_at, id): (UnixMillis, ScheduleId),
+    (nominal_at, id): Due,
     left_out: &mut LeftOut,
 ) -> Option<DueSchedule> {
     let schedule = state.schedule(id).filter(|schedule| !left_out.contains_key(&(id, schedule.generation)));
@@ -602,10 +619,15 @@ mod tests {
 
     /// A state with one schedule due at each instant of `next`.
     fn state(next: impl IntoIterator<Item = i64>) -> State {
+        state_of(next.into_iter().map(|next| ("default", next)))
+    }
+
+    /// The same, with a namespace for each schedule.
+    fn state_of(next: impl IntoIterator<Item = (&'static str, i64)>) -> State {
         let mut state = State::default();
-        for (index, next) in (1..).zip(next) {
+        for (index, (namespace, next)) in (1..).zip(next) {
             let action = Action::CreateSchedule {
-                key: belfry_core::ScheduleKey::new("default", index.to_string()),
+                key: belfry_core::ScheduleKey::new(namespace, index.to_string()),
                 uid: index.to_string().into(),
                 definition: every_second(),
                 next_fire_at: Some(UnixMillis(next)),
@@ -619,11 +641,15 @@ mod tests {
     }
 
     fn collected(state: &State, batch_max: usize) -> Vec<(i64, u64)> {
-        let (due, _) = collect(
+        collected_with(state, batch_max, None)
+    }
+
+    fn collected_with(state: &State, batch_max: usize, lookout: Option<&mut Lookout>) -> Vec<(i64, u64)> {
+        let Batch { due, .. } = collect(
             state,
             &Timings::default(),
             UnixMillis(5000),
-            batch_max,
+            (batch_max, lookout),
             &mut LeftOut::new(),
             &mut Held::default(),
         );
@@ -645,13 +671,56 @@ mod tests {
         assert_eq!(collected(&storm, 1), [(1000, 1)]);
     }
 
+    /// Fires full batches of 64 at 20 s. Returns their number until no schedule of a namespace is due.
+    fn batches_until_caught_up(mut state: State, namespace: &str) -> u64 {
+        let (timings, now, mut lookout) = (Timings::default(), UnixMillis(20_000), Lookout::default());
+        let is_behind = |state: &State| {
+            state.due().until(now).any(|(_, id)| state.schedule(id).unwrap().key.namespace == namespace)
+        };
+        let mut batches = 0;
+        while is_behind(&state) {
+            let (left_out, held) = (&mut LeftOut::new(), &mut Held::default());
+            let batch = collect(&state, &timings, now, (64, Some(&mut lookout)), left_out, held);
+            assert!(batch.is_full);
+            let (groups, _) = compute(&timings, batch.due, now, (64, Effort::Quick), left_out);
+            assert!(groups.iter().map(|group| group.fires.len()).sum::<usize>() <= 64);
+            batches += 1;
+            let command = Command { now, request: None, note: None, action: Action::Fire(groups) };
+            state.apply(belfry_core::LogPosition { term: 2, index: 10_000 + batches }, command);
+        }
+        batches
+    }
+
+    #[test]
+    fn look_1_another_namespace_does_not_wait_for_the_storm_around_it() {
+        let namespace = |id| match id {
+            2100..2300 => "another-storm",
+            2400..2420 => "blue",
+            _ => "shop",
+        };
+        let storm = state_of((1..=4000).map(|id| (namespace(id), 20_000)));
+        assert_eq!(batches_until_caught_up(storm, "blue"), 4, "two looks, and turns of eight");
+    }
+
+    #[test]
+    fn look_1_another_namespace_catches_up_before_a_backlog_is_fired() {
+        let backlog = (0..4000).map(|number| ("shop", 1000 * (1 + number % 20)));
+        let state = state_of(backlog.chain([("blue", 1000)]));
+        assert_eq!(batches_until_caught_up(state, "blue"), 3, "20 instants, nine in each batch");
+    }
+
     #[test]
     fn every_batch_is_of_schedules_that_differ() {
-        let storm = state((0..40).map(|number| 1000 + number % 7));
+        let namespace = |number| if number % 13 == 0 { "blue" } else { "shop" };
+        let storm = state_of((0..40).map(|number| (namespace(number), 1000 + number % 7)));
         for batch_max in 1..50 {
             let due = collected(&storm, batch_max);
-            let ids: std::collections::BTreeSet<_> = due.iter().map(|(_, id)| id).collect();
+            let ids: BTreeSet<_> = due.iter().map(|(_, id)| id).collect();
             assert_eq!((due.len(), ids.len()), (batch_max.min(40), batch_max.min(40)));
+            let due = collected_with(&storm, batch_max, Some(&mut Lookout::default()));
+            let ids: BTreeSet<_> = due.iter().map(|(_, id)| id).collect();
+            let size = (batch_max - batch_max / FOUND_PART).min(40);
+            assert_eq!((due.len(), ids.len()), (size, size), "of {batch_max}");
         }
     }
 
@@ -659,13 +728,25 @@ mod tests {
     fn a_faulty_schedule_keeps_nobody_else_waiting() {
         let state = state([1000, 9000]);
         let mut left_out = LeftOut::from([((ScheduleId(1), Generation(1)), None)]);
-        let (due, next) =
-            collect(&state, &Timings::default(), UnixMillis(5000), 100, &mut left_out, &mut Held::default());
+        let Batch { due, next, .. } = collect(
+            &state,
+            &Timings::default(),
+            UnixMillis(5000),
+            (100, None),
+            &mut left_out,
+            &mut Held::default(),
+        );
         assert!(due.is_empty());
         assert_eq!(next, Some(UnixMillis(9000)), "the timer is set for the next one that can fire");
         let mut left_out = LeftOut::from([((ScheduleId(1), Generation(7)), None)]);
-        let (due, _) =
-            collect(&state, &Timings::default(), UnixMillis(5000), 100, &mut left_out, &mut Held::default());
+        let Batch { due, .. } = collect(
+            &state,
+            &Timings::default(),
+            UnixMillis(5000),
+            (100, None),
+            &mut left_out,
+            &mut Held::default(),
+        );
         assert_eq!(due.len(), 1, "another generation is tried at once");
     }
 }

@@ -50,11 +50,6 @@ impl BitSet {
         self.last.bits == 0 && self.others.is_empty()
     }
 
-    /// In order.
-    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = u64> + '_ {
-        self.range(0, u64::MAX)
-    }
-
     /// Numbers from `first` to `last`, in order. Costs one look-up and the numbers found.
     pub(crate) fn range(&self, first: u64, last: u64) -> impl DoubleEndedIterator<Item = u64> + '_ {
         let ends = (first <= last).then_some((first / SPAN, last / SPAN));
@@ -165,8 +160,8 @@ mod tests {
                 prop_assert_eq!(words.is_empty(), set.is_empty());
                 prop_assert!(words.others.values().all(|word| *word != 0));
             }
-            prop_assert!(words.iter().eq(set.iter().copied()));
-            prop_assert!(words.iter().rev().eq(set.iter().rev().copied()));
+            prop_assert!(words.range(0, u64::MAX).eq(set.iter().copied()));
+            prop_assert!(words.range(0, u64::MAX).rev().eq(set.iter().rev().copied()));
             let (first, last) = (ends.0.min(ends.1), ends.0.max(ends.1));
             prop_assert!(words.range(first, last).eq(set.range(first..=last).copied()));
             prop_assert!(words.range(first, last).rev().eq(set.range(first..=last).rev().copied()));

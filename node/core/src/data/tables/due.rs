@@ -49,6 +49,17 @@ impl DueIndex {
         self.buckets.range(..=now).flat_map(|(at, bucket)| bucket.iter().map(|id| (*at, id)))
     }
 
+    /// The schedules that follow one in the order of [`Self::all`]. It need not be in the index.
+    pub fn after(
+        &self,
+        (from, last): (UnixMillis, ScheduleId),
+    ) -> impl Iterator<Item = (UnixMillis, ScheduleId)> + '_ {
+        self.buckets.range(from..).flat_map(move |(at, bucket)| {
+            let first = if *at == from { last.0 + 1 } else { 0 };
+            bucket.iter_from(first).map(|id| (*at, id))
+        })
+    }
+
     /// Schedules due after `after` and up to and including `now`, latest instant first.
     pub fn latest(
         &self,
@@ -74,8 +85,8 @@ mod tests {
         /// Any sequence of changes has the same effect as on a set, for every instant.
         #[test]
         fn it_is_a_set(
-            steps in prop::collection::vec((prop::bool::weighted(0.6), 0..4i64, 0..9u64), 0..100),
-            (after, now) in (0..4i64, 0..4i64),
+            steps in prop::collection::vec((prop::bool::weighted(0.6), 0..4i64, 0..30u64), 0..300),
+            (after, now, last) in (0..4i64, 0..4i64, 0..30u64),
         ) {
             let (mut due, mut set) = (DueIndex::default(), BTreeSet::new());
             for (insert, at, schedule) in steps {
@@ -92,6 +103,8 @@ mod tests {
             prop_assert_eq!(&DueIndex::of(set.iter().rev().copied().collect()), &due);
             let until = set.iter().filter(|(at, _)| *at <= UnixMillis(now)).copied();
             prop_assert!(due.until(UnixMillis(now)).eq(until));
+            let last = (UnixMillis(after), ScheduleId(last));
+            prop_assert!(due.after(last).eq(set.iter().copied().filter(|due| *due > last)));
             let mut latest: Vec<_> =
                 set.iter().filter(|(at, _)| (after + 1..=now).contains(&at.0)).copied().collect();
             latest.sort_by_key(|(at, id)| (std::cmp::Reverse(*at), *id));

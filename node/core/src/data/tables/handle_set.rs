@@ -85,11 +85,16 @@ impl<H: Handle> HandleSet<H> {
 
     /// In order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = H> + '_ {
+        self.iter_from(0)
+    }
+
+    /// In order, without the handles whose numbers are below `first`.
+    pub(crate) fn iter_from(&self, first: u64) -> impl Iterator<Item = H> + '_ {
         let (few, many) = match &self.handles {
             Handles::Many(words) => (&[][..], Some(words)),
-            Handles::Few(few) => (&few[..], None),
+            Handles::Few(few) => (&few[few.partition_point(|number| *number < first)..], None),
         };
-        let of_words = many.into_iter().flat_map(|words| words.iter());
+        let of_words = many.into_iter().flat_map(move |words| words.range(first, u64::MAX));
         few.iter().copied().chain(of_words).map(H::of_number)
     }
 }
