@@ -623,7 +623,7 @@ mod tests {
     }
 
     /// The same, with a namespace for each schedule.
-    fn state_of(next: impl IntoIterator<Item = (&'static str, i64)>) -> State {
+    fn state_of<'a>(next: impl IntoIterator<Item = (&'a str, i64)>) -> State {
         let mut state = State::default();
         for (index, (namespace, next)) in (1..).zip(next) {
             let action = Action::CreateSchedule {
@@ -700,6 +700,18 @@ mod tests {
         };
         let storm = state_of((1..=4000).map(|id| (namespace(id), 20_000)));
         assert_eq!(batches_until_caught_up(storm, "blue"), 4, "two looks, and turns of eight");
+    }
+
+    #[test]
+    fn look_1_a_storm_of_many_namespaces_does_not_end_the_looks() {
+        let names: Vec<_> = (0..40).map(|number| format!("team-{number}")).collect();
+        let namespace = |id: usize| if id == 3500 { "blue" } else { &names[id % 40] };
+        let storm = state_of((1..=4000).map(|id| (namespace(id), 20_000)));
+        assert_eq!(
+            batches_until_caught_up(storm, "blue"),
+            8,
+            "those of the first look have their turns before it"
+        );
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //!                          └────── first look ───────┘ └───── second look ─────┘
 //! ```
 //! - LOOK-1: if a namespace has few schedules in a look, they get a part of each batch until they have caught up.
+//!   A look finds few in all, and the namespaces with the fewest come first.
 //! - LOOK-2: the looks pass through a storm once. A look at a schedule costs far less than firing it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -66,6 +67,6 @@ impl Lookout {
         }
         let mut found: Vec<_> = namespaces.into_values().filter(|ids| ids.len() <= few).collect();
         found.sort_by_key(Vec::len);
-        self.found.extend(found.into_iter().flatten());
+        self.found.extend(found.into_iter().flatten().take(few));
     }
 }
