@@ -5,6 +5,8 @@
 //!   skipping it would let replicas drift. No checkpoint contains a part of such an entry: it is
 //!   applied again at the next start.
 //! - MACHINE-3 no lock is held across an await.
+//! - MACHINE-4 a checkpoint holds the lock for a slice, or for the blocks of one entry. Tasks that wait for the lock block
+//!   their threads, and with them the heartbeats, so a long hold would end the leader's term.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -50,7 +52,7 @@ pub(super) struct Cut<T> {
 
 /// Blocks copied under one lock. It is short, because a storm must not wait for a checkpoint.
 const CUT_SLICE_BLOCKS: usize = 32;
-/// Rounds of copying. After the last one, the rest is copied under one lock, however much it is. Another
+/// Rounds of copying. After the last one, entries wait while the rest is copied, however much it is. Another
 /// round is made only if fewer than half of the copied blocks have changed again: in a storm that changes all
 /// of them, it would leave as many.
 const CUT_ROUNDS_MAX: usize = 5;
@@ -61,6 +63,8 @@ pub(super) struct Shared {
     /// Entries are applied one after the other, so no task waits for this lock.
     decoder: Mutex<CommandDecoder>,
     applied: watch::Sender<LogPosition>,
+    /// True while entries wait for a [`Pause`].
+    is_paused: watch::Sender<bool>,
     effects: Arc<Effects>,
     changes: Arc<ChangeLog>,
     dirty_blocks_max: usize,
@@ -72,6 +76,22 @@ pub(super) struct Shared {
     pub(super) loads: Loads,
 }
 
+/// Makes the next entry wait without blocking a thread. An entry that is under way is still applied.
+struct Pause<'a>(&'a watch::Sender<bool>);
+
+impl<'a> Pause<'a> {
+    fn begin(is_paused: &'a watch::Sender<bool>) -> Self {
+        is_paused.send_replace(true);
+        Self(is_paused)
+    }
+}
+
+impl Drop for Pause<'_> {
+    fn drop(&mut self) {
+        self.0.send_replace(false);
+    }
+}
+
 impl Shared {
     pub(super) fn new(replicated: Replicated, dirty_blocks_max: usize) -> Arc<Self> {
         let position = position_of(replicated.applied.as_ref());
@@ -80,6 +100,7 @@ impl Shared {
             replicated: RwLock::new(replicated),
             decoder: Mutex::default(),
             applied,
+            is_paused: watch::Sender::new(false),
             effects: Arc::default(),
             changes: Arc::new(ChangeLog::new(floor, CHANGES_MAX)),
             dirty_blocks_max,
@@ -158,7 +179,7 @@ impl Shared {
     /// block; a block that is gone has none.
     ///
     /// Copies slice by slice while entries go on being applied, and then the blocks that changed
-    /// meanwhile, until few are left. Only this rest is copied under one lock. A block that was copied
+    /// meanwhile, until few are left. Entries wait only while this rest is copied. A block that was copied
     /// and did not change again is the same at the final position. `keep` runs without the lock and
     /// drops the copied records at once.
     ///
@@ -167,33 +188,45 @@ impl Shared {
     pub(super) fn cut<T>(&self, keep: impl Fn(Vec<Record>) -> T) -> io::Result<Cut<T>> {
         let (mut blocks, mut copied_before) = (BTreeMap::new(), usize::MAX);
         for _ in 0..CUT_ROUNDS_MAX {
-            let dirty = {
-                let mut replicated = self.lock_mut();
-                let count = replicated.state.dirty_count();
-                if count <= CUT_SLICE_BLOCKS || count > copied_before / 2 {
-                    break;
-                }
-                copied_before = count;
-                replicated.state.take_dirty().into_iter().collect::<Vec<_>>()
-            };
-            for slice in dirty.chunks(CUT_SLICE_BLOCKS) {
-                let copied = {
-                    let replicated = self.lock();
-                    slice.iter().map(|id| (*id, replicated.state.block(*id))).collect::<Vec<_>>()
-                };
-                blocks.extend(copied.into_iter().map(|(id, records)| (id, keep(records))));
+            let count = self.read(State::dirty_count);
+            if count <= CUT_SLICE_BLOCKS || count > copied_before / 2 {
+                break;
             }
+            copied_before = count;
+            self.copy_dirty(|id, records| _ = blocks.insert(id, keep(records)));
         }
-        let (rest, applied, membership) = {
+        let (pause, mut rest) = (Pause::begin(&self.is_paused), Vec::new());
+        self.copy_dirty(|id, records| rest.push((id, records)));
+        let (applied, membership) = {
             let Ok(mut replicated) = self.replicated.write() else {
                 return Err(io::Error::other("a log entry was applied in part: nothing is stored of that"));
             };
+            drop(pause);
+            // These are the blocks of an entry that was under way when the pause began.
             let dirty = replicated.state.take_dirty();
-            let rest = dirty.into_iter().map(|id| (id, replicated.state.block(id))).collect::<Vec<_>>();
-            (rest, replicated.applied, replicated.membership.clone())
+            rest.extend(dirty.into_iter().map(|id| (id, replicated.state.block(id))));
+            (replicated.applied, replicated.membership.clone())
         };
         blocks.extend(rest.into_iter().map(|(id, records)| (id, keep(records))));
         Ok(Cut { applied, membership, blocks })
+    }
+
+    /// Copies the blocks that have changed (MACHINE-4). `take` gets each one without the lock.
+    fn copy_dirty(&self, mut take: impl FnMut(BlockId, Vec<Record>)) {
+        let dirty = self.lock_mut().state.take_dirty();
+        for slice in Vec::from_iter(dirty).chunks(CUT_SLICE_BLOCKS) {
+            let copied: Vec<_> = self.read(|state| slice.iter().map(|id| (*id, state.block(*id))).collect());
+            copied.into_iter().for_each(|(id, records)| take(id, records));
+        }
+    }
+
+    /// Waits for the end of a [`Pause`], if there is one.
+    async fn wait_for_pause(&self) {
+        if *self.is_paused.borrow() {
+            self.publish();
+            // The sender lives as long as `self`.
+            let _ = self.is_paused.subscribe().wait_for(|is_paused| !is_paused).await;
+        }
     }
 
     /// Changes the layout of the state in memory, and nothing of its content.
@@ -332,6 +365,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         let mut unpublished = 0;
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
+            self.shared.wait_for_pause().await;
             let applied = self.faults.watch(self.shared.apply(entry))?;
             if let Some(responder) = responder {
                 responder.send(applied);
@@ -387,12 +421,14 @@ pub(super) mod tests {
     use belfry_core::command::{ResumeMissed, Retime};
     use belfry_core::state::BlockKind;
     use belfry_core::{Outcome, Revision};
+    use futures_util::FutureExt as _;
 
     use super::*;
     use crate::codec::definition::{declared, define};
     use crate::codec::testing::defined;
     use crate::raft::convert;
     use crate::raft::tests::{command, create, entry, entry_of, key};
+    use crate::store::{MemoryCheckpoint, Offload};
 
     const SCHEDULES: u64 = 4000;
     /// Cuts that must see a new position.
@@ -600,6 +636,52 @@ pub(super) mod tests {
         blocks.extend(cut(&shared, |records| records).blocks);
         let restored = State::restore(blocks.into_values().flatten()).unwrap();
         assert_eq!(restored.digest(), shared.read(State::digest));
+    }
+
+    #[test]
+    fn machine_4_the_state_is_read_while_entries_wait_for_the_rest_of_a_cut() {
+        let shared = Shared::new(Replicated::default(), usize::MAX);
+        (1..=SCHEDULES).for_each(|number| apply(&shared, number, &create(&name(number))));
+        let index = AtomicU64::new(SCHEDULES);
+        let change_all = || {
+            for _ in 0..SCHEDULES {
+                let index = index.fetch_add(1, Ordering::Relaxed) + 1;
+                apply(&shared, index, &pause_or_resume(index));
+            }
+        };
+        // The first round changes all blocks again, so all are left for the rest.
+        let cut_in_a_storm = || {
+            let storm = std::sync::Once::new();
+            change_all();
+            cut(&shared, |_| storm.call_once(change_all));
+        };
+        let is_copying_the_rest = |state: &State| state.dirty_count() == 0 && *shared.is_paused.borrow();
+        // The reader may miss a cut when the machine is busy.
+        let was_read = (0..50).any(|_| {
+            std::thread::scope(|scope| {
+                let cutter = scope.spawn(cut_in_a_storm);
+                let reads = std::iter::repeat_with(|| shared.read(is_copying_the_rest));
+                reads.take_while(|_| !cutter.is_finished()).any(|is_copying| is_copying)
+            })
+        });
+        assert!(was_read);
+    }
+
+    #[test]
+    fn an_entry_waits_until_a_pause_ends() {
+        let (port, folder) = (Arc::new(MemoryCheckpoint::default()), tempfile::tempdir().unwrap());
+        let (checkpoints, replicated) =
+            Checkpoints::open(port, folder.path().to_owned(), Offload::default()).unwrap();
+        let shared = Shared::new(replicated, usize::MAX);
+        let mut machine = Machine { shared: shared.clone(), checkpoints, faults: Faults::new() };
+        let pause = Pause::begin(&shared.is_paused);
+        let entries = futures_util::stream::iter([Ok((entry(1, &create("a")), None))]);
+        let mut applying = Box::pin(machine.apply(entries));
+        assert!((&mut applying).now_or_never().is_none());
+        assert_eq!(shared.read(State::schedule_count), 0);
+        drop(pause);
+        applying.now_or_never().unwrap().unwrap();
+        assert_eq!(shared.read(State::schedule_count), 1);
     }
 
     #[belfry_limit::test(paused)]
