@@ -184,7 +184,9 @@ async fn repair(team: &Team) -> anyhow::Result<()> {
         explain: true,
         ..Default::default()
     };
-    let end = tokio::time::Instant::now() + 3 * crate::cluster::PATIENCE;
+    // A repair starts 50 runs a second by default.
+    let by_rate = Duration::from_secs((items + count) as u64 / 50);
+    let end = tokio::time::Instant::now() + by_rate + 3 * crate::cluster::PATIENCE;
     // The last failures may be reported after the first plan.
     while team.runs()? < 2 * items + count {
         ensure!(tokio::time::Instant::now() < end, "only {} runs started", team.runs()?);
