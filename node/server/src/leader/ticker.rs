@@ -622,7 +622,7 @@ mod tests {
         state_of(next.into_iter().map(|next| ("default", next)))
     }
 
-    /// The same, with a namespace for each schedule.
+    /// A state with one schedule for each namespace and instant of `next`.
     fn state_of<'a>(next: impl IntoIterator<Item = (&'a str, i64)>) -> State {
         let mut state = State::default();
         for (index, (namespace, next)) in (1..).zip(next) {
