@@ -2,7 +2,7 @@
 //! write.
 //!
 //! - [`binary`] builds the programs under test, and gives the test a [`deadline`].
-//! - [`commands`] runs the CLI.
+//! - [`commands`] runs the CLI, and [`examples`] the examples of the Rust SDK.
 //! - [`cluster`] starts, stalls, kills and restarts nodes and executors, each ended by its own process id.
 //! - [`netns`] is a network of namespaces that can be cut and made to lose packets, [`proxy`] one that
 //!   delays.
@@ -30,6 +30,7 @@ pub mod commands;
 pub mod creation;
 pub mod deadline;
 pub mod disk;
+pub mod examples;
 pub mod executor;
 pub mod history;
 pub mod journal;

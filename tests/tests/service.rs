@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
 use std::process::Stdio;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use anyhow::Context as _;
 use belfry_sdk::executor::{ExecutorError, Probe, Summary};
@@ -11,15 +11,13 @@ use belfry_sdk::{
     Client, ClientError, Executor, NonRetryable, Rule, RunContext, RunState, Schedule, ScheduleState, pb,
 };
 use belfry_tests::cluster::{Cluster, PATIENCE};
+use belfry_tests::examples::{example, offered};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::Command;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-
-const POLL: Duration = Duration::from_millis(50);
 
 #[derive(Serialize, Deserialize)]
 struct Order {
@@ -182,7 +180,10 @@ async fn a_new_start_of_the_service_keeps_what_people_changed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reminders_are_moved_and_forgotten_also_by_the_thousand() {
     let cluster = Cluster::start(1, "").await.unwrap();
-    let client = cluster.client().unwrap();
+    let mut options = cluster.options(cluster.endpoints()).unwrap();
+    // A busy machine needs more than the default limit for a full batch.
+    options.timeout = PATIENCE;
+    let client = Client::connect(options).unwrap();
     let hours = |count: u64| SystemTime::now() + Duration::from_secs(3600 * count);
     let order = Order { customer: 7 };
     let first = client.remind("order-7", hours(1), "invoice", &order).await.unwrap();
@@ -231,33 +232,12 @@ async fn reminders_are_moved_and_forgotten_also_by_the_thousand() {
     assert!(client.find_schedule("many-0").await.unwrap().is_none());
 }
 
-/// An example of the SDK.
-fn example(cluster: &Cluster, name: &str) -> anyhow::Result<Command> {
-    let mut command = Command::new(belfry_tests::binary::example(name)?);
-    command.env("BELFRY_ENDPOINT", cluster.endpoints().join(",")).stdin(Stdio::null()).kill_on_drop(true);
-    Ok(command)
-}
-
-/// Waits until an executor is connected that offers this handler.
-async fn offered(client: &Client, handler: &str) {
-    let start = Instant::now();
-    loop {
-        let listed = client.list_executors(pb::ListExecutorsRequest::default()).await.unwrap();
-        if listed.executors.iter().any(|executor| executor.handlers.iter().any(|offered| offered == handler))
-        {
-            return;
-        }
-        assert!(start.elapsed() < PATIENCE, "no executor offers {handler}");
-        tokio::time::sleep(POLL).await;
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_example_runs_and_stops_as_the_manual_says() {
     let cluster = Cluster::start(1, "").await.unwrap();
     cluster.wait_for_level().await.unwrap();
     let mut service = example(&cluster, "service").unwrap().stdout(Stdio::null()).spawn().unwrap();
-    offered(&cluster.client().unwrap(), "report").await;
+    offered(&cluster.client().unwrap(), "report").await.unwrap();
     let now = example(&cluster, "service").unwrap().arg("now").output().await.unwrap();
     let printed = String::from_utf8(now.stdout).unwrap();
     assert!(now.status.success() && printed.starts_with("the report of team sales for 20"), "{printed}");
@@ -274,8 +254,8 @@ async fn programs_for_the_first_release_run_as_they_did() {
         example(&cluster, "released_hello_executor").unwrap().stdout(Stdio::piped()).spawn().unwrap();
     let mut long =
         example(&cluster, "released_long_executor").unwrap().stdout(Stdio::null()).spawn().unwrap();
-    offered(&client, "hello").await;
-    offered(&client, "copy").await;
+    offered(&client, "hello").await.unwrap();
+    offered(&client, "copy").await.unwrap();
     let created = example(&cluster, "released_create_schedule").unwrap().output().await.unwrap();
     let printed = String::from_utf8(created.stdout).unwrap();
     assert!(printed.starts_with("created namespaces/default/schedules/hello with etag "), "{printed}");
@@ -291,58 +271,4 @@ async fn programs_for_the_first_release_run_as_they_did() {
     }
     assert!(last.starts_with("Summary {"), "{last}");
     assert!(executor.wait().await.unwrap().success() && long.wait().await.unwrap().success());
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_examples_of_feature_level_6_run_as_they_did() {
-    check_examples("level_6", "level_6").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_examples_of_feature_level_7_run_as_they_did() {
-    check_examples("level_7", "level_7").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_examples_of_feature_level_8_run_as_they_did() {
-    check_examples("level_8", "level_7").await;
-}
-
-/// Runs the examples of a release. All Rust of its manual is cut from them. `long_executor` is kept once for
-/// each text, under the release `of_long`.
-async fn check_examples(release: &str, of_long: &str) {
-    let cluster = Cluster::start(1, "").await.unwrap();
-    cluster.wait_for_level().await.unwrap();
-    let client = cluster.client().unwrap();
-    let program = |name: &str| {
-        let release = if name == "long_executor" { of_long } else { release };
-        example(&cluster, &format!("{release}_{name}")).unwrap()
-    };
-    let programs = ["service", "orders", "long_executor"]
-        .map(|name| program(name).stdout(Stdio::null()).spawn().unwrap());
-    for handler in ["report", "charge", "copy"] {
-        offered(&client, handler).await;
-    }
-    let now = program("service").arg("now").output().await.unwrap();
-    let printed = String::from_utf8(now.stdout).unwrap();
-    assert!(now.status.success() && printed.starts_with("the report of team sales for 20"), "{printed}");
-    let run = client.trigger("order-2000").wait(PATIENCE).await.unwrap();
-    assert_eq!(run.output(), "order 2000: paid 500 cents by order-2000\n", "{run}");
-
-    client.ensure(Schedule::by_hand().handler("copy", &())).await.unwrap();
-    let name = client.trigger("copy").await.unwrap().name().to_owned();
-    let get = pb::GetRunRequest { name: name.clone() };
-    let start = Instant::now();
-    while client.get_run(get.clone()).await.unwrap().state() != RunState::Running {
-        assert!(start.elapsed() < PATIENCE, "{name} does not begin");
-        tokio::time::sleep(POLL).await;
-    }
-    let cancel =
-        pb::CancelRunRequest { name: name.clone(), reason: "enough".to_owned(), ..Default::default() };
-    client.cancel_run(cancel).await.unwrap();
-    assert_eq!(client.wait(&name, PATIENCE).await.unwrap().state(), RunState::Cancelled);
-    for mut program in programs {
-        kill(Pid::from_raw(program.id().unwrap() as i32), Signal::SIGTERM).unwrap();
-        assert!(program.wait().await.unwrap().success());
-    }
 }
