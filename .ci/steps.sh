@@ -14,14 +14,15 @@ touch "$work/ran" "$work/left"
 is_among() { [[ " ${*:2} " = *" $1 "* ]]; }
 leave_out() { printf '%-14s %s\n' "$1" "$2" >>"$work/left"; }
 
-# step NAME COMMAND...: runs a program, and notes its time and its result. A failure fails the gate at its end.
+# step NAME COMMAND...: runs a program, and notes its time, its CPU and its result. A failure fails the gate at its end.
 step() {
-    local name=$1 begun=$SECONDS result=ok
+    local name=$1 begun=$SECONDS result=ok TIMEFORMAT='%0U %0S' user system
     is_among "$name" "${steps[@]}" || { echo "$name is not in the list of steps" >&2 && exit 2; }
     if is_among "$name" "${without[@]}"; then return 0; fi
     printf '\n== %s\n' "$name"
-    timeout --foreground --kill-after 30 "$limit" "${@:2}" || result=FAILED
-    printf '%-14s %5d s  %s\n' "$name" $((SECONDS - begun)) "$result" | tee -a "$work/ran"
+    { time timeout --foreground --kill-after 30 "$limit" "${@:2}" 2>&3 3>&-; } 3>&2 2>"$work/$name.cpu" || result=FAILED
+    read -r user system < <(tail -n 1 "$work/$name.cpu")
+    printf '%-14s %5d s %5d s of CPU  %s\n' "$name" $((SECONDS - begun)) $((user + system)) "$result" | tee -a "$work/ran"
 }
 
 has_passed() { grep -q "^$1 .* ok$" "$work/ran"; }
