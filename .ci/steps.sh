@@ -20,7 +20,8 @@ step() {
     is_among "$name" "${steps[@]}" || { echo "$name is not in the list of steps" >&2 && exit 2; }
     if is_among "$name" "${without[@]}"; then return 0; fi
     printf '\n== %s\n' "$name"
-    { time timeout --foreground --kill-after 30 "$limit" "${@:2}" 2>&3 3>&-; } 3>&2 2>"$work/$name.cpu" || result=FAILED
+    # In a subshell, or the CPU of a lane that ends meanwhile would count.
+    (time timeout --foreground --kill-after 30 "$limit" "${@:2}" 2>&3 3>&-) 3>&2 2>"$work/$name.cpu" || result=FAILED
     read -r user system < <(tail -n 1 "$work/$name.cpu")
     printf '%-14s %5d s %5d s of CPU  %s\n' "$name" $((SECONDS - begun)) $((user + system)) "$result" | tee -a "$work/ran"
 }
