@@ -22,6 +22,8 @@ step() {
     printf '\n== %s\n' "$name"
     # In a subshell, or the CPU of a lane that ends meanwhile would count.
     (time timeout --foreground --kill-after 30 "$limit" "${@:2}" 2>&3 3>&-) 3>&2 2>"$work/$name.cpu" || result=FAILED
+    # Before the times stands the shell's word on a program that a signal has ended.
+    sed '$d' "$work/$name.cpu" >&2
     read -r user system < <(tail -n 1 "$work/$name.cpu")
     printf '%-14s %5d s %5d s of CPU  %s\n' "$name" $((SECONDS - begun)) $((user + system)) "$result" | tee -a "$work/ran"
 }

@@ -1,4 +1,4 @@
-//! Floods, and rolling deploys in which no call may time out. Each scenario has the machine to itself.
+//! Floods, and rolling deploys and examples in which no call may time out. Each scenario has the machine to itself.
 //!
 //! Cargo runs one test program at a time, and a lock does the same for the scenarios of this one. Beside 500 executors, a node on
 //! two slow processors needs 12 seconds just to start.
