@@ -43,7 +43,8 @@ fi
 if [ -n "${BLESS:-}" ]; then cp crates.txt "$here"; fi
 diff "$here/crates.txt" crates.txt || fail "the SDK brings other crates or features than before: read the header of $0"
 
-# With the build folder of the Python SDK and the workspace's .cargo/config.toml, cargo reuses the crates that have the same features.
+# With the build folder of the Python SDK and the workspace's profile and flags, cargo reuses the crates that have the same features.
+awk '/^\[/ { is_wanted = /^\[profile\.dev/ } is_wanted' "$root/Cargo.toml" >>Cargo.toml
 (cd "$root" && cargo build --quiet --manifest-path "$work/Cargo.toml" --target-dir target/sdk)
 
 umask 077
