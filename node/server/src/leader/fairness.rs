@@ -320,6 +320,23 @@ proptest! {
     }
 }
 
+#[test]
+fn expired_runs_of_items_do_not_pile_up() {
+    for (count, every, deadline, lasts) in
+        [(6, 2, 3, 2), (7, 1, 2, 4), (7, 1, 4, 4), (7, 2, 4, 4), (5, 2, 3, 3)]
+    {
+        let (overlap, deadline) = (pb::OverlapPolicy::Allow, Some(deadline));
+        let overload =
+            Overload { limit: Limit::Items, slots: 1, count, every, overlap, deadline, are_followers: true };
+        let (mut world, _) = overload.set_up();
+        for _ in 0..100 {
+            world.pass(1, lasts);
+            let parked = world.rolling.borrow().parked_count();
+            assert!(parked <= 4 * count, "{parked} are parked: {overload:?}");
+        }
+    }
+}
+
 /// Two schedules keep the only slot busy. The schedule `held` must start in each round nevertheless.
 fn check_rounds_of_held(mut world: World) {
     world.starts.clear();

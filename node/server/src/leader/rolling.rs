@@ -21,6 +21,8 @@ struct Group {
     offered: BTreeSet<RunId>,
     /// Runs that found no place, longest wait first.
     queue: BTreeSet<(UnixMillis, ScheduleId, RunId)>,
+    /// The entries of `queue` by item, oldest run first.
+    by_item: BTreeSet<(ScheduleId, RunId, UnixMillis)>,
 }
 
 impl Rolling {
@@ -31,8 +33,14 @@ impl Rolling {
         // Take out this run and those that it has replaced. They would pile up during a long round.
         let alike = group.queue.range((since, item.id, RunId::default())..=(since, item.id, run.id));
         let outdated = alike.filter(|(.., id)| *id == run.id || !state.ready().contains(id));
-        for entry @ (.., id) in outdated.copied().collect::<Vec<_>>() {
-            group.queue.remove(&entry);
+        // Runs that have expired may have waited since another time.
+        let earlier =
+            group.by_item.range((item.id, RunId::default(), UnixMillis(0))..(item.id, run.id, since));
+        let ended = earlier.take_while(|(_, id, _)| !state.ready().contains(id));
+        let ended = ended.map(|&(item, id, since)| (since, item, id));
+        for (since, item, id) in outdated.copied().chain(ended).collect::<Vec<_>>() {
+            group.queue.remove(&(since, item, id));
+            group.by_item.remove(&(item, id, since));
             self.parked.remove(&id);
         }
         let has_place = group.offered.contains(&run.id) || (group.offered.len() as u64) < room;
@@ -40,6 +48,7 @@ impl Rolling {
             group.offered.insert(run.id);
         } else {
             group.queue.insert((since, item.id, run.id));
+            group.by_item.insert((item.id, run.id, since));
             self.parked.insert(run.id);
         }
         has_place
@@ -48,10 +57,10 @@ impl Rolling {
     /// Frees the places of runs that have begun or `came_back`. Takes out as many parked runs as there are free places.
     pub(super) fn release(&mut self, state: &State, came_back: impl Fn(RunId) -> bool) -> Vec<RunId> {
         let mut released = Vec::new();
-        self.groups.retain(|_, Group { offered, queue }| {
+        self.groups.retain(|_, Group { offered, queue, by_item }| {
             offered.retain(|run| state.ready().contains(run) && !came_back(*run));
             let mut taken = offered.len() as u64;
-            while let Some((_, item, run)) = queue.first().copied() {
+            while let Some((since, item, run)) = queue.first().copied() {
                 if state.ready().contains(&run)
                     && let Some(item) = state.schedule(item)
                 {
@@ -62,6 +71,7 @@ impl Rolling {
                     taken += 1;
                 }
                 queue.pop_first();
+                by_item.remove(&(item, run, since));
                 self.parked.remove(&run);
             }
             !(offered.is_empty() && queue.is_empty())
