@@ -39,11 +39,12 @@ first() {
 # slow NAME FILES COMMAND...: a step that runs unless it has passed on this machine with the same FILES, a list of git's pathspecs.
 slow() {
     local name=$1 files stamp
+    if is_among "$name" "${without[@]}"; then return 0; fi
     read -r -d '' -a files <<<"$2" || true
     # A file that has moved must not drop out of the list unnoticed.
     git ls-files --error-unmatch -- "${files[@]}" >/dev/null || { step "$name" false && return; }
     stamp=$passed/$name-$(fingerprint "${files[@]}")
-    if [ -z "$all" ] && [ -e "$stamp" ] && ! is_among "$name" "${without[@]}"; then
+    if [ -z "$all" ] && [ -e "$stamp" ]; then
         leave_out "$name" "its files are unchanged since it passed here, at $(cat "$stamp"); --all runs it"
         return
     fi
