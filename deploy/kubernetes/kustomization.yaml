@@ -16,4 +16,4 @@ labels:
     includeSelectors: true
 images:
   - name: belfry
-    newTag: 0.3.0
+    newTag: 0.4.0
