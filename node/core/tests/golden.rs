@@ -8,6 +8,7 @@
 //! The scripts in `former/level_N` are about a former level, or about a raise from it. They begin with an empty log and raise
 //! the level themselves. When the newest level changes the results of a script, `BLESS=1` keeps the former results there.
 //! Released levels are frozen, so only `BLESS=former` writes those files, for a new script or a new wording of results.
+//! While the newest level is released, the results of a script that names its level need `BLESS=former`, too.
 //!
 //! Scripts named after a project show a fault of another scheduler. [`SCENARIOS`] lists the ones that must
 //! stay.
@@ -26,6 +27,9 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden");
 
 /// The start of the line that names the oldest level with the results of a script.
 const SINCE: &str = "# Since level ";
+
+/// The released contract. Its first line is the newest released level.
+const RELEASED: &str = include_str!("../../../proto/released.txt");
 
 /// Scenarios of timings alone.
 const TIMING: &str = include_str!("../../timing/tests/timing/scenarios.rs");
@@ -104,6 +108,10 @@ fn difference(path: &Path, problem: &str, expected: &str, actual: &str) -> Strin
     format!("{} {problem}\n--- expected\n{expected}\n--- actual\n{actual}", path.display())
 }
 
+fn blesses_released_levels() -> bool {
+    std::env::var("BLESS").is_ok_and(|what| what == "former")
+}
+
 /// Checks a script at each level that it claims. `bless` writes the results of the newest level, if the former ones hold.
 fn check(path: &Path, script: &str, bless: bool) -> Result<(), String> {
     if commands(script).any(|command| command.split(' ').nth(1) == Some("raise")) {
@@ -112,6 +120,14 @@ fn check(path: &Path, script: &str, bless: bool) -> Result<(), String> {
     let (header, since, expected) = split(script);
     let oldest = since.unwrap_or(FEATURE_LEVEL);
     let actual = play(World::default(), expected);
+    let is_frozen = since.is_some() && RELEASED.starts_with(&format!("{FEATURE_LEVEL}\n"));
+    if is_frozen && actual != expected && !blesses_released_levels() {
+        let problem = format!(
+            "differs at the released level {FEATURE_LEVEL}. A new rule needs the next level. \
+             After an edit of its commands, drop `{SINCE}…`"
+        );
+        return Err(difference(path, &problem, expected, &actual));
+    }
     let mut is_new = since.is_none();
     // Levels 2 to 5 have the same rules.
     for level in (oldest..FEATURE_LEVEL).filter(|level| *level == oldest || *level >= OLDEST_FEATURE_LEVEL) {
@@ -190,7 +206,7 @@ fn former_levels_keep_their_results() {
     let mut failed = Vec::new();
     for (path, expected) in scripts_in(&former_folder()) {
         let actual = play(World::empty(), &expected);
-        if std::env::var("BLESS").is_ok_and(|what| what == "former") {
+        if blesses_released_levels() {
             fs::write(&path, &actual).unwrap();
         } else if expected != actual {
             failed.push(difference(&path, "differs", &expected, &actual));

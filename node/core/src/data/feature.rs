@@ -148,7 +148,6 @@ features! {
     /// A calendar can declare working days.
     WorkingDays = 8,
 
-    // Level 9 is not released, so its rules may still change. The levels above this line are frozen.
     /// Under `each`, periods share a run only if a policy asks for that.
     OwnRuns = 9,
     /// Late work makes downstream runs stale whatever the schedules owe, and only their reruns clear the marks.
@@ -172,4 +171,6 @@ features! {
     MovedReminders = 9,
     /// A resume can name the time at which another scheduler has let go. The triggers of a paused import are trials.
     HandOvers = 9,
+
+    // The levels above this line are released and frozen. A new rule needs the next level.
 }
