@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use belfry_tests::cluster::Cluster;
 use belfry_tests::commands::{lines, until_at};
+use belfry_tests::port::Port;
+use belfry_tests::receivers::listens;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
 
@@ -35,7 +38,8 @@ async fn the_504_of_nginx_is_repaired_only_on_request_and_with_the_same_keys() {
     cluster.wait_for_level().await.unwrap();
     cluster.start_executor("one", 1).unwrap();
     let (folder, bank) = (cluster.folder().to_owned(), TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let front = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let port = Port::reserve_on(Ipv4Addr::LOCALHOST).unwrap();
+    let front = port.address();
     let temporary =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|it| format!("{it}_temp_path {it};"));
     let config = format!(
@@ -48,6 +52,7 @@ async fn the_504_of_nginx_is_repaired_only_on_request_and_with_the_same_keys() {
     let mut nginx = tokio::process::Command::new("/usr/sbin/nginx");
     nginx.arg("-p").arg(&folder).args(["-c", "nginx.conf"]).kill_on_drop(true);
     let _nginx = nginx.spawn().expect("this test needs nginx");
+    listens(front).await.unwrap();
     tokio::spawn(serve(bank, folder.join("bank")));
 
     let cli = async |line: &str| cluster.cli(&[1], &line.split(' ').collect::<Vec<_>>()).await.unwrap();

@@ -1,12 +1,11 @@
 //! A cluster of real processes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt::Write as _;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
@@ -20,6 +19,7 @@ use tokio::process::{Child, Command};
 
 use crate::binary;
 use crate::netns::Network;
+use crate::port::Port;
 use crate::proxy::{Link, Proxy};
 use crate::secured::{self, Key};
 
@@ -56,6 +56,8 @@ pub struct Cluster {
     folder: TempDir,
     belfry: PathBuf,
     addresses: BTreeMap<u64, Addresses>,
+    /// The ports of all nodes on loopback. They stay reserved while a node is down, and after its removal.
+    ports: Vec<Port>,
     environment: BTreeMap<u64, Vec<(OsString, OsString)>>,
 }
 
@@ -111,10 +113,11 @@ impl Setup {
     pub async fn start(self) -> anyhow::Result<Cluster> {
         let Self { size, config, mut network, link, secured, belfry, environment } = self;
         let mut addresses = BTreeMap::new();
+        let mut ports = Vec::new();
         for id in 1..=size {
             let of_node = match &mut network {
                 Some(network) => Addresses::in_namespace(network.join(&place(id))?),
-                None => Addresses::on_loopback()?,
+                None => Addresses::on_loopback(&mut ports)?,
             };
             addresses.insert(id, of_node);
         }
@@ -137,6 +140,7 @@ impl Setup {
             folder,
             belfry: belfry.map_or_else(binary::belfry, Ok)?,
             addresses,
+            ports,
             environment,
         };
         for id in 1..=size {
@@ -165,7 +169,7 @@ impl Cluster {
     pub fn prepare_node(&mut self, id: u64, extra: &str) -> anyhow::Result<()> {
         let addresses = match &mut self.network {
             Some(network) => Addresses::in_namespace(network.join(&place(id))?),
-            None => Addresses::on_loopback()?,
+            None => Addresses::on_loopback(&mut self.ports)?,
         };
         self.addresses.insert(id, addresses);
         self.write_config(id, false, extra)
@@ -713,27 +717,11 @@ impl Addresses {
         Self { api, peer, admin }
     }
 
-    /// Ports that the system chose, on an address that only this process uses. So no other process takes them
-    /// while a node is away.
-    fn on_loopback() -> anyhow::Result<Self> {
-        Ok(Self { api: free_port()?, peer: free_port()?, admin: free_port()? })
-    }
-}
-
-/// A port that was free a moment ago, and that this function has not returned before.
-pub(crate) fn free_port() -> anyhow::Result<SocketAddr> {
-    static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    let [_, high, middle, low] = std::process::id().to_be_bytes();
-    let ours = IpAddr::V4(Ipv4Addr::new(127, 64 | high & 63, middle, low));
-    // Systems other than Linux have 127.0.0.1 alone.
-    let listener = TcpListener::bind((ours, 0)).or_else(|_| TcpListener::bind("127.0.0.1:0"));
-    let mut held = vec![listener?];
-    loop {
-        let address = held.last().expect("it begins with one").local_addr()?;
-        if GIVEN.lock().unwrap_or_else(PoisonError::into_inner).insert(address.port()) {
-            return Ok(address);
-        }
-        // Hold it until another port is found, so that the system chooses another one.
-        held.push(TcpListener::bind((address.ip(), 0))?);
+    /// Reserves three ports, and adds them to `ports`.
+    fn on_loopback(ports: &mut Vec<Port>) -> anyhow::Result<Self> {
+        let reserved = [Port::reserve()?, Port::reserve()?, Port::reserve()?];
+        let [api, peer, admin] = reserved.each_ref().map(Port::address);
+        ports.extend(reserved);
+        Ok(Self { api, peer, admin })
     }
 }

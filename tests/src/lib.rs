@@ -4,6 +4,7 @@
 //! - [`binary`] builds the programs under test, and gives the test a [`deadline`].
 //! - [`commands`] runs the CLI, and [`examples`] the examples of the Rust SDK.
 //! - [`cluster`] starts, stalls, kills and restarts nodes and executors, each ended by its own process id.
+//! - [`port`] reserves the ports of nodes and other servers.
 //! - [`netns`] is a network of namespaces that can be cut and made to lose packets, [`proxy`] one that
 //!   delays.
 //! - [`disk`] is a disk that gets full, and files that are damaged. [`slow_syncs`] is a disk that is slow.
@@ -40,6 +41,7 @@ pub mod ledger;
 pub mod limits;
 pub mod mixed;
 pub mod netns;
+pub mod port;
 pub mod prefix;
 pub mod provider;
 pub mod proxy;

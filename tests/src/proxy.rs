@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
-use crate::cluster::free_port;
+use crate::port::Port;
 
 /// Bytes that are passed on together.
 const PIECE_BYTES: usize = 16 * 1024;
@@ -53,7 +53,8 @@ pub struct Proxy {
 impl Proxy {
     /// Listens on a port of the system's choice.
     pub async fn start(target: SocketAddr, link: Link) -> io::Result<Self> {
-        let listener = TcpListener::bind(free_port().map_err(io::Error::other)?).await?;
+        let port = Port::reserve()?;
+        let listener = TcpListener::bind(port.address()).await?;
         let address = listener.local_addr()?;
         let (link, seen) = watch::channel(link);
         let delayed = Arc::new(AtomicU64::new(0));

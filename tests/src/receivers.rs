@@ -15,7 +15,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::cluster::{PATIENCE, free_port};
+use crate::cluster::PATIENCE;
+use crate::port::Port;
 
 const ALERTMANAGER: &str = "/usr/bin/prometheus-alertmanager";
 
@@ -46,6 +47,7 @@ pub struct SmtpSink {
     /// Its address.
     pub address: SocketAddr,
     _process: Child,
+    _port: Port,
     folder: tempfile::TempDir,
 }
 
@@ -59,7 +61,8 @@ impl SmtpSink {
 
     /// Starts it with further flags.
     pub async fn start(flags: &[&str]) -> anyhow::Result<Self> {
-        let address = free_port()?;
+        let port = Port::reserve()?;
+        let address = port.address();
         let folder = tempfile::tempdir()?;
         let mut command = Command::new(tool(Self::PROGRAM)?);
         command.env("LD_LIBRARY_PATH", tool("postfix/usr/lib/postfix")?).current_dir(folder.path());
@@ -70,7 +73,7 @@ impl SmtpSink {
         command.args(["-t", "3600", "-D", "mails"]).args(flags).arg(address.to_string()).arg("16");
         let process = command.stdin(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true).spawn()?;
         listens(address).await?;
-        Ok(Self { address, _process: process, folder })
+        Ok(Self { address, _process: process, _port: port, folder })
     }
 
     /// The recipients of all mails, oldest first.
@@ -88,6 +91,7 @@ pub struct Real {
     pub address: SocketAddr,
     command: Command,
     process: Child,
+    _ports: Vec<Port>,
 }
 
 impl Real {
@@ -97,27 +101,29 @@ impl Real {
         folder: &Path,
         flags: &[String],
     ) -> anyhow::Result<(Self, SocketAddr)> {
-        let (address, smtp) = (free_port()?, free_port()?);
+        let ports = [Port::reserve()?, Port::reserve()?];
+        let [address, smtp] = ports.each_ref().map(Port::address);
         let mut command = Command::new(program);
         command.args(["--disable-version-check", "--smtp-disable-rdns", "--smtp-strict-rfc-headers"]);
         command.args([format!("--listen={address}"), format!("--smtp={smtp}")]).args(flags);
         command.arg("--database").arg(folder.join(format!("mailpit-{}.db", smtp.port())));
-        let mailpit = Self::start(address, command).await?;
+        let mailpit = Self::start(address, ports.into(), command).await?;
         listens(smtp).await?;
         Ok((mailpit, smtp))
     }
 
     /// Starts an Alertmanager that notifies nobody.
     pub async fn alertmanager(folder: &Path) -> anyhow::Result<Self> {
-        let (address, config) = (free_port()?, folder.join("alertmanager.yaml"));
+        let port = Port::reserve()?;
+        let (address, config) = (port.address(), folder.join("alertmanager.yaml"));
         std::fs::write(&config, "route: {receiver: nobody}\nreceivers: [{name: nobody}]\n")?;
         let mut command = Command::new(ALERTMANAGER);
         command.arg("--config.file").arg(config).arg("--storage.path").arg(folder.join("alertmanager"));
         command.args([format!("--web.listen-address={address}"), "--cluster.listen-address=".to_owned()]);
-        Self::start(address, command).await
+        Self::start(address, vec![port], command).await
     }
 
-    async fn start(address: SocketAddr, mut command: Command) -> anyhow::Result<Self> {
+    async fn start(address: SocketAddr, ports: Vec<Port>, mut command: Command) -> anyhow::Result<Self> {
         let process = command
             .stdin(Stdio::null())
             .stdout(Stdio::null())
@@ -125,7 +131,7 @@ impl Real {
             .kill_on_drop(true)
             .spawn()?;
         listens(address).await?;
-        Ok(Self { address, command, process })
+        Ok(Self { address, command, process, _ports: ports })
     }
 
     /// Kills it, and starts it again.
@@ -144,7 +150,8 @@ impl Real {
     }
 }
 
-async fn listens(address: SocketAddr) -> anyhow::Result<()> {
+/// Waits until a server takes connections.
+pub async fn listens(address: SocketAddr) -> anyhow::Result<()> {
     let start = Instant::now();
     while TcpStream::connect(address).await.is_err() {
         ensure!(start.elapsed() < PATIENCE, "nothing listens on {address}");

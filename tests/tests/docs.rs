@@ -32,12 +32,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use belfry_server::config::Config;
 use belfry_tests::binary;
+use belfry_tests::port::Port;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -345,13 +346,9 @@ fn follow(page: &Page, folder: &Path, dev: &Dev, own: &BTreeMap<&str, String>) -
 
 #[test]
 fn the_commands_of_the_pages_work() {
-    // A page binds these ports minutes later. They lie below the range from which the system gives ports to connections.
-    let ports = 20_000 + std::process::id() % 10_000..32_768;
-    let free = ports.filter_map(|port| TcpListener::bind(format!("127.0.0.1:{port}")).ok());
-    let listeners: Vec<_> = free.take(OWN.len()).collect();
-    let addresses = listeners.iter().map(|listener| listener.local_addr().unwrap().to_string());
+    let ports = OWN.map(|_| Port::reserve_on(Ipv4Addr::LOCALHOST).unwrap());
+    let addresses = ports.iter().map(|port| port.address().to_string());
     let own: BTreeMap<_, _> = OWN.into_iter().zip(addresses).collect();
-    drop(listeners);
 
     let (mut count, mut exported) = (0, BTreeSet::new());
     for page in manual().iter().filter(|page| page.blocks.iter().any(|block| block.language == "sh")) {

@@ -1,7 +1,7 @@
 //! Tests of the help that the built command prints.
 
 use std::fs::{self, File};
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use tokio::net::TcpSocket;
 
 const BELFRY: &str = env!("CARGO_BIN_EXE_belfry");
 
@@ -33,6 +34,15 @@ fn short_help_has_the_common_flags_and_long_help_has_all() {
     assert_eq!(printed("schedule"), printed("schedule -h"));
 }
 
+/// An address for a node, and the socket that reserves it: see `tests/src/port.rs` at the root.
+fn reserve_address() -> (String, Option<TcpSocket>) {
+    let socket = TcpSocket::new_v4().expect("the machine has a socket");
+    socket.set_reuseaddr(true).expect("a new socket takes options");
+    socket.bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).expect("the machine has a free port");
+    let address = socket.local_addr().expect("the socket is bound").to_string();
+    (address, cfg!(target_os = "linux").then_some(socket))
+}
+
 /// Checks HELP-2.
 #[belfry_limit::test]
 fn every_example_works() {
@@ -40,10 +50,7 @@ fn every_example_works() {
     let receiver = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
     let url = format!("http://{}/", receiver.local_addr().unwrap());
     runtime.spawn(async { axum::serve(receiver, axum::Router::new().fallback(|| async { "ok" })).await });
-    // No other test uses this address of the loopback network, so its ports stay free until the nodes take them.
-    let host = if cfg!(target_os = "linux") { "127.0.0.71:0" } else { "127.0.0.1:0" };
-    let listeners = [host; 6].map(|host| TcpListener::bind(host).unwrap());
-    let addresses = listeners.map(|listener| listener.local_addr().unwrap().to_string());
+    let (addresses, _sockets): (Vec<_>, Vec<_>) = (0..6).map(|_| reserve_address()).unzip();
 
     let folder = tempfile::tempdir().unwrap();
     let [worked, faults] = ["worked", "faults"].map(|name| folder.path().join(name));
