@@ -210,7 +210,7 @@ async fn a_follower_that_is_killed_while_it_installs_a_snapshot_catches_up() {
     let follower = cluster.wait_for_leader().await.unwrap() % 3 + 1;
     cluster.wait_until_ready(follower).await.unwrap();
     cluster.stop_node(follower).await.unwrap();
-    let left_at = cluster.status(follower % 3 + 1).await.unwrap().applied_index;
+    let left_at = cluster.wait_for_status(follower % 3 + 1).await.unwrap().applied_index;
     create_all(&cluster, 0..ALL).await;
     for other in (1..=3).filter(|id| *id != follower) {
         wait_until_purged_beyond(&cluster, other, left_at + ALL / 2).await;

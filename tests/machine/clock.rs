@@ -19,17 +19,15 @@ async fn check_wrong_clock(offset: i64) {
         .unwrap();
     cluster.start_executor("one", 32).unwrap();
     cluster.start_executor("two", 32).unwrap();
-    // A status call gives up after half a second, which a busy machine may take.
-    let mut status = None;
-    for _ in 0..60 {
-        status = cluster.status(1).await;
-        if status.is_some() {
-            break;
-        }
-    }
-    let out = status.unwrap().now.unwrap().seconds - now_ms() / 1000;
-    println!("{what}: node 1 is {out} s out");
-    assert!((out - offset).abs() <= 1, "the fault did not happen: {out}");
+    // The node reads its clock between these two readings of the right one. Its start must not lie between them.
+    cluster.wait_for_status(1).await.unwrap();
+    let asked_at = now_ms() / 1000;
+    let shown = cluster.wait_for_status(1).await.unwrap().now.unwrap().seconds;
+    let answered_at = now_ms() / 1000;
+    assert!(
+        (asked_at - 1..=answered_at + 1).contains(&(shown - offset)),
+        "the fault did not happen: node 1 shows {shown} between {asked_at} and {answered_at}"
+    );
 
     let mut scenario = Scenario::begin(cluster, 20, Carrier::Command).await.unwrap();
     scenario.clocks_out_by_ms = offset.abs() * 1000 + 1000;
@@ -46,9 +44,14 @@ async fn check_wrong_clock(offset: i64) {
             scenario.cluster.wait_for_leader_of(&[2, 3]).await.unwrap();
         }
     }
-    let handed_over =
-        scenario.cluster.log(1).unwrap().contains("handed leadership over because of this node's clock");
-    assert!(led || handed_over, "the node with the wrong clock never led");
+    if !led {
+        // Its term was too short to be seen.
+        scenario
+            .cluster
+            .wait_for_log(1, "handed leadership over because of this node's clock")
+            .await
+            .unwrap();
+    }
     scenario.finish(&what).await.unwrap();
 }
 

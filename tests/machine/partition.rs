@@ -7,12 +7,15 @@ use belfry_sdk::{Client, ClientOptions, pb};
 use belfry_tests::cluster::{PATIENCE, Setup, place};
 use belfry_tests::history;
 use belfry_tests::netns::Network;
-use belfry_tests::scenario::{Carrier, Scenario};
+use belfry_tests::scenario::{Carrier, Scenario, now_ms};
 use belfry_tests::writes::{Manner, Writes, read_all};
+use prost_types::Timestamp;
 
 const API_PORT: u16 = 7400;
 const HANDED_OVER: &str = "handed leadership over, because this node's API port cannot be reached";
 const EXECUTORS: [&str; 2] = ["executor-one", "executor-two"];
+/// Longest time for which a share of the packets is lost: five leases.
+const LOSS_FOR: Duration = Duration::from_secs(15);
 
 /// Three nodes and two executors, each in its own namespace.
 async fn on_a_network() -> Scenario {
@@ -65,7 +68,8 @@ async fn an_isolated_leader_is_replaced_and_answers_nothing_that_is_old() {
         scenario.cluster.network().cut(&[&alone], &names(&rest)).unwrap();
         scenario.cluster.wait_for_leader_of(&others).await.unwrap();
         writes.wait_for_acknowledged(30).await.unwrap();
-        scenario.wait_for_runs(2).await.unwrap();
+        // Four instants outlast the limit of a call to the isolated node, on a fast machine too.
+        scenario.wait_for_runs(4).await.unwrap();
         heal(&scenario, what);
         scenario.wait_for_runs(1).await.unwrap();
     }
@@ -107,6 +111,7 @@ async fn without_a_majority_nothing_begins_and_afterwards_nothing_is_missing() {
     for (index, node) in nodes.iter().enumerate() {
         network.cut(&[node], &names(&nodes[index + 1..])).unwrap();
     }
+    let cut_at_ms = now_ms();
     // Every node reports that there is no leader.
     for id in 1..=3 {
         let start = Instant::now();
@@ -115,10 +120,13 @@ async fn without_a_majority_nothing_begins_and_afterwards_nothing_is_missing() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
-    let begun = scenario.journal.entries().unwrap().len();
     // Wait long enough for several instants, for leases to run out and for elections to fail.
     tokio::time::sleep(Duration::from_secs(4)).await;
-    assert_eq!(scenario.journal.entries().unwrap().len(), begun, "something began without a majority");
+    // Judge by the instants: a run that got its lease before the cut may write its line at any time.
+    for entry in scenario.journal.entries().unwrap() {
+        let nominal: Timestamp = entry.nominal_time.parse().unwrap();
+        assert!(nominal.seconds * 1000 <= cut_at_ms, "{entry:?} began without a majority");
+    }
     heal(&scenario, what);
     scenario.wait_for_runs(2).await.unwrap();
     let (_, verdict) = scenario.finish(what).await.unwrap();
@@ -183,10 +191,13 @@ async fn a_network_that_loses_packets_loses_no_runs() {
         for to in [1, 2, 3].map(place).iter().map(String::as_str).chain(EXECUTORS) {
             network.lose(to, share).unwrap();
         }
-        scenario.wait_for_runs(3).await.unwrap();
+        // Progress under random loss is luck, so it is demanded only afterwards. The verdict covers every instant.
+        if let Ok(ran) = tokio::time::timeout(LOSS_FOR, scenario.wait_for_runs(3)).await {
+            ran.unwrap();
+        }
         heal(&scenario, what);
+        scenario.wait_for_runs(2).await.unwrap();
     }
-    scenario.wait_for_runs(2).await.unwrap();
     scenario.finish(what).await.unwrap();
 }
 

@@ -24,7 +24,9 @@ use crate::proxy::{Link, Proxy};
 use crate::secured::{self, Key};
 
 /// Longest wait for any event. It is generous, because machines are busy. No test takes that long.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const PATIENCE: Duration = Duration::from_secs(120);
+/// Limit of one call with its retries. It is below [`PATIENCE`], so that a command can still print its error.
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Ports in a network namespace: the defaults of a node, because no other process needs them there.
 const PORTS_OF_A_NAMESPACE: [u16; 3] = [7400, 7401, 7402];
@@ -242,8 +244,15 @@ impl Cluster {
         self.addresses[&id].admin.to_string()
     }
 
-    /// A client of all nodes.
+    /// A client of all nodes, whose calls outlast a busy machine.
     pub fn client(&self) -> anyhow::Result<Client> {
+        let mut options = self.options(self.endpoints())?;
+        options.timeout = CALL_TIMEOUT;
+        Ok(Client::connect(options)?)
+    }
+
+    /// A client of all nodes with the SDK's default limits, as a service has them.
+    pub fn default_client(&self) -> anyhow::Result<Client> {
         Ok(Client::connect(self.options(self.endpoints())?)?)
     }
 
@@ -282,6 +291,7 @@ impl Cluster {
         let output = Command::new(&self.belfry)
             .args(arguments)
             .env("BELFRY_ENDPOINT", endpoints.join(","))
+            .env("BELFRY_TIMEOUT", format!("{}s", CALL_TIMEOUT.as_secs()))
             .envs(self.shown_key().into_iter().flat_map(Key::environment))
             .stdin(Stdio::null())
             .kill_on_drop(true)
@@ -485,12 +495,20 @@ impl Cluster {
         nodes.chain(executors).filter_map(|(name, pid)| Some((name, pid?))).collect()
     }
 
-    /// The status of the cluster as a node sees it, or `None` if it does not answer.
+    /// The status of the cluster as a node sees it, or `None` if it does not answer at once. Use it in loops.
     pub async fn status(&self, id: u64) -> Option<pb::ClusterStatus> {
         let mut options = self.options([self.endpoint(id)]).ok()?;
         options.timeout = Duration::from_millis(500);
         let client = Client::connect(options).ok()?;
         client.get_cluster_status(pb::GetClusterStatusRequest {}).await.ok()
+    }
+
+    /// Waits until a node answers with its status.
+    pub async fn wait_for_status(&self, id: u64) -> anyhow::Result<pb::ClusterStatus> {
+        let mut options = self.options([self.endpoint(id)])?;
+        options.timeout = PATIENCE;
+        let client = Client::connect(options)?;
+        Ok(client.get_cluster_status(pb::GetClusterStatusRequest {}).await?)
     }
 
     /// Waits until a node reports that another one does not answer it.
@@ -584,7 +602,7 @@ impl Cluster {
     /// Asks for a node to become the leader, once.
     pub async fn ask_to_lead(&self, id: u64) -> anyhow::Result<()> {
         let request = pb::TransferLeadershipRequest { to_node_id: id, ..Default::default() };
-        self.client()?.transfer_leadership(request).await?;
+        self.default_client()?.transfer_leadership(request).await?;
         Ok(())
     }
 

@@ -97,7 +97,8 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
     // Give each client schedules of its own: any failure is then the fault of the cluster.
     let manner = Manner { keys: 3, apart: true, pace: Duration::from_millis(20), seed: 11 };
     let clock = Instant::now();
-    let clients = (0..deploy.clients).map(|_| scenario.cluster.client()).collect::<anyhow::Result<_>>()?;
+    let clients =
+        (0..deploy.clients).map(|_| scenario.cluster.default_client()).collect::<anyhow::Result<_>>()?;
     let writes = Writes::start(clients, manner, clock);
     writes.wait_for_acknowledged(20).await?;
 

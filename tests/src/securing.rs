@@ -72,7 +72,7 @@ fn start_executor(cluster: &mut Cluster, program: &Path, name: &str) -> anyhow::
 }
 
 fn writes(cluster: &Cluster, clock: Instant, seed: u64) -> anyhow::Result<Writes> {
-    let clients = (0..CLIENTS).map(|_| cluster.client()).collect::<anyhow::Result<_>>()?;
+    let clients = (0..CLIENTS).map(|_| cluster.default_client()).collect::<anyhow::Result<_>>()?;
     let manner = Manner { keys: 3, apart: true, pace: Duration::from_millis(20), seed };
     Ok(Writes::start(clients, manner, clock))
 }

@@ -66,7 +66,8 @@ async fn a_snapshot_arrives_over_a_slow_link_while_writes_go_on() {
     let meanwhile = written.load(Ordering::Acquire);
     assert!(meanwhile > 0, "nothing was written while the snapshot was on its way");
     // The node catches up while writes go on.
-    let wanted = cluster.status(cluster.wait_for_leader().await.unwrap()).await.unwrap().applied_index;
+    let wanted =
+        cluster.wait_for_status(cluster.wait_for_leader().await.unwrap()).await.unwrap().applied_index;
     while cluster.status(3).await.is_none_or(|status| status.applied_index < wanted) {
         assert!(start.elapsed() < PATIENCE * 2, "it does not catch up\n{}", cluster.logs());
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -27,9 +27,9 @@ async fn a_leader_that_stalls_longer_than_an_election_and_the_lease_makes_nothin
         tokio::time::sleep((2 * LEASE).saturating_sub(stalled.elapsed())).await;
         cluster.wake_node(leader).unwrap();
         scenario.wait_for_runs(2).await.unwrap();
-        let seen = cluster.status(leader).await.unwrap();
+        let seen = cluster.wait_for_status(leader).await.unwrap();
         println!("{leader} stalled, {next} led; awake again, {leader} says that {} leads", seen.leader_id);
-        assert!(cluster.log(leader).unwrap().contains("no longer leading"), "it was not replaced");
+        cluster.wait_for_log(leader, "no longer leading").await.unwrap();
     }
 
     scenario.finish("stalled leaders").await.unwrap();
