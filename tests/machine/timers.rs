@@ -1,6 +1,6 @@
 //! `belfry import systemd` against the real `systemd-analyze calendar`, for seeded expressions. Both refuse the same ones.
 //! The others fire at the same instants, except for the differences that the import reports. The variable
-//! `TIMERS_SEED` draws other expressions.
+//! `BELFRY_TEST_SEED` draws other expressions.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -90,7 +90,7 @@ fn timers_fire_as_systemd_says_or_the_import_reports_the_difference() {
         .arg("--version")
         .output()
         .expect("it needs systemd-analyze: apt-get install systemd");
-    let mut dice = Dice(std::env::var("TIMERS_SEED").map_or(1, |seed| seed.parse().unwrap()));
+    let mut dice = Dice(std::env::var("BELFRY_TEST_SEED").map_or(1, |seed| seed.parse().unwrap()));
     let (mut wrong, mut agreed, mut reported) = (Vec::new(), 0, 0);
     for (zone, from) in PLACES {
         let drawn = (0..EXPRESSIONS_EACH).map(|_| dice.expression());

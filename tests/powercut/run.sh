@@ -4,9 +4,11 @@
 # The stores lie on a loop device whose file system writes back only when asked (commit=300). The script copies the
 # backing file while the writer is stopped. The copy has the synced data and little else, like a disk after a power cut.
 # Needs root, loop devices and ext4. Usage: tests/powercut/run.sh [ROUNDS]
+# BELFRY_TEST_SEED draws other delays before the cuts.
 set -euo pipefail
 
 rounds=${1:-20}
+RANDOM=${BELFRY_TEST_SEED:-1}
 root=$(cd "$(dirname "$0")/../.." && pwd)
 program=${POWERCUT_PROGRAM:-}
 if [ -z "$program" ]; then

@@ -12,6 +12,13 @@ const executor = new Executor(version <= 3 ? { slots: 32, ownNamespace: true } :
 const cities = { items: ["berlin", "lyon"] };
 const tenants = { items: TENANTS.split(" ") };
 const overlap = "buffer-all";
+let seed = Number(process.env.BELFRY_TEST_SEED ?? "1");
+
+/** Stands in for `Math.random`, which takes no seed. The constants are those of Numerical Recipes. */
+function random(): number {
+  seed = (seed * 1_664_525 + 1_013_904_223) % 2 ** 32;
+  return seed / 2 ** 32;
+}
 
 function handler(name: string, work: string) {
   return executor.handler(name, async ({ item = "", windowStart, nominalTime, payload }: Run) => {
@@ -20,7 +27,7 @@ function handler(name: string, work: string) {
     // The run waits for a database that the process never gets.
     if (CRASH) await sleep(3_600_000);
     appendFileSync(WITNESS, `${JSON.stringify(["began", ...facts])}\n`);
-    await sleep(100 + Math.random() * 1100);
+    await sleep(100 + random() * 1100);
     appendFileSync(WITNESS, `${JSON.stringify(["ended", ...facts])}\n`);
   });
 }
@@ -76,7 +83,7 @@ class AppModule {
     void executor.run({ signals: false });
     if (CRASH === "connected") {
       while (!executor.isConnected()) await sleep(50);
-      await sleep(200 + Math.random() * 800);
+      await sleep(200 + random() * 800);
       crash();
     }
   }

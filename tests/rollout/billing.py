@@ -19,6 +19,7 @@ import belfry
 VERSION = int(os.environ["VERSION"])
 TENANTS = os.environ["TENANTS"].split()
 CRASH = os.environ.get("CRASH")
+chance = random.Random(int(os.environ.get("BELFRY_TEST_SEED", "1")))
 executor = belfry.Executor(slots=16, own_namespace=True) if VERSION <= 3 else belfry.Executor(slots=16)
 
 
@@ -32,7 +33,7 @@ def work(run: belfry.Run, name: str, payload: str = "") -> None:
         # The run waits for a database that the process never gets.
         time.sleep(3600)
     note("began")
-    time.sleep(random.uniform(0.1, 1.2))
+    time.sleep(chance.uniform(0.1, 1.2))
     note("ended")
 
 
@@ -128,5 +129,5 @@ def post_worker_init(worker: object) -> None:
     if CRASH == "connected":
         while not executor.is_connected():
             time.sleep(0.05)
-        time.sleep(random.uniform(0.2, 1))
+        time.sleep(chance.uniform(0.2, 1))
         crash()

@@ -7,6 +7,7 @@ import http.client
 import itertools
 import json
 import os
+import random
 import signal
 import socket
 import subprocess
@@ -47,6 +48,7 @@ class Service:
         self.folder = folder
         self.processes: list[Process] = []
         self._numbers = itertools.count()
+        self._seeds = random.Random(int(os.environ.get("BELFRY_TEST_SEED", "1")))
         (folder / "witness").touch()
         cluster("account", "set", "billing", "--edit", "default", "--execute", "default")
         (folder / "token").write_text(cluster("account", "token", "billing"))
@@ -67,6 +69,8 @@ class Service:
             "BELFRY_ENDPOINT": self.cluster.endpoints,
             "BELFRY_NAMESPACE": "default",
             "BELFRY_TOKEN_FILE": str(self.folder / "token"),
+            # Each process draws other delays.
+            "BELFRY_TEST_SEED": str(self._seeds.getrandbits(32)),
             "WITNESS": str(self.folder / "witness"),
             "SOCKET": str(home / "http"),
             "TENANTS": " ".join(TENANTS),

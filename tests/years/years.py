@@ -469,6 +469,7 @@ def test(binary: str, halves: int, seed: int) -> None:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--years", type=float, choices=[0.5, 1, 1.5, 2, 2.5, 3], default=3, help="default: 3")
-    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="default: a random one")
+    default_seed = os.environ.get("BELFRY_TEST_SEED", "1")
+    parser.add_argument("--seed", type=int, default=default_seed, help="default: BELFRY_TEST_SEED, or 1")
     args = parser.parse_args()
     main(lambda binary: test(binary, round(2 * args.years), args.seed))

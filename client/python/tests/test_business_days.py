@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import random
 import subprocess
 import urllib.request
@@ -17,7 +18,8 @@ from dateutil import rrule
 
 NAMES = ["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"]
 ZONES = ["UTC", "Europe/Berlin", "America/Santiago", "Australia/Lord_Howe", "Pacific/Kiritimati"]
-SEEDS = range(25)
+FIRST_SEED = int(os.environ.get("BELFRY_TEST_SEED", "0"))
+SEEDS = range(FIRST_SEED, FIRST_SEED + 25)
 
 # The oracles get a year on both sides of the years that are compared, because instants move across their ends.
 START, END = datetime(2027, 1, 1), datetime(2032, 1, 1)

@@ -23,8 +23,8 @@ import org.junit.jupiter.api.io.TempDir;
 import org.springframework.scheduling.support.CronExpression;
 
 /**
- * Holds the node's reading of expressions against Spring's own parser. The system properties {@code
- * seed} and {@code expressions} give other and more expressions.
+ * Holds the node's reading of expressions against Spring's own parser. The variable {@code
+ * BELFRY_TEST_SEED} and the system property {@code expressions} give other and more expressions.
  */
 class DialectTest {
   private static final List<String> ZONES =
@@ -44,7 +44,7 @@ class DialectTest {
 
   @Test
   void theNodeReadsExpressionsAsSpringDoes(@TempDir Path folder) throws Exception {
-    var random = new Random(Long.getLong("seed", 1));
+    var random = new Random(Long.parseLong(System.getenv().getOrDefault("BELFRY_TEST_SEED", "1")));
     var drawn = new Expressions(random);
     int count = Integer.getInteger("expressions", 1500);
     List<String> texts = new ArrayList<>(Expressions.ODDITIES);
