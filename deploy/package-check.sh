@@ -105,13 +105,17 @@ sed -E 's/^#([a-z])/\1/' "$config" >"$work/three.toml"
 accepted "$work/three.toml" "node.toml with all settings"
 grep -q '^bootstrap = true' "$work/printed" || fail "node.toml has no setting behind its #"
 
+# Reserve three ports until the end of this script closes perl's input: see tests/src/port.rs.
+coproc perl -MIO::Socket::INET -le '
+    my @all = map { IO::Socket::INET->new(Proto => "tcp", ReuseAddr => 1, LocalAddr => "127.0.0.1") } 1 .. 3;
+    $| = 1; print join " ", map { $_->sockport } @all; <STDIN>'
+read -ra ports <&"${COPROC[0]}"
+
 # Runs the command of the backup's unit against a new node. $1 names the case, and standard input is added to node.toml.
 backs_up() {
-    local home=$work/$1 ports command as_node
+    local home=$work/$1 command as_node
     mkdir -p "$home/snapshots"
     cat "$config" - >"$home/node.toml"
-    read -ra ports < <(perl -MIO::Socket::INET -le '
-        my @all = map { IO::Socket::INET->new(Listen => 1, LocalAddr => "127.0.0.1") } 1 .. 3; print join " ", map { $_->sockport } @all')
     as_node=(env -i -C "$home" "PATH=${installed%/*}:/usr/bin:/bin" BELFRY_DATA=data BELFRY_LISTEN__WEB=
         "BELFRY_LISTEN__API=127.0.0.1:${ports[0]}" "BELFRY_LISTEN__PEER=127.0.0.1:${ports[1]}" "BELFRY_LISTEN__ADMIN=127.0.0.1:${ports[2]}")
     "${as_node[@]}" belfry node --config node.toml 2>"$home/log" &

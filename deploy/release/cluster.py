@@ -38,7 +38,7 @@ class Cluster:
         self.programs = [os.path.abspath(program) for program in programs]
         self.folder = folder
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
-        addresses = free_addresses(3 * len(programs))
+        addresses = reserve_addresses(3 * len(programs))
         self.apis, self.peers, self.admins = addresses[::3], addresses[1::3], addresses[2::3]
         # The caller's variables and login may name a real cluster.
         self.env = {"PATH": os.defpath, "HOME": str(folder), "BELFRY_ENDPOINT": ",".join(self.apis)}
@@ -134,7 +134,15 @@ def running(programs: list[str], *, secured: bool) -> Iterator[Cluster]:
                 process.wait()
 
 
-def free_addresses(count: int) -> list[str]:
+def reserve_addresses(count: int) -> list[str]:
+    """On Linux the ports stay reserved for the nodes until this process ends: see tests/src/port.rs."""
     with ExitStack() as stack:
-        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{one.getsockname()[1]}" for one in sockets]
+        addresses = []
+        for _ in range(count):
+            holder = stack.enter_context(socket.socket())
+            holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            holder.bind(("127.0.0.1", 0))
+            addresses.append(f"127.0.0.1:{holder.getsockname()[1]}")
+            if sys.platform == "linux":
+                holder.detach()
+        return addresses

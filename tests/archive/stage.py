@@ -19,12 +19,22 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from datetime import datetime
 from pathlib import Path
 
 # The limit of each wait, in seconds.
 PATIENCE = 120
+
+
+def reserve_port() -> int:
+    """Reserves a port for a server until this process ends: see tests/src/port.rs."""
+    with socket.socket() as holder:
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        port: int = holder.getsockname()[1]
+        holder.detach()
+    return port
 
 
 class Shop:
@@ -33,9 +43,7 @@ class Shop:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.program = os.environ["BELFRY_BINARY"]
-        with ExitStack() as stack:
-            sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(3)]
-            self.api, self.peer, self.admin = (f"127.0.0.1:{one.getsockname()[1]}" for one in sockets)
+        self.api, self.peer, self.admin = (f"127.0.0.1:{reserve_port()}" for _ in range(3))
         [faketime] = Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")
         # The caller's variables and login may name a real cluster.
         self.env = {"PATH": os.defpath, "HOME": str(folder), "BELFRY_ENDPOINT": self.api}

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from conftest import BELFRY, running, until
-from servers import free_port
+from servers import reserve_port
 
 ROOT = Path(__file__).parents[2]
 
@@ -24,7 +24,7 @@ class Reader:
         (folder / "bin").mkdir()
         (folder / "bin/belfry").symlink_to(BELFRY)
         subprocess.run([BELFRY, "key", "new", folder / "cluster.key"], check=True)
-        ports = {free_port() for _ in range(8 * node_count)}
+        ports = [reserve_port() for _ in range(4 * node_count)]
         self.api, peers, admins, self.web = ([f"127.0.0.1:{ports.pop()}" for _ in range(node_count)] for _ in range(4))
         members = ", ".join(f'{{id = {n + 1}, api = "{self.api[n]}", peer = "{peers[n]}"}}' for n in range(node_count))
         for n in range(node_count):

@@ -16,9 +16,14 @@ RECEIVERS = HERE.parent.parent / "docs/receivers"
 SPRING = ["spring3-jdbc", "spring3-core", "spring3-beans", "spring3-transaction", "commons-logging"]
 
 
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return int(server.getsockname()[1])
+def reserve_port() -> int:
+    """Reserves a port for a server until this process ends: see tests/src/port.rs."""
+    with socket.socket() as holder:
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        port: int = holder.getsockname()[1]
+        holder.detach()
+    return port
 
 
 def listens(port: int) -> bool:
@@ -30,7 +35,7 @@ def listens(port: int) -> bool:
 def postgres() -> Iterator[int]:
     """The port of a database with the receivers' table."""
     programs = max(Path("/usr/lib/postgresql").glob("*/bin"))
-    port = free_port()
+    port = reserve_port()
     with tempfile.TemporaryDirectory() as folder:
         shutil.chown(folder, "postgres")
 
@@ -61,7 +66,7 @@ class Service:
             shutil.copytree(sources, folder, dirs_exist_ok=True)
         self.folder = folder
         self.stack = stack
-        self.port = free_port()
+        self.port = reserve_port()
         self.reminders = folder / "reminders"
         self.reminders.touch()
         self.environment = os.environ | {
@@ -110,7 +115,7 @@ class Service:
         return f"http://127.0.0.1:{self.port}/jobs"
 
     def nginx(self, location: str, others: str = "") -> str:
-        port = free_port()
+        port = reserve_port()
         (self.folder / "nginx.conf").write_text(f"""
             daemon off; master_process off; pid nginx.pid; error_log stderr; events {{}}
             http {{

@@ -5,7 +5,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer, ThreadingHTTPServer
 from threading import Thread
 
 from conftest import Payment, running, until
-from servers import free_port, listens
+from servers import listens, reserve_port
 
 
 def test_a_timeout_of_varnish_starts_no_work_again(payment: Payment) -> None:
@@ -18,7 +18,7 @@ def test_a_timeout_of_varnish_starts_no_work_again(payment: Payment) -> None:
                 witness.write("paid\n")
             time.sleep(3)
 
-    port = free_port()
+    port = reserve_port()
     with ThreadingHTTPServer(("127.0.0.1", 0), Slow) as server:
         Thread(target=server.serve_forever, daemon=True).start()
         flags = ["-F", "-j", "none", "-T", "none", "-n", str(payment.folder / "varnish"), "-p", "first_byte_timeout=1"]

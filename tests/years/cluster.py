@@ -1,9 +1,8 @@
-"""Real nodes with a key on a loopback address of their own, and the files of an archive."""
+"""Real nodes with a key on loopback, and the files of an archive."""
 
 import http.client
 import json
 import os
-import random
 import re
 import shlex
 import shutil
@@ -14,7 +13,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any, TypeVar
@@ -87,6 +86,16 @@ def size(archive: Path, track: str) -> int:
     return sum(file.stat().st_size for file in files(archive, track))
 
 
+def reserve_port(host: str) -> int:
+    """Reserves a port for a server until this process ends: see tests/src/port.rs."""
+    with socket.socket() as holder:
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind((host, 0))
+        port: int = holder.getsockname()[1]
+        holder.detach()
+    return port
+
+
 class Node:
     def __init__(self, cluster: "Cluster", name: str, ports: Sequence[int]) -> None:
         self.cluster, self.name = cluster, name
@@ -130,10 +139,8 @@ class Cluster:
 
     def __init__(self, binary: str, folder: Path, count: int, settings: Sequence[str]) -> None:
         self.binary, self.folder, self.settings = binary, folder, settings
-        # Outgoing connections take their ports from 127.0.0.1, so a killed node finds its own ports free again.
-        self.host = "127." + ".".join(str(random.randint(1, 254)) for _ in range(3))
-        with ExitStack() as sockets:
-            ports = [sockets.enter_context(socket.create_server((self.host, 0))).getsockname()[1] for _ in range(12)]
+        self.host = "127.0.0.1"
+        ports = [reserve_port(self.host) for _ in range(4 * count)]
         self.nodes = [Node(self, f"node-{n + 1}", ports[4 * n : 4 * n + 4]) for n in range(count)]
         self.environment = {"PATH": os.environ["PATH"], "HOME": str(folder), "TZ": "UTC", "NO_COLOR": "1"}
         self.tokens: dict[str, str] = {}

@@ -24,7 +24,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from surroundings import Cluster, Postgres, free_ports, spawn, until
+from surroundings import Cluster, Postgres, reserve_port, spawn, until
 
 HERE = Path(__file__).resolve().parent
 BILL, SEND = "billing.Billing.bill", "billing.Outbox.send"
@@ -84,7 +84,7 @@ class Service:
         }
 
     def start(self, release: str, log: str = "replicas.log", **variables: str) -> Replica:
-        [port] = free_ports(1)
+        port = reserve_port()
         command = [shutil.which(JAVA) or JAVA, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
         command += ["-jar", f"{release}/billing.jar", "--server.address=127.0.0.1", f"--server.port={port}"]
         return Replica(spawn(self._stack, command, self._folder / log, env=self._variables | variables), port)

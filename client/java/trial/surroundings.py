@@ -7,6 +7,7 @@ import re
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable
@@ -24,9 +25,15 @@ def until(what: str, find: Callable[[], Any]) -> Any:
     return found
 
 
-def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as sockets:
-        return [sockets.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+def reserve_port() -> int:
+    """Reserves a port for a server until this process ends: see tests/src/port.rs."""
+    with socket.socket() as holder:
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        port: int = holder.getsockname()[1]
+        if sys.platform == "linux":
+            holder.detach()
+    return port
 
 
 def spawn(stack: contextlib.ExitStack, command: list[str], log: Path, **options: Any) -> subprocess.Popen[bytes]:
@@ -50,7 +57,7 @@ class Postgres:
         self._folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="belfry-postgres-"))
         if self._user:
             shutil.chown(self._folder, self._user)
-        [self.port] = free_ports(1)
+        self.port = reserve_port()
         self._control("initdb", "-o", "--username=postgres --auth=trust --no-locale --no-sync")
         self._control("start", "-o", f"-h 127.0.0.1 -k {self._folder} -p {self.port} -F")
         stack.callback(self._control, "stop", "--mode=immediate")
@@ -68,7 +75,7 @@ class Postgres:
 class Cluster:
     def __init__(self, stack: contextlib.ExitStack, folder: Path) -> None:
         self._program, self._folder = str(Path(os.environ["BELFRY_BINARY"]).resolve()), folder
-        addresses = [f"127.0.0.1:{port}" for port in free_ports(9)]
+        addresses = [f"127.0.0.1:{reserve_port()}" for _ in range(9)]
         api, peer, admin = addresses[:3], addresses[3:6], addresses[6:]
         self.endpoint = ",".join(api)
         subprocess.run([self._program, "key", "new", "cluster.key"], cwd=folder, check=True, capture_output=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -19,6 +20,17 @@ import pytest
 import belfry
 
 BELFRY = Path(subprocess.check_output([Path(__file__).parents[3] / "tests/belfry.sh"], text=True).strip())
+
+
+def reserve_port() -> int:
+    """Reserves a port for a server until this process ends: see tests/src/port.rs."""
+    with socket.socket() as holder:
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        port: int = holder.getsockname()[1]
+        if sys.platform == "linux":
+            holder.detach()
+    return port
 
 
 class Node:

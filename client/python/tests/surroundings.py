@@ -5,18 +5,16 @@ from __future__ import annotations
 import json
 import os
 import shutil
-import socket
 import subprocess
 import tempfile
 import time
 from collections.abc import Callable
-from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, TypeVar
 
 import psycopg
 import pytest
-from conftest import BELFRY
+from conftest import BELFRY, reserve_port
 
 Found = TypeVar("Found")
 
@@ -73,12 +71,9 @@ class Cluster:
     def __init__(self, folder: Path, *settings: str, nodes: int = 3) -> None:
         self._folder, self._key, self._settings = folder, folder / "cluster.key", settings
         subprocess.run([BELFRY, "key", "new", self._key], check=True, capture_output=True)
-        # Other tests bind no port of this loopback address, so a node that was killed gets its ports back.
-        host = ".".join(map(str, (127, *(os.getpid() | 1 << 23).to_bytes(3, "big"))))
-        with ExitStack() as held:
-            ports = [held.enter_context(socket.create_server((host, 0))).getsockname()[1] for _ in range(3 * nodes)]
         self._addresses = {
-            node: {kind: f"{host}:{ports.pop()}" for kind in ("api", "peer", "admin")} for node in range(1, nodes + 1)
+            node: {kind: f"127.0.0.1:{reserve_port()}" for kind in ("api", "peer", "admin")}
+            for node in range(1, nodes + 1)
         }
         members = ", ".join(
             f'{{ id = {node}, api = "{own["api"]}", peer = "{own["peer"]}" }}' for node, own in self._addresses.items()

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import logging
 import os
-import socket
 import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from conftest import BELFRY, serving
+from conftest import BELFRY, reserve_port, serving
 
 import belfry
 
@@ -22,10 +21,7 @@ class Secured:
     def __init__(self, folder: Path) -> None:
         self.key = folder / "cluster.key"
         subprocess.run([BELFRY, "key", "new", self.key], check=True, capture_output=True)
-        sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
-        api, peer, admin = (f"127.0.0.1:{one.getsockname()[1]}" for one in sockets)
-        for one in sockets:
-            one.close()
+        api, peer, admin = (f"127.0.0.1:{reserve_port()}" for _ in range(3))
         self.endpoint = api
         settings = [
             f"listen.api={api}",

@@ -6,7 +6,7 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { Client, InvalidArgument, NoLeader, NotEnded, NotFound, OutcomeUnknown, Unreachable } from "belfry-sdk";
-import { BELFRY, Cluster, exec, freeAddresses, own } from "./surroundings.mjs";
+import { BELFRY, Cluster, exec, own, reserveAddresses } from "./surroundings.mjs";
 
 const FIXED = ["name", "uid", "etag", "generation", "state", "pause", "createTime", "updateTime", "status"];
 
@@ -145,7 +145,7 @@ test("lists have all pages, and names stay in the namespace of the client", asyn
 });
 
 test("a call goes on to the next node, and says why none served it", async () => {
-  const absent = await freeAddresses(1);
+  const absent = await reserveAddresses(1);
   assert.equal(await new Client({ endpoints: [...absent, endpoints] }).findSchedule("none"), undefined);
   await assert.rejects(new Client({ endpoints: absent, timeout: "200ms" }).forget("none"), Unreachable);
   assert.throws(() => new Client({ endpoints: "localhost" }), /write host:port/);
@@ -234,7 +234,7 @@ test("a watch loses no change before its first read or while its connection is c
   await once(proxy, "listening");
   const stop = new AbortController();
   t.after(() => { stop.abort(); proxy.close(); });
-  const absent = await freeAddresses(1);
+  const absent = await reserveAddresses(1);
   const behind = new Client({ endpoints: [...absent, `127.0.0.1:${(proxy.address() as AddressInfo).port}`] });
   await client.ensure("watched", { handler: "absent" });
   const runs = await behind.watch("watched", { states: ["CANCELLED"], signal: stop.signal });

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { Cluster, exec, folder, freeAddresses, own } from "./surroundings.mjs";
+import { Cluster, exec, folder, own, reserveAddresses } from "./surroundings.mjs";
 
 const { endpoints } = await Cluster.start(1);
-const [host, port] = (await freeAddresses(1)).join().split(":");
+const [host, port] = (await reserveAddresses(1)).join().split(":");
 
 // An exporter of metrics opens its port in this way.
 const LISTEN = `createServer().listen(${port ?? ""}, "${host ?? ""}").unref();`;

@@ -9,7 +9,7 @@ import type { AddressInfo } from "node:net";
 import type { TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "belfry-sdk";
-import { type Cluster, freeAddresses, HOST, own, until } from "./surroundings.mjs";
+import { type Cluster, HOST, own, reserveAddresses, until } from "./surroundings.mjs";
 
 export class Service {
   /** The output of all its processes. */
@@ -29,7 +29,7 @@ export class Service {
     await once(mailer, "listening");
     t.after(() => { mailer.close().closeAllConnections(); });
     const namespace = `shop-${randomUUID()}`;
-    const [address = ""] = await freeAddresses(1);
+    const [address = ""] = await reserveAddresses(1);
     return new Service(t, new Client({ endpoints, namespace }), requests, address, {
       ...process.env,
       BELFRY_ENDPOINT: endpoints,

@@ -2,7 +2,7 @@
 import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
-import { type AddressInfo, createServer } from "node:net";
+import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
@@ -53,15 +53,24 @@ export function serve(t: TestContext, executor: Executor): void {
   t.after(() => Promise.all([executor.stop(), running]));
 }
 
-/** Other tests bind no port of this loopback address, so a node that was killed gets its ports back. */
+/** The loopback address of this process. */
 export const HOST = [127, 128 | (process.pid >> 16), (process.pid >> 8) & 255, process.pid & 255].join(".");
 
-export async function freeAddresses(count: number): Promise<string[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, HOST));
-  await Promise.all(servers.map((server) => once(server, "listening")));
-  const addresses = servers.map((server) => `${HOST}:${(server.address() as AddressInfo).port}`);
-  await Promise.all(servers.map((server) => once(server.close(), "close")));
-  return addresses;
+/**
+ * Reserves ports for servers until this process ends: see tests/src/port.rs.
+ * Node cannot bind without listening, so an accepted connection holds each port.
+ */
+export function reserveAddresses(count: number): Promise<string[]> {
+  const reserve = async () => {
+    const server = createServer((holder) => holder.unref()).listen(0, HOST);
+    await once(server, "listening");
+    const { port } = server.address() as AddressInfo;
+    connect(port, HOST).unref();
+    await once(server, "connection");
+    server.close();
+    return `${HOST}:${port}`;
+  };
+  return Promise.all(Array.from({ length: count }, reserve));
 }
 
 export class Cluster {
@@ -76,7 +85,7 @@ export class Cluster {
 
   /** `settings` is more text for the configuration. */
   static async start(nodes: number, { hasKey = false, settings = "" } = {}): Promise<Cluster> {
-    const cluster = new Cluster(await freeAddresses(3 * nodes), hasKey);
+    const cluster = new Cluster(await reserveAddresses(3 * nodes), hasKey);
     const ids = Array.from({ length: nodes }, (_, index) => index + 1);
     const members = ids.map((id) => `{ id = ${id}, api = "${cluster.#address(id, 0)}", peer = "${cluster.#address(id, 1)}" }`);
     const security = hasKey ? '[security]\nkey_file = "cluster.key"\n' : "";

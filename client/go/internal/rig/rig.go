@@ -3,7 +3,6 @@ package rig
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -121,7 +120,7 @@ func Start(t testing.TB, options Options) *Cluster {
 	t.Helper()
 	size := max(1, options.Nodes)
 	c := &Cluster{Folder: t.TempDir(), t: t, hasKey: options.HasKey}
-	addresses := freeAddresses(t, 3*size)
+	addresses := reserveAddresses(t, 3*size)
 	c.Endpoints = addresses[:size:size]
 	config := "[cluster]\nbootstrap = true\nmembers = [\n"
 	for i := range size {
@@ -196,14 +195,4 @@ func (c *Cluster) command(words ...string) *exec.Cmd {
 	command := exec.Command(Binary(c.t), words...)
 	command.Dir = c.Folder
 	return command
-}
-
-func freeAddresses(t testing.TB, count int) []string {
-	var addresses []string
-	for range count {
-		listener := Must(net.Listen("tcp", nextHost()+":0"))(t)
-		defer listener.Close()
-		addresses = append(addresses, listener.Addr().String())
-	}
-	return addresses
 }

@@ -161,7 +161,7 @@ class RetriesTest {
 
   @Test
   void aClusterThatIsDownHasChangedNothing() throws Exception {
-    String nowhere = Nodes.freeAddress();
+    String nowhere = Nodes.reserveAddress();
     try (BelfryClient lonely =
         BelfryClient.builder().endpoints(nowhere).callTimeout(Duration.ofSeconds(3)).build()) {
       BelfryException failure = failureOf(() -> lonely.trigger("pay"));

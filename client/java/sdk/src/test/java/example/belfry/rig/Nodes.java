@@ -4,12 +4,14 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import java.io.IOException;
 import java.net.InetAddress;
-import java.net.ServerSocket;
+import java.net.InetSocketAddress;
+import java.net.Socket;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.regex.Matcher;
@@ -22,7 +24,8 @@ public final class Nodes implements AutoCloseable {
     WITHOUT
   }
 
-  private static final AtomicInteger HOSTS = new AtomicInteger();
+  // The garbage collector closes a socket without a reference.
+  private static final List<Socket> HOLDERS = new CopyOnWriteArrayList<>();
 
   private final Path folder;
   private final Key key;
@@ -37,7 +40,7 @@ public final class Nodes implements AutoCloseable {
     this.size = size;
     this.key = key;
     for (int i = 0; i < 3 * size; i++) {
-      addresses.add(freeAddress());
+      addresses.add(reserveAddress());
     }
     StringBuilder config = new StringBuilder("[cluster]\nbootstrap = true\nmembers = [\n");
     for (int i = 0; i < size; i++) {
@@ -143,20 +146,17 @@ public final class Nodes implements AutoCloseable {
     Runtime.getRuntime().removeShutdownHook(hook);
   }
 
-  /**
-   * Gives each listener a loopback address of its own on Linux, so no other test takes its port.
-   */
-  public static String freeAddress() throws IOException {
-    long pid = ProcessHandle.current().pid();
-    String host = "127.0.0.1";
+  /** Reserves a port for a server until this process ends: see tests/src/port.rs. */
+  public static String reserveAddress() throws IOException {
+    Socket holder = new Socket();
+    holder.setReuseAddress(true);
+    holder.bind(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0));
     if (System.getProperty("os.name").equals("Linux")) {
-      host =
-          "127.%d.%d.%d"
-              .formatted(64 | ((pid >> 8) & 63), pid & 255, 1 + HOSTS.incrementAndGet() % 254);
+      HOLDERS.add(holder);
+    } else {
+      holder.close();
     }
-    try (ServerSocket socket = new ServerSocket(0, 1, InetAddress.getAllByName(host)[0])) {
-      return host + ":" + socket.getLocalPort();
-    }
+    return "127.0.0.1:" + holder.getLocalPort();
   }
 
   private ProcessBuilder command(List<String> words) throws Exception {

@@ -12,18 +12,23 @@ import belfry.v1.ScheduleServiceGrpc;
 import example.belfry.BelfryClient;
 import java.io.IOException;
 import java.net.InetAddress;
-import java.net.ServerSocket;
+import java.net.InetSocketAddress;
+import java.net.Socket;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CopyOnWriteArrayList;
 import org.awaitility.Awaitility;
 
 /** A real node on loopback, from the program that BELFRY_BINARY names. */
 final class Node implements AutoCloseable {
-  final String endpoint = freeAddress();
+  // The garbage collector closes a socket without a reference.
+  private static final List<Socket> HOLDERS = new CopyOnWriteArrayList<>();
+
+  final String endpoint = reserveAddress();
   final BelfryClient client =
       BelfryClient.builder().endpoints(endpoint).callTimeout(Duration.ofMinutes(1)).build();
   private final Path folder;
@@ -33,9 +38,18 @@ final class Node implements AutoCloseable {
     this.folder = folder;
   }
 
-  static String freeAddress() {
-    try (var socket = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
-      return "127.0.0.1:" + socket.getLocalPort();
+  /** Reserves a port for a server until this process ends: see tests/src/port.rs. */
+  static String reserveAddress() {
+    try {
+      Socket holder = new Socket();
+      holder.setReuseAddress(true);
+      holder.bind(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0));
+      if (System.getProperty("os.name").equals("Linux")) {
+        HOLDERS.add(holder);
+      } else {
+        holder.close();
+      }
+      return "127.0.0.1:" + holder.getLocalPort();
     } catch (IOException failure) {
       throw new IllegalStateException(failure);
     }
@@ -55,8 +69,8 @@ final class Node implements AutoCloseable {
             "--data=data",
             "--set=listen.web=",
             "--set=listen.api=" + endpoint,
-            "--set=listen.peer=" + freeAddress(),
-            "--set=listen.admin=" + freeAddress(),
+            "--set=listen.peer=" + reserveAddress(),
+            "--set=listen.admin=" + reserveAddress(),
             "--set=dispatch.roll_back_after=3s");
     for (String setting : settings) {
       command.command().add("--set=" + setting);

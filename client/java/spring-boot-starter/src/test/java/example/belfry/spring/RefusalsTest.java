@@ -62,7 +62,7 @@ class RefusalsTest {
   private static void check(App app, String message) {
     app.with(
         "belfry.enabled-in-tests=true",
-        "belfry.endpoint=" + Node.freeAddress(),
+        "belfry.endpoint=" + Node.reserveAddress(),
         "logging.level.root=off");
     assertThatThrownBy(() -> app.start().close()).hasMessageContaining(message);
   }
