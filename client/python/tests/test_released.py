@@ -19,8 +19,11 @@ def client(node: Node, monkeypatch: pytest.MonkeyPatch) -> belfry.Client:
     return belfry.Client()
 
 
-@pytest.mark.parametrize("release", [".", "level_7", "level_8"])
-def test_the_service_and_its_trigger(client: belfry.Client, program: Start, release: str) -> None:
+@pytest.mark.parametrize("release", [".", "level_7", "level_8", "level_9"])
+def test_the_service_and_its_trigger(node: Node, monkeypatch: pytest.MonkeyPatch, program: Start, release: str) -> None:
+    # The sets of two releases would meet in one namespace.
+    monkeypatch.setenv("BELFRY_NAMESPACE", f"shop{release.strip('.')}")
+    client = belfry.Client()
     folder = Path(shop.__file__).parent / release
     service = program((folder / "shop.py").read_text())
     service.until(lambda: client.find_schedule("report") is not None)

@@ -284,6 +284,16 @@ class Level8FastAPI(FastAPI):
     source = RELEASED / "level_8/fastapi_service"
 
 
+class Level9Django(Django):
+    name = "level_9_django"
+    source = RELEASED / "level_9/django_service"
+
+
+class Level9FastAPI(FastAPI):
+    name = "level_9_fastapi"
+    source = RELEASED / "level_9/fastapi_service"
+
+
 @pytest.fixture(scope="module")
 def postgres() -> Iterator[Postgres]:
     with contextlib.closing(Postgres()) as server:
@@ -450,7 +460,11 @@ def test_the_probe_follows_the_executor(service: Service) -> None:
     until("the probe fails", lambda: service.request("GET", "/ready")[0] == 503)
 
 
-@pytest.mark.parametrize("service", [ReleasedDjango, ReleasedFastAPI, Level8Django, Level8FastAPI], indirect=True)
+@pytest.mark.parametrize(
+    "service",
+    [ReleasedDjango, ReleasedFastAPI, Level8Django, Level8FastAPI, Level9Django, Level9FastAPI],
+    indirect=True,
+)
 def test_a_released_example_runs_unchanged(service: Service) -> None:
     service.start("--workers=1")
     service.works()

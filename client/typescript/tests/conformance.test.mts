@@ -17,7 +17,7 @@ test("the executor keeps all rules of docs/protocol.md", { concurrency: 4 }, asy
   })));
 });
 
-for (const examples of ["tests/released", "tests/released/level_8"]) {
+for (const examples of ["tests/released", "tests/released/level_8", "tests/released/level_9"]) {
   test(`the executor in ${examples} still works`, async () => {
     const program = own(`build/${examples}/conformance.mjs`);
     const { stdout } = await exec(JUDGE, ["--only", "second_attempt", "--only", "result_unknown", process.execPath, program]);
