@@ -1,22 +1,32 @@
 #!/usr/bin/env bash
 # Records the data of a released program, which all later releases must read: tests/releases/COMMIT.tar.gz.
-# Usage: tests/releases/record.sh PROGRAM COMMIT        It needs unshare, ip, jq, curl, python3, strace and libfaketime.
+# Usage: tests/releases/record.sh PROGRAM COMMIT        It needs unshare, ip, jq, curl, python3, go, cron, strace and libfaketime.
 #
 #   data/                the folder of a killed node: a checkpoint, and the log from its first entry to beyond the checkpoint
 #   snapshot             saved just before the kill
 #   digests              lines of `INDEX DIGEST`, as the program reported them
 #   interrupted/         a copy of `data` whose node was killed in a checkpoint, when only the journal had it
 #   interrupted.digest   the `INDEX DIGEST` of that folder
+#   history/             an archive whose export is behind
+#   whole/               an archive that began at the same place, and was exported just before the snapshot
 #   cluster.key, token   made for this recording, and of no other use
 #
-# Add the features of a new release to the namespace `busy`, and to `FEATURES` in node/replica/src/raft/tests/releases.rs.
-# tests/tests/releases.rs relies on the namespaces `default` and `night`. A recording takes two minutes.
+# Add the features of a new release to a namespace of their own, and to `FEATURES` in node/replica/src/raft/tests/releases.rs.
+# tests/tests/releases.rs relies on the namespaces `default`, `night` and `dawn`. A recording takes three minutes.
 set -euo pipefail
 
 program=$(realpath "${1:?usage: tests/releases/record.sh PROGRAM COMMIT}")
 archive=$(realpath "$(dirname "$0")")/${2:?usage: tests/releases/record.sh PROGRAM COMMIT}.tar.gz
 [ ! -e "$archive" ] || { echo "$archive exists: a release is recorded only once" >&2 && exit 1; }
-[ $$ = 1 ] || exec unshare --map-root-user --net --uts --pid --mount-proc --kill-child "$0" "$@"
+# Only an SDK's executor declares a set without a version.
+service=$(realpath -m "$(dirname "$0")/../../target/released-billing")
+if [ $$ != 1 ]; then
+    go -C "$(dirname "$0")/../../client/go/dev" build -o "$service" ./released/level_9/billing
+    exec unshare --map-root-user --net --uts --pid --mount-proc --kill-child "$0" "$@"
+fi
+# A take-over edits a crontab and keeps a copy. These mounts hide the folders of the host.
+mount -t tmpfs -o mode=755 none /etc/cron.d
+mount -t tmpfs none /var/lib
 ip link set lo up
 hostname recorder
 scratch=$(mktemp -d)
@@ -50,7 +60,8 @@ await() {
 # Small batches make chains leave chores.
 node_command=("$program" node --id 1 --set security.key_file=cluster.key --set log.level=error
     --set "listen.api=$host:17400" --set "listen.peer=$host:17401" --set "listen.admin=$host:17402" --set "listen.web=$host:17403"
-    --set "notify.hosts=$host:17402" --set retention.rows_per_schedule_max=20 --set dispatch.fire_batch_max=3)
+    --set "notify.hosts=$host:17402" --set retention.rows_per_schedule_max=20 --set dispatch.fire_batch_max=3
+    --set dispatch.roll_back_after=3s)
 
 start_node() {
     "${node_command[@]}" --data data --set raft.checkpoint_interval=1h &
@@ -67,6 +78,7 @@ create() {
 }
 busy() { create "busy/$1" --pool busy "${@:2}"; }
 night() { create "night/$1" --pool night "${@:2}"; }
+dawn() { create "dawn/$1" --pool dawn "${@:2}"; }
 
 # declare_set VERSION NAME:ITEMS…: the set of the owner `shop`. Flags for `apply` follow after `--`.
 declare_set() {
@@ -94,6 +106,11 @@ belfry account set ann --edit default
 "$program" account token ann --expires never >./token
 # The node's own admin port refuses each message, so the channel keeps incidents and an outbox.
 belfry channel set team --webhook "http://bot:password@$host:17402/hook" --signing-secret secret --every-run failed
+
+# The instant at 00:01 passes while this import is paused.
+echo '1 0 1 1 * false' >by-hand
+belfry import crontab by-hand -N dawn --pool dawn --tz UTC --cron debian --accept-changes --apply
+imported=$("$program" schedule list -N dawn -o name)
 
 first=2024-01-01T00:00:30Z second=2024-01-01T00:01:10Z
 twice=(--at "$first" --at "$second" --at 2099-01-01T00:00:00Z --owes each)
@@ -165,9 +182,9 @@ mkdir -p keys/night
 python3 - $host <<'END' &
 import http.server, sys
 class Receiver(http.server.BaseHTTPRequestHandler):
-    answers = {"/paid": [200], "/refused": [502, 404]}
+    answers = {"/paid": [200], "/refused": [502, 404], "/wire": [504]}
     def do_POST(self):
-        self.rfile.read(int(self.headers["content-length"]))
+        self.rfile.read(int(self.headers.get("content-length", 0)))
         self.send_response(self.answers[self.path].pop(0))
         self.end_headers()
 http.server.HTTPServer((sys.argv[1], 17404), Receiver).serve_forever()
@@ -217,6 +234,51 @@ stop $night_1
 belfry repair night/post --reason 'the database is back' --yes
 belfry schedule set night/count --each berlin --yes
 
+# The namespace `dawn` has the features of level 9.
+belfry archive export history --name history
+belfry archive export whole --name whole
+"$program" executor --name dawn-1 --pool dawn --label cron-host=recorder --allow-namespace dawn --allow-user root 2>/dev/null &
+dawn_1=$!
+fifth=$(in_seconds 8) sixth=$(in_seconds 10)
+touch booka.fails bookb.fails
+dawn book --at "$fifth" --at "$sixth" --at 2099-01-01T00:00:00Z --owes each --each a,b
+belfry schedule create dawn/wire --pool dawn --at "$fifth" --at 2099-01-01T00:00:00Z --owes each --url "http://$host:17404/wire"
+pass_until "$sixth"
+pass 3
+await has dawn/wire failed
+rm ./*.fails
+belfry archive export history --name history
+
+# One hand-over is done by hand, after a trial, and one by the command.
+belfry schedule trigger "$imported"
+await has "$imported" failed
+belfry schedule resume "$imported" --missed-since 2024-01-01T00:01:30Z
+echo '0 9 1 1 * root true' >/etc/cron.d/shop
+belfry import crontab /etc/cron.d/shop -N dawn --pool dawn --cron debian --accept-changes --take-over --yes
+
+stop $dawn_1
+belfry repair dawn/book --reason 'the books are open' --yes
+belfry repairs stop "$("$program" repairs list -N dawn -o name)" --reason 'wrong day'
+
+# The second release of a service ends, so the set of the first comes back.
+belfry account set billing --edit dawn --execute default
+"$program" account token billing --expires never >billing.token
+serve() {
+    exec env -u LD_PRELOAD -u BELFRY_KEY_FILE BELFRY_TOKEN_FILE=billing.token BELFRY_NAMESPACE=dawn TZ=UTC \
+        REPORT_SPEC="$1" PAY_SPEC='0 9 1 1 *' "$service"
+}
+is_in_force() { [ "$("$program" owner get dawn/billing -o json 2>/dev/null | jq -r .version)" = "$1" ]; }
+serve '0 7 1 1 *' &
+release_1=$!
+await is_in_force 1
+serve '0 8 1 1 *' &
+release_2=$!
+await is_in_force 2
+stop $release_2
+await is_in_force 1
+stop $release_1
+belfry archive export whole --name whole
+
 note_saved snapshot >>digests
 kill -9 $node
 wait $node || true
@@ -231,5 +293,5 @@ cp -r interrupted finished
 note_saved finished.snapshot --data finished >interrupted.digest
 
 sort -nu digests -o digests
-tar --create --gzip --numeric-owner --file "$archive" data snapshot digests interrupted interrupted.digest cluster.key token
+tar --create --gzip --numeric-owner --file "$archive" data snapshot digests interrupted interrupted.digest history whole cluster.key token
 grep -v ^busy/ witness

@@ -7,9 +7,10 @@
 use std::path::Path;
 
 use belfry_tests::cluster::{Cluster, Setup};
-use belfry_tests::commands::until_at;
+use belfry_tests::commands::{lines, until_at};
+use serde_json::Value;
 
-const RELEASES: [&str; 2] = ["6f31d2e9", "54c701cc"];
+const RELEASES: [&str; 3] = ["6f31d2e9", "54c701cc", "16220c35"];
 
 /// The instant at which `extract` and `vacuum@b` failed, and `host-2` was away.
 const OWED: &str = "2024-01-01T00:01:10Z";
@@ -116,6 +117,68 @@ async fn check_that_the_repair_goes_on(cluster: &mut Cluster) {
     assert!(posted.iter().all(|at| place("post lyon", *at) < place("close", *at)), "{witness}");
 }
 
+/// Goes on with the namespace `dawn`, which has the features of level 9.
+async fn check_that_doubts_and_stops_hold(cluster: &mut Cluster) {
+    let owner = cli(cluster, "owner get dawn/billing -o json").await;
+    assert!(owner.contains(r#""version":1,"highest_version":2"#), "{owner}");
+    assert!(owner.contains(r#""follows_executors":true"#), "{owner}");
+    until_at(cluster, &[1], "schedule list -N dawn", "report ACTIVE 0 7 1 1 *").await;
+
+    // Both schedules were handed over. Cron had the first instant of `false`.
+    until_at(cluster, &[1], "schedule list -N dawn", "recorder-true ACTIVE").await;
+    let coverage = "schedule coverage dawn/false --from 2024-01-01T00:00:00Z --to 2024-01-02T00:00:00Z";
+    until_at(cluster, &[1], coverage, "2024-01-01T00:01:00Z POSSIBLY DONE").await;
+
+    let plan = cli(cluster, "repair dawn/wire --reason again --yes").await;
+    assert!(plan.contains("leaves out 1 period that may already be done"), "{plan}");
+
+    // The stopped repair has left two periods of two items owed.
+    let repairs = cli(cluster, "repairs list -N dawn").await;
+    assert!(repairs.contains("STOPPED") && repairs.contains("wrong day"), "{repairs}");
+    let folder = cluster.folder().display().to_string();
+    let belfry = belfry_tests::binary::belfry().unwrap().display().to_string();
+    let executor = ["-C", &folder, &belfry, "executor", "--pool", "dawn", "--endpoint", &cluster.endpoint(1)];
+    cluster.start_executor_of("dawn-1", Path::new("env"), &executor.map(str::to_owned)).unwrap();
+    cli(cluster, "repair dawn/book --reason again --yes --wait").await;
+    let witness = lines(&cluster.folder().join("witness"));
+    let booked = witness.iter().filter(|(line, _)| line.starts_with("dawn/book"));
+    assert!(booked.map(|(_, count)| *count).eq([1; 4]), "{witness:?}");
+}
+
+/// The records of one track of an archive, in the order of its files.
+fn records_in(track: &Path) -> Vec<Value> {
+    let mut files: Vec<_> = std::fs::read_dir(track).unwrap().map(|file| file.unwrap().path()).collect();
+    files.sort();
+    let text: String = files.iter().map(|file| std::fs::read_to_string(file).unwrap()).collect();
+    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// Checks ARCHIVE-1: `history` gets the records that the release wrote to `whole`, and then the new ones.
+async fn check_that_the_archive_goes_on(cluster: &Cluster, gaps: &[&str]) {
+    let history = cluster.folder().join("history");
+    cli(cluster, &format!("archive export {} --name history", history.display())).await;
+    for track in ["runs", "audit"] {
+        let whole = records_in(&cluster.folder().join("whole").join(track));
+        let continued = records_in(&history.join(track));
+        assert!(continued.len() > whole.len(), "{track} lacks records");
+        for (found, released) in continued.iter().zip(&whole) {
+            for field in ["/sequence", "/time", "/schedules", "/run/name", "/run/state"] {
+                assert_eq!(found.pointer(field), released.pointer(field), "{found}");
+            }
+        }
+        let sequences: Vec<_> = continued.iter().map(|it| it["sequence"].as_u64().unwrap()).collect();
+        assert!(sequences.is_sorted_by(|one, next| one < next), "{track}: {sequences:?}");
+        let causes: Vec<_> = continued.iter().filter_map(|it| it["gap"]["cause"].as_str()).collect();
+        assert_eq!(causes, gaps, "{track}");
+    }
+    let runs = records_in(&history.join("runs"));
+    let succeeded = runs.iter().filter(|it| it["run"]["state"] == "SUCCEEDED");
+    let mut names: Vec<_> = succeeded.map(|it| it["run"]["name"].as_str().unwrap()).collect();
+    names.sort_unstable();
+    assert_eq!(names.windows(2).find(|pair| pair[0] == pair[1]), None, "a run has two records");
+    assert_eq!(names.iter().filter(|name| name.contains("/dawn/schedules/book@")).count(), 4);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_goes_on_with_the_folder_of_a_release() {
     for release in RELEASES {
@@ -124,6 +187,10 @@ async fn a_node_goes_on_with_the_folder_of_a_release() {
         check_that_the_work_goes_on(&mut cluster).await;
         if release != RELEASES[0] {
             check_that_the_repair_goes_on(&mut cluster).await;
+        }
+        if RELEASES[2..].contains(&release) {
+            check_that_doubts_and_stops_hold(&mut cluster).await;
+            check_that_the_archive_goes_on(&cluster, &[]).await;
         }
     }
 }
@@ -136,6 +203,10 @@ async fn a_node_goes_on_with_the_snapshot_of_a_release() {
         check_that_the_work_goes_on(&mut cluster).await;
         if release != RELEASES[0] {
             check_that_the_repair_goes_on(&mut cluster).await;
+        }
+        if RELEASES[2..].contains(&release) {
+            check_that_doubts_and_stops_hold(&mut cluster).await;
+            check_that_the_archive_goes_on(&cluster, &["RESTORED"]).await;
         }
     }
 }

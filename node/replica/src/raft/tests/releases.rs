@@ -9,11 +9,15 @@ use std::io::{BufReader, Read as _};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
+use belfry_core::archive::{ALL_NAMESPACES, Position, pages};
+use belfry_core::coverage::{Kind, Window};
+use belfry_core::repair::PartState;
 use belfry_core::run::Ending;
 use belfry_core::state::{Contents, Record};
 use belfry_core::{FEATURE_LEVEL, Feature, Run, RunId, Schedule, ScheduleKey, State, UnixMillis};
 use bytes::Bytes;
 use openraft::EntryPayload;
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::codec::{decode_command, encode_command};
@@ -22,7 +26,7 @@ use crate::raft::state_machine::{Replicated, Shared};
 use crate::raft::{Backup, LeftOut, NodeId, Stores, Summary, convert};
 use crate::store::{BlockKey, DataFolder, LogPort as _, Offload, SledCheckpoint, WalLog, WalOptions};
 
-const RELEASES: [&str; 2] = ["6f31d2e9", "54c701cc"];
+const RELEASES: [&str; 3] = ["6f31d2e9", "54c701cc", "16220c35"];
 
 type Holds = fn(&State) -> bool;
 
@@ -63,7 +67,41 @@ const FEATURES: &[(Feature, &str, Holds)] = &[
         state.namespace("night").is_some_and(|it| it.strict_clients)
     }),
     (Feature::StrictClients, "a dropped setting", |state| state.dropping_changes("".into()).next().is_some()),
+    (Feature::Doubts, "an open doubt", |state| {
+        state.schedule_named(&dawn("wire")).is_some_and(|it| it.has_open_doubt(Window::ALL))
+    }),
+    (Feature::WholeRepairs, "a stopped repair of two parts", |state| {
+        let mut backfills = schedules(state).flat_map(|it| state.backfills_of(it.id));
+        backfills.any(|it| {
+            let parts = state.parts_of_repair("dawn", it.created.at);
+            parts.iter().map(|part| part.state).eq([PartState::Stopped; 2])
+        })
+    }),
+    (Feature::RunningSets, "a set that has come back with its executors", |state| {
+        let owner = state.owner(&dawn("billing"));
+        owner.is_some_and(|it| it.follows_executors() && matches!(it.standing.switched_from, Some((2, _))))
+    }),
+    (Feature::HandOvers, "a hand-over after a trial", |state| {
+        let tried = schedules(state).filter(|it| it.rare().trials_until.is_some());
+        let mut stretches = tried.filter_map(Schedule::coverage).flat_map(|it| &it.stretches);
+        stretches.any(|it| it.kind == Kind::Blurred)
+    }),
+    (Feature::Archives, "an archive", |state| state.archive(&history()).is_some()),
 ];
+
+/// The `FEATURES` that a state should hold, and does not.
+fn lacking(state: &State) -> Vec<&'static str> {
+    let lacking = FEATURES.iter().filter(|(feature, _, holds)| state.has(*feature) && !holds(state));
+    lacking.map(|(_, what, _)| *what).collect()
+}
+
+fn history() -> ScheduleKey {
+    ScheduleKey::new(ALL_NAMESPACES, "history")
+}
+
+fn dawn(name: &str) -> ScheduleKey {
+    ScheduleKey::new("dawn", name)
+}
 
 fn night(name: &str) -> ScheduleKey {
     ScheduleKey::new("night", name)
@@ -138,6 +176,7 @@ fn the_log_of_a_release_gives_the_digests_that_it_gave() {
             }
         }
         assert!(digests.is_empty(), "{release}: the log lacks {digests:?}");
+        assert_eq!(shared.read(lacking), [""; 0], "the log of {release} lacks them");
         assert_eq!(had_chores, shared.read(|state| state.has(Feature::Chores)), "{release}");
     }
 }
@@ -159,12 +198,45 @@ fn the_folder_and_the_snapshot_of_a_release_hold_the_states_that_they_held() {
         let Contents { digest, feature_level, schedules, runs, .. } = &summary.contents;
         assert_eq!((*digest, *feature_level), (state.digest(), state.feature_level()));
         assert_eq!((*schedules, runs), (state.schedule_count() as u64, state.census()));
-        let lacking =
-            FEATURES.iter().filter(|(feature, _, holds)| backup.state.has(*feature) && !holds(&backup.state));
-        assert_eq!(lacking.map(|(_, what, _)| *what).collect::<Vec<_>>(), [""; 0], "{release} lacks them");
+        assert_eq!(lacking(state), [""; 0], "{release} lacks them");
         // Until the level rises, nodes of that release must read the blocks that this one writes.
         backup.write(&path("again")).unwrap();
         assert!(blocks_of(&path("again")) == blocks_of(&path("snapshot")), "{release}: the blocks differ");
+    }
+}
+
+/// The sequences in the files of one track of an archive, in order.
+fn sequences_in(track: &Path) -> Vec<u64> {
+    let files = fs::read_dir(track).unwrap();
+    let text: String = files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()).collect();
+    let records = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let mut sequences: Vec<_> = records.map(|record| record["sequence"].as_u64().unwrap()).collect();
+    sequences.sort_unstable();
+    sequences
+}
+
+/// Checks ARCHIVE-1. The first two releases have no archives.
+#[test]
+fn the_archive_of_a_release_is_continued_with_the_records_that_it_lacks() {
+    for release in &RELEASES[2..] {
+        let (files, _) = unpack(release);
+        let path = |name: &str| files.path().join(name);
+        let place: Value = serde_json::from_slice(&fs::read(path("history/archive.json")).unwrap()).unwrap();
+        let next = |track: usize| place["tracks"][track]["next"].as_u64().unwrap();
+        let from = Position { runs: next(0), changes: next(1) };
+        let saved = state_of(&path("data"));
+        let archive =
+            pages::opened(&saved.state, &history(), place["folder_id"].as_str().unwrap(), from).unwrap();
+        assert_eq!((archive.runs.gap, archive.changes.gap), (None, None), "{release}");
+        let runs: Vec<_> = pages::runs(&saved.state, archive, from.runs).collect();
+        let changes: Vec<_> = pages::changes(&saved.state, archive, from.changes).collect();
+        for (track, rest) in [("runs", runs), ("audit", changes)] {
+            let whole = sequences_in(&path("whole").join(track));
+            let mut continued = sequences_in(&path("history").join(track));
+            assert!(continued.len() < whole.len(), "{release}: {track} is not behind");
+            continued.extend(rest.iter().filter(|(_, item)| item.is_some()).map(|(sequence, _)| *sequence));
+            assert_eq!(continued.get(..whole.len()), Some(&whole[..]), "{release}: {track}");
+        }
     }
 }
 
