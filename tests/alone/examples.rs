@@ -13,33 +13,33 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 pub(crate) async fn the_examples_of_feature_level_6_run_as_they_did() {
-    check_examples("level_6", "level_6").await;
+    check_examples(["level_6_service", "level_6_orders", "level_6_long_executor"]).await;
 }
 
 pub(crate) async fn the_examples_of_feature_level_7_run_as_they_did() {
-    check_examples("level_7", "level_7").await;
+    check_examples(["level_7_service", "level_7_orders", "level_7_long_executor"]).await;
 }
 
 pub(crate) async fn the_examples_of_feature_level_8_run_as_they_did() {
-    check_examples("level_8", "level_7").await;
+    check_examples(["level_8_service", "level_8_orders", "level_7_long_executor"]).await;
 }
 
-/// Runs the examples of a release. All Rust of its manual is cut from them. `long_executor` is kept once for
-/// each text, under the release `of_long`.
-async fn check_examples(release: &str, of_long: &str) {
+pub(crate) async fn the_examples_of_feature_level_9_run_as_they_did() {
+    check_examples(["level_9_service", "level_8_orders", "level_7_long_executor"]).await;
+}
+
+/// Runs the examples of a release. All Rust of its manual is cut from them. An example is kept once for each text,
+/// under the first release that had it.
+async fn check_examples(names @ [service, ..]: [&str; 3]) {
     let cluster = Cluster::start(1, "").await.unwrap();
     cluster.wait_for_level().await.unwrap();
     let client = cluster.client().unwrap();
-    let program = |name: &str| {
-        let release = if name == "long_executor" { of_long } else { release };
-        example(&cluster, &format!("{release}_{name}")).unwrap()
-    };
-    let programs = ["service", "orders", "long_executor"]
-        .map(|name| program(name).stdout(Stdio::null()).spawn().unwrap());
+    let program = |name| example(&cluster, name).unwrap();
+    let programs = names.map(|name| program(name).stdout(Stdio::null()).spawn().unwrap());
     for handler in ["report", "charge", "copy"] {
         offered(&client, handler).await.unwrap();
     }
-    let now = program("service").arg("now").output().await.unwrap();
+    let now = program(service).arg("now").output().await.unwrap();
     let printed = String::from_utf8(now.stdout).unwrap();
     assert!(now.status.success() && printed.starts_with("the report of team sales for 20"), "{printed}");
     let run = client.trigger("order-2000").wait(PATIENCE).await.unwrap();
