@@ -6,7 +6,5 @@ if [ -n "${BELFRY_BINARY:-}" ]; then
     realpath -e "$BELFRY_BINARY"
     exit
 fi
-cd "$(dirname "$0")/.."
 # The SDKs' tests look for the other two beside `belfry`.
-cargo build --quiet --locked --bin belfry --bin belfry-conformance --bin ask
-realpath -e "${CARGO_TARGET_DIR:-target}/debug/belfry"
+exec "$(dirname "$0")/program.sh" belfry belfry-conformance ask

@@ -12,7 +12,7 @@ RANDOM=${BELFRY_TEST_SEED:-1}
 root=$(cd "$(dirname "$0")/../.." && pwd)
 program=${POWERCUT_PROGRAM:-}
 if [ -z "$program" ]; then
-    (cd "$root" && cargo build --example powercut)
+    (cd "$root" && cargo build --locked --workspace --profile test --example powercut)
     program=${CARGO_TARGET_DIR:-$root/target}/debug/examples/powercut
 fi
 

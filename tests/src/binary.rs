@@ -46,12 +46,11 @@ fn build(kind: &str, name: &str) -> anyhow::Result<PathBuf> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["build", "--quiet", "--locked", "--message-format=json-render-diagnostics", kind, name]);
     cargo.arg("--target-dir").args(folder.parent());
-    if !folder.ends_with("debug") {
+    if folder.ends_with("debug") {
+        cargo.args(["--profile=test", "--workspace"]);
+    } else {
+        // Without `--workspace`, a measured program has the features that it ships with.
         cargo.arg("--profile").args(folder.file_name());
-        // A measured program has the features that it ships with, not those of all tests.
-        if name == "belfry" {
-            cargo.arg("--package=belfry-cli");
-        }
     }
     // Cargo sets these for a test. Build scripts watch them, so their crates would be compiled again.
     for (variable, _) in std::env::vars_os() {

@@ -1,4 +1,4 @@
-//! Measures the cost of each part of a run: `cargo bench -p belfry-bench`.
+//! Measures the cost of each part of a run: `cargo bench -p belfry-bench -F measure`.
 //!
 //! Batches are as large as those of a storm, and figures are per batch: divide by [`BATCH`].
 

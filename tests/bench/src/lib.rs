@@ -11,6 +11,8 @@
 //! - FIGURES-3: the page says which figures could not be measured. It never takes a figure from an earlier
 //!   time.
 
+#![cfg(feature = "measure")]
+
 pub mod chart;
 pub mod machine;
 pub mod page;

@@ -43,7 +43,7 @@ fn check(file: &str, figures: &[Figure], advice: &str) {
     assert!(
         changes.is_empty(),
         "{}\n\nIf a figure rose: {advice}\nIf it fell, or the rise is worth its price: \
-         `BLESS=1 cargo test --test pins` writes {file} anew. Say why in the commit.",
+         `BLESS=1 cargo test --workspace --test pins` writes {file} anew. Say why in the commit.",
         changes.join("\n")
     );
 }

@@ -1,7 +1,7 @@
 //! Measures everything on this machine and writes the table of all figures.
 //!
 //! ```text
-//! cargo run --profile dist -p belfry-bench --bin report -- --quick --page /tmp/performance.md
+//! cargo run --profile dist -p belfry-bench -F measure --bin report -- --quick --page /tmp/performance.md
 //! ```
 
 use std::path::{Path, PathBuf};
