@@ -5,7 +5,7 @@
 //! sim --seeds 100 --from 1     100 seeds from 1 on
 //! sim --seeds 99999 --minutes 60 --jobs 1   as many as there is time for, one after the other
 //! sim --seeds 100 --only periods   100 seeds with operators and the witness
-//! sim --fixed --fresh 3        the seeds of the gate
+//! sim --fixed --seconds 20     the seeds of the gate
 //! sim --slow --seeds 12        disks and links that stay slow: twelve seeds in a row have all cases
 //! sim --seed 7 --trace t.txt   one seed in this process, as a failure tells you to run it
 //! sim --seed 7 --twice         one seed twice: both must leave the same trace
@@ -28,7 +28,7 @@ use belfry_sim::{faults, slow};
 use clap::Parser;
 
 /// The profile of this build: `openraft` checks more of itself where debug assertions are on.
-const PROFILE: &str = if cfg!(debug_assertions) { "dev" } else { "release" };
+const PROFILE: &str = if cfg!(debug_assertions) { "test" } else { "release" };
 
 /// Simulates clusters from seeds.
 #[derive(Parser, Clone, Debug)]
@@ -42,9 +42,6 @@ struct Args {
     /// The seeds that the gate always runs. They must have seen every kind of fault.
     #[arg(long)]
     fixed: bool,
-    /// Simulate this many fresh seeds beside the others.
-    #[arg(long, default_value_t = 0)]
-    fresh: u64,
     /// Take only seeds with this workload.
     #[arg(long)]
     only: Option<Workload>,
@@ -181,8 +178,6 @@ fn many(args: &Args) -> anyhow::Result<ExitCode> {
     let is_wanted = |seed: &u64| args.only.is_none_or(|only| only == Workload::of(*seed));
     let from = args.from.unwrap_or_else(fresh);
     seeds.extend((from..).filter(is_wanted).take(usize::try_from(args.seeds)?));
-    let from = fresh();
-    seeds.extend((from..).filter(is_wanted).take(usize::try_from(args.fresh)?));
     anyhow::ensure!(!seeds.is_empty(), "nothing to simulate: give --seeds, --fixed or --seed");
     let jobs = args.jobs.or_else(|| std::thread::available_parallelism().ok().map(usize::from)).unwrap_or(1);
     let begun = Instant::now();

@@ -10,7 +10,9 @@ fn sim(args: &[&str]) {
 
 #[test]
 fn no_invariant_is_violated_in_a_seed_of_each_workload() {
-    sim(&["--from", "2", "--seeds", "2", "--seconds", "20"]);
+    for workload in ["requests", "periods", "service"] {
+        sim(&["--only", workload, "--from", "2", "--seeds", "1", "--seconds", "20"]);
+    }
 }
 
 #[test]
