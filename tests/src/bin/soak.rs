@@ -118,7 +118,7 @@ async fn soak(options: &Options) -> anyhow::Result<()> {
     };
     let manner = Manner { keys: 4, apart: false, pace: Duration::from_millis(100), seed: options.seed };
     let clock = Instant::now();
-    let clients = (0..3).map(|_| soak.scenario.cluster.client()).collect::<anyhow::Result<_>>()?;
+    let clients = (0..3).map(|_| soak.scenario.cluster.default_client()).collect::<anyhow::Result<_>>()?;
     let writes = Writes::start(clients, manner, clock);
 
     let length = Duration::from_secs(options.minutes * 60);

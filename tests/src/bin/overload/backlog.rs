@@ -50,7 +50,7 @@ pub(super) struct BacklogOptions {
 
 pub(super) async fn run(options: BacklogOptions) -> anyhow::Result<()> {
     let cluster = Cluster::start(1, &format!("[retention]\nrows_max = {}\n", options.rows_max)).await?;
-    let client = cluster.client()?;
+    let client = cluster.default_client()?;
     println!("empty: {} MiB", memory_mib(&cluster)?);
     create(&client, &options).await?;
     println!("{} schedules: {} MiB", options.due, memory_mib(&cluster)?);

@@ -67,7 +67,7 @@ pub(super) async fn run(options: FloodOptions) -> anyhow::Result<()> {
     let config = options.config.replace("\\n", "\n");
     let mut cluster = Cluster::start(3, &config).await?;
     let elsewhere = Cluster::start(1, &config).await?;
-    let client = cluster.client()?;
+    let client = cluster.default_client()?;
     let record = cluster.folder().join("record");
     let endpoints = cluster.endpoints().join(",");
     let arguments = ["executor", "--endpoints", &endpoints, "--record", &record.to_string_lossy()];
@@ -148,7 +148,7 @@ async fn part(
     while start.elapsed() < Duration::from_secs(options.seconds) {
         let asked = Instant::now();
         // Use a new client each time, as each command line does. It must get through.
-        match cluster.client()?.get_cluster_status(pb::GetClusterStatusRequest {}).await {
+        match cluster.default_client()?.get_cluster_status(pb::GetClusterStatusRequest {}).await {
             Ok(_) => probes.push(i64::try_from(asked.elapsed().as_millis())?),
             Err(_) => unanswered += 1,
         }

@@ -31,7 +31,7 @@ pub(crate) struct RepairOptions {
 pub(crate) async fn run(options: RepairOptions) -> anyhow::Result<()> {
     let cluster = Cluster::start(1, "").await?;
     cluster.wait_for_level().await?;
-    let client = cluster.client()?;
+    let client = cluster.default_client()?;
     let latest_ms = Arc::new(AtomicI64::new(0));
     let failures = Arc::new(AtomicUsize::new(0));
     serve(&cluster, latest_ms.clone(), failures.clone())?;

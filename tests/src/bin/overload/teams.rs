@@ -47,7 +47,7 @@ pub(super) async fn run(options: TeamsOptions) -> anyhow::Result<()> {
     let (record, endpoints) = (cluster.folder().join("record"), cluster.endpoints().join(","));
     let arguments = ["executor", "--endpoints", &endpoints, "--record", &record.to_string_lossy()];
     cluster.start_executor_of("one", &std::env::current_exe()?, &arguments.map(str::to_owned))?;
-    let client = cluster.client()?;
+    let client = cluster.default_client()?;
     let ticking =
         client.create_schedule(creation(MODEST, "ticking", "* * * * * *", handler("nothing"))).await?;
     client.create_schedule(creation(MODEST, "edited", "@yearly", handler("nothing"))).await?;

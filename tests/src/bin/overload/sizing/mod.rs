@@ -108,7 +108,10 @@ impl Neighbour {
             std::future::ready(Outcome::Succeeded)
         };
         tokio::spawn(executor(cluster)?.handler("tick", tick).build()?.run(std::future::pending()));
-        cluster.client()?.create_schedule(creation("blue", "tick", "* * * * * *", handler("tick"))).await?;
+        cluster
+            .default_client()?
+            .create_schedule(creation("blue", "tick", "* * * * * *", handler("tick")))
+            .await?;
         Ok(Self { latest_ms })
     }
 

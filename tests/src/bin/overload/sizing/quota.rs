@@ -50,7 +50,7 @@ pub(crate) async fn run(options: QuotaOptions) -> anyhow::Result<()> {
     if options.due_in.is_some() {
         let Ok(rest) = due.duration_since(SystemTime::now()) else { bail!("--due-in is too short") };
         tokio::time::sleep(rest).await;
-        let client = cluster.client()?;
+        let client = cluster.default_client()?;
         while client.get_cluster_status(pb::GetClusterStatusRequest {}).await?.due_count < stored {
             ensure!(due.elapsed().unwrap_or_default() < LONG, "the reminders get no rows");
             tokio::time::sleep(Duration::from_secs(1)).await;
