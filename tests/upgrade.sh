@@ -9,19 +9,8 @@ set -euo pipefail
 
 commit=${1:?which release is it from? tests/upgrade.sh COMMIT}
 shift
-root=$(cd "$(dirname "$0")/.." && pwd)
-target=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}")
-# A commit does not change, so its program is built once.
-former=$target/upgrade/$(git -C "$root" rev-parse --short=8 "$commit^{commit}")/belfry
-if [ ! -x "$former" ]; then
-    scratch=$(mktemp -d)
-    trap 'git -C "$root" worktree remove --force "$scratch/tree"; rm -rf "$scratch"' EXIT
-    git -C "$root" worktree add --quiet --detach "$scratch/tree" "$commit"
-    (cd "$scratch/tree" && CARGO_TARGET_DIR=$target/upgrade cargo build --release --locked -p belfry-cli --bin belfry)
-    install -D "$target/upgrade/release/belfry" "$former"
-fi
-
-(cd "$root" && cargo build --release --locked -p belfry-cli --bin belfry -p belfry-tests --bin rolling)
-export BELFRY_BINARY=${BELFRY_BINARY:-$target/release/belfry}
-"$target/release/rolling" --from "$former" "$@"
-"$target/release/rolling" mixed "$former"
+here=$(dirname "$0")
+former=$("$here/releases/program.sh" "$commit")
+rolling=$("$here/program.sh" rolling)
+"$rolling" --from "$former" "$@"
+"$rolling" mixed "$former"

@@ -2,7 +2,6 @@
 
 import base64
 import json
-import os
 import ssl
 import time
 import urllib.request
@@ -347,9 +346,9 @@ def test_the_rendered_chart_works_in_the_order_of_argo_cd(witness: Witness) -> N
     ticks.check()
 
 
-def released_chart(commit: str, variable: str, tag: str, folder: Path) -> Path:
-    """The chart of a release. Its program, which the variable names, is loaded as the image with this tag."""
-    program = os.environ.get(variable) or pytest.fail(f"set {variable} to belfry of {commit}")
+def released_chart(commit: str, tag: str, folder: Path) -> Path:
+    """The chart of a release. Its program is loaded as the image with this tag."""
+    program = run("tests/releases/program.sh", commit).stdout.strip()
     cluster("image", f"belfry:{tag}", program)
     run("git", "archive", "--output", folder / "release.tar", commit, "deploy")
     run("tar", "-C", folder, "-xf", folder / "release.tar")
@@ -359,7 +358,7 @@ def released_chart(commit: str, variable: str, tag: str, folder: Path) -> Path:
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 def test_an_upgrade_with_a_held_level_is_rolled_back_and_then_kept(witness: Witness, tmp_path: Path) -> None:
-    chart = released_chart(LAST, "BELFRY_LAST_BINARY", "last", tmp_path)
+    chart = released_chart(LAST, "last", tmp_path)
     helm("install", "belfry", chart, "-n", "belfry", *SMALL, *WAIT, "--set", f"{SECURE},image.tag=last")
     belfry = Installation()
     ticks = Ticks(belfry, witness)
@@ -392,7 +391,7 @@ def test_an_upgrade_with_a_held_level_is_rolled_back_and_then_kept(witness: Witn
 @pytest.mark.usefixtures("namespaces")
 @pytest.mark.parametrize("has_key", [False, True])
 def test_an_installation_of_the_former_release_upgrades(has_key: bool, witness: Witness, tmp_path: Path) -> None:
-    chart = released_chart(FORMER, "BELFRY_FORMER_BINARY", "former", tmp_path)
+    chart = released_chart(FORMER, "former", tmp_path)
     values = "executor.namespaces={shop,billing}"
     if has_key:
         values += ",security.keySecret=own-key,security.executorSecret=own-token"

@@ -80,7 +80,10 @@ async fn main() -> anyhow::Result<()> {
             let hand_overs: Vec<_> = report.hand_overs.iter().map(|(_, begin)| begin).collect();
             println!("begins of the first instant after each hand-over, ms late: {hand_overs:?}");
             let worst = hand_overs.into_iter().max().context("no leader was stopped")?;
-            ensure!(*worst < LATE_MS_MAX, "a run began {worst} ms late after a hand-over");
+            // The limit is that of optimised nodes.
+            if !cfg!(debug_assertions) {
+                ensure!(*worst < LATE_MS_MAX, "a run began {worst} ms late after a hand-over");
+            }
             if is_upgrade && report.levels.0 == report.levels.1 {
                 println!("the feature level stayed as it was: both releases have the same");
             }
