@@ -1,66 +1,130 @@
-# shellcheck shell=bash disable=SC2154
-# Runs the steps of .ci/run, and ends it with their times and with everything that was left out.
+# shellcheck shell=bash
+# Declares steps, runs them, and ends with their times and with everything that was left out.
 #
-# The script that reads this file sets `steps` (all names), `without` (names to leave out) and `all` (not empty: skip nothing).
+#   always NAME COMMAND         a step of each gate
+#   part NAME COMMAND FILES     a step of the gate unless .ci/passed has it with the same FILES, a list of git's pathspecs
+#   nightly NAME COMMAND        a step of the night tier alone
+#   preparation NAME COMMAND    a build or an installation. It runs once, before the first step that needs it
+#   with PREPARATION... STEP    the needs of one of the above
+#   group NAME STEP...          a group of the night tier
 
+export CARGO_TERM_COLOR=never
+# The steps test the program of this checkout, and write no expected results.
+unset BELFRY_BINARY BLESS
+# Nothing is built a second time on a machine for CI.
+if [ -n "${CI:-}" ]; then export CARGO_INCREMENTAL=0; fi
+
+# The record of the parts. It is committed, so that all machines run the same steps for a commit.
+passed=.ci/passed
 # The limit ends a step that hangs. One at the lowest priority may wait for a processor until all suites have ended.
 limit=80m
-work=$(mktemp -d)
-# Outside the checkout, so that a new clone on this machine knows what has passed.
-passed=${XDG_CACHE_HOME:-$HOME/.cache}/belfry/gate
-lanes=()
-touch "$work/ran" "$work/left"
+steps=() groups=() lanes=() planned=()
+declare -A kind_of command_of files_of needs_of steps_of fingerprint_of reason_of
 
 is_among() { [[ " ${*:2} " = *" $1 "* ]]; }
-leave_out() { printf '%-14s %s\n' "$1" "$2" >>"$work/left"; }
 
-# step NAME COMMAND...: runs a program, and notes its time, its CPU and its result. A failure fails the gate at its end.
-step() {
+declare_step() { steps+=("$2") && kind_of[$2]=$1 command_of[$2]=$3 files_of[$2]=${4:-}; }
+always() { declare_step always "$@"; }
+part() { declare_step part "$@"; }
+nightly() { declare_step nightly "$@"; }
+preparation() { declare_step preparation "$@"; }
+# shellcheck disable=SC2034 # .ci/night reads the groups
+group() { groups+=("$1") && steps_of[$1]=${*:2}; }
+with() {
+    local needs=''
+    until is_among "$1" always part nightly preparation; do needs+=" $1" && shift; done
+    needs_of[$2]=$needs
+    "$@"
+}
+
+# Prints a hash of a part's command, and of its files as a commit of the work tree would have them.
+fingerprint() (
+    read -r -d '' -a files <<<"${files_of[$1]}" || true
+    index=$(mktemp)
+    trap 'rm -f "$index"' EXIT
+    cp -p "$(git rev-parse --git-path index)" "$index"
+    export GIT_INDEX_FILE=$index
+    # A file that has moved must not drop out of the list unnoticed.
+    if ! git add --all || ! listed=$(git -c core.quotePath=true ls-files --stage --error-unmatch -- "${files[@]}"); then
+        echo "correct the files of the part $1 in .ci/suites.sh" >&2 && exit 1
+    fi
+    sha256sum <<<"${command_of[$1]} $listed" | cut -c-16
+)
+
+# plan STEP...: these steps must run, or be left out for a reason.
+plan() {
+    local name
+    planned=("$@")
+    for name in "$@"; do
+        if [ "${kind_of[$name]}" = part ]; then fingerprint_of[$name]=$(fingerprint "$name"); fi
+    done
+}
+
+leave_out() { reason_of[$1]=$2; }
+is_unchanged() { [ "${kind_of[$1]}" = part ] && grep -qsxF "$1 ${fingerprint_of[$1]}" "$passed"; }
+
+# begin TITLE: the script ends with a summary from here on.
+begin() {
+    title=$1
+    work=$(mktemp -d)
+    touch "$work/ran"
+    trap finish EXIT
+}
+
+has_run() { grep -q "^$1 " "$work/ran"; }
+has_passed() { grep -q "^$1 .* ok$" "$work/ran"; }
+
+# run STEP...: runs steps in turn, each after its preparations. A failure fails the script at its end.
+run() {
+    local name
+    for name in "$@"; do
+        if [ -z "${reason_of[$name]:-}" ] && prepare "$name"; then execute "$name"; fi
+    done
+}
+
+# prepare STEP: runs the preparations of a step, or waits for the lane that does. Fails if one of them has failed.
+prepare() {
+    local need
+    for need in ${needs_of[$1]:-}; do
+        (
+            flock 9
+            has_run "$need" || run "$need" 9>&-
+        ) 9>"$work/$need.lock"
+        has_passed "$need" || return 1
+    done
+}
+
+execute() {
     local name=$1 begun=$SECONDS result=ok TIMEFORMAT='%0U %0S' user system
-    is_among "$name" "${steps[@]}" || { echo "$name is not in the list of steps" >&2 && exit 2; }
-    if is_among "$name" "${without[@]}"; then return 0; fi
-    printf '\n== %s\n' "$name"
+    printf '\n== %s: %s\n' "$name" "${command_of[$name]}"
     # In a subshell, or the CPU of a lane that ends meanwhile would count.
-    (time timeout --foreground --kill-after 30 "$limit" "${@:2}" 2>&3 3>&-) 3>&2 2>"$work/$name.cpu" || result=FAILED
+    (time timeout --foreground --kill-after 30 "$limit" bash -euo pipefail -c "${command_of[$name]}" 2>&3 3>&-) \
+        3>&2 2>"$work/$name.cpu" || result=FAILED
     # Before the times stands the shell's word on a program that a signal has ended.
     sed '$d' "$work/$name.cpu" >&2
     read -r user system < <(tail -n 1 "$work/$name.cpu")
-    printf '%-14s %5d s %5d s of CPU  %s\n' "$name" $((SECONDS - begun)) $((user + system)) "$result" | tee -a "$work/ran"
+    printf '%-20s %5d s %5d s of CPU  %s\n' "$name" $((SECONDS - begun)) $((user + system)) "$result" | tee -a "$work/ran"
+    if [ "${kind_of[$name]}" = part ]; then record "$name"; fi
 }
 
-has_passed() { grep -q "^$1 .* ok$" "$work/ran"; }
-
-# first NAME COMMAND...: a step without which the later ones cannot run.
-first() {
-    step "$@"
-    has_passed "$1" || is_among "$1" "${without[@]}" || exit 1
+# A part loses its line if it has failed, or if its files have changed since the plan.
+record() {
+    local lines
+    {
+        flock 9
+        lines=$(grep -v "^$1 " "$passed") || true
+        if has_passed "$1" && [ "$(fingerprint "$1")" = "${fingerprint_of[$1]}" ]; then lines+=$'\n'"$1 ${fingerprint_of[$1]}"; fi
+        sed '/^$/d' <<<"$lines" | LC_ALL=C sort >"$passed"
+    } 9>"$work/record.lock"
 }
 
-# slow NAME FILES COMMAND...: a step that runs unless it has passed on this machine with the same FILES, a list of git's pathspecs.
-slow() {
-    local name=$1 files stamp
-    if is_among "$name" "${without[@]}"; then return 0; fi
-    read -r -d '' -a files <<<"$2" || true
-    # A file that has moved must not drop out of the list unnoticed.
-    git ls-files --error-unmatch -- "${files[@]}" >/dev/null || { step "$name" false && return; }
-    stamp=$passed/$name-$(fingerprint "${files[@]}")
-    if [ -z "$all" ] && [ -e "$stamp" ]; then
-        leave_out "$name" "its files are unchanged since it passed here, at $(cat "$stamp"); --all runs it"
-        return
-    fi
-    rm -f "$stamp"
-    step "$name" "${@:3}"
-    if has_passed "$name"; then mkdir -p "$passed" && git describe --always --dirty >"$stamp"; fi
-}
-
-fingerprint() {
-    { git ls-files -z --cached --others --exclude-standard -- "$@" | xargs -0 sha256sum 2>&1 || true; rustc -V; } | sha256sum | cut -c-32
-}
-
-# lane FUNCTION: runs steps in the background, in a process group of their own. `join_lanes` prints their output.
+# lane NICENESS STEP...: runs steps in the background, in a process group of their own. `join_lanes` prints their output.
 lane() {
     set -m
-    "$1" </dev/null >"$work/$1.log" 2>&1 &
+    {
+        if [ "$1" -gt 0 ]; then renice "$1" -p "$BASHPID" >/dev/null; fi
+        run "${@:2}"
+    } </dev/null >"$work/$2.log" 2>&1 &
     set +m
     lanes+=($!)
 }
@@ -77,15 +141,18 @@ finish() {
     for lane in "${lanes[@]}"; do kill -- "-$lane" 2>/dev/null || true; done
     lanes=()
     join_lanes
-    for name in "${steps[@]}"; do
-        if grep -q "^$name " "$work/ran" "$work/left"; then continue; fi
-        if is_among "$name" "${without[@]}"; then leave_out "$name" "as asked"; else leave_out "$name" "not reached" && status=1; fi
+    printf '\n== times\n%s\n' "$(cat "$work/ran")"
+    awk -v seconds="$SECONDS" '{ cpu += $4 } END { printf "%-20s %5d s %5d s of CPU\n", "in all", seconds, cpu }' "$work/ran"
+    printf '\n== left out\n'
+    for name in "${planned[@]}"; do
+        if has_run "$name"; then continue; fi
+        if [ -z "${reason_of[$name]:-}" ]; then status=1; fi
+        printf '%-20s %s\n' "$name" "${reason_of[$name]:-not reached}"
     done
+    printf '%s\n\n' "${last_words:-}"
+    git diff --quiet HEAD -- "$passed" || echo "commit $passed with your change: it records the parts that have passed"
     if grep -q 'FAILED$' "$work/ran"; then status=1; fi
-    printf '\n== times\n%s\n%-14s %5d s\n' "$(cat "$work/ran")" "in all" "$SECONDS"
-    printf '\n== left out\n%s\n' "$(grep . "$work/left" || echo nothing)"
-    if [ "$status" -eq 0 ]; then printf '\nthe gate has passed\n'; else printf '\nthe gate has FAILED\n'; fi
+    if [ "$status" -eq 0 ]; then echo "$title has passed"; else echo "$title has FAILED"; fi
     rm -rf "$work"
     exit "$status"
 }
-trap finish EXIT

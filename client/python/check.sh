@@ -4,6 +4,7 @@
 # Works below target/. BELFRY_BINARY may name another belfry.
 #
 #   client/python/check.sh                    everything
+#   client/python/check.sh tools              ruff, mypy and pytest, which other suites use too
 #   client/python/check.sh build              lints, types, and the wheel in an environment for each CPython
 #   client/python/check.sh oldest | newest    the tests on one CPython, with the wheel of the last `build`
 #   client/python/check.sh level-8            the tests with a released node: BELFRY_BINARY names its program
@@ -63,7 +64,7 @@ build() {
     "$tools/ruff" check --quiet .
     "$tools/mypy" --cache-dir "$work/mypy" belfry
 
-    # The profile of the other tests: a release build takes minutes, and the code is the same. The SDK alone has other features
+    # Not optimised: a release build takes minutes, and the code is the same. The SDK alone has other features
     # than the workspace, so it has a folder of its own, which tests/guest shares.
     "$tools/maturin" build --quiet --locked --profile dev --target-dir "$root/target/sdk" --out "$work/wheel"
     wheel=$(echo "$work"/wheel/belfry_sdk-*-abi3-*.whl)
@@ -86,11 +87,12 @@ newest=$(tail -1 <<<"$versions")
 [ $# -gt 0 ] || set -- build newest oldest
 for part in "$@"; do
     case $part in
+        tools) environment python3 "$work" requirements.txt ;;
         build) build ;;
         newest) tests "$newest" "$here/tests" ;;
         oldest) tests "$oldest" "$here/tests" --ignore="$here"/tests/test_{services,late_annotations,uwsgi}.py ;;
         level-8) tests "$newest" "$here/tests/with_level_8.py" ;;
-        *) fail "usage: client/python/check.sh [build | oldest | newest | level-8]" ;;
+        *) fail "usage: client/python/check.sh [tools | build | oldest | newest | level-8]" ;;
     esac
 done
 echo "the Python SDK: checked $*"

@@ -1,30 +1,38 @@
 #!/usr/bin/env bash
 # Checks the TypeScript SDK: types and lints, and its tests with real nodes and the conformance suite. Works on a copy
 # below target/. BELFRY_BINARY may name another belfry, with belfry-conformance beside it.
+#
+#   check.sh         everything
+#   check.sh build   compiles the package and its tests
+#   check.sh test    lints and tests that build
 set -euo pipefail
 cd "$(dirname "$0")"
 root=$(cd ../.. && pwd)
-BELFRY_BINARY=$("$root/tests/belfry.sh")
-export BELFRY_BINARY
 
 fail() { printf '%s\n' "$@" >&2; exit 1; }
 ! grep -q '"resolved"' package-lock.json || fail "package-lock.json names a registry: write it anew with the .npmrc beside it"
 
 # The copy lies as deep as this folder, so its paths to the .proto files are the same.
 copy=$root/target/typescript
-mkdir -p "$copy"
-find "$copy" -mindepth 1 -maxdepth 1 ! -name node_modules ! -name installed -exec rm -rf {} +
-cp -r ./*.{json,mjs,md} LICENSE examples src tests "$copy"
-cp -r hosts "$copy/recipes"
-cp "$root/tests/rollout/billing.mts" "$copy/recipes"
-cd "$copy"
-if ! cmp -s package-lock.json installed; then
-    npm ci --silent --no-audit --no-fund --ignore-scripts
-    cp package-lock.json installed
+if [ "$*" != test ]; then
+    mkdir -p "$copy"
+    find "$copy" -mindepth 1 -maxdepth 1 ! -name node_modules ! -name installed -exec rm -rf {} +
+    cp -r ./*.{json,mjs,md} LICENSE examples src tests "$copy"
+    cp -r hosts "$copy/recipes"
+    cp "$root/tests/rollout/billing.mts" "$copy/recipes"
+    cd "$copy"
+    if ! cmp -s package-lock.json installed; then
+        npm ci --silent --no-audit --no-fund --ignore-scripts
+        cp package-lock.json installed
+    fi
+    npm run --silent build
+    npx tsc -p tests
 fi
+[ "$*" != build ] || exit 0
+cd "$copy"
 
 # A release builds from a copy of a few folders, which must have all files that generate.mjs reads. This npm runs only that step.
-mkdir stand-in
+rm -rf stand-in && mkdir stand-in
 cat >stand-in/npm <<'SH'
 #!/usr/bin/env bash
 if [ "$1" = ci ]; then ln -s "${0%/*}/../node_modules" .; else node generate.mjs && touch "${!#}/package.tgz"; fi
@@ -32,8 +40,8 @@ SH
 chmod +x stand-in/npm
 PATH=$PWD/stand-in:$PATH "$root/deploy/release.sh" --to stand-in/release npm >/dev/null
 
-npm run --silent build
-npx tsc -p tests
+BELFRY_BINARY=$("$root/tests/belfry.sh")
+export BELFRY_BINARY
 npx eslint . &
 lints=$!
 status=0

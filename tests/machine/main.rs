@@ -1,4 +1,4 @@
-//! Tests that need more than Rust: root, a browser, docker, or the tools that `.ci/needs` installs.
+//! Tests that need more than Rust: root, a browser, docker, or the tools that `.ci/needs --all` installs.
 //!
 //! A test whose need is missing fails, and names the need.
 

@@ -1,0 +1,150 @@
+# shellcheck shell=bash disable=SC2016 # a command is expanded when it runs
+# All steps of the gate and of the night tier. .ci/steps.sh explains the words.
+
+# Preparations.
+
+preparation tools '.ci/needs'
+with tools preparation host-tools '.ci/needs --all'
+with tools preparation python-tools 'client/python/check.sh tools'
+# The second command adds the suites that the first leaves out.
+preparation build "cargo test --workspace --locked --no-run && cargo test --workspace --locked --no-run --test '*'"
+preparation program 'tests/belfry.sh'
+preparation optimised 'cargo build --release --locked && cargo build --release --locked -p belfry-tests --bins'
+with host-tools python-tools preparation wheel 'client/python/check.sh build'
+preparation npm-package 'client/typescript/check.sh build'
+
+# Each gate.
+
+always formatting 'cargo fmt --all --check'
+with build always lints '.ci/clippy'
+with tools python-tools always script-lints '.ci/lint-scripts'
+with tools always tree '.ci/tree'
+with tools always tiers '.ci/tiers'
+always gate '.ci/test'
+always site 'deploy/site/build.sh'
+with build always tests 'cargo test --workspace --locked --no-fail-fast'
+# At the lowest priority a seed can wait ten minutes for a processor, which is no hang.
+with build always simulation '"$(tests/program.sh sim)" --fixed --seconds 20 --watchdog-seconds 2400'
+with build always conformance '.ci/suite conformance'
+with build tools always system '.ci/suite system'
+with build tools always faults '.ci/suite machine partition disk checkpoint clock --skip=after_a_failed_write'
+with build tools always loop-devices '.ci/suite machine power --only=after_a_failed_write'
+with build tools python-tools always accidents 'tests/accidents/run'
+with build always rolling '.ci/suite alone rolling'
+
+# Parts, with their files and those of their contract. The night tier finds a change of the node that breaks a part all the same.
+
+api='proto/proto proto/src'
+sdk="$api client/every-field.txt tests/conformance/src docs/protocol.md docs/reference/executors.md"
+rust_sdk='client/sdk/src client/sdk/Cargo.toml proto/trust'
+python_tools='client/python/requirements.txt client/python/pyproject.toml'
+cli=client/cli/src/commands
+
+with program wheel part python 'client/python/check.sh newest' \
+    "$sdk $rust_sdk client/python docs/python.md docs/reference/python.md docs/services.md"
+with program npm-package part typescript 'client/typescript/check.sh test' \
+    "$sdk client/typescript tests/rollout/billing.mts deploy/release.sh"
+with program part go 'client/go/check.sh' "$sdk client/go docs/go.md docs/services.md deploy/release.sh"
+with program host-tools part java 'client/java/check.sh' "$sdk client/java docs/spring.md docs/reference/timings.md"
+with program tools part guest 'tests/guest/check.sh' \
+    "$api $rust_sdk Cargo.* proto/build.rs proto/Cargo.toml node/schedule/Cargo.toml node/timing/Cargo.toml tests/guest deploy/release.sh"
+with program part rust-examples '.ci/suite alone examples' "$api client/sdk tests/alone/examples.rs tests/src/examples.rs"
+with program wheel npm-package part clients 'tests/clients/run' \
+    "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/clients tests/src/bin/ask.rs"
+with program wheel part customers 'tests/http/check.sh' \
+    "$api client/executor/src/signed client/python/belfry tests/http docs/customers.md docs/receivers"
+with wheel part rollout-lints 'tests/rollout/lint.sh' 'tests/rollout client/python'
+
+with host-tools part dashboard 'node/page/check.sh' "$api node/page tests/provider tests/machine/page"
+with program host-tools part browser '.ci/suite machine page causes logins' \
+    "$api node/page node/server/src/web node/server/src/issuers tests/machine/page* tests/machine/causes.rs tests/machine/logins.rs
+    tests/src/browser.rs tests/src/prefix.rs tests/src/provider.rs tests/provider docs/month-end.md"
+with program host-tools part docker '.ci/suite machine endings proxies users namespaces' \
+    "client/executor client/sdk/src/executor $cli/executor tests/machine/endings.rs tests/machine/proxies.rs tests/machine/users.rs
+    tests/machine/namespaces.rs"
+with program host-tools part channels '.ci/suite machine notify receivers' \
+    "node/server/src/notify node/server/src/outbound node/diagnosis/src/incidents tests/machine/notify.rs tests/machine/receivers.rs
+    tests/src/receivers.rs tests/receivers"
+with program host-tools part timers '.ci/suite machine timers' 'client/import/src/systemd node/timing/src tests/machine/timers.rs'
+with program host-tools python-tools part cron 'tests/hand-over/run' \
+    "client/import $cli/import client/executor/src/command node/core/src/rules/schedules/hand_overs.rs deploy/systemd tests/hand-over
+    tests/accidents/lab.py $python_tools"
+with program tools python-tools part archive 'tests/archive/run' "$api $cli/archive tests/archive docs/history.md $python_tools"
+with program host-tools part kubernetes 'tests/kubernetes/run lint && tests/kubernetes/run' \
+    "tests/kubernetes deploy/helm deploy/kubernetes deploy/image client/kube client/executor/src/job client/executor/src/cronjob
+    client/import/src/kubernetes $cli/executor $cli/kubernetes node/server/src/admin node/server/src/config
+    node/replica/src/raft/members.rs node/replica/src/raft/bootstrap.rs node/replica/src/raft/joining.rs"
+with program host-tools part packages 'deploy/package-check.sh' \
+    "deploy/package* deploy/systemd $cli/completion.rs $cli/manual.rs node/server/src/config Cargo.lock"
+with host-tools part deploy 'deploy/check.sh' 'deploy .github Cargo.toml client/typescript/package.json'
+with python-tools part release 'deploy/release/check.sh' "deploy/release deploy/release.sh $python_tools"
+part licences '.ci/deny' '.ci/deny deny.toml Cargo.lock *Cargo.toml'
+
+# Only at night.
+
+with build nightly fresh-cases 'cargo test --workspace --locked --no-fail-fast --tests'
+nightly fresh-seeds '"$(tests/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 1000 --minutes 10'
+nightly slow-disks '"$(tests/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 12 --slow'
+nightly fresh-lives '"$(tests/program.sh lives)" --from "$BELFRY_TEST_SEED" --seeds 10000'
+nightly planted-in-clusters 'tests/sim/mutations/run'
+nightly planted-in-lives 'tests/lives/mutations/run'
+
+with program wheel nightly oldest-python 'client/python/check.sh oldest'
+with program npm-package nightly node-hosts 'client/typescript/hosts/check.sh'
+with program host-tools nightly receivers 'tests/http/run'
+with program wheel npm-package nightly rollout 'tests/rollout/run'
+with program nightly go-trial 'client/go/check.sh trial'
+with program host-tools nightly java-trial 'BELFRY_BINARY=$(tests/belfry.sh) client/java/trial/run.py'
+with program host-tools python-tools nightly cron-crashes 'tests/hand-over/run --long'
+
+for release in 5:c368758 6:6776d48 7:6f31d2e9 8:54c701cc 9:16220c35; do
+    level=${release%:*} commit=${release#*:}
+    preparation "release-$level" "tests/releases/program.sh $commit"
+    with program "release-$level" nightly "upgrade-$level" "tests/upgrade.sh $commit --rounds 2 --schedules 200"
+    with program wheel "release-$level" nightly "cli-$level" "tests/clients/run released \"\$(tests/releases/program.sh $commit)\""
+done
+with program release-5 nightly first-key 'tests/upgrade.sh c368758 --secure --schedules 200'
+with program tools release-8 nightly held-level 'tests/accidents/upgrade.py "$(tests/releases/program.sh 54c701cc)"'
+with wheel release-8 nightly python-on-8 'BELFRY_BINARY=$(tests/releases/program.sh 54c701cc) client/python/check.sh level-8'
+with program host-tools release-6 release-8 nightly chart 'tests/kubernetes/run --long -k test_chart'
+with program host-tools nightly kubernetes-guides 'tests/kubernetes/run --long -k "not test_chart"'
+
+with program tools nightly three-years 'tests/years/years.py'
+with program tools nightly power-cuts 'tests/powercut/run.sh 40'
+with program nightly small-floods '.ci/suite alone backlog hosts limits plans securing strangers'
+long='cargo run --quiet --release --locked -p belfry-tests --bin'
+for load in flood backlog teams limits repair asleep 'quota --memory-mib 2048' 'churn --seconds 600'; do
+    with optimised nightly "overload-${load%% *}" "$long overload -- $load"
+done
+with optimised nightly long-rolling "$long rolling"
+with optimised tools nightly soak "$long soak -- 15"
+with optimised nightly export-load 'BELFRY_BINARY=target/release/belfry tests/years/load.py --rounds 1'
+
+# Replicas that are built alike agree on a wrong answer: a compiler that optimises has given one (node/core/src/data/tables/bitset.rs).
+nightly core-optimised 'cargo test --release --locked -p belfry-core'
+nightly macos '.ci/macos'
+with host-tools nightly benchmarks 'cargo test --locked -p belfry-bench --features measure --lib --bench parts'
+nightly rust-advisories '.ci/deny advisories'
+nightly other-advisories '.ci/advisories'
+
+# The groups of the night tier. Each must end within 40 minutes, without its preparations.
+
+group sdks python typescript go java guest rust-examples clients customers rollout-lints
+group hosts dashboard browser docker channels timers cron archive kubernetes packages deploy release licences
+group seeds fresh-cases fresh-seeds slow-disks fresh-lives
+group cluster-bugs planted-in-clusters
+group rule-bugs planted-in-lives
+group trials go-trial java-trial node-hosts receivers oldest-python
+group rollouts rollout
+group old-upgrades upgrade-{5,6,7} cli-{5,6,7} first-key
+group upgrades upgrade-{8,9} cli-{8,9} held-level python-on-8
+group helm chart
+group cronjobs kubernetes-guides
+group hand-overs cron-crashes
+group years three-years power-cuts
+group floods small-floods overload-{flood,backlog,teams,repair}
+group limits overload-{limits,asleep,quota}
+group endurance long-rolling soak
+group load overload-churn export-load
+group builds core-optimised macos benchmarks
+group advisories rust-advisories other-advisories
