@@ -1,4 +1,4 @@
-# Publishes the release of a tag such as v0.3.0. Started by hand, it builds and tries the files, and publishes nothing.
+# Publishes the release of a tag such as v0.4.0. Started by hand, it builds and tries the files, and publishes nothing.
 # No job needs a stored secret, and each can be repeated. CONTRIBUTING.md lists the settings that the repository needs.
 name: release
 
@@ -17,6 +17,9 @@ defaults:
     shell: bash
 
 jobs:
+  night:
+    uses: ./.github/workflows/night.yml
+
   # The files that are equal on all systems.
   common:
     runs-on: ubuntu-24.04
@@ -110,7 +113,7 @@ jobs:
 
   github:
     if: github.event_name == 'push'
-    needs: gather
+    needs: [gather, night]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     environment: release

@@ -1,0 +1,39 @@
+# Runs the gate or a group of the night tier on a new machine.
+name: tier
+
+on:
+  workflow_call:
+    inputs:
+      command:
+        type: string
+        required: true
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    # The tiers install Debian's packages. Their tests need root, network namespaces and mounts.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
+      # The tests start containers, whose overlay file system cannot lie on another one.
+      volumes: [/tmp]
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+          # Tests of upgrades build the released commits.
+          fetch-depth: 0
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 22
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      - run: rustup component add clippy rustfmt
+      - name: Let root use the runner's checkout
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: ${{ inputs.command }}
