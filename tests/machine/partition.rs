@@ -191,7 +191,10 @@ async fn a_network_that_loses_packets_loses_no_runs() {
         for to in [1, 2, 3].map(place).iter().map(String::as_str).chain(EXECUTORS) {
             network.lose(to, share).unwrap();
         }
-        // Progress under random loss is luck, so it is demanded only afterwards. The verdict covers every instant.
+        // Progress under heavy loss is luck, so it is demanded only afterwards. The verdict covers every instant.
+        if share <= 0.1 {
+            scenario.wait_for_runs(1).await.unwrap();
+        }
         if let Ok(ran) = tokio::time::timeout(LOSS_FOR, scenario.wait_for_runs(3)).await {
             ran.unwrap();
         }
