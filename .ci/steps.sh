@@ -69,6 +69,7 @@ begin() {
     work=$(mktemp -d)
     touch "$work/ran"
     trap finish EXIT
+    trap 'exit 130' INT
 }
 
 has_run() { grep -q "^$1 " "$work/ran"; }
@@ -98,13 +99,19 @@ execute() {
     local name=$1 begun=$SECONDS result=ok TIMEFORMAT='%0U %0S' user system
     printf '\n== %s: %s\n' "$name" "${command_of[$name]}"
     # In a subshell, or the CPU of a lane that ends meanwhile would count.
-    (time timeout --foreground --kill-after 30 "$limit" bash -euo pipefail -c "${command_of[$name]}" 2>&3 3>&-) \
-        3>&2 2>"$work/$name.cpu" || result=FAILED
-    # Before the times stands the shell's word on a program that a signal has ended.
-    sed '$d' "$work/$name.cpu" >&2
-    read -r user system < <(tail -n 1 "$work/$name.cpu")
+    (time limited "${command_of[$name]}" 2>&3 3>&-) 3>&2 2>"$work/$name.cpu" || result=FAILED
+    read -r user system <"$work/$name.cpu"
     printf '%-20s %5d s %5d s of CPU  %s\n' "$name" $((SECONDS - begun)) $((user + system)) "$result" | tee -a "$work/ran"
     if [ "${kind_of[$name]}" = part ]; then record "$name"; fi
+}
+
+# Runs a command in a process group of its own, so that the limit and Ctrl-C end its nodes, too.
+limited() {
+    set -m
+    timeout --kill-after 60 "$limit" bash -euo pipefail -c "$1" </dev/null &
+    set +m
+    trap 'kill $!; wait' INT TERM HUP
+    wait $!
 }
 
 # A part loses its line if it has failed, or if its files have changed since the plan.

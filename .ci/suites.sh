@@ -36,23 +36,24 @@ with build always rolling '.ci/suite alone rolling'
 
 api='proto/proto proto/src'
 sdk="$api client/every-field.txt tests/conformance/src docs/protocol.md docs/reference/executors.md"
-rust_sdk='client/sdk/src client/sdk/Cargo.toml proto/trust'
+rust_sdk='client/sdk/src client/sdk/Cargo.toml proto/trust node/schedule/src node/timing/src Cargo.lock'
 python_tools='client/python/requirements.txt client/python/pyproject.toml'
 cli=client/cli/src/commands
+executor="client/executor/src client/sdk/src/executor $cli/executor"
 
 with program wheel part python 'client/python/check.sh newest' \
-    "$sdk $rust_sdk client/python docs/python.md docs/reference/python.md docs/services.md"
+    "$sdk $rust_sdk client/python client/cli/tests/data/calendars docs/python.md docs/reference/python.md docs/services.md"
 with program npm-package part typescript 'client/typescript/check.sh test' \
     "$sdk client/typescript tests/rollout/billing.mts deploy/release.sh"
 with program part go 'client/go/check.sh' "$sdk client/go docs/go.md docs/services.md deploy/release.sh"
 with program host-tools part java 'client/java/check.sh' "$sdk client/java docs/spring.md docs/reference/timings.md"
 with program tools part guest 'tests/guest/check.sh' \
-    "$api $rust_sdk Cargo.* proto/build.rs proto/Cargo.toml node/schedule/Cargo.toml node/timing/Cargo.toml tests/guest deploy/release.sh"
+    "Cargo.toml Cargo.lock proto client/sdk node/schedule node/timing tests/guest deploy/release.sh"
 with program part rust-examples '.ci/suite alone examples' "$api client/sdk tests/alone/examples.rs tests/src/examples.rs"
 with program wheel npm-package part clients 'tests/clients/run' \
     "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/clients tests/src/bin/ask.rs"
 with program wheel part customers 'tests/http/check.sh' \
-    "$api client/executor/src/signed client/python/belfry tests/http docs/customers.md docs/receivers"
+    "$api $rust_sdk client/executor/src/signed client/python/belfry client/python/src tests/http docs/customers.md docs/receivers"
 with wheel part rollout-lints 'tests/rollout/lint.sh' 'tests/rollout client/python'
 
 with host-tools part dashboard 'node/page/check.sh' "$api node/page tests/provider tests/machine/page"
@@ -60,23 +61,24 @@ with program host-tools part browser '.ci/suite machine page causes logins' \
     "$api node/page node/server/src/web node/server/src/issuers tests/machine/page* tests/machine/causes.rs tests/machine/logins.rs
     tests/src/browser.rs tests/src/prefix.rs tests/src/provider.rs tests/provider docs/month-end.md"
 with program host-tools part docker '.ci/suite machine endings proxies users namespaces' \
-    "client/executor client/sdk/src/executor $cli/executor tests/machine/endings.rs tests/machine/proxies.rs tests/machine/users.rs
-    tests/machine/namespaces.rs"
+    "$executor tests/machine/endings.rs tests/machine/proxies.rs tests/machine/users.rs tests/machine/namespaces.rs"
 with program host-tools part channels '.ci/suite machine notify receivers' \
     "node/server/src/notify node/server/src/outbound node/diagnosis/src/incidents tests/machine/notify.rs tests/machine/receivers.rs
     tests/src/receivers.rs tests/receivers"
+with program part security '.ci/suite alone securing strangers' \
+    'proto/trust node/server/src/access node/server/src/transport tests/alone/securing.rs tests/alone/strangers.rs tests/src/securing.rs'
 with program host-tools part timers '.ci/suite machine timers' 'client/import/src/systemd node/timing/src tests/machine/timers.rs'
 with program host-tools python-tools part cron 'tests/hand-over/run' \
-    "client/import $cli/import client/executor/src/command node/core/src/rules/schedules/hand_overs.rs deploy/systemd tests/hand-over
+    "client/import $cli/import $executor node/core/src/rules/schedules/hand_overs.rs deploy/systemd tests/hand-over
     tests/accidents/lab.py $python_tools"
 with program tools python-tools part archive 'tests/archive/run' "$api $cli/archive tests/archive docs/history.md $python_tools"
 with program host-tools part kubernetes 'tests/kubernetes/run lint && tests/kubernetes/run' \
-    "tests/kubernetes deploy/helm deploy/kubernetes deploy/image client/kube client/executor/src/job client/executor/src/cronjob
-    client/import/src/kubernetes $cli/executor $cli/kubernetes node/server/src/admin node/server/src/config
+    "tests/kubernetes deploy/helm deploy/kubernetes deploy/image client/kube client/import/src $executor
+    $cli/kubernetes node/server/src/admin node/server/src/config
     node/replica/src/raft/members.rs node/replica/src/raft/bootstrap.rs node/replica/src/raft/joining.rs"
 with program host-tools part packages 'deploy/package-check.sh' \
     "deploy/package* deploy/systemd $cli/completion.rs $cli/manual.rs node/server/src/config Cargo.lock"
-with host-tools part deploy 'deploy/check.sh' 'deploy .github Cargo.toml client/typescript/package.json'
+with host-tools part deploy 'deploy/check.sh' 'deploy .github Cargo.toml'
 with python-tools part release 'deploy/release/check.sh' "deploy/release deploy/release.sh $python_tools"
 part licences '.ci/deny' '.ci/deny deny.toml Cargo.lock *Cargo.toml'
 
@@ -111,7 +113,7 @@ with program host-tools nightly kubernetes-guides 'tests/kubernetes/run --long -
 
 with program tools nightly three-years 'tests/years/years.py'
 with program tools nightly power-cuts 'tests/powercut/run.sh 40'
-with program nightly small-floods '.ci/suite alone backlog hosts limits plans securing strangers'
+with program nightly small-floods '.ci/suite alone backlog hosts limits plans'
 long='cargo run --quiet --release --locked -p belfry-tests --bin'
 for load in flood backlog teams limits repair asleep 'quota --memory-mib 2048' 'churn --seconds 600'; do
     with optimised nightly "overload-${load%% *}" "$long overload -- $load"
@@ -130,7 +132,7 @@ nightly other-advisories '.ci/advisories'
 # The groups of the night tier. Each must end within 40 minutes, without its preparations.
 
 group sdks python typescript go java guest rust-examples clients customers rollout-lints
-group hosts dashboard browser docker channels timers cron archive kubernetes packages deploy release licences
+group hosts dashboard browser docker channels security timers cron archive kubernetes packages deploy release licences
 group seeds fresh-cases fresh-seeds slow-disks fresh-lives
 group cluster-bugs planted-in-clusters
 group rule-bugs planted-in-lives

@@ -61,6 +61,8 @@ for place in helm/Chart.yaml kubernetes/kustomization.yaml; do
     grep -q "\(appVersion\|newTag\): $version$" "$place" || fail "deploy/$place: the version is $version"
 done
 [ "$(jq -r .version ../client/typescript/package.json)" = "$version" ] || fail "client/typescript/package.json: the version is $version"
+grep -qF "\"$version\"" ../client/go/belfryv1/release.go || fail "client/go: the version is $version"
+grep -qxF "  <version>$version</version>" ../client/java/pom.xml || fail "client/java/pom.xml: the version is $version"
 
 # A release whose version was raised only in Cargo.toml names the right image, and makes no npm package, Go module or jar.
 rm -rf "$out/raised"

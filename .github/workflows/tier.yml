@@ -35,5 +35,5 @@ jobs:
           init-shell: none
       - run: rustup component add clippy rustfmt
       - name: Let root use the runner's checkout
-        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+        run: chown -R root .
       - run: ${{ inputs.command }}

@@ -1,4 +1,4 @@
-//! `cargo run --bin belfry-conformance -- COMMAND…` judges an executor.
+//! `cargo run -p belfry-conformance --bin belfry-conformance -- COMMAND…` judges an executor.
 
 use std::io::Write as _;
 use std::process::ExitCode;
