@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use belfry_sdk::pb;
 use belfry_sdk::pb::cluster_service_client::ClusterServiceClient;
@@ -77,7 +77,8 @@ async fn the_audit_names_who_handled_the_cluster_through_a_follower() {
 async fn a_call_goes_on_without_its_entry_if_the_cluster_cannot_write() {
     let (cluster, _) = secured::cluster().await.unwrap();
     // A leader without a majority soon steps down. Try again if the call came too late for it.
-    for _ in 0..5 {
+    let start = Instant::now();
+    while start.elapsed() < PATIENCE {
         let leader = cluster.wait_for_leader().await.unwrap();
         let others = [leader % 3 + 1, (leader + 1) % 3 + 1];
         let channel = cluster.key().channel(&cluster.endpoint(leader)).await.unwrap();

@@ -144,7 +144,8 @@ async fn an_executor_ends_its_runs_after_its_token_and_is_cut_off_when_that_is_r
     for node in nodes {
         let name = format!("e{node}");
         let (lasting, id) = executor(&admin, &cluster, &name, "default").await;
-        let expires_at = SystemTime::now() + Duration::from_secs(3);
+        // Only the next call must end before this time.
+        let expires_at = SystemTime::now() + Duration::from_secs(10);
         let (short, _) = token(&admin, &cluster, format!("accounts/{name}"), Some(expires_at)).await;
 
         let run = by_hand::trigger(&admin, &schedule).await.unwrap();
