@@ -18,6 +18,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue, Request, Response};
+use http_body_util::BodyExt as _;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -171,7 +172,11 @@ impl Forward {
                     Kind::Stream | Kind::Executor => {
                         response.map(|body| body::cut_off(body, self.moved_from(leader.0), dial_again()))
                     }
-                    Kind::Call | Kind::Probe => response,
+                    Kind::Call | Kind::Probe => {
+                        // The leader can die between the headers and the end of its answer (FWD-3).
+                        let broken = move |error| failure(leader.clone(), &error).status();
+                        response.map(|body| Body::new(body.map_err(broken)))
+                    }
                 }
             }
             Err(error) => failure(leader, &error).status().into_http(),

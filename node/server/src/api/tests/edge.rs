@@ -10,6 +10,10 @@ use belfry_proto::v1::executor_service_client::ExecutorServiceClient;
 use belfry_proto::v1::executor_service_server::{ExecutorService, ExecutorServiceServer};
 use belfry_proto::v1::run_service_server::{RunService, RunServiceServer};
 use futures_util::{Stream, StreamExt as _};
+use http_body::Frame;
+use http_body_util::StreamBody;
+use hyper::server::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -303,6 +307,26 @@ async fn fwd_3_a_leader_that_cannot_be_reached_is_named() {
     let refused = site.get(named("x")).await.unwrap_err();
     assert_eq!(told(&refused), (Code::Unavailable, "NOT_LEADER".into()));
     assert_eq!(metadata(&refused)["leader_address"], gone);
+}
+
+#[belfry_limit::test(paused)]
+async fn fwd_3_a_call_can_be_repeated_if_its_leader_dies_within_the_answer() {
+    let follower = Site::start(1, "follower").await;
+    let mut leader = machine::listen(machine::address(2, machine::API));
+    follower.leadership.send_replace(leader_at(2, &machine::member(2).api));
+    let only_headers = hyper::service::service_fn(|_| async {
+        let endless = tokio_stream::pending::<Result<Frame<bytes::Bytes>, Status>>();
+        Ok::<_, Infallible>(http::Response::new(StreamBody::new(endless)))
+    });
+    let death = async {
+        let connection = TokioIo::new(leader.next().await.unwrap());
+        let served = http2::Builder::new(TokioExecutor::new()).serve_connection(connection, only_headers);
+        tokio::time::timeout(Duration::from_millis(500), served).await.unwrap_err();
+    };
+    let (answer, ()) = tokio::join!(follower.get(named("x")), death);
+    let failed = answer.unwrap_err();
+    assert_eq!(failed.code(), Code::Unavailable, "{failed}");
+    assert_eq!(told(&failed).1, "FORWARDING_FAILED");
 }
 
 #[belfry_limit::test(paused)]
