@@ -78,7 +78,7 @@ class Probes {
 class AppModule {
   async onApplicationBootstrap(): Promise<void> {
     if (version <= 3) await new Client({ timeout: "40s" }).declare("billing", numberedSet(), { version });
-    else executor.declare("billing", runningSet());
+    else executor.declare("billing", runningSet(), { remove: version === 5 ? ["cleanup"] : [] });
     if (CRASH === "unconnected") crash();
     void executor.run({ signals: false });
     if (CRASH === "connected") {

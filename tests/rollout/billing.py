@@ -95,7 +95,7 @@ def running_set() -> list[belfry.Schedule]:
 if VERSION <= 3:
     schedules = numbered_set()
 else:
-    executor.declare("billing", running_set())
+    executor.declare("billing", running_set(), remove=["cleanup"] if VERSION == 5 else [])
 
 
 def ready(request: HttpRequest) -> HttpResponse:
