@@ -65,6 +65,11 @@ fn a_life_in_which_two_linked_schedules_delete_themselves_at_once() {
     check(8_000_448..8_000_449);
 }
 
+#[test]
+fn a_life_that_stops_a_repair_of_two_branches() {
+    check(56_210_742..56_210_743);
+}
+
 /// Level 7 excuses the time of an automatic pause, and passes no debt downstream. A raise changes neither.
 #[test]
 fn lives_whose_raise_leaves_the_past_as_it_is() {

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use crate::data::backfill::BackfillVerb;
 use crate::data::chores::Duty;
 use crate::data::command::{Action, Retime};
 use crate::data::definition::{CompletionAction, Definition, WindowPolicy};
@@ -178,9 +179,17 @@ impl<'a> Choice<'a> {
                     self.name_run(run);
                 }
             }
-            Action::ControlBackfill { backfill, .. } => {
-                if let Some(backfill) = state.backfill(*backfill) {
-                    self.named.entry(backfill.schedule).or_default();
+            Action::ControlBackfill { backfill, verb, .. } => {
+                let Some(backfill) = state.backfill(*backfill) else { return };
+                self.named.entry(backfill.schedule).or_default();
+                // The stop of a repair also ends its parts on schedules that are not linked with this one.
+                if *verb == BackfillVerb::StopRepair {
+                    let namespace = &state.slots[&backfill.schedule].schedule.key.namespace;
+                    for (schedule, part) in state.parts_at(namespace, backfill.created.at) {
+                        if !part.state.has_ended() {
+                            self.named.entry(schedule.id).or_default();
+                        }
+                    }
                 }
             }
             Action::Repair { plan, .. } => {
