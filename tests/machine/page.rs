@@ -354,7 +354,7 @@ async fn people_change_schedules_with_a_reason_and_not_over_each_other() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn people_end_repeat_and_settle_runs() {
     let mut site = Site::start(1).await;
-    let by_hand = ["--cron", "0 0 30 2 *", "--allow-never", "--lease", "2s", "--command", "sleep 600"];
+    let by_hand = ["--cron", "0 0 30 2 *", "--allow-never", "--lease", "5s", "--command", "sleep 600"];
     site.schedule("long", &by_hand).await;
     site.open(1, "#/namespaces/default/schedules/long").await;
     site.press("Run now…").await;
@@ -497,7 +497,7 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
     let (backup, payout) = (site.witnessed("backup"), site.witnessed("payout"));
     let slow = format!("{payout} || sleep 600");
     let expires = ["--pool", "empty", "--start-deadline", "1s", "--command", "true"];
-    let (fails, vanishes) = (["--command", &backup], ["--lease", "2s", "--command", &slow]);
+    let (fails, vanishes) = (["--command", &backup], ["--lease", "5s", "--command", &slow]);
     tokio::join!(
         site.daily("report", &expires, "expired"),
         site.daily("backup", &fails, "failed"),

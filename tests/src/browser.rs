@@ -121,8 +121,8 @@ impl Browser {
     pub async fn press(&self, text: &str) -> anyhow::Result<()> {
         let all = "[...document.querySelectorAll('dialog[open] button')].concat([...document.querySelectorAll('main button, main a, header a, #said a, #who')])";
         let found = format!("{all}.find(one => one.innerText.trim() === {} && !one.disabled)", json!(text));
-        self.wait(&format!("Boolean({found})")).await?;
-        self.run(&format!("{found}.click()")).await?;
+        // One script finds and clicks, because the page can be drawn again between two.
+        self.wait(&format!("(one => (one?.click(), Boolean(one)))({found})")).await?;
         Ok(())
     }
 

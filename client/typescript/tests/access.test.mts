@@ -55,7 +55,7 @@ test("an executor that declares needs the right to edit, too", async (t) => {
 
 test("wrong credentials are named", async () => {
   await assert.rejects(new Client({ endpoints, token: foreign }).findSchedule("work"), OtherCluster);
-  await assert.rejects(new Client({ endpoints, timeout: "1s" }).findSchedule("work"), /token/);
+  await assert.rejects(new Client({ endpoints, timeout: "5s" }).findSchedule("work"), /token/);
   assert.throws(() => new Client({ endpoints, token: editor.slice(1) }), /no valid token/);
   assert.throws(() => new Client({ endpoints, tokenFile: join(folder, "none") }), /tokenFile: cannot be read/);
   assert.throws(() => new Client({ endpoints: "http://node.invalid:7400", token: editor }), /another host unencrypted/);

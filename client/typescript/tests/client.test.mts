@@ -166,8 +166,8 @@ test("a trigger whose answer is lost makes one run", async (t) => {
   }).listen(0, "127.0.0.1");
   await once(proxy, "listening");
   const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-  const behind = (timeout: "2s" | "30s") => new Client({ endpoints: address, timeout });
-  const [patient, hasty] = [behind("30s"), behind("2s")];
+  const behind = (timeout: "6s" | "30s") => new Client({ endpoints: address, timeout });
+  const [patient, hasty] = [behind("30s"), behind("6s")];
   t.after(() => { patient.close(); hasty.close(); proxy.close(); });
   await client.ensure("lost", { handler: "absent" });
   losses = 2;

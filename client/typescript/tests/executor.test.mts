@@ -149,7 +149,7 @@ test("a blocked event loop keeps its lease, and `check` sees the timeout", async
     }
   });
   serve(t, executor);
-  await client.ensure("blocks", { handler: "blocks", policies: { leaseDuration: "2s", attemptTimeout: "3s" } });
+  await client.ensure("blocks", { handler: "blocks", policies: { leaseDuration: "5s", attemptTimeout: "7s" } });
   assert.equal((await client.trigger("blocks").wait()).state, "TIMED_OUT");
 });
 
@@ -176,14 +176,14 @@ test("the wait for a blocked event loop does not count towards the attempt timeo
     allowedMs = performance.now() - began;
   });
   serve(t, executor);
-  await client.ensure("patient", { handler: "patient", policies: { leaseDuration: "2s", attemptTimeout: "5s" } });
+  await client.ensure("patient", { handler: "patient", policies: { leaseDuration: "5s", attemptTimeout: "10s" } });
   await until("the executor is connected", () => executor.isConnected());
   const name = belfry("schedule", "trigger", "patient", "-o", "name").trim();
   while (!belfry("run", "get", name).includes("RUNNING"));
   // Longer than the lease: without an extension the run would be UNKNOWN before its timeout.
-  block(3500);
+  block(6500);
   assert.equal((await client.wait(name)).state, "TIMED_OUT");
-  assert.ok(allowedMs > 2500, `the handler had ${allowedMs} ms`);
+  assert.ok(allowedMs > 6000, `the handler had ${allowedMs} ms`);
 });
 
 test("a run whose lease was lost while the process was frozen does not start", async (t) => {

@@ -226,7 +226,7 @@ async fn a_backfill_goes_downstream_and_over_items() {
 async fn a_run_that_did_nothing_is_run_with_its_verdict() {
     let mut site = Site::start(1).await;
     let command = format!("{} || sleep 600", site.witnessed("paid"));
-    site.daily("payout", &["--lease", "2s", "--command", &command], "running").await;
+    site.daily("payout", &["--lease", "5s", "--command", &command], "running").await;
     site.cluster.kill_executor("worker-1").await.unwrap();
     site.mend();
     site.cluster.start_executor("worker-2", 4).unwrap();

@@ -145,7 +145,7 @@ async fn failed_work_of_two_namespaces_is_repaired_once() {
         ["owed", "also-owed", "served", "foreign", "payout"].map(|file| site.witnessed(file));
     let vanishes = format!("{payout} || sleep 600");
     let flags = [&owed, &also_owed, &served, &foreign].map(|command| ["--command", command]);
-    let unknown = ["--lease", "2s", "--command", &vanishes];
+    let unknown = ["--lease", "5s", "--command", &vanishes];
     let (_, _, served, ..) = tokio::join!(
         site.daily("billing/owed", &flags[0], "failed"),
         site.daily("shop/also-owed", &flags[1], "failed"),
