@@ -98,7 +98,8 @@ impl Counted {
             }
             Err(error) => {
                 let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
-                let words = error.to_string().replace('\n', " ").chars().take(100).collect();
+                // The advice after a semicolon has the request id, which differs in each call.
+                let words = error.to_string().chars().take_while(|c| !";\n".contains(*c)).take(100).collect();
                 *others.entry(words).or_default() += 1;
             }
         }
