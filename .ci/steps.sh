@@ -18,6 +18,7 @@ if [ -n "${CI:-}" ]; then export CARGO_INCREMENTAL=0; fi
 passed=.ci/passed
 # The limit ends a step that hangs. One at the lowest priority may wait for a processor until all suites have ended.
 limit=80m
+preparation_limit=80m
 steps=() groups=() lanes=() planned=()
 declare -A kind_of command_of files_of needs_of steps_of fingerprint_of reason_of
 
@@ -97,6 +98,7 @@ prepare() {
 
 execute() {
     local name=$1 begun=$SECONDS result=ok TIMEFORMAT='%0U %0S' user system
+    if [ "${kind_of[$name]}" = preparation ]; then local limit=$preparation_limit; fi
     printf '\n== %s: %s\n' "$name" "${command_of[$name]}"
     # In a subshell, or the CPU of a lane that ends meanwhile would count.
     (time limited "${command_of[$name]}" 2>&3 3>&-) 3>&2 2>"$work/$name.cpu" || result=FAILED
