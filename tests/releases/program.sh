@@ -13,7 +13,8 @@ if [ ! -x "$program" ]; then
     trap 'rm -rf "$sources"' EXIT
     # The releases share a build folder. With the dates of the commit, cargo would take another release's crates for up to date.
     git archive "$commit" | tar --extract --touch --directory "$sources"
-    (cd "$sources" && CARGO_INCREMENTAL=0 cargo build --quiet --locked --profile test --target-dir "$releases" -p belfry-cli --bin belfry)
+    export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_DEV_LTO=off
+    (cd "$sources" && cargo build --quiet --locked --profile test --target-dir "$releases" -p belfry-cli --bin belfry)
     install -D "$releases/debug/belfry" "$program"
 fi
 echo "$program"
