@@ -14,3 +14,5 @@ former=$("$here/releases/program.sh" "$commit")
 rolling=$("$here/program.sh" rolling)
 "$rolling" --from "$former" "$@"
 "$rolling" mixed "$former"
+# The first release has no keys.
+[[ $former = */c3687587/belfry ]] || "$rolling" mixed --key "$former"

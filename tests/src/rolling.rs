@@ -151,8 +151,14 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
         let file = scenario.cluster.folder().join("backup");
         let mut save = tokio::process::Command::new(former);
         let saved =
-            save.args(["--endpoint", &endpoints, "cluster", "snapshot", "save"]).arg(file).output().await?;
-        ensure!(saved.status.success(), "the former CLI saves no snapshot: {saved:?}");
+            save.args(["--endpoint", &endpoints, "cluster", "snapshot", "save"]).arg(&file).output().await?;
+        if level == 5 {
+            // That CLI decodes what it saves, and cannot read the definitions of any later release.
+            let says_so = String::from_utf8_lossy(&saved.stderr).contains("cannot be used");
+            ensure!(says_so && !saved.status.success() && !file.exists(), "no refusal: {saved:?}");
+        } else {
+            ensure!(saved.status.success(), "the former CLI saves no snapshot: {saved:?}");
+        }
     }
     let chained = match chain {
         Some(chain) => chain.finish().await?,

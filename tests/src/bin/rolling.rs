@@ -42,10 +42,13 @@ struct Options {
 enum Command {
     /// An executor for this program, which starts it by itself.
     Executor(ExecutorOptions),
-    /// Keep the cluster mixed instead, through hand-overs, elections and snapshots, without a key and with one.
+    /// Keep the cluster mixed instead, through hand-overs, elections and snapshots.
     Mixed {
         /// The `belfry` of a former release.
         former: PathBuf,
+        /// Give the nodes a cluster key.
+        #[arg(long)]
+        key: bool,
     },
 }
 
@@ -54,11 +57,10 @@ async fn main() -> anyhow::Result<()> {
     let Options { command, schedules, rounds, from, secure, clients } = Options::parse();
     match command {
         Some(Command::Executor(options)) => executor::run(options).await,
-        Some(Command::Mixed { former }) => {
-            for protection in [Protection::None, Protection::Key] {
-                let played = Box::pin(mixed::play(&former, protection)).await;
-                played.with_context(|| format!("a mixed cluster, protection {protection:?}"))?;
-            }
+        Some(Command::Mixed { former, key }) => {
+            let protection = if key { Protection::Key } else { Protection::None };
+            let played = Box::pin(mixed::play(&former, protection)).await;
+            played.with_context(|| format!("a mixed cluster, protection {protection:?}"))?;
             Ok(())
         }
         None if secure => {
