@@ -9,7 +9,9 @@ with tools preparation python-tools 'client/python/check.sh tools'
 # The second command adds the suites that the first leaves out.
 preparation build "cargo test --workspace --locked --no-run && cargo test --workspace --locked --no-run --test '*'"
 preparation program 'tests/belfry.sh'
-preparation optimised 'cargo build --release --locked && cargo build --release --locked -p belfry-tests --bins'
+preparation optimised 'cargo build --release --locked -p belfry-cli -p belfry-tests --bins'
+preparation planted-sim 'tests/planted.sh sim'
+preparation planted-lives 'tests/planted.sh lives'
 with host-tools python-tools preparation wheel 'client/python/check.sh build'
 preparation npm-package 'client/typescript/check.sh build'
 
@@ -88,8 +90,8 @@ with build nightly fresh-cases 'cargo test --workspace --locked --no-fail-fast -
 nightly fresh-seeds '"$(tests/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 1000 --minutes 10'
 nightly slow-disks '"$(tests/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 12 --slow'
 nightly fresh-lives '"$(tests/program.sh lives)" --from "$BELFRY_TEST_SEED" --seeds 10000'
-nightly planted-in-clusters 'tests/sim/mutations/run'
-nightly planted-in-lives 'tests/lives/mutations/run'
+with planted-sim nightly planted-in-clusters 'tests/sim/mutations/run'
+with planted-lives nightly planted-in-lives 'tests/lives/mutations/run'
 
 with program wheel nightly oldest-python 'client/python/check.sh oldest'
 with program npm-package nightly node-hosts 'client/typescript/hosts/check.sh'
@@ -105,27 +107,28 @@ for release in 5:c368758 6:6776d48 7:6f31d2e9 8:54c701cc 9:16220c35; do
     with program "release-$level" nightly "upgrade-$level" "tests/upgrade.sh $commit --rounds 2 --schedules 200"
     with program wheel "release-$level" nightly "cli-$level" "tests/clients/run released \"\$(tests/releases/program.sh $commit)\""
 done
-with program release-5 nightly first-key 'tests/upgrade.sh c368758 --secure --schedules 200'
+with program release-5 nightly first-key \
+    '"$(tests/program.sh rolling)" --from "$(tests/releases/program.sh c368758)" --secure --schedules 200'
 with program tools release-8 nightly held-level 'tests/accidents/upgrade.py "$(tests/releases/program.sh 54c701cc)"'
 with wheel release-8 nightly python-on-8 'BELFRY_BINARY=$(tests/releases/program.sh 54c701cc) client/python/check.sh level-8'
 with program host-tools release-6 release-8 nightly chart 'tests/kubernetes/run --long -k test_chart'
-with program host-tools nightly kubernetes-guides 'tests/kubernetes/run --long -k "not test_chart"'
+with program host-tools nightly many-cronjobs 'tests/kubernetes/run --long -k test_cronjobs'
+with program host-tools nightly kubernetes-guides 'tests/kubernetes/run --long -k "not test_chart and not test_cronjobs"'
 
-with program tools nightly three-years 'tests/years/years.py'
+with optimised tools nightly three-years 'BELFRY_BINARY=target/release/belfry tests/years/years.py'
 with program tools nightly power-cuts 'tests/powercut/run.sh 40'
 with program nightly small-floods '.ci/suite alone backlog hosts limits plans'
-long='cargo run --quiet --release --locked -p belfry-tests --bin'
 for load in flood backlog teams limits repair asleep 'quota --memory-mib 2048' 'churn --seconds 600'; do
-    with optimised nightly "overload-${load%% *}" "$long overload -- $load"
+    with optimised nightly "overload-${load%% *}" "target/release/overload $load"
 done
-with optimised nightly long-rolling "$long rolling"
-with optimised tools nightly soak "$long soak -- 15"
+with optimised nightly long-rolling 'target/release/rolling'
+with optimised tools nightly soak 'target/release/soak 15'
 with optimised nightly export-load 'BELFRY_BINARY=target/release/belfry tests/years/load.py --rounds 1'
 
 # Replicas that are built alike agree on a wrong answer: a compiler that optimises has given one (node/core/src/data/tables/bitset.rs).
 nightly core-optimised 'cargo test --release --locked -p belfry-core'
 nightly macos '.ci/macos'
-with host-tools nightly benchmarks 'cargo test --locked -p belfry-bench --features measure --lib --bench parts'
+with host-tools nightly benchmarks 'cargo test --locked --profile dev -p belfry-bench --features measure --lib --bench parts'
 nightly rust-advisories '.ci/deny advisories'
 nightly other-advisories '.ci/advisories'
 
@@ -139,13 +142,16 @@ group rule-bugs planted-in-lives
 group trials go-trial java-trial node-hosts receivers oldest-python
 group rollouts rollout
 group old-upgrades upgrade-{5,6,7} cli-{5,6,7} first-key
-group upgrades upgrade-{8,9} cli-{8,9} held-level python-on-8
+group upgrades upgrade-{8,9} cli-{8,9} python-on-8
+group downgrades held-level
 group helm chart
-group cronjobs kubernetes-guides
+group guides kubernetes-guides
+group cronjobs many-cronjobs
 group hand-overs cron-crashes
 group years three-years power-cuts
 group floods small-floods overload-{flood,backlog,teams,repair}
-group limits overload-{limits,asleep,quota}
+group limits overload-limits
+group reminders overload-{asleep,quota}
 group endurance long-rolling soak
 group load overload-churn export-load
 group builds core-optimised macos benchmarks
