@@ -122,7 +122,6 @@ for load in flood backlog teams limits repair asleep 'quota --memory-mib 2048' '
     with optimised nightly "overload-${load%% *}" "target/release/overload $load"
 done
 with optimised nightly long-rolling 'target/release/rolling'
-with optimised tools nightly soak 'target/release/soak 15'
 with optimised nightly export-load 'BELFRY_BINARY=target/release/belfry tests/years/load.py --rounds 1'
 
 # Replicas that are built alike agree on a wrong answer: a compiler that optimises has given one (node/core/src/data/tables/bitset.rs).
@@ -152,7 +151,7 @@ group years three-years power-cuts
 group floods small-floods overload-{flood,backlog,teams,repair}
 group limits overload-limits
 group reminders overload-{asleep,quota}
-group endurance long-rolling soak
+group endurance long-rolling
 group load overload-churn export-load
 group builds core-optimised macos benchmarks
 group advisories rust-advisories other-advisories

@@ -13,7 +13,7 @@
 //! - [`journal`] is a file to which every run appends a line. It shows the real runs, independently of the
 //!   ledger.
 //! - [`ledger`] reads the rows of a cluster through the SDK, [`judge`] compares them with the journal.
-//! - [`usage`] measures the memory, the open files and the disk space of processes.
+//! - [`usage`] measures the memory, the CPU and the disk space of processes.
 //! - [`scenario`] is the common begin and end of tests: schedules that fire every second, and the verdict.
 //! - [`kubernetes`] is a small API server that keeps Jobs, and fails on request.
 //! - [`browser`] is a browser without a screen, for the dashboard. [`prefix`] serves it below a path.

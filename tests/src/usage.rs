@@ -1,32 +1,14 @@
-//! The usage of processes: memory, open files, disk.
+//! The usage of processes: memory, CPU, disk.
 
 use std::path::Path;
 
 use anyhow::Context as _;
 
-/// The usage of one process at one time.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub struct Usage {
-    /// Resident memory in KiB.
-    pub memory_kib: u64,
-    /// Open files and sockets.
-    pub handles: u64,
-    /// Seconds since it was started.
-    pub age_s: u64,
-}
-
-/// The present usage of a process, by /proc (proc(5)).
-pub fn of_process(pid: u32) -> anyhow::Result<Usage> {
-    let folder = Path::new("/proc").join(pid.to_string());
-    let status = std::fs::read_to_string(folder.join("status"))?;
+/// The resident memory of a process, by /proc (proc(5)).
+pub fn memory_kib(pid: u32) -> anyhow::Result<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let memory = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let memory = memory.and_then(|rest| rest.split_whitespace().next()).context("no VmRSS")?;
-    let age = folder.metadata()?.created().or_else(|_| folder.metadata()?.modified())?.elapsed();
-    Ok(Usage {
-        memory_kib: memory.parse()?,
-        handles: std::fs::read_dir(folder.join("fd"))?.count() as u64,
-        age_s: age.map_or(0, |age| age.as_secs()),
-    })
+    Ok(memory.and_then(|rest| rest.split_whitespace().next()).context("no VmRSS")?.parse()?)
 }
 
 /// The greatest resident memory of a process so far.

@@ -114,5 +114,5 @@ async fn status(client: &Client) -> anyhow::Result<pb::ClusterStatus> {
 /// Resident memory of the node.
 fn memory_mib(cluster: &Cluster) -> anyhow::Result<u64> {
     let (_, pid) = cluster.processes().into_iter().next().context("the node is gone")?;
-    Ok(usage::of_process(pid)?.memory_kib / 1024)
+    Ok(usage::memory_kib(pid)? / 1024)
 }

@@ -99,7 +99,7 @@ pub(super) async fn run(options: FloodOptions) -> anyhow::Result<()> {
         parts.push(part);
     }
     for (name, pid) in cluster.processes() {
-        println!("memory     {name} {} MiB", usage::of_process(pid)?.memory_kib / 1024);
+        println!("memory     {name} {} MiB", usage::memory_kib(pid)? / 1024);
     }
     let begins = Begins::read(&record)?;
     judge(&client, &options, &begins, from..now_ms() - 3000).await?;

@@ -138,7 +138,7 @@ async fn wait_until_stored(cluster: &Cluster, node: u64) -> anyhow::Result<()> {
 fn memory(cluster: &Cluster) -> anyhow::Result<String> {
     let (mut now_kib, mut peak_bytes) = (0, 0);
     for pid in cluster.pids() {
-        now_kib = now_kib.max(usage::of_process(pid)?.memory_kib);
+        now_kib = now_kib.max(usage::memory_kib(pid)?);
         peak_bytes = peak_bytes.max(usage::peak_bytes(pid)?);
     }
     Ok(format!("{} MiB, peak {} MiB", now_kib >> 10, peak_bytes >> 20))
