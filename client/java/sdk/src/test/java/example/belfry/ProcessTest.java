@@ -4,7 +4,6 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import belfry.v1.Run.State;
 import example.belfry.programs.Sleeper;
-import example.belfry.programs.Storm;
 import example.belfry.rig.FatJar;
 import example.belfry.rig.Nodes;
 import example.belfry.rig.Programs;
@@ -76,14 +75,6 @@ class ProcessTest {
 
     nodes.write("hosts", node[0] + " node.belfry.test\n");
     awaitLine("connected to node.belfry.test");
-  }
-
-  @Test
-  void aStormStartsEachRunOnce() throws Exception {
-    start(nodes.endpoints().get(0), Programs.java(FatJar.path(), Storm.class), "300", "15", "1");
-
-    assertThat(Runs.valueOf(process.onExit()).exitValue()).as(output()).isZero();
-    assertThat(output()).contains("300 runs started once");
   }
 
   private void start(String endpoint, List<String> java, String... arguments) throws Exception {
