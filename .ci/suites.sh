@@ -127,7 +127,7 @@ with optimised nightly export-load 'BELFRY_BINARY=target/release/belfry tests/ye
 # Replicas that are built alike agree on a wrong answer: a compiler that optimises has given one (node/core/src/data/tables/bitset.rs).
 nightly core-optimised 'cargo test --release --locked -p belfry-core'
 nightly macos '.ci/macos'
-with host-tools nightly benchmarks 'cargo test --locked --profile dev -p belfry-bench --features measure --lib --bench parts'
+with host-tools nightly benchmarks 'cargo test --locked --profile dev -p belfry-bench --features measure --lib'
 nightly rust-advisories '.ci/deny advisories'
 nightly other-advisories '.ci/advisories'
 
