@@ -8,10 +8,10 @@ with tools preparation host-tools '.ci/needs --all'
 with tools preparation python-tools 'client/python/check.sh tools'
 # The second command adds the suites that the first leaves out.
 preparation build "cargo test --workspace --locked --no-run && cargo test --workspace --locked --no-run --test '*'"
-preparation program 'tests/belfry.sh'
+preparation program 'tests/harness/belfry.sh'
 preparation optimised 'cargo build --release --locked -p belfry-cli -p belfry-tests --bins'
-preparation planted-sim 'tests/planted.sh sim'
-preparation planted-lives 'tests/planted.sh lives'
+preparation planted-sim 'tests/simulated/planted.sh sim'
+preparation planted-lives 'tests/simulated/planted.sh lives'
 with host-tools python-tools preparation wheel 'client/python/check.sh build'
 preparation npm-package 'client/typescript/check.sh build'
 
@@ -26,18 +26,18 @@ always gate '.ci/test'
 always site 'deploy/site/build.sh'
 with build always tests 'cargo test --workspace --locked --no-fail-fast'
 # At the lowest priority a seed can wait ten minutes for a processor, which is no hang.
-with build always simulation '"$(tests/program.sh sim)" --fixed --seconds 20 --watchdog-seconds 2400'
+with build always simulation '"$(tests/harness/program.sh sim)" --fixed --seconds 20 --watchdog-seconds 2400'
 with build always conformance '.ci/suite conformance'
 with build tools always system '.ci/suite system'
-with build tools always faults '.ci/suite machine partition disk checkpoint clock --skip=after_a_failed_write'
-with build tools always loop-devices '.ci/suite machine power --only=after_a_failed_write'
-with build tools python-tools always accidents 'tests/accidents/run'
+with build tools always faults '.ci/suite faults crash failover kill log slow slow_link stall partition disk checkpoint clock --skip=after_a_failed_write'
+with build tools always loop-devices '.ci/suite faults power --only=after_a_failed_write'
+with build tools python-tools always accidents 'tests/cluster/run'
 with build always rolling '.ci/suite alone rolling'
 
 # Parts, with their files and those of their contract. The night tier finds a change of the node that breaks a part all the same.
 
 api='proto/proto proto/src'
-sdk="$api client/every-field.txt tests/conformance/src docs/protocol.md docs/reference/executors.md"
+sdk="$api client/every-field.txt tests/sdks/conformance/src docs/protocol.md docs/reference/executors.md"
 rust_sdk='client/sdk/src client/sdk/Cargo.toml proto/trust node/schedule/src node/timing/src Cargo.lock'
 python_tools='client/python/requirements.txt client/python/pyproject.toml'
 cli=client/cli/src/commands
@@ -46,36 +46,36 @@ executor="client/executor/src client/sdk/src/executor $cli/executor"
 with program wheel part python 'client/python/check.sh newest' \
     "$sdk $rust_sdk client/python client/cli/tests/data/calendars docs/python.md docs/reference/python.md docs/services.md"
 with program npm-package part typescript 'client/typescript/check.sh test' \
-    "$sdk client/typescript tests/rollout/billing.mts deploy/release.sh"
+    "$sdk client/typescript tests/long/deploys/billing.mts deploy/release.sh"
 with program part go 'client/go/check.sh' "$sdk client/go docs/go.md docs/services.md deploy/release.sh"
 with program host-tools part java 'client/java/check.sh' "$sdk client/java docs/spring.md docs/reference/timings.md"
-with program tools part guest 'tests/guest/check.sh' \
-    "Cargo.toml Cargo.lock proto client/sdk node/schedule node/timing tests/guest deploy/release.sh"
-with program part rust-examples '.ci/suite alone examples' "$api client/sdk tests/alone/examples.rs tests/src/examples.rs"
-with program wheel npm-package part clients 'tests/clients/run' \
-    "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/clients tests/src/bin/ask.rs"
-with program wheel part customers 'tests/http/check.sh' \
-    "$api $rust_sdk client/executor/src/signed client/python/belfry client/python/src tests/http docs/customers.md docs/receivers"
-with wheel part rollout-lints 'tests/rollout/lint.sh' 'tests/rollout client/python'
+with program tools part guest 'tests/sdks/guest/check.sh' \
+    "Cargo.toml Cargo.lock proto client/sdk node/schedule node/timing tests/sdks/guest deploy/release.sh"
+with program part rust-examples '.ci/suite alone examples' "$api client/sdk tests/long/upgrades/examples.rs tests/harness/rust/examples.rs"
+with program wheel npm-package part clients 'tests/sdks/clients/run' \
+    "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/sdks/clients tests/sdks/clients/ask.rs"
+with program wheel part customers 'tests/sdks/http/check.sh' \
+    "$api $rust_sdk client/executor/src/signed client/python/belfry client/python/src tests/sdks/http docs/customers.md docs/receivers"
+with wheel part rollout-lints 'tests/long/deploys/lint.sh' 'tests/long/deploys client/python'
 
-with host-tools part dashboard 'node/page/check.sh' "$api node/page tests/provider tests/machine/page"
+with host-tools part dashboard 'node/page/check.sh' "$api node/page tests/hosts/provider tests/hosts/page"
 with program host-tools part browser '.ci/suite machine page causes logins' \
-    "$api node/page node/server/src/web node/server/src/issuers tests/machine/page* tests/machine/causes.rs tests/machine/logins.rs
-    tests/src/browser.rs tests/src/prefix.rs tests/src/provider.rs tests/provider docs/month-end.md"
+    "$api node/page node/server/src/web node/server/src/issuers tests/hosts/page* tests/hosts/causes.rs tests/hosts/logins.rs
+    tests/harness/rust/browser.rs tests/harness/rust/prefix.rs tests/harness/rust/provider.rs tests/hosts/provider docs/month-end.md"
 with program host-tools part docker '.ci/suite machine endings proxies users namespaces' \
-    "$executor tests/machine/endings.rs tests/machine/proxies.rs tests/machine/users.rs tests/machine/namespaces.rs"
+    "$executor tests/hosts/endings.rs tests/hosts/proxies.rs tests/hosts/users.rs tests/hosts/namespaces.rs"
 with program host-tools part channels '.ci/suite machine notify receivers' \
-    "node/server/src/notify node/server/src/outbound node/diagnosis/src/incidents tests/machine/notify.rs tests/machine/receivers.rs
-    tests/src/receivers.rs tests/receivers"
+    "node/server/src/notify node/server/src/outbound node/diagnosis/src/incidents tests/hosts/notify.rs tests/hosts/receivers.rs
+    tests/harness/rust/receivers.rs tests/hosts/receivers"
 with program part security '.ci/suite alone securing strangers' \
-    'proto/trust node/server/src/access node/server/src/transport tests/alone/securing.rs tests/alone/strangers.rs tests/src/securing.rs'
-with program host-tools part timers '.ci/suite machine timers' 'client/import/src/systemd node/timing/src tests/machine/timers.rs'
-with program host-tools python-tools part cron 'tests/hand-over/run' \
-    "client/import $cli/import $executor node/core/src/rules/schedules/hand_overs.rs deploy/systemd tests/hand-over
-    tests/accidents/lab.py $python_tools"
-with program tools python-tools part archive 'tests/archive/run' "$api $cli/archive tests/archive docs/history.md $python_tools"
-with program host-tools part kubernetes 'tests/kubernetes/run lint && tests/kubernetes/run' \
-    "tests/kubernetes deploy/helm deploy/kubernetes deploy/image client/kube client/import/src $executor
+    'proto/trust node/server/src/access node/server/src/transport tests/long/upgrades/securing.rs tests/long/floods/strangers.rs tests/harness/rust/securing.rs'
+with program host-tools part timers '.ci/suite machine timers' 'client/import/src/systemd node/timing/src tests/hosts/timers.rs'
+with program host-tools python-tools part cron 'tests/hosts/cron/run' \
+    "client/import $cli/import $executor node/core/src/rules/schedules/hand_overs.rs deploy/systemd tests/hosts/cron
+    tests/harness/python/cluster.py $python_tools"
+with program tools python-tools part archive 'tests/cluster/archives/run' "$api $cli/archive tests/cluster/archives docs/history.md $python_tools"
+with program host-tools part kubernetes 'tests/hosts/kubernetes/run lint && tests/hosts/kubernetes/run' \
+    "tests/hosts/kubernetes deploy/helm deploy/kubernetes deploy/image client/kube client/import/src $executor
     $cli/kubernetes node/server/src/admin node/server/src/config
     node/replica/src/raft/members.rs node/replica/src/raft/bootstrap.rs node/replica/src/raft/joining.rs"
 with program host-tools part packages 'deploy/package-check.sh' \
@@ -87,42 +87,42 @@ part licences '.ci/deny' '.ci/deny deny.toml Cargo.lock *Cargo.toml'
 # Only at night.
 
 with build nightly fresh-cases 'cargo test --workspace --locked --no-fail-fast --tests'
-nightly fresh-seeds '"$(tests/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 1000 --minutes 10'
-nightly slow-disks '"$(tests/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 12 --slow'
-nightly fresh-lives '"$(tests/program.sh lives)" --from "$BELFRY_TEST_SEED" --seeds 10000'
-with planted-sim nightly planted-in-clusters 'tests/sim/mutations/run'
-with planted-lives nightly planted-in-lives 'tests/lives/mutations/run'
+nightly fresh-seeds '"$(tests/harness/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 1000 --minutes 10'
+nightly slow-disks '"$(tests/harness/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 12 --slow'
+nightly fresh-lives '"$(tests/harness/program.sh lives)" --from "$BELFRY_TEST_SEED" --seeds 10000'
+with planted-sim nightly planted-in-clusters 'tests/simulated/sim/mutations/run'
+with planted-lives nightly planted-in-lives 'tests/simulated/lives/mutations/run'
 
 with program wheel nightly oldest-python 'client/python/check.sh oldest'
 with program npm-package nightly node-hosts 'client/typescript/hosts/check.sh'
-with program host-tools nightly receivers 'tests/http/run'
-with program wheel npm-package nightly rollout 'tests/rollout/run'
+with program host-tools nightly receivers 'tests/sdks/http/run'
+with program wheel npm-package nightly rollout 'tests/long/deploys/run'
 with program nightly go-trial 'client/go/check.sh trial'
-with program host-tools nightly java-trial 'BELFRY_BINARY=$(tests/belfry.sh) client/java/trial/run.py'
-with program host-tools python-tools nightly cron-crashes 'tests/hand-over/run --long'
+with program host-tools nightly java-trial 'BELFRY_BINARY=$(tests/harness/belfry.sh) tests/long/deploys/spring.py'
+with program host-tools python-tools nightly cron-crashes 'tests/hosts/cron/run --long'
 
 for release in 5:c368758 6:6776d48 7:6f31d2e9 8:54c701cc 9:16220c35; do
     level=${release%:*} commit=${release#*:}
-    preparation "release-$level" "tests/releases/program.sh $commit"
-    with program "release-$level" nightly "upgrade-$level" "tests/upgrade.sh $commit --rounds 2 --schedules 200"
-    with program wheel "release-$level" nightly "cli-$level" "tests/clients/run released \"\$(tests/releases/program.sh $commit)\""
+    preparation "release-$level" "tests/harness/releases/program.sh $commit"
+    with program "release-$level" nightly "upgrade-$level" "tests/long/upgrades/upgrade.sh $commit --rounds 2 --schedules 200"
+    with program wheel "release-$level" nightly "cli-$level" "tests/sdks/clients/run released \"\$(tests/harness/releases/program.sh $commit)\""
 done
 with program release-5 nightly first-key \
-    '"$(tests/program.sh rolling)" --from "$(tests/releases/program.sh c368758)" --secure --schedules 200'
-with program tools release-8 nightly held-level 'tests/accidents/upgrade.py "$(tests/releases/program.sh 54c701cc)"'
-with wheel release-8 nightly python-on-8 'BELFRY_BINARY=$(tests/releases/program.sh 54c701cc) client/python/check.sh level-8'
-with program host-tools release-6 release-8 nightly chart 'tests/kubernetes/run --long -k test_chart'
-with program host-tools nightly many-cronjobs 'tests/kubernetes/run --long -k test_cronjobs'
-with program host-tools nightly kubernetes-guides 'tests/kubernetes/run --long -k "not test_chart and not test_cronjobs"'
+    '"$(tests/harness/program.sh rolling)" --from "$(tests/harness/releases/program.sh c368758)" --secure --schedules 200'
+with program tools release-8 nightly held-level 'tests/long/upgrades/held_level.py "$(tests/harness/releases/program.sh 54c701cc)"'
+with wheel release-8 nightly python-on-8 'BELFRY_BINARY=$(tests/harness/releases/program.sh 54c701cc) client/python/check.sh level-8'
+with program host-tools release-6 release-8 nightly chart 'tests/hosts/kubernetes/run --long -k test_chart'
+with program host-tools nightly many-cronjobs 'tests/hosts/kubernetes/run --long -k test_cronjobs'
+with program host-tools nightly kubernetes-guides 'tests/hosts/kubernetes/run --long -k "not test_chart and not test_cronjobs"'
 
-with optimised tools nightly three-years 'BELFRY_BINARY=target/release/belfry tests/years/years.py'
-with program tools nightly power-cuts 'tests/powercut/run.sh 40'
+with optimised tools nightly three-years 'BELFRY_BINARY=target/release/belfry tests/long/years/years.py'
+with program tools nightly power-cuts 'tests/cluster/faults/powercut.sh 40'
 with program nightly small-floods '.ci/suite alone backlog hosts limits plans'
 for load in flood backlog teams limits repair asleep 'quota --memory-mib 2048' 'churn --seconds 600'; do
     with optimised nightly "overload-${load%% *}" "target/release/overload $load"
 done
 with optimised nightly long-rolling 'target/release/rolling'
-with optimised nightly export-load 'BELFRY_BINARY=target/release/belfry tests/years/load.py --rounds 1'
+with optimised nightly export-load 'BELFRY_BINARY=target/release/belfry tests/long/years/load.py --rounds 1'
 
 # Replicas that are built alike agree on a wrong answer: a compiler that optimises has given one (node/core/src/data/tables/bitset.rs).
 nightly core-optimised 'cargo test --release --locked -p belfry-core'

@@ -4,7 +4,7 @@
 #
 #   deploy/package-check.sh [BINARY]     the program to pack; by default it is built
 set -euo pipefail
-binary=$(realpath "${1:-$("$(dirname "$0")/../tests/belfry.sh")}")
+binary=$(realpath "${1:-$("$(dirname "$0")/../tests/harness/belfry.sh")}")
 cd "$(dirname "$0")"
 work=$(mktemp -d)
 node=''
@@ -105,7 +105,7 @@ sed -E 's/^#([a-z])/\1/' "$config" >"$work/three.toml"
 accepted "$work/three.toml" "node.toml with all settings"
 grep -q '^bootstrap = true' "$work/printed" || fail "node.toml has no setting behind its #"
 
-# Reserve three ports until the end of this script closes perl's input: see tests/src/port.rs.
+# Reserve three ports until the end of this script closes perl's input: see tests/harness/rust/port.rs.
 coproc perl -MIO::Socket::INET -le '
     my @all = map { IO::Socket::INET->new(Proto => "tcp", ReuseAddr => 1, LocalAddr => "127.0.0.1") } 1 .. 3;
     $| = 1; print join " ", map { $_->sockport } @all; <STDIN>'

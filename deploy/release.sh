@@ -202,7 +202,7 @@ make_java() {
     )
 }
 
-# tests/guest/check.sh builds a service from them. That stands for cargo's own verification, which would compile them five times.
+# tests/sdks/guest/check.sh builds a service from them. That stands for cargo's own verification, which would compile them five times.
 make_crates() {
     local crates
     crates=$(cargo metadata --no-deps --format-version 1 |

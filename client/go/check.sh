@@ -6,7 +6,7 @@
 #   check.sh trial   three replicas of a service through a rollout and faults: dev/move/trial_test.go
 set -euo pipefail
 cd "$(dirname "$0")"
-BELFRY_BINARY=$(../../tests/belfry.sh)
+BELFRY_BINARY=$(../../tests/harness/belfry.sh)
 PATH=$(./install.sh):$PATH
 # The race detector needs a C compiler.
 export BELFRY_BINARY GOWORK=off CGO_ENABLED=1 CC=${CC:-cc}

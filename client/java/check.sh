@@ -6,7 +6,7 @@
 #   check.sh -pl sdk   one module
 set -euo pipefail
 cd "$(dirname "$0")"
-BELFRY_BINARY=$(../../tests/belfry.sh)
+BELFRY_BINARY=$(../../tests/harness/belfry.sh)
 # The build is short, and the optimising compiler would take a processor from it.
 export BELFRY_BINARY MAVEN_OPTS=${MAVEN_OPTS:--XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xms1g}
 

@@ -44,7 +44,7 @@ cpython() {
 
 # Runs pytest on CPython $1, with the other arguments. The tests start elsewhere: their programs would import the package from this folder.
 tests() (
-    BELFRY_BINARY=$("$root/tests/belfry.sh")
+    BELFRY_BINARY=$("$root/tests/harness/belfry.sh")
     cd "$pythons"
     # The tests start many programs, and each would compile its imports again.
     unset PYTHONDONTWRITEBYTECODE
@@ -65,7 +65,7 @@ build() {
     "$tools/mypy" --cache-dir "$work/mypy" belfry
 
     # Not optimised: a release build takes minutes, and the code is the same. The SDK alone has other features
-    # than the workspace, so it has a folder of its own, which tests/guest shares.
+    # than the workspace, so it has a folder of its own, which tests/sdks/guest shares.
     "$tools/maturin" build --quiet --locked --profile dev --target-dir "$root/target/sdk" --out "$work/wheel"
     wheel=$(echo "$work"/wheel/belfry_sdk-*-abi3-*.whl)
     for version in "$oldest" "$newest"; do

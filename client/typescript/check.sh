@@ -19,7 +19,7 @@ if [ "$*" != test ]; then
     find "$copy" -mindepth 1 -maxdepth 1 ! -name node_modules ! -name installed -exec rm -rf {} +
     cp -r ./*.{json,mjs,md} LICENSE examples src tests "$copy"
     cp -r hosts "$copy/recipes"
-    cp "$root/tests/rollout/billing.mts" "$copy/recipes"
+    cp "$root/tests/long/deploys/billing.mts" "$copy/recipes"
     cd "$copy"
     if ! cmp -s package-lock.json installed; then
         npm ci --silent --no-audit --no-fund --ignore-scripts
@@ -40,7 +40,7 @@ SH
 chmod +x stand-in/npm
 PATH=$PWD/stand-in:$PATH "$root/deploy/release.sh" --to stand-in/release npm >/dev/null
 
-BELFRY_BINARY=$("$root/tests/belfry.sh")
+BELFRY_BINARY=$("$root/tests/harness/belfry.sh")
 export BELFRY_BINARY
 npx eslint . &
 lints=$!

@@ -135,7 +135,7 @@ def running(programs: list[str], *, secured: bool) -> Iterator[Cluster]:
 
 
 def reserve_addresses(count: int) -> list[str]:
-    """On Linux the ports stay reserved for the nodes until this process ends: see tests/src/port.rs."""
+    """On Linux the ports stay reserved for the nodes until this process ends: see tests/harness/rust/port.rs."""
     with ExitStack() as stack:
         addresses = []
         for _ in range(count):

@@ -7,9 +7,9 @@ root=$(cd ../.. && pwd)
 copy=$root/target/page-tools
 mkdir -p "$copy"
 find "$copy" -maxdepth 1 -type f ! -name installed -delete
-cp ./* ../../tests/provider/provider.mjs "$copy"
+cp ./* ../../tests/hosts/provider/provider.mjs "$copy"
 # The body of a function: only CommonJS may return at its top level.
-cp ../../tests/machine/page/breaches.js "$copy/breaches.cjs"
+cp ../../tests/hosts/page/breaches.js "$copy/breaches.cjs"
 cd "$copy"
 if ! cmp -s package-lock.json installed; then
     npm ci --silent --no-audit --no-fund

@@ -34,7 +34,7 @@ fn short_help_has_the_common_flags_and_long_help_has_all() {
     assert_eq!(printed("schedule"), printed("schedule -h"));
 }
 
-/// An address for a node, and the socket that reserves it: see `tests/src/port.rs` at the root.
+/// An address for a node, and the socket that reserves it: see `tests/harness/rust/port.rs` at the root.
 fn reserve_address() -> (String, Option<TcpSocket>) {
     let socket = TcpSocket::new_v4().expect("the machine has a socket");
     socket.set_reuseaddr(true).expect("a new socket takes options");

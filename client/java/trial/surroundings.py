@@ -26,7 +26,7 @@ def until(what: str, find: Callable[[], Any]) -> Any:
 
 
 def reserve_port() -> int:
-    """Reserves a port for a server until this process ends: see tests/src/port.rs."""
+    """Reserves a port for a server until this process ends: see tests/harness/rust/port.rs."""
     with socket.socket() as holder:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         holder.bind(("127.0.0.1", 0))

@@ -19,11 +19,11 @@ import pytest
 
 import belfry
 
-BELFRY = Path(subprocess.check_output([Path(__file__).parents[3] / "tests/belfry.sh"], text=True).strip())
+BELFRY = Path(subprocess.check_output([Path(__file__).parents[3] / "tests/harness/belfry.sh"], text=True).strip())
 
 
 def reserve_port() -> int:
-    """Reserves a port for a server until this process ends: see tests/src/port.rs."""
+    """Reserves a port for a server until this process ends: see tests/harness/rust/port.rs."""
     with socket.socket() as holder:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         holder.bind(("127.0.0.1", 0))

@@ -1,4 +1,4 @@
-// Answers a question of tests/clients/test_answers.py with this SDK: ask ENDPOINT QUESTION NAME.
+// Answers a question of tests/sdks/clients/test_answers.py with this SDK: ask ENDPOINT QUESTION NAME.
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client, FailedPrecondition } from "belfry-sdk";
 

@@ -13,7 +13,7 @@ import type { Executor } from "belfry-sdk";
 
 /** A file of the package. The tests run from build/tests. */
 export const own = (path: string) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
-export const BELFRY = execFileSync(own("../../tests/belfry.sh"), { encoding: "utf8" }).trim();
+export const BELFRY = execFileSync(own("../../tests/harness/belfry.sh"), { encoding: "utf8" }).trim();
 export const exec = promisify(execFile);
 export const QUIET = { info: () => undefined, warn: () => undefined, error: () => undefined };
 
@@ -57,7 +57,7 @@ export function serve(t: TestContext, executor: Executor): void {
 export const HOST = [127, 128 | (process.pid >> 16), (process.pid >> 8) & 255, process.pid & 255].join(".");
 
 /**
- * Reserves ports for servers until this process ends: see tests/src/port.rs.
+ * Reserves ports for servers until this process ends: see tests/harness/rust/port.rs.
  * Node cannot bind without listening, so an accepted connection holds each port.
  */
 export function reserveAddresses(count: number): Promise<string[]> {

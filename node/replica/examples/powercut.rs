@@ -1,5 +1,5 @@
 //! Writes to both stores and prints every acknowledgement, or checks that all acknowledged data is there.
-//! `tests/powercut/run.sh` uses it.
+//! `tests/cluster/faults/powercut.sh` uses it.
 //!
 //! `powercut write FOLDER WHAT` prints `log INDEX` and `state NUMBER` after each acknowledgement, for ever.
 //! WHAT is `both` or `state`: the log's syncs also write the file system's journal, and could hide one that

@@ -1,4 +1,4 @@
-//! The handler `job` under faults that a real API server cannot be made to show. `tests/kubernetes` has the other cases.
+//! The handler `job` under faults that a real API server cannot be made to show. `tests/hosts/kubernetes` has the other cases.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The handler `belfry.http`. Each test plays the receiver, one request at a time. tests/http has real receivers.
+//! The handler `belfry.http`. Each test plays the receiver, one request at a time. tests/sdks/http has real receivers.
 
 use std::time::Duration;
 

@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 
 func TestTheExecutorKeepsAllRules(t *testing.T) {
 	// The package rig would remove the variables that the suite gives to the executor.
-	belfry, err := exec.Command("../../../../tests/belfry.sh").Output()
+	belfry, err := exec.Command("../../../../tests/harness/belfry.sh").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

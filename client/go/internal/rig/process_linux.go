@@ -12,7 +12,7 @@ func dieWithParent(command *exec.Cmd) {
 	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 }
 
-// reserveAddresses reserves ports for servers until the test ends: see tests/src/port.rs.
+// reserveAddresses reserves ports for servers until the test ends: see tests/harness/rust/port.rs.
 func reserveAddresses(t testing.TB, count int) []string {
 	var addresses []string
 	for range count {

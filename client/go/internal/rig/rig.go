@@ -26,7 +26,7 @@ var Root = func() string {
 
 // binary is the program of this checkout, or the one in BELFRY_BINARY.
 var binary = sync.OnceValues(func() (string, error) {
-	command := exec.Command(filepath.Join(Root, "tests/belfry.sh"))
+	command := exec.Command(filepath.Join(Root, "tests/harness/belfry.sh"))
 	command.Stderr = os.Stderr
 	path, err := command.Output()
 	return strings.TrimSpace(string(path)), err

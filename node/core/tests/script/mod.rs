@@ -3,7 +3,7 @@
 //! Times are seconds. Runs are named `#1`, `#2`, …, tokens `t1`, `t2`, …. `NAME@10..50/10` is the chain of
 //! instants with which the ticker catches up. `tally NAME` counts rows that are too many to read.
 //!
-//! `tests/lives` writes its commands in this language, and includes this module.
+//! `tests/simulated/lives` writes its commands in this language, and includes this module.
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 

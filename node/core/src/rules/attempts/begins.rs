@@ -28,7 +28,7 @@ pub(crate) struct Granted {
 }
 
 impl Step<'_> {
-    #[inline(never)] // tests/bench/counts finds this stage by its name.
+    #[inline(never)] // tests/measure/counts finds this stage by its name.
     pub(crate) fn begin(&mut self, groups: Vec<BeginGroup>) -> Outcome {
         self.begin_each(groups, Self::begin_one)
     }

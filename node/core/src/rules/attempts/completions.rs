@@ -17,7 +17,7 @@ pub(crate) struct Recorded {
 }
 
 impl Step<'_> {
-    #[inline(never)] // tests/bench/counts finds this stage by its name.
+    #[inline(never)] // tests/measure/counts finds this stage by its name.
     pub(crate) fn complete(&mut self, mut completions: Vec<Completion>) -> Outcome {
         Outcome::Completed(completions.iter_mut().map(|completion| self.complete_one(completion)).collect())
     }

@@ -17,7 +17,7 @@ use crate::rules::{State, Step};
 
 impl Step<'_> {
     /// Makes the rows of instants that have come.
-    #[inline(never)] // tests/bench/counts finds this stage by its name.
+    #[inline(never)] // tests/measure/counts finds this stage by its name.
     pub(crate) fn fire(&mut self, groups: Vec<FireGroup>) -> Outcome {
         self.fire_each(groups, |step, nominal_at, fire, tally| {
             let window = step.fire_one(nominal_at, fire, tally);

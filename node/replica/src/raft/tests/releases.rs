@@ -1,6 +1,6 @@
 //! Reads the logs, checkpoints and snapshots that released programs wrote (CODEC-3, APPLY-1).
 //!
-//! `tests/releases/record.sh` describes the archives. They are never recorded again: a failure here means that a cluster
+//! `tests/harness/releases/record.sh` describes the archives. They are never recorded again: a failure here means that a cluster
 //! would not survive an upgrade.
 
 use std::collections::BTreeMap;
@@ -118,7 +118,7 @@ fn runs(state: &State) -> impl Iterator<Item = &Run> {
 /// The files of a release, and its digests by log index.
 fn unpack(release: &str) -> (TempDir, BTreeMap<u64, String>) {
     let folder = tempfile::tempdir().unwrap();
-    let archive = format!("{}/../../tests/releases/{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    let archive = format!("{}/../../tests/harness/releases/{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
     let tar = std::process::Command::new("tar").args(["-xzf", &archive]).current_dir(&folder).status();
     assert!(tar.unwrap().success());
     let text = fs::read_to_string(folder.path().join("digests")).unwrap();

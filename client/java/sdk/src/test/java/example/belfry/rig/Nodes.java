@@ -146,7 +146,7 @@ public final class Nodes implements AutoCloseable {
     Runtime.getRuntime().removeShutdownHook(hook);
   }
 
-  /** Reserves a port for a server until this process ends: see tests/src/port.rs. */
+  /** Reserves a port for a server until this process ends: see tests/harness/rust/port.rs. */
   public static String reserveAddress() throws IOException {
     Socket holder = new Socket();
     holder.setReuseAddress(true);

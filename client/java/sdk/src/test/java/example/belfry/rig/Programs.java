@@ -31,12 +31,12 @@ public final class Programs {
   public static synchronized String belfry() throws Exception {
     if (belfry == null) {
       Process script =
-          new ProcessBuilder(ROOT.resolve("tests/belfry.sh").toString())
+          new ProcessBuilder(ROOT.resolve("tests/harness/belfry.sh").toString())
               .redirectError(ProcessBuilder.Redirect.DISCARD)
               .start();
       String path = new String(script.getInputStream().readAllBytes(), UTF_8).strip();
       if (script.waitFor() != 0) {
-        throw new AssertionError("tests/belfry.sh has failed: run it to see why");
+        throw new AssertionError("tests/harness/belfry.sh has failed: run it to see why");
       }
       belfry = path;
     }

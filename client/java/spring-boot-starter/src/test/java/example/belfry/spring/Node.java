@@ -38,7 +38,7 @@ final class Node implements AutoCloseable {
     this.folder = folder;
   }
 
-  /** Reserves a port for a server until this process ends: see tests/src/port.rs. */
+  /** Reserves a port for a server until this process ends: see tests/harness/rust/port.rs. */
   static String reserveAddress() {
     try {
       Socket holder = new Socket();

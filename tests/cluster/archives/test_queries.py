@@ -1,0 +1,132 @@
+"""The commands of docs/history.md, with the real jq and DuckDB, on the year of stage.py."""
+
+import csv
+import json
+import re
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from stage import PATIENCE, Shop, stage
+
+HERE = Path(__file__).parent
+GUIDE = (HERE / "../../../docs/history.md").read_text()
+FROZEN = sorted(folder.name for folder in (HERE / "frozen").iterdir())
+TOOLS = ["jq", "duckdb"]
+
+# The lines of each month, without their times, the numbers in the names of runs, and the gap.
+ANSWERS = {
+    "02": [("CreateSchedule", "anna", ""), ("SUCCEEDED", "payout/runs/20260225T060000Z", "")],
+    "03": [
+        ("FAILED", "payout/runs/20260325T060000Z", ""),
+        ("Repair", "anna", "paid by hand"),
+        ("SUCCEEDED", "payout/runs/20260325T060000Z-repeat", "paid by hand"),
+    ],
+    "04": [
+        ("ResolveRun", "ben", "the bank has it"),
+        ("SUCCEEDED", "payout/runs/20260425T060000Z", "the bank has it"),
+    ],
+    "05": [
+        ("FAILED", "payout/runs/20260525T060000Z", ""),
+        ("UpdateSchedule", "anna", ""),
+        ("Repair", "anna", "the command is fixed"),
+        ("SUCCEEDED", "payout/runs/20260525T060000Z-backfill", ""),
+    ],
+    "06": [("MERGED", "payout/runs/20260625T060000Z", ""), ("SUCCEEDED", "payout/runs/20260725T060000Z", "")],
+    "08": [("SUCCEEDED", "payout/runs/20260825T060000Z", "")],
+}
+
+
+@pytest.fixture(scope="module")
+def shop(tmp_path_factory: pytest.TempPathFactory) -> Shop:
+    folder = tmp_path_factory.mktemp("shop")
+    return stage(folder, folder / "history")
+
+
+@pytest.fixture(params=["staged", *FROZEN])
+def archive(request: pytest.FixtureRequest) -> Path:
+    if request.param == "staged":
+        return Path(request.getfixturevalue("shop").folder / "history")
+    return HERE / "frozen" / str(request.param)
+
+
+def block(beginning: str) -> str:
+    """The one block of the guide that begins so."""
+    [text] = re.findall(rf"^```\w+\n({beginning}.*?)^```$", GUIDE, re.MULTILINE | re.DOTALL)
+    return str(text)
+
+
+def ask(tool: str, archive: Path, month: str) -> list[tuple[str, ...]]:
+    """Runs a query of the guide for another month and folder. Gives the lines without their times."""
+    command = block(tool).replace("2026-03-25", f"2026-{month}-25").replace("history/", f"{archive.name}/")
+    command = command.replace("duckdb", "duckdb -bail -init /dev/null -csv -noheader -nullvalue ''")
+    done = subprocess.run(
+        ["bash", "-ec", command], cwd=archive.parent, capture_output=True, text=True, timeout=PATIENCE
+    )
+    assert done.returncode == 0, done.stderr
+    lines = csv.reader(done.stdout.splitlines(), delimiter="\t" if tool == "jq" else ",")
+    return [(event, without_number(subject), note) for _time, event, subject, note in lines]
+
+
+def without_number(name: str) -> str:
+    return re.sub(r"(?<=[a-z])\d+$", "", name)
+
+
+def records(archive: Path) -> list[Any]:
+    return [json.loads(line) for file in sorted(archive.glob("*/*.jsonl")) for line in file.read_text().splitlines()]
+
+
+@pytest.mark.parametrize("month", ANSWERS)
+@pytest.mark.parametrize("tool", TOOLS)
+def test_a_query_tells_the_story_of_a_month_and_the_gap_after_it(tool: str, archive: Path, month: str) -> None:
+    lines = ask(tool, archive, month)
+    assert [line for line in lines if line[0] != "GAP"] == ANSWERS[month]
+    [(_, cause, until)] = [line for line in lines if line[0] == "GAP"]
+    assert cause == "RESTORED"
+    assert until.startswith("until 2026-08-26T")
+
+
+@pytest.mark.parametrize("tool", TOOLS)
+def test_a_gap_before_the_instant_is_left_out(tool: str, archive: Path) -> None:
+    assert ask(tool, archive, "09") == []
+
+
+@pytest.mark.parametrize(("day", "states"), [("0425", ["UNKNOWN", "SUCCEEDED"]), ("0825", ["SUCCEEDED", "SKIPPED"])])
+def test_a_verdict_and_a_restore_add_a_second_record(archive: Path, day: str, states: list[str]) -> None:
+    name = f"namespaces/billing/schedules/payout/runs/2026{day}T060000Z"
+    runs = [record["run"] for record in records(archive) if "run" in record]
+    assert [run["state"] for run in runs if run["name"] == name] == states
+
+
+def test_the_guide_shows_the_answer_for_march() -> None:
+    lines = [[*re.split(" {2,}", line), ""] for line in block("2026-03-25").splitlines()]
+    assert [(line[1], without_number(line[2]), line[3]) for line in lines] == ANSWERS["03"]
+
+
+def test_why_names_the_person(shop: Shop) -> None:
+    with shop.on("08-27T09:00:00", data="restored"):
+        said = shop.call(*block("belfry why").split()[1:], by="archive")
+    assert "is FAILED" in said
+    assert re.search("anna.*paid by hand", said)
+
+
+@pytest.mark.parametrize("tool", TOOLS)
+def test_the_export_of_a_snapshot_answers_too(tool: str, shop: Shop, tmp_path: Path) -> None:
+    shop.call("archive", "export", str(tmp_path / "august"), "--snapshot=august.snapshot", by=None)
+    assert ask(tool, tmp_path / "august", "03") == ANSWERS["03"]
+
+
+def fields(value: Any, path: str = "") -> set[tuple[str, str]]:
+    """The path and the type of each field."""
+    if isinstance(value, dict):
+        return {field for key, inner in value.items() for field in fields(inner, f"{path}.{key}")}
+    if isinstance(value, list):
+        return {(path, "list")} | {field for inner in value for field in fields(inner, f"{path}[]")}
+    return {(path, type(value).__name__)}
+
+
+@pytest.mark.parametrize("name", FROZEN)
+def test_this_build_writes_each_field_of_a_frozen_archive(name: str, shop: Shop) -> None:
+    assert fields(records(HERE / "frozen" / name)) <= fields(records(shop.folder / "history"))
