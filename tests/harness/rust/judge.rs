@@ -2,12 +2,10 @@
 //! their commands wrote.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use anyhow::Context as _;
 use belfry_sdk::{Client, pb};
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use prost_types::Timestamp;
 
 use crate::journal::Journal;
 use crate::ledger::{self, millis};
@@ -92,37 +90,7 @@ type Begins = BTreeMap<(String, String), u32>;
 /// - Checks RUN-4: a SUCCEEDED run has written its line, an ended run has the right state, and a late run has a
 ///   reason.
 pub async fn judge(client: &Client, journal: &Journal, schedules: &[Watched]) -> anyhow::Result<Verdict> {
-    judge_seconds_in(client, journal, schedules, i64::MIN..i64::MAX).await
-}
-
-/// Compares the ledger with the journal for these seconds alone. All of their runs must have ended.
-pub async fn judge_part(
-    client: &Client,
-    journal: &Journal,
-    schedules: &[Watched],
-    seconds: Range<i64>,
-) -> anyhow::Result<Verdict> {
-    let watched = |schedule: &Watched| Watched {
-        name: schedule.name.clone(),
-        from_ms: (seconds.start - 1) * 1000,
-        until_ms: (seconds.end - 1) * 1000,
-    };
-    let schedules: Vec<_> = schedules.iter().map(watched).collect();
-    judge_seconds_in(client, journal, &schedules, seconds).await
-}
-
-async fn judge_seconds_in(
-    client: &Client,
-    journal: &Journal,
-    schedules: &[Watched],
-    seconds: Range<i64>,
-) -> anyhow::Result<Verdict> {
-    let mut begins = Begins::new();
-    for ((schedule, nominal), count) in journal.begins()? {
-        if seconds.contains(&nominal.parse::<Timestamp>()?.seconds) {
-            begins.insert((schedule, nominal), count);
-        }
-    }
+    let begins = journal.begins()?;
     let mut verdict = Verdict { begun: begins.len(), ..Verdict::default() };
     for ((schedule, nominal), count) in begins.iter().filter(|(_, count)| **count != 1) {
         verdict.doubled(format!("RUN-2: {schedule} at {nominal} began {count} times"));
@@ -130,8 +98,7 @@ async fn judge_seconds_in(
     let rows = schedules.iter().map(|schedule| ledger::rows(client, &schedule.name));
     let rows: Vec<_> = futures_util::stream::iter(rows).buffered(READS).try_collect().await?;
     let mut known = BTreeSet::new();
-    for (schedule, mut rows) in schedules.iter().zip(rows) {
-        rows.retain(|row| row.nominal_time.is_some_and(|time| seconds.contains(&time.seconds)));
+    for (schedule, rows) in schedules.iter().zip(rows) {
         judge_schedule(schedule, &rows, &begins, &mut known, &mut verdict)?;
     }
     for begin in begins.keys().filter(|begin| !known.contains(*begin)) {
@@ -231,6 +198,7 @@ mod tests {
     #![allow(clippy::unwrap_used, reason = "these are tests")]
 
     use pb::run::{Reason, State};
+    use prost_types::Timestamp;
 
     use super::*;
 

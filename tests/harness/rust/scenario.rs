@@ -6,7 +6,6 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{bail, ensure};
@@ -16,7 +15,7 @@ use prost_types::{Duration as WireDuration, FieldMask, Timestamp};
 
 use crate::cluster::{Cluster, PATIENCE};
 use crate::journal::Journal;
-use crate::judge::{Verdict, Watched, judge, judge_part};
+use crate::judge::{Verdict, Watched, judge};
 use crate::ledger;
 
 /// Lease of the schedules: short, so that a lost run is known soon.
@@ -99,13 +98,8 @@ impl Scenario {
         }
     }
 
-    /// Judges some seconds of the past, all of whose runs must have ended.
-    pub async fn judge_part(&self, seconds: Range<i64>) -> anyhow::Result<Verdict> {
-        judge_part(&self.client, &self.journal, &self.schedules, seconds).await
-    }
-
     /// Stops all schedules, waits until nothing runs, and compares the replicas (APPLY-1).
-    pub async fn rest(&mut self) -> anyhow::Result<()> {
+    async fn rest(&mut self) -> anyhow::Result<()> {
         let names: Vec<_> = self.schedules.iter().map(|schedule| schedule.name.clone()).collect();
         let pauses = names.iter().map(|name| pause(&self.client, name));
         let until: Vec<i64> = futures_util::stream::iter(pauses).buffered(CALLS).try_collect().await?;
