@@ -31,7 +31,9 @@ with build always conformance '.ci/suite conformance'
 with build tools always system '.ci/suite system'
 with build tools always faults '.ci/suite faults crash failover kill log slow slow_link stall partition disk checkpoint clock --skip=after_a_failed_write'
 with build tools always loop-devices '.ci/suite faults power --only=after_a_failed_write'
-with build tools python-tools always accidents 'tests/cluster/run'
+# These tests mostly wait for timers, so two halves run side by side.
+with build tools python-tools always accidents 'tests/run tests/cluster/restores/test_set_back.py &
+    tests/run tests/cluster --ignore=tests/cluster/{archives,restores/test_set_back.py} || { wait; false; }; wait $!'
 with build always rolling '.ci/suite alone rolling'
 
 # Parts, with their files and those of their contract. The night tier finds a change of the node that breaks a part all the same.
@@ -40,23 +42,23 @@ api='proto/proto proto/src'
 sdk="$api client/every-field.txt tests/sdks/conformance/src docs/protocol.md docs/reference/executors.md"
 rust_sdk='client/sdk/src client/sdk/Cargo.toml proto/trust node/schedule/src node/timing/src Cargo.lock'
 python_tools='client/python/requirements.txt client/python/pyproject.toml'
+harness="tests/harness/python tests/pyproject.toml tests/run $python_tools"
 cli=client/cli/src/commands
 executor="client/executor/src client/sdk/src/executor $cli/executor"
 
 with program wheel part python 'client/python/check.sh newest' \
-    "$sdk $rust_sdk client/python client/cli/tests/data/calendars docs/python.md docs/reference/python.md docs/services.md"
+    "$sdk $rust_sdk client/python client/cli/tests/data/calendars docs/python.md docs/reference/python.md docs/services.md $harness"
 with program npm-package part typescript 'client/typescript/check.sh test' \
     "$sdk client/typescript tests/long/deploys/billing.mts deploy/release.sh"
-with program part go 'client/go/check.sh' "$sdk client/go docs/go.md docs/services.md deploy/release.sh"
+with program part go 'client/go/check.sh' "$sdk client/go docs/go.md docs/receivers/*.go tests/sdks/http/apps/*.go docs/services.md deploy/release.sh"
 with program host-tools part java 'client/java/check.sh' "$sdk client/java docs/spring.md docs/reference/timings.md"
 with program tools part guest 'tests/sdks/guest/check.sh' \
     "Cargo.toml Cargo.lock proto client/sdk node/schedule node/timing tests/sdks/guest deploy/release.sh"
 with program part rust-examples '.ci/suite alone examples' "$api client/sdk tests/long/upgrades/examples.rs tests/harness/rust/examples.rs"
-with program wheel npm-package part clients 'tests/sdks/clients/run' \
-    "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/sdks/clients tests/sdks/clients/ask.rs"
-with program wheel part customers 'tests/sdks/http/check.sh' \
-    "$api $rust_sdk client/executor/src/signed client/python/belfry client/python/src tests/sdks/http docs/customers.md docs/receivers"
-with wheel part rollout-lints 'tests/long/deploys/lint.sh' 'tests/long/deploys client/python'
+with program wheel npm-package part clients 'tests/run tests/sdks/clients' \
+    "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/sdks/clients $harness"
+with program wheel part customers 'tests/run tests/sdks/http/test_customers.py' \
+    "$api $rust_sdk client/executor/src/signed client/python/belfry client/python/src tests/sdks/http docs/customers.md docs/receivers $harness"
 
 with host-tools part dashboard 'node/page/check.sh' "$api node/page tests/hosts/provider tests/hosts/page"
 with program host-tools part browser '.ci/suite machine page causes logins' \
@@ -72,10 +74,11 @@ with program part security '.ci/suite alone securing strangers' \
 with program host-tools part timers '.ci/suite machine timers' 'client/import/src/systemd node/timing/src tests/hosts/timers.rs'
 with program host-tools python-tools part cron 'tests/hosts/cron/run' \
     "client/import $cli/import $executor node/core/src/rules/schedules/hand_overs.rs deploy/systemd tests/hosts/cron
-    tests/harness/python/cluster.py $python_tools"
-with program tools python-tools part archive 'tests/cluster/archives/run' "$api $cli/archive tests/cluster/archives docs/history.md $python_tools"
-with program host-tools part kubernetes 'tests/hosts/kubernetes/run lint && tests/hosts/kubernetes/run' \
-    "tests/hosts/kubernetes deploy/helm deploy/kubernetes deploy/image client/kube client/import/src $executor
+    $harness"
+with program tools python-tools part archive 'tests/cluster/archives/install.sh && tests/run tests/cluster/archives' \
+    "$api $cli/archive tests/cluster/archives docs/history.md $harness"
+with program host-tools part kubernetes 'tests/hosts/kubernetes/run' \
+    "tests/hosts/kubernetes tests/pyproject.toml deploy/helm deploy/kubernetes deploy/image client/kube client/import/src $executor
     $cli/kubernetes node/server/src/admin node/server/src/config
     node/replica/src/raft/members.rs node/replica/src/raft/bootstrap.rs node/replica/src/raft/joining.rs"
 with program host-tools part packages 'deploy/package-check.sh' \
@@ -98,31 +101,32 @@ with program npm-package nightly node-hosts 'client/typescript/hosts/check.sh'
 with program host-tools nightly receivers 'tests/sdks/http/run'
 with program wheel npm-package nightly rollout 'tests/long/deploys/run'
 with program nightly go-trial 'client/go/check.sh trial'
-with program host-tools nightly java-trial 'BELFRY_BINARY=$(tests/harness/belfry.sh) tests/long/deploys/spring.py'
+with program host-tools nightly java-trial 'tests/run tests/long/deploys/spring.py'
 with program host-tools python-tools nightly cron-crashes 'tests/hosts/cron/run --long'
 
 for release in 5:c368758 6:6776d48 7:6f31d2e9 8:54c701cc 9:16220c35; do
     level=${release%:*} commit=${release#*:}
     preparation "release-$level" "tests/harness/releases/program.sh $commit"
     with program "release-$level" nightly "upgrade-$level" "tests/long/upgrades/upgrade.sh $commit --rounds 2 --schedules 200"
-    with program wheel "release-$level" nightly "cli-$level" "tests/sdks/clients/run released \"\$(tests/harness/releases/program.sh $commit)\""
+    with program python-tools "release-$level" nightly "cli-$level" \
+        "BELFRY_RELEASED=\$(tests/harness/releases/program.sh $commit) tests/run tests/long/upgrades/test_released.py"
 done
 with program release-5 nightly first-key \
     '"$(tests/harness/program.sh rolling)" --from "$(tests/harness/releases/program.sh c368758)" --secure --schedules 200'
-with program tools release-8 nightly held-level 'tests/long/upgrades/held_level.py "$(tests/harness/releases/program.sh 54c701cc)"'
+with program tools release-8 nightly held-level 'tests/run tests/long/upgrades/held_level.py "$(tests/harness/releases/program.sh 54c701cc)"'
 with wheel release-8 nightly python-on-8 'BELFRY_BINARY=$(tests/harness/releases/program.sh 54c701cc) client/python/check.sh level-8'
 with program host-tools release-6 release-8 nightly chart 'tests/hosts/kubernetes/run --long -k test_chart'
 with program host-tools nightly many-cronjobs 'tests/hosts/kubernetes/run --long -k test_cronjobs'
 with program host-tools nightly kubernetes-guides 'tests/hosts/kubernetes/run --long -k "not test_chart and not test_cronjobs"'
 
-with optimised tools nightly three-years 'BELFRY_BINARY=target/release/belfry tests/long/years/years.py'
+with optimised tools nightly three-years 'BELFRY_BINARY=target/release/belfry tests/run tests/long/years/years.py'
 with program tools nightly power-cuts 'tests/cluster/faults/powercut.sh 40'
 with program nightly small-floods '.ci/suite alone backlog hosts limits plans'
 for load in flood backlog teams limits repair asleep 'quota --memory-mib 2048' 'churn --seconds 600'; do
     with optimised nightly "overload-${load%% *}" "target/release/overload $load"
 done
 with optimised nightly long-rolling 'target/release/rolling'
-with optimised nightly export-load 'BELFRY_BINARY=target/release/belfry tests/long/years/load.py --rounds 1'
+with optimised nightly export-load 'BELFRY_BINARY=target/release/belfry tests/run tests/long/years/load.py --rounds 1'
 
 # Replicas that are built alike agree on a wrong answer: a compiler that optimises has given one (node/core/src/data/tables/bitset.rs).
 nightly core-optimised 'cargo test --release --locked -p belfry-core'
@@ -133,7 +137,7 @@ nightly other-advisories '.ci/advisories'
 
 # The groups of the night tier. Each must end within 40 minutes, without its preparations.
 
-group sdks python typescript go java guest rust-examples clients customers rollout-lints
+group sdks python typescript go java guest rust-examples clients customers
 group hosts dashboard browser docker channels security timers cron archive kubernetes packages deploy release licences
 group seeds fresh-cases fresh-seeds slow-disks fresh-lives
 group cluster-bugs planted-in-clusters

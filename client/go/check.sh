@@ -14,7 +14,8 @@ export BELFRY_BINARY GOWORK=off CGO_ENABLED=1 CC=${CC:-cc}
 if [ "$*" = trial ]; then exec go -C dev test -count=1 -v -tags trial -run BadDay ./move; fi
 [ $# -eq 0 ] || { echo "usage: check.sh [trial]" >&2 && exit 2; }
 
-unformatted=$(gofmt -l .)
+GO111MODULE=off go vet ../../docs/receivers/jobs.go
+unformatted=$(gofmt -l . ../../docs/receivers ../../tests/sdks/http/apps)
 [ -z "$unformatted" ] || { echo "run gofmt -w on: $unformatted" >&2 && exit 1; }
 staticcheck=$(go -C dev tool -n staticcheck)
 for module in . dev; do

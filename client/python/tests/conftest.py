@@ -5,64 +5,34 @@ from __future__ import annotations
 import json
 import os
 import signal
-import socket
 import subprocess
 import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import IO, Any
 
 import pytest
+from harness.python.dev import DevCluster
 
 import belfry
 
-BELFRY = Path(subprocess.check_output([Path(__file__).parents[3] / "tests/harness/belfry.sh"], text=True).strip())
 
+class Node(DevCluster):
+    """`belfry dev`, whose commands see the variables that a test has set."""
 
-def reserve_port() -> int:
-    """Reserves a port for a server until this process ends: see tests/harness/rust/port.rs."""
-    with socket.socket() as holder:
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        port: int = holder.getsockname()[1]
-        if sys.platform == "linux":
-            holder.detach()
-    return port
-
-
-class Node:
-    """`belfry dev` with one node, and its command line."""
-
-    def __init__(self, folder: Path) -> None:
-        self._log = (folder / "dev.log").open("w")
-        command = [str(BELFRY), "dev", "--nodes", "1", "--no-demo", "--api", "127.0.0.1:0", "--data", f"{folder}/data"]
-        self._process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=self._log, text=True)
-        assert self._process.stdout is not None
-        for line in self._process.stdout:
-            if "belfry on http://" in line:
-                self.endpoint = line.split("http://")[1].split(": ")[0]
-                self.web = self._process.stdout.readline().split("http://")[1].strip()
-                break
-        else:
-            raise AssertionError((folder / "dev.log").read_text())
+    def login(self, account: str | None = None) -> dict[str, str]:
+        return os.environ | super().login(account)
 
     def __call__(self, *arguments: str) -> str:
         """The output of a command."""
-        command = [str(BELFRY), "--endpoint", self.endpoint, *arguments]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        done = self.call("", *arguments)
         assert done.returncode in (0, 8), done.stderr  # 8: the run did not succeed
         return done.stdout
 
     def json(self, *arguments: str) -> Any:
         return json.loads(self("-o", "json", *arguments))
-
-    def stop(self) -> None:
-        self._process.terminate()
-        self._process.communicate()
-        self._log.close()
 
 
 def result_of(node: Node, name: str, *flags: str, payload: str = "") -> dict[str, Any]:
@@ -82,10 +52,10 @@ def executor_with(function: object, name: str = "work", **settings: Any) -> belf
 
 @pytest.fixture(scope="session")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    node = Node(tmp_path_factory.mktemp("node"))
+    node = Node(tmp_path_factory.mktemp("node"), 1)
     os.environ["BELFRY_ENDPOINT"] = node.endpoint
     yield node
-    node.stop()
+    node.close()
 
 
 class Program:

@@ -4,62 +4,28 @@ from __future__ import annotations
 
 import logging
 import os
-import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from conftest import BELFRY, reserve_port, serving
+from conftest import serving
+from harness.python.cluster import Cluster, started
 
 import belfry
 
 
-class Secured:
-    """A node with a key."""
-
-    def __init__(self, folder: Path) -> None:
-        self.key = folder / "cluster.key"
-        subprocess.run([BELFRY, "key", "new", self.key], check=True, capture_output=True)
-        api, peer, admin = (f"127.0.0.1:{reserve_port()}" for _ in range(3))
-        self.endpoint = api
-        settings = [
-            f"listen.api={api}",
-            f"listen.peer={peer}",
-            f"listen.admin={admin}",
-            f"cluster.join={peer}",
-            f"security.key_file={self.key}",
-            "cluster.bootstrap=true",
-            "node.host=127.0.0.1",
-        ]
-        command = [str(BELFRY), "node", "--data", str(folder / "data")]
-        for setting in settings:
-            command += ["--set", setting]
-        with (folder / "node.log").open("w") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log)
-
-    def __call__(self, *arguments: str) -> str:
-        """The output of a command, once the new cluster can carry it out."""
-        command = [str(BELFRY), "--endpoint", self.endpoint, "--key-file", str(self.key), *arguments]
-        while (done := subprocess.run(command, capture_output=True, text=True, check=False)).returncode != 0:
-            assert self.process.poll() is None, done.stderr
-            time.sleep(0.1)
-        return done.stdout
-
-
 @pytest.fixture(scope="module")
-def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
-    node = Secured(tmp_path_factory.mktemp("secured"))
-    yield node
-    node.process.terminate()
-    node.process.wait()
+def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with started(tmp_path_factory.mktemp("secured"), 1) as cluster:
+        yield cluster
 
 
-def test_tokens_open_what_their_accounts_may_do(secured: Secured, tmp_path: Path) -> None:
-    secured("account", "set", "shop", "--edit", "default")
-    secured("account", "set", "runs", "--execute", "default")
-    (tmp_path / "shop.token").write_text(secured("account", "token", "shop"))
-    token = secured("account", "token", "runs")
+def test_tokens_open_what_their_accounts_may_do(secured: Cluster, tmp_path: Path) -> None:
+    secured.run("account", "set", "shop", "--edit", "default")
+    secured.run("account", "set", "runs", "--execute", "default")
+    (tmp_path / "shop.token").write_text(secured.run("account", "token", "shop"))
+    token = secured.run("account", "token", "runs")
 
     executor = belfry.Executor(secured.endpoint, token=token)
     executor.handler("work")(lambda: print("done"))
@@ -76,9 +42,9 @@ def test_tokens_open_what_their_accounts_may_do(secured: Secured, tmp_path: Path
         wrong.run()
 
 
-def test_a_service_takes_the_runs_of_its_own_namespace(secured: Secured, monkeypatch: pytest.MonkeyPatch) -> None:
-    secured("account", "set", "both", "--edit", "staging", "--edit", "prod", "--execute", "default")
-    token = secured("account", "token", "both")
+def test_a_service_takes_the_runs_of_its_own_namespace(secured: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    secured.run("account", "set", "both", "--edit", "staging", "--edit", "prod", "--execute", "default")
+    token = secured.run("account", "token", "both")
     monkeypatch.setenv("BELFRY_NAMESPACE", "staging")
     staging = belfry.Executor(secured.endpoint, token=token, own_namespace=True, slots=8)
     staging.handler("invoice")(lambda: print("staging"))
@@ -93,9 +59,9 @@ def test_a_service_takes_the_runs_of_its_own_namespace(secured: Secured, monkeyp
         belfry.Executor(namespaces=[])
 
 
-def test_a_hidden_value_reaches_neither_output_nor_message(secured: Secured) -> None:
-    secured("account", "set", "hides", "--edit", "default", "--execute", "default")
-    token = secured("account", "token", "hides")
+def test_a_hidden_value_reaches_neither_output_nor_message(secured: Cluster) -> None:
+    secured.run("account", "set", "hides", "--edit", "default", "--execute", "default")
+    token = secured.run("account", "token", "hides")
     executor = belfry.Executor(secured.endpoint, token=token)
 
     @executor.handler("login")
@@ -112,15 +78,15 @@ def test_a_hidden_value_reaches_neither_output_nor_message(secured: Secured) -> 
     assert "correct horse" not in run.output
 
 
-def test_an_executor_says_that_its_token_is_refused(secured: Secured, caplog: pytest.LogCaptureFixture) -> None:
-    secured("account", "set", "gone", "--execute", "default")
-    executor = belfry.Executor(secured.endpoint, token=secured("account", "token", "gone"))
+def test_an_executor_says_that_its_token_is_refused(secured: Cluster, caplog: pytest.LogCaptureFixture) -> None:
+    secured.run("account", "set", "gone", "--execute", "default")
+    executor = belfry.Executor(secured.endpoint, token=secured.run("account", "token", "gone"))
     executor.handler("work")(lambda: None)
     assert not executor.is_connected()
     with serving(executor):
         while not executor.is_connected():
             time.sleep(0.01)
-        secured("account", "delete", "gone")
+        secured.run("account", "delete", "gone")
         while not (errors := [record for record in caplog.records if record.levelno == logging.ERROR]):
             time.sleep(0.01)
         assert "refuses this executor" in errors[0].getMessage()

@@ -13,8 +13,9 @@ from typing import Any, Literal
 
 import numpy as np
 import pytest
-from conftest import BELFRY, Node
+from conftest import Node
 from dateutil import rrule
+from harness.python.checkout import binary
 
 NAMES = ["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"]
 ZONES = ["UTC", "Europe/Berlin", "America/Santiago", "Australia/Lord_Howe", "Pacific/Kiritimati"]
@@ -128,7 +129,7 @@ def test_an_import_leaves_out_working_days_and_names_events_without_a_length(nod
     file = tmp_path / "feed.ics"
     file.write_text(f"BEGIN:VCALENDAR\n{text}END:VCALENDAR\n")
     words = ["calendar", "import", "days/marked", str(file), "--from", "2027-01-01", "-o", "json"]
-    done = subprocess.run([BELFRY, "--endpoint", node.endpoint, *words], capture_output=True, text=True, check=True)
+    done = subprocess.run([binary(), "--endpoint", node.endpoint, *words], capture_output=True, text=True, check=True)
     assert json.loads(done.stdout)["days"] == ["2027-10-01"]
     assert "event `Moment` has no length" in done.stderr
 
@@ -157,7 +158,9 @@ def test_a_merge_adds_days_and_working_days_beside_an_unreadable_event(node: Nod
     file.write_text(f"BEGIN:VCALENDAR\n{text}END:VCALENDAR\n")
     node.json("calendar", "set", "days/merged", "--day", "2026-12-31")
     words = ["calendar", "import", "days/merged", str(file), "--from", "2027-01-01", "--merge", "--working", "work"]
-    refused = subprocess.run([BELFRY, "--endpoint", node.endpoint, *words], capture_output=True, text=True, check=False)
+    refused = subprocess.run(
+        [binary(), "--endpoint", node.endpoint, *words], capture_output=True, text=True, check=False
+    )
     assert refused.returncode == 2
     assert "event `Party`: unknown time zone" in refused.stderr
     stored = node.json(*words, "--except", "party")

@@ -6,9 +6,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-from conftest import BELFRY
+from harness.python.checkout import binary
 
-JUDGE = BELFRY.with_name("belfry-conformance")
+JUDGE = Path(binary()).with_name("belfry-conformance")
 
 
 def test_the_executor_keeps_all_rules() -> None:

@@ -12,7 +12,8 @@ from typing import Any
 
 import pytest
 from conftest import executor_with
-from surroundings import PATIENCE, Cluster, until
+from harness.python.cluster import Cluster, started
+from harness.python.times import PATIENCE, until
 
 import belfry
 from belfry.testing import FakeAsyncClient, FakeClient
@@ -26,7 +27,7 @@ SCORE = belfry.schedule("score", every=1, handler="score")
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     folder = tmp_path_factory.mktemp("declares")
-    with contextlib.closing(Cluster(folder, "dispatch.roll_back_after=1s", nodes=1)) as node:
+    with started(folder, 1, "dispatch.roll_back_after=1s") as node:
         yield node
 
 
@@ -34,10 +35,10 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def client(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> belfry.Client:
     """Puts a new namespace and the token of its service into the environment."""
     name = next(NAMESPACES)
-    cluster("account", "set", name, "--edit", name, "--edit", "other", "--execute", "default")
-    monkeypatch.setenv("BELFRY_ENDPOINT", cluster.endpoints)
+    cluster.run("account", "set", name, "--edit", name, "--edit", "other", "--execute", "default")
+    monkeypatch.setenv("BELFRY_ENDPOINT", cluster.endpoint)
     monkeypatch.setenv("BELFRY_NAMESPACE", name)
-    monkeypatch.setenv("BELFRY_TOKEN", cluster("account", "token", name).strip())
+    monkeypatch.setenv("BELFRY_TOKEN", cluster.run("account", "token", name).strip())
     return belfry.Client(timeout=PATIENCE)
 
 
@@ -146,13 +147,13 @@ def test_a_service_starts_while_the_cluster_is_down(
     def block() -> None:
         assert not executor.is_connected()
 
-    cluster.kill(1)
+    cluster.kill(cluster.nodes)
     try:
         in_an_event_loop(executor, block)
         executor.start()
         block()
     finally:
-        cluster.start(1)
+        cluster.nodes[0].start()
     try:
         until("the executor is connected", executor.is_connected)
         assert client.trigger("pay").wait(PATIENCE).succeeded
@@ -170,11 +171,11 @@ def test_a_cancelled_start_leaves_no_executor(cluster: Cluster, client: belfry.C
             await asyncio.wait_for(executor.__aenter__(), 0.05)
         assert asyncio.all_tasks() == {asyncio.current_task()}
 
-    cluster.kill(1)
+    cluster.kill(cluster.nodes)
     try:
         asyncio.run(lifespan())
     finally:
-        cluster.start(1)
+        cluster.nodes[0].start()
     assert executor.join().started == 0
 
 

@@ -4,7 +4,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 from conftest import Node, executor_with, serving
-from surroundings import PATIENCE, until
+from harness.python.times import PATIENCE, until
 
 import belfry
 

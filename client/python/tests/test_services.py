@@ -29,7 +29,9 @@ from typing import Any, ClassVar
 from urllib.parse import urlencode
 
 import pytest
-from surroundings import PATIENCE, Cluster, Postgres, until
+from harness.python.cluster import Cluster, started
+from harness.python.postgres import Postgres
+from harness.python.times import PATIENCE, until
 
 import belfry
 
@@ -74,14 +76,14 @@ class Service:
         self.socket, self.log = folder / "http", folder / "service.log"
         self._numbers = itertools.count(1)
         self._processes: list[subprocess.Popen[bytes]] = []
-        cluster("account", "set", self.name, "--edit", self.name, "--execute", "default")
+        cluster.run("account", "set", self.name, "--edit", self.name, "--execute", "default")
         token = folder / "token"
-        token.write_text(cluster("account", "token", self.name))
-        self.client = belfry.Client(cluster.endpoints, token_file=str(token), namespace=self.name, timeout=PATIENCE)
+        token.write_text(cluster.run("account", "token", self.name))
+        self.client = belfry.Client(cluster.endpoint, token_file=str(token), namespace=self.name, timeout=PATIENCE)
         self._variables = {
             **os.environ,
             **postgres.variables(self.name),
-            "BELFRY_ENDPOINT": cluster.endpoints,
+            "BELFRY_ENDPOINT": cluster.endpoint,
             "BELFRY_NAMESPACE": self.name,
             "BELFRY_TOKEN_FILE": str(token),
             "BUILD_NUMBER": "1",
@@ -89,7 +91,7 @@ class Service:
             # The control socket of gunicorn.
             "XDG_RUNTIME_DIR": str(folder),
         }
-        postgres.sql("postgres", f"CREATE DATABASE {self.name}")
+        postgres.sql(f"CREATE DATABASE {self.name}")
         self.deploy()
         self.sql(WITNESS.format(table=self.table))
         self.client.ensure("steady", every=1, handler=self.handler, payload=self.payload)
@@ -141,11 +143,11 @@ class Service:
             return self.request("GET", "/nothing", timeout=timeout)[0] == 404
         return False
 
-    def sql(self, statements: str) -> list[Any]:
-        return self.postgres.sql(self.name, statements)
+    def sql(self, statements: str) -> list[str]:
+        return self.postgres.sql(statements, self.name).splitlines()
 
     def runs(self) -> list[Run]:
-        return list(self.cluster.json("-N", self.name, "run", "list", "--limit=0").get("runs", []))
+        return list(self.cluster.ask("-N", self.name, "run", "list", "--limit=0").get("runs", []))
 
     @contextlib.contextmanager
     def runs_under_way(self) -> Iterator[list[Run]]:
@@ -165,7 +167,7 @@ class Service:
 
     def _held(self, schedule: str) -> Run | None:
         for info in self.client.runs(schedule, states=["RUNNING"]):
-            run: Run = self.cluster.json("run", "get", info.name)
+            run: Run = self.cluster.ask("run", "get", info.name)
             waits = f"wait_event_type = 'Lock' AND application_name = md5('{run['idempotency_key']}')"
             if self.sql(f"SELECT 1 FROM pg_stat_activity WHERE {waits}"):
                 return run
@@ -302,7 +304,7 @@ def postgres() -> Iterator[Postgres]:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with contextlib.closing(Cluster(tmp_path_factory.mktemp("cluster"), "dispatch.roll_back_after=2s")) as nodes:
+    with started(tmp_path_factory.mktemp("cluster"), 3, "dispatch.roll_back_after=2s") as nodes:
         yield nodes
 
 
@@ -391,12 +393,12 @@ def test_runs_outlast_their_leader(service: Service) -> None:
     service.start()
     with service.runs_under_way() as runs:
         leader = cluster.leader()
-        cluster.kill(leader)
+        cluster.kill([leader])
         try:
             until("another node leads", lambda: cluster.leader() != leader)
             until("the executors are back", lambda: {run["executor"] for run in runs} <= cluster.ready_executors())
         finally:
-            cluster.start(leader)
+            leader.start()
     assert_undisturbed(runs)
     service.works()
 
@@ -456,7 +458,7 @@ def test_the_probe_follows_the_executor(service: Service) -> None:
     assert service.client.trigger("analyze").wait(PATIENCE).succeeded
     assert "19.90" in json.loads(service.request("GET", "/customers/Ada/invoices")[1])
     for executor in service.cluster.ready_executors():
-        service.cluster("executor", "drain", executor)
+        service.cluster.run("executor", "drain", executor)
     until("the probe fails", lambda: service.request("GET", "/ready")[0] == 503)
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 from conftest import Node
-from surroundings import PATIENCE, until
+from harness.python.times import PATIENCE, until
 
 import belfry
 

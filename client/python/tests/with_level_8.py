@@ -2,7 +2,7 @@
 
 import pytest
 from conftest import Node, executor_with
-from surroundings import PATIENCE
+from harness.python.times import PATIENCE
 
 import belfry
 

@@ -1,18 +1,25 @@
-"""The commands of docs/history.md, with the real jq and DuckDB, on the year of stage.py."""
+"""The commands of docs/history.md, with the real jq and DuckDB, on the year of stage.py and on `frozen/`.
+
+It needs jq, libfaketime, and the DuckDB of install.sh.
+"""
 
 import csv
 import json
 import re
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from stage import PATIENCE, Shop, stage
+from cluster.archives.stage import Shop, live_a_year
+from harness.python.checkout import ROOT
+from harness.python.cluster import NOBODY, temporary
+from harness.python.times import PATIENCE
 
 HERE = Path(__file__).parent
-GUIDE = (HERE / "../../../docs/history.md").read_text()
+GUIDE = (ROOT / "docs/history.md").read_text()
 FROZEN = sorted(folder.name for folder in (HERE / "frozen").iterdir())
 TOOLS = ["jq", "duckdb"]
 
@@ -39,10 +46,17 @@ ANSWERS = {
 }
 
 
+@pytest.fixture(autouse=True)
+def duckdb(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", str(ROOT / "target/archive-tools/bin"), prepend=":")
+
+
 @pytest.fixture(scope="module")
-def shop(tmp_path_factory: pytest.TempPathFactory) -> Shop:
-    folder = tmp_path_factory.mktemp("shop")
-    return stage(folder, folder / "history")
+def shop() -> Iterator[Shop]:
+    with temporary(1) as cluster:
+        shop = Shop(cluster)
+        live_a_year(shop, shop.folder / "history")
+        yield shop
 
 
 @pytest.fixture(params=["staged", *FROZEN])
@@ -106,15 +120,15 @@ def test_the_guide_shows_the_answer_for_march() -> None:
 
 
 def test_why_names_the_person(shop: Shop) -> None:
-    with shop.on("08-27T09:00:00", data="restored"):
-        said = shop.call(*block("belfry why").split()[1:], by="archive")
+    with shop.on("08-27T09:00:00"):
+        said = shop.cluster.run(*block("belfry why").split()[1:], account="archive")
     assert "is FAILED" in said
     assert re.search("anna.*paid by hand", said)
 
 
 @pytest.mark.parametrize("tool", TOOLS)
 def test_the_export_of_a_snapshot_answers_too(tool: str, shop: Shop, tmp_path: Path) -> None:
-    shop.call("archive", "export", str(tmp_path / "august"), "--snapshot=august.snapshot", by=None)
+    shop.cluster.run("archive", "export", str(tmp_path / "august"), "--snapshot=august.snapshot", account=NOBODY)
     assert ask(tool, tmp_path / "august", "03") == ANSWERS["03"]
 
 

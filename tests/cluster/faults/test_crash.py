@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from conftest import Labs
-from lab import PATIENCE, Lab, Node, until
-from shop import Shop, hour, manual
+from harness.python.cluster import ADMIN, Cluster, Node
+from harness.python.shop import Clusters, Shop, hour, manual
+from harness.python.times import PATIENCE, until
 
 RULE = r"belfry_core::.*::set_pause"
 # A function without arguments that panics.
@@ -60,25 +60,25 @@ def buggy(tmp_path: Path) -> Iterator[str]:
     copy.unlink()
 
 
-def pause_other(lab: Lab) -> bool:
+def pause_other(cluster: Cluster) -> bool:
     """Sends the command, and returns True if a node has ended.
 
     The call is one of REST. The CLI asks for the consequences too, and a panic in that forecast ends no node.
     """
-    context = ssl.create_default_context(cadata=lab.run("key ca cluster.key"))
+    context = ssl.create_default_context(cadata=cluster.run("key ca cluster.key"))
     context.check_hostname = False
-    headers = {"Authorization": f"Bearer {lab.token}", "Content-Type": "application/json"}
-    connection = http.client.HTTPSConnection(lab.nodes[0].web, timeout=PATIENCE, context=context)
+    headers = {"Authorization": f"Bearer {cluster.tokens[ADMIN]}", "Content-Type": "application/json"}
+    connection = http.client.HTTPSConnection(cluster.nodes[0].web, timeout=PATIENCE, context=context)
     with closing(connection), suppress(ConnectionError, ssl.SSLEOFError):
         connection.request("POST", "/v1/namespaces/default/schedules/other:pause", '{"reason": "test"}', headers)
         assert connection.getresponse().status >= 500
-    return not all(node.is_alive() for node in lab.nodes)
+    return not all(node.is_alive() for node in cluster.nodes)
 
 
-def wait_for_crashes(lab: Lab) -> list[Node]:
+def wait_for_crashes(cluster: Cluster) -> list[Node]:
     """Waits until the majority has ended. The last node may never learn that the entry is committed."""
-    until("two nodes to end", lambda: sum(not node.is_alive() for node in lab.nodes) >= 2)
-    return [node for node in lab.nodes if not node.is_alive()]
+    until("two nodes to end", lambda: sum(not node.is_alive() for node in cluster.nodes) >= 2)
+    return [node for node in cluster.nodes if not node.is_alive()]
 
 
 def entry_in_last_words(node: Node) -> str:
@@ -91,40 +91,40 @@ def entry_in_last_words(node: Node) -> str:
     return found[1]
 
 
-def test_the_runbook_rescues_a_cluster_from_a_crashing_command(buggy: str, labs: Labs) -> None:
-    shop = Shop(labs.new(3, buggy))
-    lab = shop.lab
+def test_the_runbook_rescues_a_cluster_from_a_crashing_command(buggy: str, clusters: Clusters) -> None:
+    shop = Shop(clusters.new(3, buggy))
+    cluster = shop.cluster
     shop.work(1, 2)
     shop.witness.create("other", "--every 1h --owes each")
-    until("a node to end", lambda: pause_other(lab))
-    [entry] = {entry_in_last_words(node) for node in wait_for_crashes(lab)}
+    until("a node to end", lambda: pause_other(cluster))
+    [entry] = {entry_in_last_words(node) for node in wait_for_crashes(cluster)}
 
-    for node in wait_for_crashes(lab):
+    for node in wait_for_crashes(cluster):
         node.start()
-    crashed = wait_for_crashes(lab)
+    crashed = wait_for_crashes(cluster)
     assert {entry_in_last_words(node) for node in crashed} == {entry}
 
     manual("runbooks.md", "## A command crashes all nodes", "belfry cluster snapshot save --data --stop-before")
     manual("runbooks.md", "belfry cluster snapshot restore --paused")
-    lab.kill(lab.nodes)
-    lab.set_clock(hour(4.5))
+    cluster.kill(cluster.nodes)
+    cluster.set_clock(hour(4.5))
     save = f"cluster snapshot save rescue.snapshot --data {crashed[0].name}"
-    whole = lab.call(save)
+    whole = cluster.call(save)
     assert whole.returncode != 0
     assert f"--stop-before {entry}" in whole.stderr
-    lost = re.findall(r"^Lost change +\S+ (\S+) \S*/(\S+) by (\S+)", lab.run(f"{save} --stop-before {entry}"), re.M)
+    lost = re.findall(r"^Lost change +\S+ (\S+) \S*/(\S+) by (\S+)", cluster.run(f"{save} --stop-before {entry}"), re.M)
     # The node that was called may have passed the request on to the next leader, too.
     assert set(lost) == {("PauseSchedule", "other", "admin")}
 
-    lab.restore("rescue.snapshot", "--paused")
+    cluster.restore("rescue.snapshot", "--paused")
     # The change before the entry is there, and the entry's is not.
-    assert lab.ask("schedule get other")["state"] == "ACTIVE"
-    lab.run("schedule delete other --dismiss --yes")
-    lab.run("cluster resume")
+    assert cluster.ask("schedule get other")["state"] == "ACTIVE"
+    cluster.run("schedule delete other --dismiss --yes")
+    cluster.run("cluster resume")
     shop.wait_for_rows(4)
     shop.vouch(2, 3)
     shop.wait_for_repairs()
     shop.work(5)
-    lab.wait_for_clean_report()
+    cluster.wait_for_clean_report()
     shop.check_each_hour_once(5)
     assert not shop.witness.starts("other")

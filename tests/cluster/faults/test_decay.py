@@ -4,88 +4,91 @@ import socket
 import ssl
 import subprocess
 
-from conftest import Labs
-from lab import DAY, HOUR, PATIENCE, Lab, until
-from shop import hour, zone_data_day
-from witness import Witness
+from harness.python.cluster import Cluster
+from harness.python.shop import Clusters, hour, zone_data_day
+from harness.python.times import DAY, HOUR, PATIENCE, until
+from harness.python.witness import Witness
 
 SAVED = "belfry_snapshot_saved_timestamp_seconds"
 EXPIRY = "belfry_certificate_expiry_timestamp_seconds"
 
 
-def begin(lab: Lab) -> Witness:
-    lab.found()
-    lab.executor()
-    witness = Witness(lab)
+def begin(cluster: Cluster) -> Witness:
+    cluster.found()
+    cluster.executor()
+    witness = Witness(cluster)
     witness.create("tick", "--every 1h")
     return witness
 
 
-def go_to(lab: Lab, witness: Witness, at: int) -> None:
+def go_to(cluster: Cluster, witness: Witness, at: int) -> None:
     """Moves the clock to a full hour. The run of that hour shows that the cluster believes it, and works."""
-    lab.set_clock(at)
+    cluster.set_clock(at)
     witness.wait_for("tick", at)
     witness.check_nothing_twice()
 
 
-def test_backups_that_stop_are_named(labs: Labs) -> None:
-    lab = labs.new(3)
-    witness = begin(lab)
-    go_to(lab, witness, hour(100))
-    assert [node.metric(SAVED) for node in lab.nodes] == [None] * 3
-    assert "Last snapshot" not in lab.status()
-    assert "BACKUPS_STOPPED" not in lab.causes()
+def test_backups_that_stop_are_named(clusters: Clusters) -> None:
+    cluster = clusters.new(3)
+    witness = begin(cluster)
+    go_to(cluster, witness, hour(100))
+    assert [node.metric(SAVED) for node in cluster.nodes] == [None] * 3
+    assert "Last snapshot" not in cluster.status()
+    assert "BACKUPS_STOPPED" not in cluster.causes()
 
     def save(file: str) -> float:
-        began_at = int(lab.now())
-        lab.run(f"cluster snapshot save {file}")
-        until("the metric of each node", lambda: all((node.metric(SAVED) or 0) >= began_at for node in lab.nodes))
-        [saved_at] = {node.metric(SAVED) for node in lab.nodes}
+        began_at = int(cluster.now())
+        cluster.run(f"cluster snapshot save {file}")
+        until("the metric of each node", lambda: all((node.metric(SAVED) or 0) >= began_at for node in cluster.nodes))
+        [saved_at] = {node.metric(SAVED) for node in cluster.nodes}
         assert saved_at
-        assert saved_at <= lab.now()
+        assert saved_at <= cluster.now()
         return saved_at
 
     saved_at = save("first.snapshot")
-    assert "Last snapshot" in lab.status()
-    go_to(lab, witness, hour(147))
-    assert "BACKUPS_STOPPED" not in lab.causes()
-    go_to(lab, witness, hour(149))
-    concern = lab.wait_for_cause("BACKUPS_STOPPED")
+    assert "Last snapshot" in cluster.status()
+    go_to(cluster, witness, hour(147))
+    assert "BACKUPS_STOPPED" not in cluster.causes()
+    go_to(cluster, witness, hour(149))
+    concern = cluster.wait_for_cause("BACKUPS_STOPPED")
     assert concern["can_wait"]
     assert "belfry-backup" in concern["steps"][0]["command"]
 
     # One save cannot open its file. The other one gets the snapshot, and may write only its first 512 bytes.
-    assert lab.call("cluster snapshot save missing/second.snapshot").returncode != 0
-    limited = ["sh", "-c", 'trap "" XFSZ; ulimit -f 1; exec "$@"', "sh", lab.program]
-    assert lab.spawn("full", [*limited, "cluster", "snapshot", "save", "full.snapshot"], lab.login()).wait(PATIENCE) > 0
-    assert "cannot write full.snapshot.partial" in (lab.folder / "full.log").read_text()
-    assert not (lab.folder / "full.snapshot").exists()
-    go_to(lab, witness, hour(150))
-    assert {node.metric(SAVED) for node in lab.nodes} == {saved_at}
+    assert cluster.call("cluster snapshot save missing/second.snapshot").returncode != 0
+    limited = ["sh", "-c", 'trap "" XFSZ; ulimit -f 1; exec "$@"', "sh", cluster.program]
+    saving = cluster.spawn("full", [*limited, "cluster", "snapshot", "save", "full.snapshot"], cluster.login())
+    assert saving.wait(PATIENCE) > 0
+    assert "cannot write full.snapshot.partial" in (cluster.folder / "full.log").read_text()
+    assert not (cluster.folder / "full.snapshot").exists()
+    go_to(cluster, witness, hour(150))
+    assert {node.metric(SAVED) for node in cluster.nodes} == {saved_at}
 
-    leader = lab.leader()
-    lab.kill([leader])
-    lab.start([leader])
-    assert "BACKUPS_STOPPED" in lab.causes()
+    leader = cluster.leader()
+    cluster.kill([leader])
+    cluster.start([leader])
+    assert "BACKUPS_STOPPED" in cluster.causes()
     save("second.snapshot")
-    assert "BACKUPS_STOPPED" not in lab.causes()
+    assert "BACKUPS_STOPPED" not in cluster.causes()
 
 
-def issue(lab: Lab, days: int) -> tuple[int, bytes]:
+def issue(cluster: Cluster, days: int) -> tuple[int, bytes]:
     """Puts a certificate that begins now into `tls`, as a renewal does. Returns its end and its bytes."""
 
     def openssl(words: str) -> str:
         command = ["openssl", *words.split()]
-        return subprocess.check_output(command, cwd=lab.folder, env=lab.environment, text=True, timeout=PATIENCE)
+        return subprocess.check_output(
+            command, cwd=cluster.folder, env=cluster.environment, text=True, timeout=PATIENCE
+        )
 
     key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout tls.key"
     name = "-subj /CN=belfry.example -addext subjectAltName=DNS:belfry.example"
     openssl(f"req -x509 {key} {name} -days {days} -out tls.crt")
     ends_at = ssl.cert_time_to_seconds(openssl("x509 -in tls.crt -noout -enddate").strip().removeprefix("notAfter="))
-    certificate = ssl.PEM_cert_to_DER_cert((lab.folder / "tls.crt").read_text())
-    (lab.folder / "tls").mkdir(exist_ok=True)
+    certificate = ssl.PEM_cert_to_DER_cert((cluster.folder / "tls.crt").read_text())
+    (cluster.folder / "tls").mkdir(exist_ok=True)
     for file in ("tls.key", "tls.crt"):
-        (lab.folder / file).replace(lab.folder / "tls" / file)
+        (cluster.folder / file).replace(cluster.folder / "tls" / file)
     return ends_at, certificate
 
 
@@ -101,39 +104,39 @@ def served(address: str) -> bytes | None:
         return connection.getpeercert(binary_form=True)
 
 
-def test_a_certificate_is_named_before_it_expires_and_is_replaced_without_a_restart(labs: Labs) -> None:
-    lab = labs.new(1)
-    [node] = lab.nodes
-    ends_at, certificate = issue(lab, 90)
-    lab.settings.append("security.tls_dir=tls")
-    witness = begin(lab)
+def test_a_certificate_is_named_before_it_expires_and_is_replaced_without_a_restart(clusters: Clusters) -> None:
+    cluster = clusters.new(1)
+    [node] = cluster.nodes
+    ends_at, certificate = issue(cluster, 90)
+    cluster.settings.append("security.tls_dir=tls")
+    witness = begin(cluster)
     assert (node.metric(EXPIRY), served(node.web)) == (ends_at, certificate)
     last_hour = ends_at // HOUR * HOUR
 
-    go_to(lab, witness, last_hour - 14 * DAY - HOUR)
-    assert "CERTIFICATE_EXPIRING" not in lab.causes()
-    go_to(lab, witness, last_hour - 14 * DAY + HOUR)
-    assert lab.wait_for_cause("CERTIFICATE_EXPIRING")["can_wait"]
-    go_to(lab, witness, last_hour + HOUR)
-    concern = lab.wait_for_cause("CERTIFICATE_EXPIRING")
+    go_to(cluster, witness, last_hour - 14 * DAY - HOUR)
+    assert "CERTIFICATE_EXPIRING" not in cluster.causes()
+    go_to(cluster, witness, last_hour - 14 * DAY + HOUR)
+    assert cluster.wait_for_cause("CERTIFICATE_EXPIRING")["can_wait"]
+    go_to(cluster, witness, last_hour + HOUR)
+    concern = cluster.wait_for_cause("CERTIFICATE_EXPIRING")
     assert not concern["can_wait"]
     assert "security.tls_dir" in concern["steps"][0]["text"]
-    assert lab.call("report").returncode == 1
+    assert cluster.call("report").returncode == 1
 
-    ends_at, certificate = issue(lab, 90)
-    lab.wait_for_end_of("CERTIFICATE_EXPIRING")
+    ends_at, certificate = issue(cluster, 90)
+    cluster.wait_for_end_of("CERTIFICATE_EXPIRING")
     assert (node.metric(EXPIRY), served(node.web)) == (ends_at, certificate)
-    go_to(lab, witness, last_hour + 2 * HOUR)
+    go_to(cluster, witness, last_hour + 2 * HOUR)
 
 
-def test_zone_data_is_named_once_it_is_over_a_year_old(labs: Labs) -> None:
-    lab = labs.new(1)
-    witness = begin(lab)
+def test_zone_data_is_named_once_it_is_over_a_year_old(clusters: Clusters) -> None:
+    cluster = clusters.new(1)
+    witness = begin(cluster)
     old_at = zone_data_day() + 366 * DAY
-    go_to(lab, witness, old_at - HOUR)
-    assert "ZONE_DATA_OLD" not in lab.causes()
-    go_to(lab, witness, old_at + HOUR)
-    concern = lab.wait_for_cause("ZONE_DATA_OLD")
+    go_to(cluster, witness, old_at - HOUR)
+    assert "ZONE_DATA_OLD" not in cluster.causes()
+    go_to(cluster, witness, old_at + HOUR)
+    concern = cluster.wait_for_cause("ZONE_DATA_OLD")
     assert concern["can_wait"]
-    assert lab.facts()["tzdata_version"] in concern["text"]
-    assert "Upgrade Belfry" in lab.status()
+    assert cluster.facts()["tzdata_version"] in concern["text"]
+    assert "Upgrade Belfry" in cluster.status()

@@ -3,56 +3,55 @@
 import re
 import shlex
 
-from conftest import Labs
-from lab import stamp, until
-from shop import SCHEDULES, Shop, hour, hours, manual
-from witness import COMMAND, Witness
+from harness.python.shop import SCHEDULES, Clusters, Shop, hour, hours, manual
+from harness.python.times import stamp, until
+from harness.python.witness import COMMAND, Witness
 
 
-def test_a_paused_restore_waits_for_a_person(labs: Labs) -> None:
+def test_a_paused_restore_waits_for_a_person(clusters: Clusters) -> None:
     """The snapshot is of 01:00, the cluster is lost after 03:00, and it is restored at 05:30."""
-    shop = Shop(labs.new(3))
-    lab, witness = shop.lab, shop.witness
+    shop = Shop(clusters.new(3))
+    cluster, witness = shop.cluster, shop.witness
     for name in ("invoices", "obsolete"):
         witness.create(name, "--every 1h --owes each")
     witness.create("foreign", "--every 1h --owes each --label team=other")
     shop.work(1, also=["invoices", "obsolete", "foreign"])
-    lab.run("cluster snapshot save nightly.snapshot")
+    cluster.run("cluster snapshot save nightly.snapshot")
     changes = ["schedule pause invoices --reason 'it sends wrong invoices'", "schedule delete obsolete --dismiss --yes"]
     for change in changes:
-        lab.run(change)
+        cluster.run(change)
     shop.work(2, 3, also=["foreign"])
-    lab.kill(lab.nodes)
-    lab.set_clock(hour(5.5))
+    cluster.kill(cluster.nodes)
+    cluster.set_clock(hour(5.5))
     before = witness.starts()
 
     manual("disaster-recovery.md", "belfry cluster snapshot restore --paused", "belfry cluster resume")
-    assert "belfry cluster resume" in lab.restore("nightly.snapshot", "--paused")
-    assert not lab.wait_for_cause("CLUSTER_PAUSED")["can_wait"]
-    assert "belfry cluster resume" in lab.status()
+    assert "belfry cluster resume" in cluster.restore("nightly.snapshot", "--paused")
+    assert not cluster.wait_for_cause("CLUSTER_PAUSED")["can_wait"]
+    assert "belfry cluster resume" in cluster.status()
 
     # Each of two leaders has an idle executor and the rows of a new hour, and starts nothing.
     def strike_in_vain(number: int) -> None:
-        lab.wait_for_executor()
-        lab.set_clock(hour(number))
+        cluster.wait_for_executor()
+        cluster.set_clock(hour(number))
         shop.wait_for_rows(number)
-        until("the wait to be explained", lambda: "resume" in lab.call("why pay").stdout)
-        assert lab.call("report").returncode == 1
-        assert {row["state"] for row in lab.rows(f"pay --from {stamp(hour(6))}")} == {"DUE"}
+        until("the wait to be explained", lambda: "resume" in cluster.call("why pay").stdout)
+        assert cluster.call("report").returncode == 1
+        assert {row["state"] for row in cluster.rows(f"pay --from {stamp(hour(6))}")} == {"DUE"}
         assert witness.starts() == before
 
     strike_in_vain(6)
-    leader = lab.leader()
-    lab.kill([leader])
+    leader = cluster.leader()
+    cluster.kill([leader])
     strike_in_vain(7)
-    lab.start([leader])
+    cluster.start([leader])
 
     for change in changes:
-        lab.run(change)
+        cluster.run(change)
     shop.paused.add("invoices")
     assert witness.starts() == before
-    lab.run("cluster resume")
-    assert "CLUSTER_PAUSED" not in lab.causes()
+    cluster.run("cluster resume")
+    assert "CLUSTER_PAUSED" not in cluster.causes()
     for name in ("tick", "pay", "extract", "foreign"):
         witness.wait_for(name, hour(7))
     shop.wait_until_idle()
@@ -60,25 +59,25 @@ def test_a_paused_restore_waits_for_a_person(labs: Labs) -> None:
     assert sorted(witness.instants("pay")) == hours(1, 3) + hours(6, 7)
 
     # The first run of the repair waits, so the second command comes while the repair is under way.
-    (lab.folder / "closed").touch()
-    lab.run(f"schedule set extract --command {shlex.quote('while test -e closed; do sleep 0.1; done; ' + COMMAND)}")
+    (cluster.folder / "closed").touch()
+    cluster.run(f"schedule set extract --command {shlex.quote('while test -e closed; do sleep 0.1; done; ' + COMMAND)}")
     repair = shop.vouch(1, 4, "-l team=shop")
-    lab.run(repair)
-    (lab.folder / "closed").unlink()
+    cluster.run(repair)
+    (cluster.folder / "closed").unlink()
     shop.wait_for_repairs()
-    assert not any(page["has_work"] for page in lab.ask(repair)["pages"])
+    assert not any(page["has_work"] for page in cluster.ask(repair)["pages"])
     shop.work(8, also=["foreign"])
 
     shop.check_each_hour_once(8)
     assert sorted(witness.instants("foreign")) == hours(1, 3) + hours(6, 8)
     assert witness.instants("invoices") == witness.instants("obsolete") == [hour(1)]
-    assert lab.call("report -l team=shop").returncode == 0
-    assert lab.call("report -l team=other").returncode == 1
+    assert cluster.call("report -l team=shop").returncode == 0
+    assert cluster.call("report -l team=other").returncode == 1
 
 
-def test_an_export_starts_nothing_elsewhere_that_had_been_stopped_or_says_so(labs: Labs) -> None:
-    shop = Shop(labs.new(1))
-    old, witness = shop.lab, shop.witness
+def test_an_export_starts_nothing_elsewhere_that_had_been_stopped_or_says_so(clusters: Clusters) -> None:
+    shop = Shop(clusters.new(1))
+    old, witness = shop.cluster, shop.witness
     witness.create("post", "--every 1h --each lyon,paris")
     witness.create("used-up", "--every 1h --max-runs 2")
     witness.create("rate", "--every 1h --max-runs 3")
@@ -100,7 +99,7 @@ def test_an_export_starts_nothing_elsewhere_that_had_been_stopped_or_says_so(lab
         assert re.search(r"post@lyon is paused", text)
     [pause] = re.findall(r"`belfry (schedule pause [^`]+)`", comments)
 
-    new = labs.new(1)
+    new = clusters.new(1)
     new.set_clock(hour(2.5))
     new.found()
     (new.folder / "all.yaml").write_text(export.stdout)

@@ -8,17 +8,18 @@ import time
 
 import pytest
 
-from conftest import Labs
-from lab import end, freeze, schedule_of, seconds, stamp, until
-from shop import Shop, hour, hours, manual
+from harness.python.cluster import schedule_of
+from harness.python.processes import end, freeze
+from harness.python.shop import Clusters, Shop, hour, hours, manual
+from harness.python.times import seconds, stamp, until
 
 # Seconds for which a cluster that comes up with old work offers nothing.
 EXECUTORS_DIAL_FOR = 5
 
 
-def lose_two_hours(labs: Labs, count: int) -> Shop:
+def lose_two_hours(clusters: Clusters, count: int) -> Shop:
     """Leaves the nodes stopped with their copies. `three` has used up its runs in the lost time, and `five` has not."""
-    shop = Shop(labs.new(count))
+    shop = Shop(clusters.new(count))
     shop.witness.create("three", "--every 1h --owes each --max-runs 3")
     shop.witness.create("five", "--every 1h --owes each --max-runs 5")
     shop.work(1, 2, also=["three", "five"])
@@ -26,17 +27,17 @@ def lose_two_hours(labs: Labs, count: int) -> Shop:
     shop.work(3, also=["three", "five"])
     shop.work(4, also=["five"])
     shop.set_disks_back()
-    shop.lab.set_clock(hour(6.5))
+    shop.cluster.set_clock(hour(6.5))
     return shop
 
 
 def recover(shop: Shop, cause: str) -> None:
     """Takes the manual's steps from the notice to a clean report, and judges the witness."""
-    lab, witness = shop.lab, shop.witness
-    assert not lab.wait_for_cause(cause)["can_wait"]
+    cluster, witness = shop.cluster, shop.witness
+    assert not cluster.wait_for_cause(cause)["can_wait"]
     shop.wait_for_rows(6)
-    assert lab.call("report").returncode == 1
-    assert {(row["state"], row["reason"]) for row in lab.rows(f"pay --from {stamp(hour(3))}")} == {
+    assert cluster.call("report").returncode == 1
+    assert {(row["state"], row["reason"]) for row in cluster.rows(f"pay --from {stamp(hour(3))}")} == {
         ("SKIPPED", "RESTORED")
     }
     before = witness.starts()
@@ -44,14 +45,14 @@ def recover(shop: Shop, cause: str) -> None:
 
     manual("disaster-recovery.md", "belfry cluster resume")
     if cause == "CLUSTER_PAUSED":
-        lab.run("cluster resume")
+        cluster.run("cluster resume")
     shop.vouch(2, 5)
     shop.wait_for_repairs()
     if cause == "WENT_BACK":
-        assert cause in lab.causes()
-        lab.run("cluster resume")
+        assert cause in cluster.causes()
+        cluster.run("cluster resume")
     shop.work(7)
-    lab.wait_for_clean_report()
+    cluster.wait_for_clean_report()
 
     shop.check_each_hour_once(7)
     assert (witness.instants("three"), witness.instants("five")) == (hours(1, 3), hours(1, 5))
@@ -59,32 +60,32 @@ def recover(shop: Shop, cause: str) -> None:
 
 
 @pytest.mark.parametrize("count", [1, 3])
-def test_an_executor_that_lives_on_tells_the_cluster(labs: Labs, count: int) -> None:
-    shop = lose_two_hours(labs, count)
-    shop.lab.start(shop.lab.nodes)
+def test_an_executor_that_lives_on_tells_the_cluster(clusters: Clusters, count: int) -> None:
+    shop = lose_two_hours(clusters, count)
+    shop.cluster.start(shop.cluster.nodes)
     recover(shop, "WENT_BACK")
 
 
-def test_an_executor_that_dials_after_the_lost_hours_have_their_rows_tells_it_too(labs: Labs) -> None:
-    shop = lose_two_hours(labs, 1)
+def test_an_executor_that_dials_after_the_lost_hours_have_their_rows_tells_it_too(clusters: Clusters) -> None:
+    shop = lose_two_hours(clusters, 1)
     freeze(shop.executor)
-    shop.lab.start(shop.lab.nodes)
+    shop.cluster.start(shop.cluster.nodes)
     shop.wait_for_rows(6)
-    assert "WENT_BACK" not in shop.lab.causes()
+    assert "WENT_BACK" not in shop.cluster.causes()
     shop.executor.send_signal(signal.SIGCONT)
-    shop.lab.wait_for_cause("WENT_BACK")
+    shop.cluster.wait_for_cause("WENT_BACK")
     recover(shop, "WENT_BACK")
 
 
-def test_a_restarted_executor_waits_for_one_with_a_mark(labs: Labs) -> None:
-    shop = lose_two_hours(labs, 1)
-    lab, witness = shop.lab, shop.witness
-    lab.executor("restarted")
+def test_a_restarted_executor_waits_for_one_with_a_mark(clusters: Clusters) -> None:
+    shop = lose_two_hours(clusters, 1)
+    cluster, witness = shop.cluster, shop.witness
+    cluster.executor("restarted")
     began_at = time.monotonic()
-    lab.start(lab.nodes)
-    went_back = lab.wait_for_cause("WENT_BACK")
+    cluster.start(cluster.nodes)
+    went_back = cluster.wait_for_cause("WENT_BACK")
     waited_for = time.monotonic() - began_at
-    lab.wait_for_executor("restarted")
+    cluster.wait_for_executor("restarted")
     shop.work(7)
 
     # On a slow machine the mark may come after the wait. The cluster must then say that work has begun again.
@@ -95,13 +96,13 @@ def test_a_restarted_executor_waits_for_one_with_a_mark(labs: Labs) -> None:
         witness.check_nothing_twice()
 
 
-def test_work_that_begins_again_before_the_mark_comes_is_named(labs: Labs) -> None:
-    shop = lose_two_hours(labs, 1)
-    lab, witness = shop.lab, shop.witness
+def test_work_that_begins_again_before_the_mark_comes_is_named(clusters: Clusters) -> None:
+    shop = lose_two_hours(clusters, 1)
+    cluster, witness = shop.cluster, shop.witness
     freeze(shop.executor)
-    lab.executor("restarted")
+    cluster.executor("restarted")
     count, began_at = len(witness.starts()), time.monotonic()
-    lab.start(lab.nodes)
+    cluster.start(cluster.nodes)
     until("the first start", lambda: len(witness.starts()) > count)
     assert time.monotonic() - began_at >= EXECUTORS_DIAL_FOR
     for name in ("tick", "pay", "load"):
@@ -111,61 +112,63 @@ def test_work_that_begins_again_before_the_mark_comes_is_named(labs: Labs) -> No
     assert doubled == {"tick", "pay", "extract", "load", "three", "five"}
 
     shop.executor.send_signal(signal.SIGCONT)
-    assert "started again" in lab.wait_for_cause("WENT_BACK")["text"]
-    concerns = [it for it in lab.attention() if it["cause"] == "DONE_TWICE"]
+    assert "started again" in cluster.wait_for_cause("WENT_BACK")["text"]
+    concerns = [it for it in cluster.attention() if it["cause"] == "DONE_TWICE"]
     assert {name.split("/")[-1] for it in concerns for name in it["schedules"]} == doubled
-    assert lab.call("report").returncode == 1
+    assert cluster.call("report").returncode == 1
 
     before = witness.starts()
     shop.work(7)
     assert min(start.token for start in witness.starts()[len(before) :]) > max(start.token for start in before)
 
 
-def test_the_safe_steps_double_nothing_if_the_executors_went_back_too(labs: Labs) -> None:
-    shop = lose_two_hours(labs, 3)
-    lab = shop.lab
+def test_the_safe_steps_double_nothing_if_the_executors_went_back_too(clusters: Clusters) -> None:
+    shop = lose_two_hours(clusters, 3)
+    cluster = shop.cluster
     end(shop.executor, signal.SIGKILL)
     manual("disaster-recovery.md", "belfry cluster snapshot save --data", "belfry cluster snapshot restore --paused")
     # The copy of a follower may lack the last results.
-    saved = {it.name: lab.ask(f"cluster snapshot save {it.name}.snapshot --data {it.name}") for it in lab.nodes}
+    saved = {it.name: cluster.ask(f"cluster snapshot save {it.name}.snapshot --data {it.name}") for it in cluster.nodes}
     newest = max(saved, key=lambda name: (saved[name]["term"], saved[name]["index"]))
-    lab.restore(f"{newest}.snapshot", "--paused")
-    lab.executor()
-    lab.wait_for_executor()
+    cluster.restore(f"{newest}.snapshot", "--paused")
+    cluster.executor()
+    cluster.wait_for_executor()
     recover(shop, "CLUSTER_PAUSED")
 
 
-def test_a_set_back_among_runs_of_each_second_doubles_nothing(labs: Labs) -> None:
+def test_a_set_back_among_runs_of_each_second_doubles_nothing(clusters: Clusters) -> None:
     """The copy and the loss come at any moment, so the witness must say which runs have done their work."""
-    shop = Shop(labs.new(3))
-    lab, witness = shop.lab, shop.witness
+    shop = Shop(clusters.new(3))
+    cluster, witness = shop.cluster, shop.witness
     names = {"pulse": "", "meter": "--owes each --overlap-limit 1000"}
     for name, flags in names.items():
         witness.create(name, f"--every 1s {flags}")
-    witness.wait_for("meter", lab.now() + 1)
+    witness.wait_for("meter", cluster.now() + 1)
     shop.copy_disks()
-    copied_at = lab.now()
+    copied_at = cluster.now()
     for name in names:
         witness.wait_for(name, copied_at + 3)
     shop.set_disks_back()
-    lab.start(lab.nodes)
-    lab.wait_for_cause("WENT_BACK")
-    noticed_at = int(lab.now()) + 1
+    cluster.start(cluster.nodes)
+    cluster.wait_for_cause("WENT_BACK")
+    noticed_at = int(cluster.now()) + 1
     for name in names:
         witness.wait_for(name, noticed_at)
     witness.check_nothing_twice()
 
-    until("the runs of the copy to end", lambda: not lab.rows(f"--state due,running --to {stamp(noticed_at)}"))
-    for row in lab.rows("--state unknown"):
+    until("the runs of the copy to end", lambda: not cluster.rows(f"--state due,running --to {stamp(noticed_at)}"))
+    for row in cluster.rows("--state unknown"):
         did_run = seconds(row["nominal_time"]) in witness.instants(schedule_of(row))
-        lab.run(f"run resolve {row['name']} {'--did-run' if did_run else '--did-not-run'} --reason witness")
+        cluster.run(f"run resolve {row['name']} {'--did-run' if did_run else '--did-not-run'} --reason witness")
     for name in names:
         for start, stop in witness.holes(name):
             periods = f"--from {stamp(seconds(start) + 1)} --to {stamp(seconds(stop) + 1)}"
-            lab.run(f"repair {name} --restored {periods} --reason witness --yes --wait")
-    lab.run(f"repair -N - --restored --done --from {stamp(hour(0))} --to {stamp(noticed_at)} --reason witness --yes")
+            cluster.run(f"repair {name} --restored {periods} --reason witness --yes --wait")
+    cluster.run(
+        f"repair -N - --restored --done --from {stamp(hour(0))} --to {stamp(noticed_at)} --reason witness --yes"
+    )
     shop.wait_for_repairs()
-    lab.run("cluster resume")
-    lab.wait_for_clean_report()
+    cluster.run("cluster resume")
+    cluster.wait_for_clean_report()
     witness.check_nothing_twice()
     assert [witness.holes(name) for name in names] == [[], []]

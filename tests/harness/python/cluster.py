@@ -1,108 +1,60 @@
-"""Real nodes with a key, each on a loopback address of its own, and the processes that talk to them."""
+"""Real nodes with a key, on loopback."""
 
 import http.client
 import json
-import os
 import re
-import shlex
 import shutil
 import signal
-import socket
-import subprocess
+import sys
+import tempfile
 import time
-from collections.abc import Callable, Sequence
-from datetime import datetime, timezone
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 from itertools import cycle
 from pathlib import Path
-from typing import Any, TypeVar
 
-T = TypeVar("T")
-Json = dict[str, Any]
-Process = subprocess.Popen[bytes]
+from harness.python.cli import Cli, Json
+from harness.python.processes import Process, end, reserve_port
+from harness.python.times import until
 
-ROOT = Path(__file__).resolve().parents[2]
-# Seconds that only a hang reaches.
-PATIENCE = 120
-HOUR = 3600
-DAY = 24 * HOUR
+# The audit's name for the holder of the key, the account that `Cluster.found` creates, and no login at all.
+KEY, ADMIN, NOBODY = "cluster key", "admin", "no login"
+# Without this setting, a single node distrusts each jump of a false clock for a minute.
+TRUST_JUMPS = "clock.jump_held_for=0s"
 HOSTS = cycle(f"127.0.1.{number}" for number in range(2, 255))
-
-
-def until(what: str, look: Callable[[], T | None]) -> T:
-    """Waits until `look` gives a true value, and returns that value."""
-    end = time.monotonic() + PATIENCE
-    while not (found := look()):
-        assert time.monotonic() < end, f"waited {PATIENCE} s for {what}"
-        time.sleep(0.1)
-    return found
-
-
-def seconds(text: str) -> int:
-    return int(datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp())
-
-
-def stamp(at: float) -> str:
-    return datetime.fromtimestamp(at, timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def schedule_of(row: Json) -> str:
     return str(row["name"].split("/")[3])
 
 
-def freeze(process: Process) -> None:
-    """Stops a process with SIGSTOP, and returns once all its threads stand still."""
-    process.send_signal(signal.SIGSTOP)
-    assert os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
-    assert process.poll() is None, f"{process.args!r} has ended"
-
-
-def end(process: Process, how: signal.Signals = signal.SIGTERM) -> None:
-    if process.poll() is not None:
-        return
-    process.send_signal(how)
-    process.wait(PATIENCE)
-    # libfaketime leaves these behind in a process that is killed.
-    for name in ("faketime_shm", "sem.faketime_sem"):
-        Path(f"/dev/shm/{name}_{process.pid}").unlink(missing_ok=True)
-
-
-def reserve_port(host: str) -> int:
-    """Reserves a port for a server until this process ends: see tests/harness/rust/port.rs."""
-    with socket.socket() as holder:
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind((host, 0))
-        port: int = holder.getsockname()[1]
-        holder.detach()
-    return port
-
-
 class Node:
-    def __init__(self, lab: "Lab") -> None:
-        self.lab, self.name = lab, f"node-{len(lab.nodes) + 1}"
-        self.data, self.program = lab.folder / self.name, lab.program
+    def __init__(self, cluster: "Cluster") -> None:
+        self.cluster, self.name = cluster, f"node-{len(cluster.nodes) + 1}"
+        self.data, self.program = cluster.folder / self.name, cluster.program
         self.environment: dict[str, str] = {}
         self.process: Process
         self.move()
 
     def move(self) -> None:
         """Chooses new addresses for the next start."""
-        self.host = next(HOSTS)
+        self.host = next(HOSTS) if self.cluster.own_hosts else "127.0.0.1"
         self.api, self.peer, self.admin, self.web = (f"{self.host}:{reserve_port(self.host)}" for _ in range(4))
 
     def start(self) -> None:
         settings = [f"listen.{port}={getattr(self, port)}" for port in ("api", "peer", "admin", "web")]
-        settings += ["security.key_file=cluster.key", *self.lab.settings]
-        if len(self.lab.founders) > 1:
-            peers = ",".join(node.peer for node in self.lab.founders)
+        settings += ["security.key_file=cluster.key", *self.cluster.settings]
+        if len(self.cluster.founders) > 1:
+            peers = ",".join(node.peer for node in self.cluster.founders)
             settings += [f"node.host={self.host}", "cluster.bootstrap=true", f"cluster.join={peers}"]
-        words = [self.program, "node", "--data", self.name, *(f"--set={one}" for one in settings)]
-        self.process = self.lab.spawn(self.name, words, self.environment)
+        words = [self.program, "node", "--data", self.data.name, *(f"--set={one}" for one in settings)]
+        self.process = self.cluster.spawn(self.name, words, self.environment)
 
     def is_alive(self) -> bool:
         return self.process.poll() is None
 
     def log(self) -> str:
-        return (self.lab.folder / f"{self.name}.log").read_text()
+        return (self.cluster.folder / f"{self.name}.log").read_text()
 
     def get(self, path: str) -> str:
         """Reads a page of the admin port. The text is empty unless the status is 200."""
@@ -120,33 +72,33 @@ class Node:
     def wait_until_ready(self) -> None:
         until(f"{self.name} to be ready", lambda: self.get("/readyz"))
 
-    def metric(self, name: str) -> float | None:
+    def series(self, name: str) -> list[float]:
+        """The values of all series of a metric."""
         text = until(f"the metrics of {self.name}", lambda: self.get("/metrics"))
-        found = re.search(rf"^{name}(?:{{.*}})? (\S+)$", text, re.MULTILINE)
-        return float(found[1]) if found else None
+        return [float(value) for value in re.findall(rf"^{name}(?:{{.*}})? (\S+)$", text, re.MULTILINE)]
+
+    def metric(self, name: str) -> float | None:
+        return next(iter(self.series(name)), None)
 
 
-class Lab:
-    """One cluster. Each process works in `folder`, and has its log there.
+class Cluster(Cli):
+    """Nodes that have not started yet. `settings` are those of `--set`.
 
-    With `begins_at`, all processes share a false wall clock. It runs at the usual pace, and `set_clock` moves it.
+    With `own_hosts`, each node has a loopback address of its own. After `set_clock`, all processes share a false wall
+    clock, which runs at the usual pace.
     """
 
-    def __init__(self, program: str, folder: Path, count: int, begins_at: int | None = None) -> None:
-        self.program, self.folder = program, folder
-        # A single node would distrust each jump of the false clock for a minute.
-        self.settings = ["clock.jump_held_for=0s"]
-        self.children: list[Process] = []
+    def __init__(
+        self, folder: Path, count: int, *settings: str, program: str | None = None, own_hosts: bool = False
+    ) -> None:
+        super().__init__(folder, program)
+        self.settings, self.own_hosts = list(settings), own_hosts
         self.nodes: list[Node] = []
         # The nodes that `cluster.join` names.
         self.founders = [self.add_node() for _ in range(count)]
-        # The caller's variables and login may name a real cluster.
-        self.environment = {"PATH": os.defpath, "HOME": str(folder), "TZ": "UTC", "NO_COLOR": "1"}
+        self.tokens: dict[str, str] = {}
         self.offset = 0
-        if begins_at is not None:
-            self.set_clock(begins_at)
-        self.token = self.last_answer = ""
-        self.run("key new cluster.key")
+        self.run("key new cluster.key", account=NOBODY)
 
     def add_node(self) -> Node:
         self.nodes.append(Node(self))
@@ -173,12 +125,16 @@ class Lab:
         """Starts the new cluster, and creates the accounts of an administrator and of the executors."""
         self.start(self.nodes)
         # The key needs equal clocks in client and node, which a jump breaks for a moment. A token does not.
-        self.run("account set admin --admin")
-        self.token = self.run("account token admin --expires never").strip()
-        self.run("account set executors --execute default")
+        self.add_account(ADMIN, "--admin")
         (self.folder / "executor.token").touch(0o600)
-        (self.folder / "executor.token").write_text(self.run("account token executors --expires never"))
+        (self.folder / "executor.token").write_text(self.add_account("executors", "--execute default"))
         self.wait_for_voters(len(self.nodes))
+
+    def add_account(self, name: str, rights: str) -> str:
+        """Creates an account, and returns its token."""
+        self.run(f"account set {name} {rights}")
+        self.tokens[name] = self.run(f"account token {name} --expires never").strip()
+        return self.tokens[name]
 
     def start(self, nodes: Sequence[Node]) -> None:
         for node in nodes:
@@ -206,10 +162,15 @@ class Lab:
 
     def executor(self, name: str = "executor", flags: Sequence[str] = ()) -> Process:
         words = [self.program, "executor", f"--name={name}", "--token-file=executor.token", *flags]
-        return self.spawn(name, words, {"BELFRY_ENDPOINT": self.endpoint()})
+        return self.spawn(name, words, {"BELFRY_ENDPOINT": self.endpoint})
 
     def wait_for_executor(self, name: str = "executor") -> None:
         until(f"{name} to connect", lambda: name in self.run("executor list").split())
+
+    def ready_executors(self) -> set[str]:
+        """The ids of the executors that take runs."""
+        executors = self.ask("executor list").get("executors", [])
+        return {executor["executor_id"] for executor in executors if not executor["draining"]}
 
     def leader(self) -> Node:
         def look() -> Node | None:
@@ -265,50 +226,38 @@ class Lab:
         rows: list[Json] = self.ask(f"run list {selection} --limit 0")["runs"]
         return rows
 
-    def ask(self, line: str) -> Json:
-        answer: Json = json.loads(self.run(f"{line} --output json"))
-        return answer
+    def login(self, account: str | None = None) -> dict[str, str]:
+        """Logs in as `KEY`, `NOBODY` or an account of `tokens`. The default is `ADMIN` once it exists, else `KEY`."""
+        account = account or (ADMIN if ADMIN in self.tokens else KEY)
+        if account == NOBODY:
+            return {}
+        secret = {"BELFRY_KEY_FILE": "cluster.key"} if account == KEY else {"BELFRY_TOKEN": self.tokens[account]}
+        return secret | {"BELFRY_ENDPOINT": self.endpoint, "BELFRY_TIMEOUT": "60s"}
 
-    def run(self, line: str) -> str:
-        """Runs a command of `belfry` that must succeed, and returns its output."""
-        done = self.call(line)
-        assert done.returncode == 0, f"`belfry {line}` has ended with {done.returncode}:\n{done.stdout}{done.stderr}"
-        return done.stdout
-
-    def call(self, line: str) -> subprocess.CompletedProcess[str]:
-        done = subprocess.run(
-            [self.program, *shlex.split(line)],
-            env=self.environment | self.login(),
-            cwd=self.folder,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=PATIENCE,
-        )
-        self.last_answer = f"$ belfry {line}\n{done.stdout[:4000]}{done.stderr}"
-        return done
-
-    def login(self) -> dict[str, str]:
-        secret = {"BELFRY_TOKEN": self.token} if self.token else {"BELFRY_KEY_FILE": "cluster.key"}
-        return secret | {"BELFRY_ENDPOINT": self.endpoint(), "BELFRY_TIMEOUT": "60s"}
-
+    @property
     def endpoint(self) -> str:
         return ",".join(node.api for node in self.founders)
 
-    def spawn(self, name: str, words: Sequence[str], environment: dict[str, str]) -> Process:
-        with (self.folder / f"{name}.log").open("ab") as log:
-            environment = self.environment | environment
-            child = subprocess.Popen(
-                words, env=environment, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
-        self.children.append(child)
-        return child
 
-    def last_words(self) -> str:
-        """The last command with its output, and the end of each log."""
-        logs = (f"{log}:\n" + "\n".join(log.read_text().splitlines()[-8:]) for log in sorted(self.folder.glob("*.log")))
-        return "\n\n".join([self.last_answer, *logs])
+@contextmanager
+def started(folder: Path, count: int, *settings: str) -> Iterator[Cluster]:
+    """Gives a running cluster for the test of a service. Its commands use the key, and are repeated if they fail."""
+    with closing(Cluster(folder, count, *settings)) as cluster:
+        cluster.retries = True
+        cluster.start(cluster.nodes)
+        cluster.wait_for_voters(count)
+        yield cluster
 
-    def close(self) -> None:
-        for child in self.children:
-            end(child, signal.SIGKILL)
+
+@contextmanager
+def temporary(count: int, *settings: str, program: str | None = None, own_hosts: bool = False) -> Iterator[Cluster]:
+    """Gives a cluster that has not started, in a new folder. An exception leaves that folder."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    folder = Path(tempfile.mkdtemp(prefix="belfry-test-"))
+    with closing(Cluster(folder, count, *settings, program=program, own_hosts=own_hosts)) as cluster:
+        try:
+            yield cluster
+        except BaseException:
+            print(cluster.last_words(), file=sys.stderr)
+            raise
+    shutil.rmtree(folder)

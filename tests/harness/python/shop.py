@@ -6,8 +6,11 @@ import signal
 from collections.abc import Iterable
 from pathlib import Path
 
-from lab import DAY, HOUR, ROOT, Lab, Node, freeze, schedule_of, seconds, stamp, until
-from witness import Witness
+from harness.python.checkout import ROOT
+from harness.python.cluster import TRUST_JUMPS, Cluster, Node, schedule_of
+from harness.python.processes import freeze
+from harness.python.times import DAY, HOUR, seconds, stamp, until
+from harness.python.witness import Witness
 
 
 def zone_data_day() -> int:
@@ -43,51 +46,67 @@ def manual(page: str, *commands: str) -> None:
         assert re.search(pattern, text), f"docs/{page} does not have `{command}`"
 
 
+class Clusters:
+    """The clusters of one test: the fixture `clusters`."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.all: list[Cluster] = []
+
+    def new(self, count: int, program: str | None = None) -> Cluster:
+        """A cluster at 00:30 that has not started."""
+        folder = self.folder / f"cluster-{len(self.all) + 1}"
+        folder.mkdir()
+        self.all.append(Cluster(folder, count, TRUST_JUMPS, program=program, own_hosts=True))
+        self.all[-1].set_clock(hour(0.5))
+        return self.all[-1]
+
+
 class Shop:
     """A cluster at 00:30, with an executor and `SCHEDULES`. Those have the label `team=shop`."""
 
-    def __init__(self, lab: Lab) -> None:
-        self.lab, self.witness = lab, Witness(lab)
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster, self.witness = cluster, Witness(cluster)
         # The schedules whose runs may stay due.
         self.paused: set[str] = set()
-        lab.found()
-        self.executor = lab.executor()
+        cluster.found()
+        self.executor = cluster.executor()
         for name, flags in SCHEDULES.items():
             self.witness.create(name, f"{flags} --label team=shop")
 
     def work(self, *numbers: int, also: Iterable[str] = ()) -> None:
         """Lets some hours strike. Each has its results in the log before the next one."""
-        self.lab.wait_for_executor()
+        self.cluster.wait_for_executor()
         for number in numbers:
-            self.lab.set_clock(hour(number))
+            self.cluster.set_clock(hour(number))
             for name in (*SCHEDULES, *also):
                 self.witness.wait_for(name, hour(number))
             self.wait_until_idle()
 
     def wait_until_idle(self) -> None:
-        until("all runs to end", lambda: set(map(schedule_of, self.lab.rows("--state due,running"))) <= self.paused)
+        until("all runs to end", lambda: set(map(schedule_of, self.cluster.rows("--state due,running"))) <= self.paused)
 
     def wait_for_rows(self, number: int) -> None:
         """Waits until the instants of an hour have their rows."""
 
         def has_rows() -> bool:
-            rows = self.lab.rows(f"--from {stamp(hour(number))}")
+            rows = self.cluster.rows(f"--from {stamp(hour(number))}")
             return {"tick", "pay", "extract"} <= set(map(schedule_of, rows))
 
         until(f"the rows of hour {number}", has_rows)
 
     def copy_disks(self) -> None:
         """Copies all folders at one moment, as the snapshot of a datastore does."""
-        for node in self.lab.nodes:
+        for node in self.cluster.nodes:
             freeze(node.process)
-        for node in self.lab.nodes:
+        for node in self.cluster.nodes:
             shutil.copytree(node.data, copy_of(node))
-        for node in self.lab.nodes:
+        for node in self.cluster.nodes:
             node.process.send_signal(signal.SIGCONT)
 
     def set_disks_back(self) -> None:
-        self.lab.kill(self.lab.nodes)
-        for node in self.lab.nodes:
+        self.cluster.kill(self.cluster.nodes)
+        for node in self.cluster.nodes:
             shutil.rmtree(node.data)
             copy_of(node).rename(node.data)
 
@@ -100,13 +119,13 @@ class Shop:
         )
         since, at = stamp(hour(copied)), stamp(hour(lost))
         repair = f"repair {selection} --restored --from {at} --reason 'the old cluster had stopped' --yes"
-        self.lab.run(repair)
-        self.lab.run(f"repair {selection} --restored --done --from {since} --to {at} --reason 'it did this' --yes")
+        self.cluster.run(repair)
+        self.cluster.run(f"repair {selection} --restored --done --from {since} --to {at} --reason 'it did this' --yes")
         return repair
 
     def wait_for_repairs(self) -> None:
         def has_ended() -> bool:
-            return all(it["state"] == "COMPLETED" for it in self.lab.ask("repairs list")["repairs"])
+            return all(it["state"] == "COMPLETED" for it in self.cluster.ask("repairs list")["repairs"])
 
         until("the end of the repairs", has_ended)
         self.wait_until_idle()

@@ -5,7 +5,8 @@ from collections import Counter
 from itertools import pairwise
 from typing import NamedTuple
 
-from lab import Lab, seconds, stamp, until
+from harness.python.cluster import Cluster
+from harness.python.times import seconds, stamp, until
 
 COMMAND = 'echo "$BELFRY_SCHEDULE $BELFRY_WINDOW_START $BELFRY_NOMINAL_TIME $BELFRY_FENCING_TOKEN" >> witness'
 
@@ -18,13 +19,13 @@ class Start(NamedTuple):
 
 
 class Witness:
-    def __init__(self, lab: Lab) -> None:
-        self.lab, self.file = lab, lab.folder / "witness"
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster, self.file = cluster, cluster.folder / "witness"
         self.file.touch()
 
     def create(self, name: str, flags: str, before: str = "") -> None:
         """Creates a schedule whose command writes its line, after the words of `before`."""
-        self.lab.run(f"schedule create {name} {flags} --command {shlex.quote(before + COMMAND)}")
+        self.cluster.run(f"schedule create {name} {flags} --command {shlex.quote(before + COMMAND)}")
 
     def starts(self, schedule: str | None = None) -> list[Start]:
         """All starts in the order of the file, or those of one schedule."""

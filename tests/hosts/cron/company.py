@@ -12,8 +12,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from hosts import Host
-from lab import PATIENCE, Json, Lab, seconds, stamp, until
+from harness.python.cli import Json
+from harness.python.cluster import ADMIN, TRUST_JUMPS, Cluster
+from harness.python.times import PATIENCE, seconds, stamp, until
+from hosts.cron.hosts import Host
 
 IS_LONG = bool(os.environ.get("HAND_OVER_LONG"))
 TAKE = "--take-over"
@@ -102,39 +104,39 @@ class Job(NamedTuple):
 
 
 class Company:
-    def __init__(self, program: str, folder: Path) -> None:
-        self.lab = Lab(program, folder, 3)
+    def __init__(self, folder: Path) -> None:
+        self.cluster = Cluster(folder, 3, TRUST_JUMPS, own_hosts=True)
         # All jobs start at the full minute. On a busy machine, that must not look like a lost leader.
-        self.lab.settings += ["raft.heartbeat_ms=500", "raft.election_min_ms=4000", "raft.election_max_ms=6000"]
+        self.cluster.settings += ["raft.heartbeat_ms=500", "raft.election_min_ms=4000", "raft.election_max_ms=6000"]
         self.hosts: list[Host] = []
 
     def add_host(self, name: str) -> Host:
-        self.hosts.append(Host(self.lab, name))
+        self.hosts.append(Host(self.cluster, name))
         return self.hosts[-1]
 
     def found(self) -> None:
         """Starts the cluster. Root on each host logs in with an account that may only edit the namespace cron."""
-        self.lab.found()
+        self.cluster.found()
         token = self.add_account("operations", "cron")
         for host in self.hosts:
             host.log_in(token)
 
     def add_account(self, name: str, namespace: str) -> str:
-        self.lab.run(f"account set {name} --edit {namespace}")
-        return self.lab.run(f"account token {name}").strip()
+        self.cluster.run(f"account set {name} --edit {namespace}")
+        return self.cluster.run(f"account token {name}").strip()
 
     def wait_for_executors(self, count: int) -> None:
-        until(f"{count} executors", lambda: len(self.lab.call("executor list -o name").stdout.split()) == count)
+        until(f"{count} executors", lambda: len(self.cluster.call("executor list -o name").stdout.split()) == count)
 
     def schedules(self, word: str = "") -> list[Json]:
         """The schedules in the namespace cron with this word in their names. It asks by REST, which is cheap."""
 
         def look() -> Json | None:
-            for node in self.lab.nodes:
+            for node in self.cluster.nodes:
                 connection = http.client.HTTPConnection(node.web, timeout=PATIENCE)
                 try:
                     path = f"/v1/namespaces/cron/schedules?page_size=1000&filter={word}"
-                    connection.request("GET", path, headers={"authorization": f"Bearer {self.lab.token}"})
+                    connection.request("GET", path, headers={"authorization": f"Bearer {self.cluster.tokens[ADMIN]}"})
                     answer = connection.getresponse()
                     assert answer.status not in range(400, 500), answer.read()
                     if answer.status == 200:
@@ -150,4 +152,4 @@ class Company:
     def close(self) -> None:
         for host in self.hosts:
             host.close()
-        self.lab.close()
+        self.cluster.close()

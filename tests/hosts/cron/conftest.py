@@ -1,19 +1,18 @@
 """Gives each test its company, ends its processes, and prints their last words for a failure."""
 
-import os
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from company import Company
+from hosts.cron.company import Company
 
 
 @pytest.fixture
 def company(tmp_path: Path) -> Iterator[Company]:
-    company = Company(os.environ["BELFRY_BINARY"], tmp_path)
+    company = Company(tmp_path)
     yield company
     company.close()
     # pytest shows this only for a test that has failed.
-    print(company.lab.last_words(), file=sys.stderr)
+    print(company.cluster.last_words(), file=sys.stderr)

@@ -3,9 +3,9 @@
 import re
 from collections.abc import Callable
 
-from company import GIVE, TAKE, Company, Job
-from hosts import Host
-from lab import until
+from harness.python.times import until
+from hosts.cron.company import GIVE, TAKE, Company, Job
+from hosts.cron.hosts import Host
 
 SPOOL = "/var/spool/cron/crontabs"
 MARK = re.compile(rb"^#belfry cron/\S+ \S+# ", re.MULTILINE)

@@ -12,7 +12,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from lab import PATIENCE, ROOT, Lab, Process, until
+from harness.python.checkout import ROOT
+from harness.python.cluster import Cluster
+from harness.python.processes import Process
+from harness.python.times import PATIENCE, until
 
 HERE = Path(__file__).parent
 UNIT = ROOT / "deploy/systemd/belfry-cron.service"
@@ -72,10 +75,10 @@ def mount(*words: str | Path) -> None:
 
 
 class Host:
-    def __init__(self, lab: Lab, name: str) -> None:
+    def __init__(self, cluster: Cluster, name: str) -> None:
         assert os.environ.get("HAND_OVER_GROUP"), "use tests/hosts/cron/run: it makes the namespaces for these mounts"
-        self.lab, self.name = lab, name
-        self.root, upper, work = (lab.folder / name / part for part in ("root", "upper", "work"))
+        self.cluster, self.name = cluster, name
+        self.root, upper, work = (cluster.folder / name / part for part in ("root", "upper", "work"))
         for folder in (self.root, upper, work):
             folder.mkdir(parents=True)
         mount("-t", "overlay", "-o", f"lowerdir=/,upperdir={upper},workdir={work}", "overlay", self.root)
@@ -83,7 +86,7 @@ class Host:
             for path in list(self.root.glob(pattern)):
                 shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()
 
-        mount("--bind", "-o", "ro", lab.program, self.write("/usr/bin/belfry", ""))
+        mount("--bind", "-o", "ro", cluster.program, self.write("/usr/bin/belfry", ""))
         self.write("/usr/local/bin/witness", (HERE / "witness.sh").read_text(), 0o755)
         for file in ("starts", "ends"):
             self.write(f"/var/lib/witness/{file}", "", 0o666)
@@ -113,7 +116,7 @@ class Host:
         join = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', tempfile.mkdtemp(dir=self.group)]
         unshare = ["unshare", "--mount", "--uts", "--ipc", "--cgroup", "--pid", "--fork", "--kill-child"]
         words = [*join, *unshare, str(HERE / "boot.sh"), str(self.root), self.name, *init]
-        self.namespaces = namespaces = self.lab.spawn(self.name, words, ENVIRONMENT)
+        self.namespaces = namespaces = self.cluster.spawn(self.name, words, ENVIRONMENT)
         self.init = until(f"process 1 of {self.name}", lambda: child_of(namespaces.pid))
         program = Path(f"/proc/{self.init}/comm")
         until(f"{self.name} to boot", lambda: program.read_text().strip() == Path(init[0]).name)
@@ -143,11 +146,11 @@ class Host:
             self.run(f"id {user} || useradd --create-home {user}")
 
     def log_in(self, token: str) -> None:
-        self.run(f"echo {token} | belfry login {self.lab.endpoint()}")
+        self.run(f"echo {token} | belfry login {self.cluster.endpoint}")
 
     def executor_settings(self) -> dict[str, str]:
-        token = (self.lab.folder / "executor.token").read_text().strip()
-        return {"BELFRY_ENDPOINT": self.lab.endpoint(), "BELFRY_TOKEN": token}
+        token = (self.cluster.folder / "executor.token").read_text().strip()
+        return {"BELFRY_ENDPOINT": self.cluster.endpoint, "BELFRY_TOKEN": token}
 
     def start_cron_executor(self, users: str) -> None:
         """Runs the command of the packaged unit, on a host without systemd."""
@@ -161,7 +164,7 @@ class Host:
 
     def spawn(self, name: str, line: str, environment: dict[str, str]) -> None:
         words = ["env", "-u", "TZ", *self.entering(f"exec {line}")]
-        self.lab.spawn(f"{self.name}-{name}", words, ENVIRONMENT | environment)
+        self.cluster.spawn(f"{self.name}-{name}", words, ENVIRONMENT | environment)
 
     def call(self, line: str) -> Done:
         return subprocess.run(
@@ -197,7 +200,7 @@ class Host:
                 stderr=output,
                 pass_fds=[writer],
             )
-            self.lab.children.append(process)
+            self.cluster.children.append(process)
             os.close(writer)
             is_reached, event, tracer, command, main_thread = False, "", 0, 0, ""
             while not event.startswith("+++"):

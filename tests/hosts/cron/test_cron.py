@@ -8,10 +8,10 @@ from functools import partial
 from threading import Lock, Semaphore
 from zoneinfo import ZoneInfo
 
-from company import GIVE, IS_LONG, TAKE, Company, Job, next_instant, note, side_by_side, sleep_until
-from crontabs import SPOOL, STEPS, Crontab
-from hosts import ZONE, Host
-from lab import PATIENCE, until
+from harness.python.times import PATIENCE, until
+from hosts.cron.company import GIVE, IS_LONG, TAKE, Company, Job, next_instant, note, side_by_side, sleep_until
+from hosts.cron.crontabs import SPOOL, STEPS, Crontab
+from hosts.cron.hosts import ZONE, Host
 
 # The number of commands that run at once. More would only wait for a processor.
 TURNS = 4
@@ -78,17 +78,17 @@ class Operator:
 
     def lose_leaders(self, crontab: Crontab) -> None:
         """The leader dies after the file has changed, and before the schedules have. The command goes on."""
-        lab = self.company.lab
+        cluster = self.company.cluster
         for direction, step in ((TAKE, "edited"), (GIVE, "restored")):
             # An executor cannot be asked while it looks for the new leader, so no other command runs.
             with self.turn(TURNS):
                 done = crontab.host.interrupt(
-                    crontab.command(direction), crontab.step(step), lambda _: lab.kill([lab.leader()])
+                    crontab.command(direction), crontab.step(step), lambda _: cluster.kill([cluster.leader()])
                 )
                 assert done.returncode == 0, done.stdout
-                (dead,) = (node for node in lab.nodes if not node.is_alive())
+                (dead,) = (node for node in cluster.nodes if not node.is_alive())
                 note(f"{crontab.name}: the leader {dead.name} was killed at {step}")
-                lab.start([dead])
+                cluster.start([dead])
                 self.company.wait_for_executors(3)
             if direction == TAKE:
                 crontab.check_taken()
@@ -101,7 +101,7 @@ class Operator:
 
         def is_reported() -> bool:
             time.sleep(2)
-            concerns = self.company.lab.attention()
+            concerns = self.company.cluster.attention()
             return any(it["cause"] == "OPEN_HAND_OVER" and crontab.name in str(it) for it in concerns)
 
         self.tell(crontab, ["edited", MINUTE])
@@ -213,9 +213,9 @@ def test_each_minute_runs_once(company: Company) -> None:
     assert len(Job(web, "boot", "root").starts()) == 1
     assert [sorted(folder.iterdir()) for folder in folders] == files
     assert not company.schedules()
-    assert "OPEN_HAND_OVER" not in company.lab.causes()
+    assert "OPEN_HAND_OVER" not in company.cluster.causes()
     assert ids.read_text() == "worker\n"
-    assert [row["state"] for row in company.lab.rows("bound -N team")] == ["DUE"]
+    assert [row["state"] for row in company.cluster.rows("bound -N team")] == ["DUE"]
 
     starts = [start for job in jobs for start in job.starts()]
     by_belfry = sum(bool(start.window_start) for start in starts)

@@ -1,8 +1,8 @@
 """A hand-over that cannot be made safely changes nothing. No cron runs here, and no test waits for a minute."""
 
-from company import GIVE, TAKE, Company, Job
-from crontabs import Crontab
-from hosts import Host
+from hosts.cron.company import GIVE, TAKE, Company, Job
+from hosts.cron.crontabs import Crontab
+from hosts.cron.hosts import Host
 
 
 def start(company: Company) -> Host:
@@ -84,13 +84,13 @@ def test_give_back_without_the_cluster(company: Company) -> None:
     crontab = Crontab(company, host, "shop", "/etc/cron.d/shop")
     crontab.move(TAKE)
 
-    company.lab.kill(company.lab.nodes)
+    company.cluster.kill(company.cluster.nodes)
     done = host.call(crontab.command(GIVE).replace("60s", "3s"))
     assert done.returncode != 0, done
     assert "runs this work beside cron" in done.stderr, done
     crontab.check_restored()
 
-    company.lab.start(company.lab.nodes)
+    company.cluster.start(company.cluster.nodes)
     assert len(crontab.states()) == 2
     crontab.move(GIVE)
     crontab.wait_until_schedules_are_gone()

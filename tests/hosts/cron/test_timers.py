@@ -2,8 +2,8 @@
 
 from functools import partial
 
-from company import GIVE, IS_LONG, TAKE, Company, side_by_side
-from timers import EXACT, INSTANT, PAIRS, PERSISTENT, RELOADED, Timer, enable, judge, start, start_unit
+from hosts.cron.company import GIVE, IS_LONG, TAKE, Company, side_by_side
+from hosts.cron.timers import EXACT, INSTANT, PAIRS, PERSISTENT, RELOADED, Timer, enable, judge, start, start_unit
 
 
 def test_each_instant_runs_once(company: Company) -> None:

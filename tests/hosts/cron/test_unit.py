@@ -3,10 +3,10 @@
 import time
 from functools import partial
 
-from company import GIVE, TAKE, Company, next_instant, side_by_side, sleep_until
-from crontabs import Crontab
-from lab import until
-from timers import EXACT, INSTANT, PERIOD, PERSISTENT, Timer, enable, judge, start, start_unit
+from harness.python.times import until
+from hosts.cron.company import GIVE, TAKE, Company, next_instant, side_by_side, sleep_until
+from hosts.cron.crontabs import Crontab
+from hosts.cron.timers import EXACT, INSTANT, PERIOD, PERSISTENT, Timer, enable, judge, start, start_unit
 
 
 def test_a_reboot_in_between(company: Company) -> None:

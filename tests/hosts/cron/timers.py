@@ -5,9 +5,9 @@ from itertools import cycle
 from pathlib import Path
 from threading import Semaphore
 
-from company import GIVE, TAKE, Company, Job, next_instant, note, sleep_until
-from hosts import UNIT, Host
-from lab import until
+from harness.python.times import until
+from hosts.cron.company import GIVE, TAKE, Company, Job, next_instant, note, sleep_until
+from hosts.cron.hosts import UNIT, Host
 
 PERIOD = 20
 # The next instant passes. After a complete command, the scheduler that has the timer must run it.

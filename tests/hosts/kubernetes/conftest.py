@@ -4,8 +4,8 @@ from collections.abc import Generator, Iterator
 
 import pytest
 
-from kube import Witness, api, create_namespace, delete_namespaces, get, items, path, unique
-from installation import TEAMS, Installation, describe, install
+from hosts.kubernetes.installation import TEAMS, Installation, describe, install
+from hosts.kubernetes.kube import Witness, api, create_namespace, delete_namespaces, get, items, path, unique
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from kube import (
+from hosts.kubernetes.kube import (
     DEADLINE,
     STATE,
     Json,

@@ -15,10 +15,11 @@ from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import urlencode
 
+from harness.python.checkout import ROOT
+
 Json = Any
 T = TypeVar("T")
 
-ROOT = Path(__file__).resolve().parents[2]
 STATE = Path(os.environ["LAB"]).resolve() / "cluster"
 API_SERVER = "10.200.0.1:6443"
 # Seconds. A deadline only ends a scenario that has failed, so it leaves room for a slow, busy machine.

@@ -11,9 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from kube import (
+from harness.python.checkout import ROOT
+from hosts.kubernetes.installation import SMALL, TEAMS, Installation, rolled_out
+from hosts.kubernetes.kube import (
     DEADLINE,
-    ROOT,
     STATE,
     Json,
     Witness,
@@ -30,7 +31,6 @@ from kube import (
     run,
     wait_for,
 )
-from installation import SMALL, TEAMS, Installation, rolled_out
 
 # The release that installations upgrade from.
 FORMER = "6776d48"

@@ -7,11 +7,11 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
-from kube import Witness, api, job, path, run, wait_for
-from installation import Installation
-from test_cronjobs import NEVER, cron_job, stored
-from test_jobs import says, trigger
-from test_kubeconfig import PKI, kubeconfig
+from hosts.kubernetes.installation import Installation
+from hosts.kubernetes.kube import Witness, api, job, path, run, wait_for
+from hosts.kubernetes.test_cronjobs import NEVER, cron_job, stored
+from hosts.kubernetes.test_jobs import says, trigger
+from hosts.kubernetes.test_kubeconfig import PKI, kubeconfig
 
 # The network is the cluster's own, so these addresses are free.
 SERVER = "10.200.0.1:6444"

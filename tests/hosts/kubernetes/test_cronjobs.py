@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from kube import (
+from hosts.kubernetes.installation import Installation, rolled_out
+from hosts.kubernetes.kube import (
     Json,
     Witness,
     api,
@@ -24,7 +25,6 @@ from kube import (
     path,
     wait_for,
 )
-from installation import Installation, rolled_out
 
 NEVER = "0 0 29 2 *"
 

@@ -1,7 +1,7 @@
 """`belfry why` and `belfry report` name the obstacle of a run that cannot start."""
 
-from kube import Witness, api, job, path, wait_for
-from installation import Installation
+from hosts.kubernetes.installation import Installation
+from hosts.kubernetes.kube import Witness, api, job, path, wait_for
 
 
 def test_a_pod_that_cannot_start_is_trouble(belfry: Installation, name: str, witness: Witness) -> None:

@@ -2,8 +2,8 @@
 
 import json
 
-from kube import Witness, job
-from installation import Installation
+from hosts.kubernetes.installation import Installation
+from hosts.kubernetes.kube import Witness, job
 
 
 def test_a_deadline_ends_the_job_for_good(belfry: Installation, name: str, witness: Witness) -> None:

@@ -5,8 +5,8 @@ from collections import Counter
 
 import pytest
 
-from kube import Json, Witness, api, calls, items, job, path, wait_for
-from installation import Installation
+from hosts.kubernetes.installation import Installation
+from hosts.kubernetes.kube import Json, Witness, api, calls, items, job, path, wait_for
 
 # A script that works until SIGTERM, says its last words, and exits with this code.
 UNTIL_TERM = 'trap "echo got TERM; sleep 1; echo cleaned up; exit {}" TERM; say began; echo working; sleep 900 & wait'

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from kube import API_SERVER, STATE, Json, Witness, api, apply, get, job, kubectl, path, run
-from installation import Installation
+from hosts.kubernetes.installation import Installation
+from hosts.kubernetes.kube import API_SERVER, STATE, Json, Witness, api, apply, get, job, kubectl, path, run
 
 PKI = STATE / "pki"
 

@@ -14,8 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from kube import ROOT, Json, Witness, apply, cluster, create_namespace, delete_namespaces, run
-from installation import Installation
+from harness.python.checkout import ROOT
+from hosts.kubernetes.installation import Installation
+from hosts.kubernetes.kube import Json, Witness, apply, cluster, create_namespace, delete_namespaces, run
 
 PROLOGUE = """set -euo pipefail
 trap 'kill $(jobs -p) 2>/dev/null || true' EXIT

@@ -4,7 +4,8 @@ import re
 
 import pytest
 
-from kube import ROOT, run
+from harness.python.checkout import ROOT
+from hosts.kubernetes.kube import run
 
 
 @pytest.mark.long

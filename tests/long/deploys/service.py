@@ -18,18 +18,20 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
-from surroundings import PATIENCE, Cluster, until
+
+from harness.python.checkout import ROOT
+from harness.python.cluster import Cluster, started
+from harness.python.processes import Process
+from harness.python.times import PATIENCE, until
 
 HERE = Path(__file__).parent
 COMMANDS = {
     "django": [sys.executable, "-m", "gunicorn", "--config=python:billing"],
-    "nestjs": ["node", str(HERE.parents[1] / "target/hosts/billing.mjs")],
+    "nestjs": ["node", str(ROOT / "target/hosts/billing.mjs")],
 }
 TENANTS = [f"tenant-{number}" for number in range(20)]
 LYON = ("report", "lyon")
 ITEMS = {("pay", ""), ("report", "berlin"), LYON, *(("load", tenant) for tenant in TENANTS)}
-
-Process = subprocess.Popen[bytes]
 
 
 class Period(NamedTuple):
@@ -50,8 +52,8 @@ class Service:
         self._numbers = itertools.count()
         self._seeds = random.Random(int(os.environ.get("BELFRY_TEST_SEED", "1")))
         (folder / "witness").touch()
-        cluster("account", "set", "billing", "--edit", "default", "--execute", "default")
-        (folder / "token").write_text(cluster("account", "token", "billing"))
+        cluster.run("account", "set", "billing", "--edit", "default", "--execute", "default")
+        (folder / "token").write_text(cluster.run("account", "token", "billing"))
 
     def start(self, version: int, **configuration: str) -> Process:
         """Starts a process, and waits until it has declared its schedules and takes runs."""
@@ -66,7 +68,7 @@ class Service:
         home.mkdir()
         variables = {
             **os.environ,
-            "BELFRY_ENDPOINT": self.cluster.endpoints,
+            "BELFRY_ENDPOINT": self.cluster.endpoint,
             "BELFRY_NAMESPACE": "default",
             "BELFRY_TOKEN_FILE": str(self.folder / "token"),
             # Each process draws other delays.
@@ -104,7 +106,7 @@ class Service:
         """The parts of the schedules in which the versions differ, by name."""
         return {
             schedule["name"].split("/")[-1]: {part: schedule.get(part) for part in ("target", "policies", "each")}
-            for schedule in self.cluster.json("schedule", "list")["schedules"]
+            for schedule in self.cluster.ask("schedule", "list")["schedules"]
         }
 
     def each_period_once(self) -> list[Period]:
@@ -119,9 +121,9 @@ class Service:
     @contextlib.contextmanager
     def leader_killed(self) -> Iterator[None]:
         leader = self.cluster.leader()
-        self.cluster.kill(leader)
+        self.cluster.kill([leader])
         yield
-        self.cluster.start(leader)
+        leader.start()
 
     def close(self) -> None:
         for process in self.processes:
@@ -151,7 +153,7 @@ def deployed(host: str, folders: pytest.TempPathFactory, *settings: str) -> Iter
     folder = folders.mktemp(host)
     print(f"\n{host}: the logs and the witness file are in {folder}")
     with (
-        contextlib.closing(Cluster(folder, *settings)) as cluster,
+        started(folder, 3, *settings) as cluster,
         contextlib.closing(Service(COMMANDS[host], cluster, folder)) as service,
     ):
         yield service

@@ -1,9 +1,8 @@
-#!/usr/bin/env python3
 """Follows docs/spring.md as a reader does, and judges by the table that the service writes.
 
 A service outside the checkout moves from ShedLock to Belfry. Three replicas go through the first rollout, a roll-back,
 a roll-forward, the release without the lock, a change of a property, a crash and a killed leader. It starts 19 JVMs,
-takes minutes, and needs BELFRY_BINARY, Maven and PostgreSQL. JAVA_HOME chooses the JDK.
+takes minutes, and needs Python 3.11, Maven and PostgreSQL. JAVA_HOME chooses the JDK.
 """
 
 import argparse
@@ -24,9 +23,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from surroundings import Cluster, Postgres, reserve_port, spawn, until
+from harness.python.checkout import ROOT
+from harness.python.cluster import started
+from harness.python.postgres import Postgres
+from harness.python.processes import reserve_port
+from harness.python.times import until
 
-HERE = Path(__file__).resolve().parent
+SOURCES = ROOT / "client/java/trial"
 BILL, SEND = "billing.Billing.bill", "billing.Outbox.send"
 JAVA = str(Path(os.environ["JAVA_HOME"], "bin/java")) if "JAVA_HOME" in os.environ else "java"
 TABLES = """
@@ -40,16 +43,16 @@ def build(folder: Path, options: argparse.Namespace) -> None:
     """Builds the releases `lock`, `both` and `belfry`, and unpacks them for a fast start."""
     maven = ["mvn", "--quiet", "--batch-mode", "-DskipTests"]
     if not options.installed:
-        subprocess.run(["git", "clone", "--quiet", "--shared", HERE.parents[2], folder / "clone"], check=True)
+        subprocess.run(["git", "clone", "--quiet", "--shared", ROOT, folder / "clone"], check=True)
         subprocess.run([*maven, "install"], cwd=folder / "clone/client/java", check=True)
-    source = shutil.copytree(HERE / "billing", folder / "source")
+    source = shutil.copytree(SOURCES / "billing", folder / "source")
     pom = source / "pom.xml"
     if options.boot.startswith("4"):
         pom.write_text(pom.read_text().replace("6.10.0", "7.2.1"))
     pom.write_text(re.sub(r"(starter-parent</artifactId>\s*<version>)[^<]*", rf"\g<1>{options.boot}", pom.read_text()))
     for release, change in [("lock", None), ("both", "move.diff"), ("belfry", "unlock.diff")]:
         if change:
-            subprocess.run(["git", "apply", HERE / change], cwd=source, check=True)
+            subprocess.run(["git", "apply", SOURCES / change], cwd=source, check=True)
         subprocess.run([*maven, "package"], cwd=source, check=True)
         unpack = [JAVA, "-Djarmode=tools", "-jar", "target/billing.jar", "extract", "--destination"]
         subprocess.run([*unpack, folder / release], cwd=source, check=True)
@@ -70,11 +73,12 @@ class Replica:
 
 class Service:
     def __init__(self, stack: contextlib.ExitStack, folder: Path, *, is_virtual: bool) -> None:
-        self._stack, self._folder = stack, folder
-        self.database, self.cluster = Postgres(stack), Cluster(stack, folder)
+        self.database = stack.enter_context(contextlib.closing(Postgres("127.0.0.1")))
+        self.cluster = stack.enter_context(started(folder, 3))
+        self.cluster.retries = False
         self.database.sql(TABLES)
         self.cluster.run("account", "set", "billing", "--edit", "default", "--execute", "default")
-        (folder / "token").write_text(self.cluster.run("account", "token", "billing").stdout)
+        (folder / "token").write_text(self.cluster.run("account", "token", "billing"))
         self.replicas: list[Replica] = []
         self._variables = {
             "BELFRY_ENDPOINT": self.cluster.endpoint,
@@ -83,11 +87,11 @@ class Service:
             "SPRING_THREADS_VIRTUAL_ENABLED": str(is_virtual),
         }
 
-    def start(self, release: str, log: str = "replicas.log", **variables: str) -> Replica:
+    def start(self, release: str, log: str = "replicas", **variables: str) -> Replica:
         port = reserve_port()
         command = [shutil.which(JAVA) or JAVA, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
         command += ["-jar", f"{release}/billing.jar", "--server.address=127.0.0.1", f"--server.port={port}"]
-        return Replica(spawn(self._stack, command, self._folder / log, env=self._variables | variables), port)
+        return Replica(self.cluster.spawn(log, command, self._variables | variables), port)
 
     def deploy(self, release: str, **variables: str) -> None:
         """Replaces one replica after the other. Each new one runs beside the old ones before one of them stops."""
@@ -107,13 +111,13 @@ class Service:
 
     def crash_in_a_poll(self) -> None:
         recent = "select pid from polls where at > now() - interval '0.3 s'"
-        pid = int(until("a poll begins", lambda: self.database.sql(recent))[0][0])
+        pid = int(until("a poll begins", lambda: self.database.sql(recent)).split()[0])
         [victim] = [replica for replica in self.replicas if replica.process.pid == pid]
         victim.process.kill()
         self.replicas.remove(victim)
 
     def ledger(self) -> dict[int, dict[str, Any]]:
-        runs = self.cluster.runs(BILL)
+        runs = self.cluster.rows(BILL)
         return {int(datetime.fromisoformat(run["nominal_time"]).timestamp()): run for run in runs}
 
 
@@ -125,7 +129,8 @@ def stop(replica: Replica) -> None:
 def judge(service: Service, last: int, *, is_virtual: bool) -> None:
     """Checks each instant from Belfry's first one on."""
     threads = defaultdict(list)
-    for text, thread in service.database.sql("select period, thread from invoices"):
+    for line in service.database.sql("select period, thread from invoices").splitlines():
+        text, thread = line.split("|")
         threads[int(text)].append(thread)
     twice = {period: all_of_it for period, all_of_it in threads.items() if len(all_of_it) > 1}
     assert not twice, f"periods are done twice: {twice}"
@@ -140,7 +145,7 @@ def judge(service: Service, last: int, *, is_virtual: bool) -> None:
         assert doer == "Belfry" if state == "SUCCEEDED" else doer != "Belfry" or state == "UNKNOWN", rows[instant]
         assert doer != "Belfry" or thread.startswith("VirtualThread") == is_virtual, thread
         counts[f"{state}, done by {doer}"] += 1
-    polls = Counter(run["state"] for run in service.cluster.runs(SEND))
+    polls = Counter(run["state"] for run in service.cluster.rows(SEND))
     assert polls["SUCCEEDED"], polls
     assert not polls["UNKNOWN"], polls
     print(f"{len(threads)} periods in the table, none twice. Instants: {dict(counts)}. Polls: {dict(polls)}")
@@ -158,16 +163,16 @@ def trial(stack: contextlib.ExitStack, folder: Path, *, is_virtual: bool) -> Non
     assert replica.get("scheduledtasks")["cron"][0]["runnable"]["target"] == BILL
 
     service.crash_in_a_poll()
-    service.cluster.leader().kill()
+    service.cluster.kill([service.cluster.leader()])
     service.works()
     # A token without the right to declare is refused aloud.
     service.cluster.run("account", "set", "reader", "--view", "default")
-    (folder / "reader").write_text(service.cluster.run("account", "token", "reader").stdout)
-    refused = service.start("belfry", log="refused.log", BELFRY_TOKEN_FILE=str(folder / "reader"))
+    (folder / "reader").write_text(service.cluster.run("account", "token", "reader"))
+    refused = service.start("belfry", log="refused", BELFRY_TOKEN_FILE=str(folder / "reader"))
     until("it is refused", lambda: "Belfry refuses this application" in (folder / "refused.log").read_text())
     stop(refused)
 
-    until("the crashed poll has failed", lambda: any(run["state"] == "FAILED" for run in service.cluster.runs(SEND)))
+    until("the crashed poll has failed", lambda: any(run["state"] == "FAILED" for run in service.cluster.rows(SEND)))
     last = int(time.time())
 
     def is_open() -> bool:
@@ -182,9 +187,7 @@ def trial(stack: contextlib.ExitStack, folder: Path, *, is_virtual: bool) -> Non
     assert all("a replica without Belfry may have done" in line for line in errors), errors
 
     # The way back, as the guide has it.
-    until(
-        "the owner is deleted", lambda: service.cluster.run("owner", "delete", "billing", check=False).returncode == 0
-    )
+    until("the owner is deleted", lambda: service.cluster.call("owner delete billing").returncode == 0)
     service.cluster.run("schedule", "delete", BILL, SEND, "--dismiss")
     service.database.sql("delete from shedlock where name like 'belfry-%'")
 

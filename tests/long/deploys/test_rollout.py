@@ -16,7 +16,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from service import COMMANDS, ITEMS, LYON, Service, deployed, stop
+from long.deploys.service import COMMANDS, ITEMS, LYON, Service, deployed, stop
 
 
 @pytest.fixture(params=COMMANDS)
@@ -54,7 +54,7 @@ def test_no_period_is_done_twice_or_lost(service: Service) -> None:
     assert service.done_until(LYON) <= dropped_at
 
     # The roll-back. Lyon makes up for its absence, and a restart of version 3 changes nothing.
-    service.cluster("owner", "use", "billing", "2")
+    service.cluster.run("owner", "use", "billing", "2")
     with service.leader_killed():
         stop(three)
         three = service.start(3)
@@ -66,7 +66,7 @@ def test_no_period_is_done_twice_or_lost(service: Service) -> None:
     stop(two)
     one = service.start(1)
     service.works(ITEMS - {("pay", "")})
-    service.cluster("owner", "use", "billing", "1")
+    service.cluster.run("owner", "use", "billing", "1")
     service.works(ITEMS)
     assert service.stored() == first
     stop(one)
@@ -78,6 +78,6 @@ def judge(service: Service) -> None:
     assert {period[:2] for period in periods} == ITEMS
     assert {period.version for period in periods} == {1, 2, 3}
 
-    states = Counter(run["state"] for run in service.cluster.json("run", "list", "--limit=0")["runs"])
+    states = Counter(run["state"] for run in service.cluster.ask("run", "list", "--limit=0")["runs"])
     print(f"{len(periods)} periods, none twice and none missing; the ledger has {dict(states)}")
     assert set(states) <= {"SUCCEEDED", "MERGED", "DUE"}

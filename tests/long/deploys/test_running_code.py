@@ -21,9 +21,9 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any
 
 import pytest
-from surroundings import PATIENCE, until
 
-from service import COMMANDS, ITEMS, Service, deployed, stop
+from harness.python.times import until
+from long.deploys.service import COMMANDS, ITEMS, Service, deployed, stop
 
 CLEANUP = ("cleanup", "")
 DIGEST = ("digest", "")
@@ -33,7 +33,7 @@ VERSIONS = {
     5: ({"payments", "report", "load", "digest"}, ITEMS | {DIGEST}, "pdf"),
 }
 # Seconds after which a switch has failed. Each new leader begins its wait of a minute anew.
-SWITCH_PATIENCE = 60 + PATIENCE
+SWITCH_PATIENCE = 60 + 90
 
 
 @pytest.fixture(params=COMMANDS)
@@ -64,7 +64,7 @@ def messages(service: Service) -> Iterator[dict[str, Any]]:
 
     with HTTPServer(("127.0.0.1", 0), Receiver) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        service.cluster("channel", "set", "ops", "--webhook", f"http://127.0.0.1:{server.server_port}")
+        service.cluster.run("channel", "set", "ops", "--webhook", f"http://127.0.0.1:{server.server_port}")
         yield messages
         server.shutdown()
 
@@ -77,7 +77,7 @@ def test_the_schedules_follow_the_running_code(service: Service, messages: dict[
         """Waits until the set of this number is in force, and the channel has told of ``count`` switches."""
         began = time.monotonic()
         while in_force(service) != number:
-            assert time.monotonic() - began < SWITCH_PATIENCE, service.cluster("owner", "get", "billing")
+            assert time.monotonic() - began < SWITCH_PATIENCE, service.cluster.run("owner", "get", "billing")
             time.sleep(1)
         print(f"set {number} is in force after {time.monotonic() - began:.0f} s")
         until(f"the channel has told of switch {count}", lambda: len(switches()) == count)
@@ -136,11 +136,11 @@ def test_the_schedules_follow_the_running_code(service: Service, messages: dict[
     serves(service, number=4, version=5, every=2)
 
     # The command fails for as long as the report is not clean.
-    print(service.cluster("report"))
+    print(service.cluster.run("report"))
     stop(new)
-    audit = service.cluster.json("audit")["changes"]
+    audit = service.cluster.ask("audit")["changes"]
     assert len([entry for entry in audit if entry["method"] == "FollowExecutors"]) == len(switches()) == 3
-    states = Counter(run["state"] for run in service.cluster.json("run", "list", "--limit=0")["runs"])
+    states = Counter(run["state"] for run in service.cluster.ask("run", "list", "--limit=0")["runs"])
     print(*switches(), f"the ledger has {dict(states)}", sep="\n")
     periods = service.each_period_once()
     assert {period[:2] for period in periods} == ITEMS | {CLEANUP, DIGEST}
@@ -149,7 +149,7 @@ def test_the_schedules_follow_the_running_code(service: Service, messages: dict[
 
 def in_force(service: Service) -> int:
     """The number that the cluster has given to the set in force."""
-    return int(service.cluster.json("owner", "get", "billing")["version"])
+    return int(service.cluster.ask("owner", "get", "billing")["version"])
 
 
 def serves(service: Service, number: int, version: int, every: int = 1) -> None:
@@ -158,7 +158,7 @@ def serves(service: Service, number: int, version: int, every: int = 1) -> None:
     since = time.time()
     service.works(items)
     assert in_force(service) == number
-    schedules = service.cluster.json("schedule", "list")["schedules"]
+    schedules = service.cluster.ask("schedule", "list")["schedules"]
     assert {schedule["name"].split("/")[-1] for schedule in schedules if schedule["state"] == "ACTIVE"} == names
     periods = [period for period in service.periods("ended") if period.end > since]
     assert {period[:2] for period in periods} == items

@@ -1,13 +1,11 @@
-#!/usr/bin/env python3
-"""Tries an upgrade as docs/upgrades.md says: under load with a held level, back to the release, and for good."""
+"""Tries an upgrade as docs/upgrades.md says: under load with a held level, back to the release, and for good.
+
+It needs libfaketime.
+"""
 
 import argparse
 import json
-import shutil
 import signal
-import subprocess
-import sys
-import tempfile
 import threading
 import time
 from collections import Counter
@@ -18,9 +16,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import count
 from pathlib import Path
 
-from lab import PATIENCE, ROOT, Json, Lab, Node, end, until
-from shop import Shop, hour, manual
-from witness import Witness
+from harness.python.checkout import binary
+from harness.python.cli import Json
+from harness.python.cluster import TRUST_JUMPS, Cluster, Node, temporary
+from harness.python.processes import end
+from harness.python.shop import Shop, hour, manual
+from harness.python.times import PATIENCE, until
+from harness.python.witness import Witness
 
 HOLD = {"BELFRY_HOLD_FEATURE_LEVEL": "true"}
 # With these limits no period is merged or dropped while a slow machine catches up.
@@ -32,20 +34,6 @@ CHAINS = [(f"extract-{number}", f"load-{number}", f"publish-{number}") for numbe
 STEADY = [*PLAIN, *(f"post@{item}" for item in ITEMS), *(name for chain in CHAINS for name in chain)]
 # Seconds of plain load between two rounds of changes.
 CALM_FOR = 10
-
-
-@contextmanager
-def new_lab(program: str, begins_at: int | None = None) -> Iterator[Lab]:
-    """Gives three nodes that have not started. A failure leaves their folder."""
-    lab = Lab(program, Path(tempfile.mkdtemp(prefix="belfry-upgrade-")), 3, begins_at)
-    try:
-        yield lab
-    except BaseException:
-        print(lab.last_words(), file=sys.stderr)
-        raise
-    finally:
-        lab.close()
-    shutil.rmtree(lab.folder)
 
 
 @contextmanager
@@ -71,26 +59,26 @@ def replace(node: Node, program: str, how: signal.Signals = signal.SIGTERM) -> N
     """Restarts a node with a program. The variable stays for the older one, as it does in `node.env`."""
     end(node.process, how)
     node.program, node.environment = program, HOLD
-    node.lab.start([node])
+    node.cluster.start([node])
 
 
-def levels(lab: Lab) -> tuple[int, int]:
+def levels(cluster: Cluster) -> tuple[int, int]:
     """The level in force, and the one that is held, or 0."""
-    status = lab.facts()
+    status = cluster.facts()
     return status["feature_level"], status.get("held_feature_level", 0)
 
 
 class Load:
     """Fifty runs a second on a cluster of the release, and the changes that people make meanwhile."""
 
-    def __init__(self, lab: Lab, hook: str, messages: list[Json]) -> None:
-        self.lab, self.witness, self.messages, self.rounds = lab, Witness(lab), messages, count(1)
+    def __init__(self, cluster: Cluster, hook: str, messages: list[Json]) -> None:
+        self.cluster, self.witness, self.messages, self.rounds = cluster, Witness(cluster), messages, count(1)
         self.began_at = time.monotonic()
-        lab.settings = [f"notify.hosts={hook}"]
-        lab.found()
-        lab.run(f"channel set ops --cluster --webhook http://{hook}/")
-        lab.run(f"channel set team --webhook http://{hook}/")
-        self.executor = lab.executor(flags=["--slots=64"])
+        cluster.settings = [f"notify.hosts={hook}"]
+        cluster.found()
+        cluster.run(f"channel set ops --cluster --webhook http://{hook}/")
+        cluster.run(f"channel set team --webhook http://{hook}/")
+        self.executor = cluster.executor(flags=["--slots=64"])
         self.witness.create("post", f"--every 1s {EACH} --each {','.join(ITEMS)}")
         for name in PLAIN:
             self.witness.create(name, "--every 1s")
@@ -101,12 +89,12 @@ class Load:
 
     def change(self) -> None:
         """Edits schedules, and repairs a failure that the channel has reported."""
-        lab, number = self.lab, next(self.rounds)
-        lab.run(f"schedule set {PLAIN[number % len(PLAIN)]} --label round={number}")
-        lab.run(f"schedule set post --description 'round {number}'")
+        cluster, number = self.cluster, next(self.rounds)
+        cluster.run(f"schedule set {PLAIN[number % len(PLAIN)]} --label round={number}")
+        cluster.run(f"schedule set post --description 'round {number}'")
         self.witness.create(f"kept-{number}", "--cron @yearly --owes each")
-        lab.run(f"schedule trigger kept-{number} --wait")
-        lab.run(f"schedule pause kept-{number} --reason done")
+        cluster.run(f"schedule trigger kept-{number} --wait")
+        cluster.run(f"schedule pause kept-{number} --reason done")
 
         # Each round has its own schedule, because a new leader may repeat a message, or continue an incident.
         flaky = f"flaky-{number:04}"
@@ -115,20 +103,20 @@ class Load:
             return any(it["event"] == event and flaky in json.dumps(it) for it in self.messages)
 
         self.witness.create(flaky, f"--every 1s {EACH}", before="test ! -e down && ")
-        self.witness.wait_for(flaky, lab.now())
-        (lab.folder / "down").touch()
+        self.witness.wait_for(flaky, cluster.now())
+        (cluster.folder / "down").touch()
         until("the channel to report the failure", lambda: has_heard("incident.opened"))
-        (lab.folder / "down").unlink()
-        self.witness.wait_for(flaky, lab.now() + 1)
+        (cluster.folder / "down").unlink()
+        self.witness.wait_for(flaky, cluster.now() + 1)
         assert self.witness.holes(flaky)
-        lab.run(f"repair {flaky} --reason 'round {number}' --yes --wait")
+        cluster.run(f"repair {flaky} --reason 'round {number}' --yes --wait")
         until("the channel to report the recovery", lambda: has_heard("incident.resolved"))
         assert not self.witness.holes(flaky)
-        lab.run(f"schedule delete {flaky} --dismiss --yes")
+        cluster.run(f"schedule delete {flaky} --dismiss --yes")
 
     def check(self, step: str) -> None:
         """Checks that each second up to now has run once, and in the order of its chain."""
-        now, witness = self.lab.now(), self.witness
+        now, witness = self.cluster.now(), self.witness
         for name in STEADY:
             witness.wait_for(name, now)
         until("each second to have run", lambda: not any(witness.holes(name) for name in STEADY))
@@ -140,68 +128,70 @@ class Load:
 
     def record(self) -> tuple[str, list[Json], list[Json]]:
         """The definitions, the audit, and the runs by hand."""
-        triggered = [row for name in self.witness.names() if name.startswith("kept-") for row in self.lab.rows(name)]
-        return self.lab.run("export"), self.lab.ask("audit -N -")["changes"], triggered
+        triggered = [
+            row for name in self.witness.names() if name.startswith("kept-") for row in self.cluster.rows(name)
+        ]
+        return self.cluster.run("export"), self.cluster.ask("audit -N -")["changes"], triggered
 
 
 def try_under_load(released: str, new: str, seconds: int) -> None:
     messages: list[Json] = []
-    with receiver(messages) as hook, new_lab(released) as lab:
-        load = Load(lab, hook, messages)
+    with receiver(messages) as hook, temporary(3, TRUST_JUMPS, program=released, own_hosts=True) as cluster:
+        load = Load(cluster, hook, messages)
         load.change()
-        old_level, _ = levels(lab)
+        old_level, _ = levels(cluster)
         load.check(f"the release works at level {old_level}")
 
-        lab.run("cluster snapshot save before-upgrade.snapshot")
-        for node in [*lab.followers(), lab.leader()]:
+        cluster.run("cluster snapshot save before-upgrade.snapshot")
+        for node in [*cluster.followers(), cluster.leader()]:
             replace(node, new)
             load.check(f"{node.name} has the new program")
 
         ends_at = time.monotonic() + seconds
         for number in count(1):
             # People use the CLIs of both releases.
-            lab.program = new if number % 2 else released
+            cluster.program = new if number % 2 else released
             load.change()
-            lab.run(f"cluster snapshot save trial-{number}.snapshot")
-            lab.program = released
-            assert lab.ask(f"cluster snapshot verify trial-{number}.snapshot")["feature_level"] == old_level
-            replace(lab.leader(), new, signal.SIGKILL)
+            cluster.run(f"cluster snapshot save trial-{number}.snapshot")
+            cluster.program = released
+            assert cluster.ask(f"cluster snapshot verify trial-{number}.snapshot")["feature_level"] == old_level
+            replace(cluster.leader(), new, signal.SIGKILL)
             time.sleep(max(0, min(CALM_FOR, ends_at - time.monotonic())))
-            lab.program = new
-            level, new_level = levels(lab)
+            cluster.program = new
+            level, new_level = levels(cluster)
             assert level == old_level < new_level
             load.check(f"round {number}: edits, a repair, a snapshot and a killed leader, with level {new_level} held")
             if time.monotonic() >= ends_at:
                 break
 
-        lab.program = released
+        cluster.program = released
         before = load.record()
-        for node, how in zip(lab.nodes, (signal.SIGKILL, signal.SIGTERM, signal.SIGKILL), strict=True):
+        for node, how in zip(cluster.nodes, (signal.SIGKILL, signal.SIGTERM, signal.SIGKILL), strict=True):
             replace(node, released, how)
             load.check(f"{node.name} has the release again, after {how.name}")
         # Only the leader answers, so each node leads once.
-        for id in lab.voters().values():
-            until(f"node {id} to lead", partial(leads, lab, id))
+        for id in cluster.voters().values():
+            until(f"node {id} to lead", partial(leads, cluster, id))
             definitions, audit, triggered = load.record()
             assert (definitions, triggered) == (before[0], before[2])
             assert audit[-len(before[1]) :] == before[1]
         load.change()
-        lab.wait_for_clean_report()
+        cluster.wait_for_clean_report()
         load.check(f"each node has all definitions and {len(before[1])} entries of the audit")
 
-        for node in [*lab.followers(), lab.leader()]:
+        for node in [*cluster.followers(), cluster.leader()]:
             replace(node, new)
-        lab.program = new
-        assert levels(lab) == (old_level, new_level)
-        lab.run("cluster raise-level")
-        assert levels(lab) == (new_level, 0)
-        lab.executor("upgraded", ["--slots=64"])
+        cluster.program = new
+        assert levels(cluster) == (old_level, new_level)
+        cluster.run("cluster raise-level")
+        assert levels(cluster) == (new_level, 0)
+        cluster.executor("upgraded", ["--slots=64"])
         end(load.executor)
         load.change()
-        lab.wait_for_clean_report()
+        cluster.wait_for_clean_report()
         load.check(f"level {new_level} is in force")
 
-        node = lab.followers()[0]
+        node = cluster.followers()[0]
         end(node.process)
         node.program = released
         node.start()
@@ -211,53 +201,54 @@ def try_under_load(released: str, new: str, seconds: int) -> None:
         print("The channel got", dict(Counter(message["event"] for message in messages)))
 
 
-def leads(lab: Lab, id: str) -> bool:
-    lab.call(f"cluster transfer-leader --to {id}")
-    return str(lab.facts().get("leader_id")) == id
+def leads(cluster: Cluster, id: str) -> bool:
+    cluster.call(f"cluster transfer-leader --to {id}")
+    return str(cluster.facts().get("leader_id")) == id
 
 
 def hold_for_a_week(released: str, new: str) -> None:
-    with new_lab(released, hour(0.5)) as lab:
-        shop = Shop(lab)
+    with temporary(3, TRUST_JUMPS, program=released, own_hosts=True) as cluster:
+        cluster.set_clock(hour(0.5))
+        shop = Shop(cluster)
         shop.work(1)
-        ids, (old_level, _) = lab.voters(), levels(lab)
-        lab.program = new
+        ids, (old_level, _) = cluster.voters(), levels(cluster)
+        cluster.program = new
 
         def check_refused(node: Node, reason: str) -> None:
-            done = lab.call("cluster raise-level")
+            done = cluster.call("cluster raise-level")
             assert done.returncode != 0
             assert f"node {ids[node.peer]} {reason}" in " ".join(done.stderr.split()), done.stderr
-            assert levels(lab)[0] == old_level
+            assert levels(cluster)[0] == old_level
 
-        first, second, last = lab.nodes
+        first, second, last = cluster.nodes
         replace(first, new)
         replace(second, new)
-        until("a new program to lead", partial(leads, lab, ids[first.peer]))
+        until("a new program to lead", partial(leads, cluster, ids[first.peer]))
         check_refused(last, f"understands only level {old_level}")
         end(last.process)
         check_refused(last, "does not answer")
         replace(last, new)
-        until("the hold in the audit", lambda: "HoldFeatureLevel" in lab.run("audit -N - --output json"))
+        until("the hold in the audit", lambda: "HoldFeatureLevel" in cluster.run("audit -N - --output json"))
         shop.work(2)
 
         def go_to(number: int) -> None:
-            lab.set_clock(hour(number))
+            cluster.set_clock(hour(number))
             shop.witness.wait_for("tick", hour(number))
 
         # The hold has begun at 01:00.
         go_to(7 * 24)
-        assert "LEVEL_HELD" not in lab.causes()
+        assert "LEVEL_HELD" not in cluster.causes()
         go_to(7 * 24 + 2)
-        concern = lab.wait_for_cause("LEVEL_HELD")
+        concern = cluster.wait_for_cause("LEVEL_HELD")
         assert concern["can_wait"]
         assert concern["steps"][0]["command"] == "belfry cluster raise-level"
-        lab.kill(lab.nodes)
-        lab.start(lab.nodes)
-        assert lab.wait_for_cause("LEVEL_HELD")["since"] == concern["since"]
+        cluster.kill(cluster.nodes)
+        cluster.start(cluster.nodes)
+        assert cluster.wait_for_cause("LEVEL_HELD")["since"] == concern["since"]
 
-        lab.run("cluster raise-level")
-        lab.wait_for_end_of("LEVEL_HELD")
-        assert levels(lab)[0] > old_level
+        cluster.run("cluster raise-level")
+        cluster.wait_for_end_of("LEVEL_HELD")
+        assert levels(cluster)[0] > old_level
         go_to(7 * 24 + 3)
         shop.witness.check_nothing_twice()
         print("raise-level waits for an old or absent node, and LEVEL_HELD comes after a week, also across a restart")
@@ -268,9 +259,8 @@ def main() -> None:
     parser.add_argument("released", type=Path, help="the program of a release with a lower feature level")
     parser.add_argument("--seconds", type=int, default=600, help="time under load with the level held")
     arguments = parser.parse_args()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
     released = str(arguments.released.resolve(strict=True))
-    new = subprocess.check_output([ROOT / "tests/harness/belfry.sh"], text=True).strip()
+    new = binary()
     manual("upgrades.md", "BELFRY_HOLD_FEATURE_LEVEL=true", "belfry cluster raise-level")
     hold_for_a_week(released, new)
     try_under_load(released, new, arguments.seconds)

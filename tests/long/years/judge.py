@@ -6,7 +6,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster import Json, records, seconds, stamp
+from harness.python.cli import Json
+from harness.python.times import exact_seconds, stamp
+from long.years.archive import records
 
 PERSON = "alice"
 MINUTE = "namespaces/default/schedules/minute"
@@ -25,7 +27,7 @@ class Execution(NamedTuple):
     @classmethod
     def parse(cls, line: str) -> "Execution":
         run, token, start, nominal, code = line.split()
-        return cls(run, int(token), seconds(start), seconds(nominal), int(code))
+        return cls(run, int(token), exact_seconds(start), exact_seconds(nominal), int(code))
 
 
 class Change(NamedTuple):
@@ -69,7 +71,7 @@ def judge(archive: Path, witness: list[Execution], diary: Diary) -> list[str]:
         run, count = record["run"], count + 1
         is_minute = schedule_of(run["name"]) == MINUTE
         if is_minute:
-            minutes.append(seconds(run["nominal_time"]))
+            minutes.append(exact_seconds(run["nominal_time"]))
         if is_minute and run["state"] == "MERGED" and "begin_time" not in run and run["name"] not in executed:
             merged_into[run["name"].rpartition("/")[2]] = run["merged_into"].rpartition("/")[2]
         else:
@@ -102,7 +104,7 @@ def check_executions(
         if [(run["state"], run.get("exit_code"), settler(run)) for run in runs] != expected:
             problems["executions without exactly their records"].append((execution, runs))
         for run in runs:
-            window = seconds(run["window_start_time"]), seconds(run["nominal_time"])
+            window = exact_seconds(run["window_start_time"]), exact_seconds(run["nominal_time"])
             if (run["name"], run["fencing_token"], *window, execution.exit_code) != execution:
                 problems["records with another token or period than the command had"].append((execution, run))
 
@@ -113,7 +115,7 @@ def check_unexecuted(archived: list[list[Json]], diary: Diary, problems: dict[st
     for run in (run for runs in archived for run in runs):
         is_settled = run["state"] == "SUCCEEDED" and settler(run) == PERSON and "begin_time" not in run
         if is_settled and schedule_of(run["name"]) == PAYOUT:
-            by_hand.append(seconds(run["nominal_time"]))
+            by_hand.append(exact_seconds(run["nominal_time"]))
         else:
             problems["records of runs that the witness lacks"].append(run)
     compare("records of payouts by hand", by_hand, diary.paid_by_hand, problems)

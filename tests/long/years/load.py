@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures a steady load without an archive and with `belfry archive export --follow`: see README.md."""
 
 import argparse
@@ -11,7 +10,11 @@ from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
 
-from cluster import LIMIT, Cluster, Failure, Json, Process, main, memory_mib, new_cluster, records, seconds, size, until
+from harness.python.cli import Json
+from harness.python.cluster import ADMIN, Cluster, temporary
+from harness.python.processes import Process, memory_mib
+from harness.python.times import PATIENCE, exact_seconds, until
+from long.years.archive import records, size
 
 # Seconds between two looks at the size of the archive. A lag is too long by up to this much.
 LOOK_PERIOD = 0.05
@@ -84,13 +87,13 @@ class Round:
 
 
 def start_load(cluster: Cluster, name: str, rate: int, length: int) -> Process:
-    return cluster.spawn(name, f"bench steady --rate {rate} --for {length}s -o json")
+    return cluster.launch(name, f"bench steady --rate {rate} --for {length}s -o json")
 
 
 def figures_of(cluster: Cluster, name: str, load: Process, length: int) -> Json:
     """Waits for a load. It fails by itself if a run is missed or doubled."""
-    if load.wait(length + LIMIT):
-        raise Failure(
+    if load.wait(length + PATIENCE):
+        raise AssertionError(
             f"the load has ended with {load.returncode}: {(cluster.folder / f'{name}.log').read_text()[-500:]}"
         )
     return dict(json.loads((cluster.folder / f"{name}.out").read_text()))
@@ -104,15 +107,15 @@ def measure(cluster: Cluster, kind: Kind, args: argparse.Namespace) -> Round:
     if kind is Kind.FOLLOW:
         cluster.run("archive export history")
     leader, started_at = cluster.leader(), time.time()
-    begun = leader.metric("belfry_runs_begun_total")
-    export = cluster.spawn("export", "archive export history --follow") if kind is Kind.FOLLOW else None
+    begun = sum(leader.series("belfry_runs_begun_total"))
+    export = cluster.launch("export", "archive export history --follow") if kind is Kind.FOLLOW else None
     load = start_load(cluster, "load", args.rate, args.seconds)
     if kind is Kind.OLD_FOLLOW:
-        until("the first run", lambda: leader.metric("belfry_runs_begun_total") > begun, pause=0.2)
-        export = cluster.spawn("export", "archive export history --follow")
+        until("the first run", lambda: sum(leader.series("belfry_runs_begun_total")) > begun, pause=0.2)
+        export = cluster.launch("export", "archive export history --follow")
 
     # The records are read after the load, so that the measurement takes no CPU from it.
-    while load.poll() is None and time.time() < started_at + args.seconds + LIMIT:
+    while load.poll() is None and time.time() < started_at + args.seconds + PATIENCE:
         growth.look(archive)
         time.sleep(LOOK_PERIOD)
     loads.append(figures_of(cluster, "load", load, 0))
@@ -121,7 +124,7 @@ def measure(cluster: Cluster, kind: Kind, args: argparse.Namespace) -> Round:
         wait_until_quiet(archive, growth)
         export_mib = memory_mib(export, "VmHWM")
         export.terminate()
-        export.wait(LIMIT)
+        export.wait(PATIENCE)
         exported = Exported(*read_archive(archive, growth, loads, started_at), export_mib)
     made = sum(sum(figures["ledger"].values()) for figures in loads)
     node_mib = max(memory_mib(node.process, "VmHWM") for node in cluster.nodes)
@@ -142,9 +145,9 @@ def read_archive(archive: Path, growth: Growth, loads: list[Json], started_at: f
     """Checks that each run has one record. Returns their number, the greatest lag and the last lag."""
     names, states, lags = set(), Counter[str](), []
     for record, offset in records(archive, "runs"):
-        run, ended_at = record["run"], seconds(record["time"])
+        run, ended_at = record["run"], exact_seconds(record["time"])
         if run["name"] in names:
-            raise Failure(f"{run['name']} has two records")
+            raise AssertionError(f"{run['name']} has two records")
         names.add(run["name"])
         states[run["state"]] += 1
         if ended_at >= started_at:
@@ -152,7 +155,7 @@ def read_archive(archive: Path, growth: Growth, loads: list[Json], started_at: f
     ledger = sum((Counter[str](figures["ledger"]) for figures in loads), Counter[str]())
     begun = sum(figures["begun"] for figures in loads)
     if states != ledger or states["SUCCEEDED"] != begun:
-        raise Failure(f"the executor began {begun} runs, the ledger had {ledger}, and the archive has {states}")
+        raise AssertionError(f"the executor began {begun} runs, the ledger had {ledger}, and the archive has {states}")
     return len(names), max(lags), lags[-1]
 
 
@@ -170,14 +173,15 @@ def problems_of(result: Round, late_ms_max: float) -> list[str]:
     return [f"{result.kind.value}: {problem}" for problem in problems]
 
 
-def test(binary: str, args: argparse.Namespace) -> None:
+def test(args: argparse.Namespace) -> None:
     print(f"{args.nodes} node(s), {args.rate} runs a second for {args.seconds} s. Each round has a new cluster.")
     print(Round.HEADER, flush=True)
     kinds = [Kind.WITHOUT, Kind.FOLLOW] * args.rounds + ([Kind.OLD_WITHOUT, Kind.OLD_FOLLOW] if args.old_rows else [])
     results = []
     for kind in kinds:
-        with new_cluster(binary, args.nodes) as cluster:
-            cluster.start()
+        with temporary(args.nodes) as cluster:
+            cluster.start(cluster.nodes)
+            cluster.add_account(ADMIN, "--admin")
             results.append(measure(cluster, kind, args))
         print(results[-1], flush=True)
     late = {exports: max(it.late_max_ms for it in results if it.kind.exports is exports) for exports in (False, True)}
@@ -185,7 +189,7 @@ def test(binary: str, args: argparse.Namespace) -> None:
     if late[False] >= args.late_ms:
         print("Runs are too late even without the export: use a release build on an idle machine.")
     if problems := [problem for result in results for problem in problems_of(result, args.late_ms)]:
-        raise Failure("\n".join(problems))
+        raise AssertionError("\n".join(problems))
 
 
 if __name__ == "__main__":
@@ -199,4 +203,5 @@ if __name__ == "__main__":
     arguments = parser.parse_args()
     if min(arguments.rate, arguments.seconds, arguments.rounds + arguments.old_rows) < 1:
         parser.error("--rate, --seconds and one of --rounds and --old-rows must be positive")
-    main(lambda binary: test(binary, arguments))
+    test(arguments)
+    print("PASSED")

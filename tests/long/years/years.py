@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Three nodes live through years under a false clock. Their archive must equal the witness file: see README.md."""
 
 import argparse
@@ -17,27 +16,14 @@ from pathlib import Path
 from statistics import mean
 from typing import NamedTuple
 
-from cluster import (
-    ADMIN,
-    KEY,
-    LIMIT,
-    MIB,
-    Cluster,
-    Failure,
-    Json,
-    Node,
-    Process,
-    main,
-    memory_mib,
-    new_cluster,
-    seconds,
-    size,
-    stamp,
-    until,
-)
-from judge import MINUTE, PAYOUT, PERSON, Change, Diary, Execution, judge, schedule_of
+from harness.python.cli import Json
+from harness.python.cluster import ADMIN, KEY, Cluster, Node, temporary
+from harness.python.processes import Process, end, memory_mib
+from harness.python.times import DAY, PATIENCE, seconds, stamp, until
+from long.years.archive import size
+from long.years.judge import MINUTE, PAYOUT, PERSON, Change, Diary, Execution, judge, schedule_of
 
-DAY = 86_400
+MIB = 1 << 20
 FIRST_YEAR = 2027
 # The clock stops on these days of each month, at 06:00.
 DAYS = (4, 11, 18, 25)
@@ -139,26 +125,17 @@ class Life:
         self.diary = Diary()
         self.faults = Counter[str]()
         self.executions: list[Execution] = []
-        self.offset = 0.0
         # This node is never killed, because a restart would hide a leak. It leads between the faults.
         self.elder = cluster.nodes[0]
         self.export: Process | None = None
         self.payer: Process
 
     def begin(self) -> None:
-        library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
-        if library is None:
-            raise Failure("libfaketime is missing: install it")
-        self.cluster.environment |= {
-            "LD_PRELOAD": str(library),
-            "FAKETIME_TIMESTAMP_FILE": str(self.folder / "clock"),
-            "FAKETIME_NO_CACHE": "1",
-            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-        }
-        self.set_clock(seconds(f"{FIRST_YEAR}-01-01T06:00:00Z"))
+        self.cluster.set_clock(seconds(f"{FIRST_YEAR}-01-01T06:00:00Z"))
         (self.folder / "command.sh").write_text(COMMAND)
         (self.folder / "witness").touch()
-        self.cluster.start()
+        self.cluster.start(self.cluster.nodes)
+        self.cluster.add_account(ADMIN, "--admin")
         self.diary.changes += [Change(self.today(), KEY, it, f"accounts/{ADMIN}") for it in ("PutAccount", "AddToken")]
         self.hand_lead_to(self.elder)
 
@@ -171,11 +148,11 @@ class Life:
             token = self.change(f"account token {account} --expires never", "AddToken", f"accounts/{account}")
             self.cluster.tokens[account] = token
         self.change("namespace set default --pools default,bank", "PutNamespace", "namespaces/default")
-        self.cluster.spawn("executor", "executor", "executors")
+        self.cluster.launch("executor", "executor", "executors")
         self.start_payer()
         self.change("archive export history", "RegisterArchive", "namespaces/-/archives/history")
 
-        first = int(self.now()) // 3600 * 3600 + 3600
+        first = int(self.cluster.now()) // 3600 * 3600 + 3600
         self.diary.minutes = range(first, first, 60)
         work = f"--command '. ./command.sh' --workdir {self.folder}"
         self.change(f"schedule create minute --every 1m --start {stamp(first)} {work}", "CreateSchedule", MINUTE)
@@ -206,10 +183,10 @@ class Life:
 
     def end(self) -> None:
         """Ends the minutes, and exports the rest."""
-        last = int(self.now()) // 3600 * 3600 + 3600
+        last = int(self.cluster.now()) // 3600 * 3600 + 3600
         self.change(f"schedule update minute --end {stamp(last + 1)}", "UpdateSchedule", MINUTE)
         self.diary.minutes = range(self.diary.minutes.start, last + 1, 60)
-        self.set_clock(last)
+        self.cluster.set_clock(last)
         self.wait_for_runs(last)
         self.finish_export()
         self.start_export()
@@ -226,7 +203,7 @@ class Life:
             "completion_action": "delete",
         }
         (self.folder / "reminders.json").write_text("\n".join(json.dumps(reminder | {"name": it}) for it in names))
-        self.cluster.run("apply -N shop -f reminders.json", "shop")
+        self.cluster.run("apply -N shop -f reminders.json", account="shop")
         self.diary.reminders += names
         self.diary.changes += [Change(self.today(), "shop", "CreateSchedule", name) for name in names]
 
@@ -239,7 +216,7 @@ class Life:
         self.jump(stop)
         run = until("the payout", lambda: self.execution(PAYOUT, stop.at)).run
         if stop.payout.is_lost:
-            kill(self.payer)
+            end(self.payer, signal.SIGKILL)
             self.start_payer()
             until("the UNKNOWN run", lambda: self.runs("payout --state unknown"), pause=0.5)
             self.diary.lost.append(run)
@@ -262,7 +239,7 @@ class Life:
             self.change("repair payout --yes --wait", "Repair", PAYOUT, PERSON, reason, "RUN")
 
     def start_payer(self) -> None:
-        self.payer = self.cluster.spawn("payer", "executor --pool bank", "executors")
+        self.payer = self.cluster.launch("payer", "executor --pool bank", "executors")
 
     def wait_for_runs(self, minute: int) -> None:
         until("the run of the minute", lambda: self.execution(MINUTE, minute))
@@ -277,7 +254,7 @@ class Life:
         victim = self.draw.choice(self.cluster.nodes[1:])
         if kills_leader:
             self.hand_lead_to(victim)
-        self.set_clock(stop.at)
+        self.cluster.set_clock(stop.at)
         if kills_leader:
             self.kill_leader(victim, stop)
             self.hand_lead_to(self.elder)
@@ -290,7 +267,7 @@ class Life:
         fault = stop.export
         export = self.export_at_work(stop, "--follow" if fault is Export.FOLLOWS else "")
         has_led, is_exporting = leader.metric("belfry_raft_is_leader"), export.poll() is None
-        kill(leader.process)
+        end(leader.process, signal.SIGKILL)
         if has_led and is_exporting:
             self.faults[fault.value] += 1
         if fault is Export.KILLED_IN_ELECTION:
@@ -299,7 +276,7 @@ class Life:
             self.kill_export(export)
         elif fault is Export.FOLLOWS:
             before = size(self.archive, "audit")
-            self.change(f"schedule update minute --description 'since {self.now()}'", "UpdateSchedule", MINUTE)
+            self.change(f"schedule update minute --description 'since {self.cluster.now()}'", "UpdateSchedule", MINUTE)
             until("the export to follow the new leader", lambda: size(self.archive, "audit") > before)
             time.sleep(self.draw.uniform(0, 0.5))
             self.kill_export(export)
@@ -318,7 +295,7 @@ class Life:
         return export
 
     def kill_export(self, export: Process) -> None:
-        kill(export)
+        end(export, signal.SIGKILL)
         if export.returncode == -signal.SIGKILL:
             self.faults[Export.KILLED.value] += 1
             self.export = None
@@ -332,33 +309,25 @@ class Life:
             until(f"{node.name} to lead", lambda: self.cluster.leader() is node)
 
     def start_export(self, flags: str = "") -> Process:
-        self.export = self.cluster.spawn("export", f"archive export history {flags}")
+        self.export = self.cluster.launch("export", f"archive export history {flags}")
         return self.export
 
     def finish_export(self) -> None:
-        if self.export and self.export.wait(LIMIT):
-            raise Failure(f"the export has ended with {self.export.returncode}: see export.log")
+        if self.export and self.export.wait(PATIENCE):
+            raise AssertionError(f"the export has ended with {self.export.returncode}: see export.log")
         self.export = None
 
     # The tools
 
-    def now(self) -> float:
-        return time.time() + self.offset
-
     def today(self) -> str:
-        return stamp(self.now())[:10]
-
-    def set_clock(self, at: float) -> None:
-        self.offset = at - time.time()
-        (self.folder / "clock.new").write_text(f"{self.offset:+.3f}\n")
-        (self.folder / "clock.new").replace(self.folder / "clock")
+        return stamp(self.cluster.now())[:10]
 
     def change(
         self, line: str, method: str, resource: str, account: str = ADMIN, reason: str = "", mode: str = ""
     ) -> str:
         """Runs a command, and notes the entry that it must leave in the audit."""
         self.diary.changes.append(Change(self.today(), account, method, resource, reason, mode))
-        return self.cluster.run(f"{line} --reason '{reason}'" if reason else line, account)
+        return self.cluster.run(f"{line} --reason '{reason}'" if reason else line, account=account).strip()
 
     def runs(self, flags: str) -> list[Json]:
         return list(json.loads(self.cluster.run(f"run list {flags} -o json"))["runs"])
@@ -374,11 +343,6 @@ class Life:
     def usage(self, node: Node) -> Usage:
         whole, log = (disk_mib(self.folder / node.name / part) for part in ("", "log"))
         return Usage(memory_mib(node.process, "VmRSS"), whole - log, log)
-
-
-def kill(process: Process) -> None:
-    process.kill()
-    process.wait(LIMIT)
 
 
 def disk_mib(folder: Path) -> float:
@@ -398,7 +362,7 @@ def check_ledger(life: Life) -> list[str]:
     listed = {seconds(run["nominal_time"]) for run in life.runs("payout") if run["state"] == "SUCCEEDED"}
     if missing := [stamp(at) for at in life.diary.paydays if at not in listed]:
         problems.append(f"`belfry run list payout` lacks the success of {missing}")
-    recent = [at for at in life.diary.paid_by_hand if life.now() - at < AUDIT_FOR]
+    recent = [at for at in life.diary.paid_by_hand if life.cluster.now() - at < AUDIT_FOR]
     for at in recent:
         answer = life.cluster.run(f"why payout@{stamp(at)}")
         if not any(PERSON in line and f"ticket {stamp(at)[:7]}" in line for line in answer.splitlines()):
@@ -430,11 +394,11 @@ def check_usage(usage: dict[str, list[Usage]]) -> list[str]:
     return problems
 
 
-def test(binary: str, halves: int, seed: int) -> None:
+def test(halves: int, seed: int) -> None:
     print(f"Seed {seed}. Each node has its mean memory, its mean state on disk and its greatest log, in MiB.")
     started_at, draw = time.monotonic(), random.Random(seed)
     plans = [plan(half, draw) for half in range(halves)]
-    with new_cluster(binary, 3, SETTINGS) as cluster:
+    with temporary(3, *SETTINGS) as cluster:
         life = Life(cluster, draw)
         usage: dict[str, list[Usage]] = {node.name: [] for node in cluster.nodes}
         life.begin()
@@ -445,12 +409,12 @@ def test(binary: str, halves: int, seed: int) -> None:
                 for node in cluster.nodes:
                     usage[node.name].append(life.usage(node))
             life.finish_export()
-            until("retention to drop the exported rows", lambda: life.elder.metric("belfry_runs") <= ROWS_MAX, 0.5)
+            until("retention to drop the exported rows", lambda: sum(life.elder.series("belfry_runs")) <= ROWS_MAX, 0.5)
             columns = [zip(*samples[-STOPS_PER_HALF:], strict=True) for samples in usage.values()]
             print(
                 f"{stamp(stops[-1].at)[:10]} ",
                 *(f"{mean(memory):8.1f}{mean(state):5.1f}{max(log):5.1f}" for memory, state, log in columns),
-                f"{life.elder.metric('belfry_runs'):7.0f}{size(life.archive, 'runs') / MIB:9.0f}",
+                f"{sum(life.elder.series('belfry_runs')):7.0f}{size(life.archive, 'runs') / MIB:9.0f}",
                 f"{time.monotonic() - started_at:8.0f}",
                 flush=True,
             )
@@ -463,7 +427,7 @@ def test(binary: str, halves: int, seed: int) -> None:
         if halves < 6:
             print("Levelling off is not judged in less than three years.")
         if problems:
-            raise Failure("\n".join(problems))
+            raise AssertionError("\n".join(problems))
 
 
 if __name__ == "__main__":
@@ -472,4 +436,5 @@ if __name__ == "__main__":
     default_seed = os.environ.get("BELFRY_TEST_SEED", "1")
     parser.add_argument("--seed", type=int, default=default_seed, help="default: BELFRY_TEST_SEED, or 1")
     args = parser.parse_args()
-    main(lambda binary: test(binary, round(2 * args.years), args.seed))
+    test(round(2 * args.years), args.seed)
+    print("PASSED")

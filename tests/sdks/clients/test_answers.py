@@ -12,33 +12,45 @@ import subprocess
 import time
 import urllib.error
 import urllib.request
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 import belfry
-from conftest import BELFRY, Cluster, until
+from harness.python.checkout import ROOT, binary
+from harness.python.dev import DevCluster
+from harness.python.times import until
 
-ASK_TYPESCRIPT = Path(__file__).parents[2] / "target/typescript/build/tests/ask.mjs"
+ASK_TYPESCRIPT = ROOT / "target/typescript/build/tests/ask.mjs"
 
 
-def by_cli(cluster: Cluster, question: str, name: str) -> str:
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DevCluster]:
+    with closing(DevCluster(tmp_path_factory.mktemp("cluster"), 3)) as cluster:
+        yield cluster
+
+
+def by_cli(cluster: DevCluster, question: str, name: str) -> str:
     if question == "repeat":
-        done = cluster.run("run", "repeat", name, "--unless-served", "--reason", "check")
+        done = cluster.call("run", "repeat", name, "--unless-served", "--reason", "check")
         if done.returncode == 0:
             return "REPEATED"
         reasons = {"is UNKNOWN": "RUN_UNKNOWN", "does not owe": "NOT_OWED"}
         return next((reason for words, reason in reasons.items() if words in done.stderr), done.stderr)
     if question == "trigger":
-        return {0: "SUCCEEDED", 8: "FAILED"}[cluster.run("schedule", "trigger", name, "--wait").returncode]
-    done = cluster.run("-o", "json", "report", name)
+        return {0: "SUCCEEDED", 8: "FAILED"}[cluster.call("schedule", "trigger", name, "--wait").returncode]
+    done = cluster.call("-o", "json", "report", name)
     report = json.loads(done.stdout)
     assert "incomplete" not in report
     return f"{report['schedules'][0]['discrepancy_count']},{['CLEAN', 'NOT_CLEAN'][done.returncode]}"
 
 
-def by_rest(cluster: Cluster, question: str, name: str) -> str:
-    level = str(cluster("cluster", "status")["feature_level"])
+def by_rest(cluster: DevCluster, question: str, name: str) -> str:
+    level = str(cluster.ask("cluster", "status")["feature_level"])
 
     def call(path: str, body: object = None, tries: int = 100) -> Any:
         data = None if body is None else json.dumps(body).encode()
@@ -59,14 +71,14 @@ def by_rest(cluster: Cluster, question: str, name: str) -> str:
         return str(answer["error"]["reason"]) if "error" in answer else "REPEATED"
     if question == "trigger":
         runs = call(f"{name}:trigger", {})["item_runs"]
-        until(lambda: all(call(run)["state"] not in ("DUE", "RUNNING") for run in runs))
+        until("the end of all items", lambda: all(call(run)["state"] not in ("DUE", "RUNNING") for run in runs))
         return "SUCCEEDED" if all(call(run)["state"] == "SUCCEEDED" for run in runs) else "FAILED"
     while (report := call(f"{name}:report?summarize=true")).get("verdict") in (None, "INCOMPLETE"):
         time.sleep(0.2)
     return f"{report['schedules'][0].get('discrepancy_count', 0)},{report['verdict']}"
 
 
-def by_python(cluster: Cluster, question: str, name: str) -> str:
+def by_python(cluster: DevCluster, question: str, name: str) -> str:
     client = belfry.Client(cluster.endpoint)
     if question == "trigger":
         return str(client.trigger(name).wait().state)
@@ -77,68 +89,72 @@ def by_python(cluster: Cluster, question: str, name: str) -> str:
     return "REPEATED"
 
 
-def by_rust(cluster: Cluster, question: str, name: str) -> str:
-    return subprocess.check_output([Path(BELFRY).with_name("ask"), cluster.endpoint, question, name], text=True).strip()
+def by_rust(cluster: DevCluster, question: str, name: str) -> str:
+    return subprocess.check_output(
+        [Path(binary()).with_name("ask"), cluster.endpoint, question, name], text=True
+    ).strip()
 
 
-def by_typescript(cluster: Cluster, question: str, name: str) -> str:
+def by_typescript(cluster: DevCluster, question: str, name: str) -> str:
     return subprocess.check_output(["node", ASK_TYPESCRIPT, cluster.endpoint, question, name], text=True).strip()
 
 
-def check(cluster: Cluster, question: str, name: str, expected: str) -> None:
+def check(cluster: DevCluster, question: str, name: str, expected: str) -> None:
     """Asks all clients at once. The Python SDK has no report."""
     clients = [by_cli, by_rest, by_rust, by_typescript] + ([] if question == "report" else [by_python])
     with ThreadPoolExecutor(len(clients)) as pool:
         answers = dict(pool.map(lambda client: (client.__name__, client(cluster, question, name)), clients))
     assert answers == dict.fromkeys(answers, expected)
-    status = cluster("cluster", "status")
+    status = cluster.ask("cluster", "status")
     assert {client["level"] for client in status["clients"]} == {status["feature_level"]}
 
 
-def create(cluster: Cluster, name: str, *flags: str) -> str:
-    return str(cluster("schedule", "create", name, "--at", "2099-01-01T00:00:00Z", *flags)["name"])
+def create(cluster: DevCluster, name: str, *flags: str) -> str:
+    return str(cluster.ask("schedule", "create", name, "--at", "2099-01-01T00:00:00Z", *flags)["name"])
 
 
-def test_no_client_pays_twice(cluster: Cluster, tmp_path: Path) -> None:
+def test_no_client_pays_twice(cluster: DevCluster, tmp_path: Path) -> None:
     witness = tmp_path / "paid"
-    executor = [BELFRY, "--endpoint", cluster.endpoint, "executor", "--pool", "bank"]
+    executor = [binary(), "--endpoint", cluster.endpoint, "executor", "--pool", "bank"]
     with subprocess.Popen(executor) as first:
         try:
             # The payment is made, and its executor dies before it can report that.
             command = f"echo paid >> {witness}; kill -9 {first.pid}"
             flags = ["--at", "2020-01-01T00:00:00Z", "--allow-past", "--pool", "bank", "--lease", "5s"]
-            cluster("schedule", "create", "pay", *flags, "--command", command)
-            until(lambda: cluster("run", "list", "pay", "--state", "unknown")["runs"])
+            cluster.ask("schedule", "create", "pay", *flags, "--command", command)
+            until("the UNKNOWN run", lambda: cluster.ask("run", "list", "pay", "--state", "unknown")["runs"])
         finally:
             first.kill()
-    [run] = cluster("run", "list", "pay")["runs"]
+    [run] = cluster.ask("run", "list", "pay")["runs"]
     check(cluster, "repeat", run["name"], "RUN_UNKNOWN")
     # One UNKNOWN run among several stops the whole command.
     other = belfry.Client(cluster.endpoint).trigger(create(cluster, "other", "--command", "false")).wait()
-    assert cluster.run("run", "repeat", other.name, run["name"], "--unless-served", "--reason", "both").returncode == 1
-    assert len(cluster("run", "list", "other")["runs"]) == 1
+    assert cluster.call("run", "repeat", other.name, run["name"], "--unless-served", "--reason", "both").returncode == 1
+    assert len(cluster.ask("run", "list", "other")["runs"]) == 1
     belfry.Client(cluster.endpoint).resolve(run["name"], "did-run", reason="the bank has it")
     check(cluster, "repeat", run["name"], "NOT_OWED")
-    assert len(cluster("run", "list", "pay")["runs"]) == 1
+    assert len(cluster.ask("run", "list", "pay")["runs"]) == 1
     assert witness.read_text() == "paid\n"
 
 
-def test_no_client_overlooks_an_item(cluster: Cluster) -> None:
+def test_no_client_overlooks_an_item(cluster: DevCluster) -> None:
     flags = ["--each", "a,b,c", "--command", '[ "$BELFRY_ITEM" != b ]']
     check(cluster, "trigger", create(cluster, "shards", *flags), "FAILED")
-    name = cluster("schedule", "create", "once", "--at", "2020-01-01T00:00:00Z", "--allow-past", *flags)["name"]
+    name = cluster.ask("schedule", "create", "once", "--at", "2020-01-01T00:00:00Z", "--allow-past", *flags)["name"]
     until(
+        "the results of all items",
         lambda: (
-            sorted(run["state"] for run in cluster("run", "list", name)["runs"]) == ["FAILED", "SUCCEEDED", "SUCCEEDED"]
-        )
+            sorted(run["state"] for run in cluster.ask("run", "list", name)["runs"])
+            == ["FAILED", "SUCCEEDED", "SUCCEEDED"]
+        ),
     )
     check(cluster, "report", name, "1,NOT_CLEAN")
 
 
-def test_no_client_calls_the_incomplete_answer_of_a_new_leader_clean(cluster: Cluster) -> None:
+def test_no_client_calls_the_incomplete_answer_of_a_new_leader_clean(cluster: DevCluster) -> None:
     name = create(cluster, "payout", "--pool", "nobody", "--start-grace", "1h", "--command", "true")
     check(cluster, "report", name, "0,CLEAN")
-    cluster("schedule", "trigger", name)
-    until(lambda: cluster.run("report", name).returncode == 1)
-    until(lambda: cluster.run("cluster", "transfer-leader").returncode == 0)
+    cluster.ask("schedule", "trigger", name)
+    until("a report that is not clean", lambda: cluster.call("report", name).returncode == 1)
+    until("a new leader", lambda: cluster.call("cluster", "transfer-leader").returncode == 0)
     check(cluster, "report", name, "0,NOT_CLEAN")

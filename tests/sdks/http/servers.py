@@ -4,26 +4,19 @@ import os
 import shutil
 import socket
 import subprocess
-import tempfile
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
-from conftest import KEY, running, until
+from harness.python.checkout import ROOT
+from harness.python.postgres import Postgres
+from harness.python.processes import reserve_port, running
+from harness.python.times import until
+from sdks.http.payment import KEY
 
 HERE = Path(__file__).parent
-RECEIVERS = HERE.parent.parent / "docs/receivers"
+RECEIVERS = ROOT / "docs/receivers"
 SPRING = ["spring3-jdbc", "spring3-core", "spring3-beans", "spring3-transaction", "commons-logging"]
-
-
-def reserve_port() -> int:
-    """Reserves a port for a server until this process ends: see tests/harness/rust/port.rs."""
-    with socket.socket() as holder:
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        port: int = holder.getsockname()[1]
-        holder.detach()
-    return port
 
 
 def listens(port: int) -> bool:
@@ -32,36 +25,17 @@ def listens(port: int) -> bool:
 
 
 @contextmanager
-def postgres() -> Iterator[int]:
-    """The port of a database with the receivers' table."""
-    programs = max(Path("/usr/lib/postgresql").glob("*/bin"))
-    port = reserve_port()
-    with tempfile.TemporaryDirectory() as folder:
-        shutil.chown(folder, "postgres")
-
-        def control(*arguments: str) -> None:
-            command = [f"{programs}/pg_ctl", "--pgdata=data", "--log=log", "--silent", *arguments]
-            subprocess.run(command, cwd=folder, user="postgres", check=True)
-
-        control("initdb", "-o", "--auth=trust --encoding=UTF8 --no-locale --no-sync")
-        control("start", "-o", f"-h 127.0.0.1 -k {folder} -p {port} -F")
-        try:
-            address = f"host={folder} port={port} user=postgres"
-            subprocess.run(["psql", "-qv", "ON_ERROR_STOP=1", "-f", RECEIVERS / "schema.sql", address], check=True)
-            yield port
-        finally:
-            control("stop", "--mode=immediate")
-
-
-def sql(database: int, statement: str) -> str:
-    address = f"host=127.0.0.1 port={database} user=postgres"
-    return subprocess.check_output(["psql", "-XAtqc", statement, address], text=True).strip()
+def postgres() -> Iterator[Postgres]:
+    """A database with the receivers' table."""
+    with closing(Postgres("127.0.0.1")) as database:
+        database.sql((RECEIVERS / "schema.sql").read_text())
+        yield database
 
 
 class Service:
     """The method named after a language starts its receiver, and returns the URL."""
 
-    def __init__(self, folder: Path, database: int, stack: ExitStack) -> None:
+    def __init__(self, folder: Path, database: Postgres, stack: ExitStack) -> None:
         for sources in (RECEIVERS, HERE / "apps"):
             shutil.copytree(sources, folder, dirs_exist_ok=True)
         self.folder = folder
@@ -73,8 +47,8 @@ class Service:
             "REMINDERS": str(self.reminders),
             "PORT": str(self.port),
             "SIGNING_KEY": KEY,
-            "DATABASE_URL": f"postgresql://127.0.0.1:{database}/postgres?user=postgres&sslmode=disable",
-            "DATABASE_DSN": f"pgsql:host=127.0.0.1;port={database};user=postgres",
+            "DATABASE_URL": f"postgresql://127.0.0.1:{database.port}/postgres?user=postgres&sslmode=disable",
+            "DATABASE_DSN": f"pgsql:host=127.0.0.1;port={database.port};user=postgres",
         }
 
     def rails(self) -> str:
@@ -110,7 +84,7 @@ class Service:
 
     def serve(self, *command: str) -> str:
         self.process = self.stack.enter_context(running(*command, cwd=self.folder, env=self.environment))
-        until(lambda: self.process.poll() is not None or listens(self.port))
+        until("the receiver", lambda: self.process.poll() is not None or listens(self.port))
         assert self.process.poll() is None
         return f"http://127.0.0.1:{self.port}/jobs"
 
@@ -124,5 +98,5 @@ class Service:
             }}
         """)
         self.stack.enter_context(running("/usr/sbin/nginx", "-p", self.folder, "-c", "nginx.conf"))
-        until(lambda: listens(port))
+        until("nginx", lambda: listens(port))
         return f"http://127.0.0.1:{port}/jobs"

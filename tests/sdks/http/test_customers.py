@@ -1,4 +1,4 @@
-"""docs/customers.md word for word, with a key."""
+"""docs/customers.md word for word, with a key. It needs the wheel of `client/python/check.sh build`."""
 
 import importlib
 import re
@@ -14,8 +14,10 @@ from zoneinfo import ZoneInfo
 import pytest
 
 import belfry
-from conftest import until
-from reader import ROOT, Reader
+from harness.python.checkout import ROOT
+from harness.python.processes import end
+from harness.python.times import until
+from sdks.http.reader import Reader
 
 
 @dataclass
@@ -37,10 +39,10 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
     with ExitStack() as stack, pytest.MonkeyPatch.context() as patch:
         reader = Reader("customers.md", 1, tmp_path_factory.mktemp("shop"), stack)
         reader.run(reader.block("account set shop"))
-        patch.setenv("BELFRY_ENDPOINT", reader.endpoint)
+        patch.setenv("BELFRY_ENDPOINT", reader.cluster.endpoint)
         patch.setenv("BELFRY_NAMESPACE", "shop")
         patch.setenv("BELFRY_TOKEN_FILE", str(reader.folder / "shop.token"))
-        shop = Shop(reader, importlib.import_module("apps.customers"))
+        shop = Shop(reader, importlib.import_module("sdks.http.apps.customers"))
         executor = belfry.Executor(own_namespace=True)
         executor.handler("digest")(shop.digest)
         thread = threading.Thread(target=executor.run)
@@ -95,7 +97,7 @@ def test_the_day_of_a_change_has_one_run_only_with_the_recipe(shop: Shop) -> Non
     }
     customers = {id: app.Customer(id, zone, at.time()) for id, (at, _) in (plain | careful).items()}
     app.store_all(list(customers.values()))
-    until(lambda: shop.sent[10] and shop.sent[20] and shop.sent[22])
+    until("the first digests", lambda: shop.sent[10] and shop.sent[20] and shop.sent[22])
     for id, (_, [at]) in plain.items():
         customers[id].at = at.time()
     for id, (_, changes) in careful.items():
@@ -108,7 +110,7 @@ def test_the_day_of_a_change_has_one_run_only_with_the_recipe(shop: Shop) -> Non
         is_over = app.client.find_schedule(f"digest-{id}").next_time > second + timedelta(hours=1)
         return is_over and not app.client.runs(f"digest-{id}", states=["DUE", "RUNNING"])
 
-    until(lambda: all(map(has_finished_the_day, customers)))
+    until("the end of the day", lambda: all(map(has_finished_the_day, customers)))
     assert {id: shop.sent[id] for id in customers} == {10: 2, 11: 0} | dict.fromkeys(careful, 1)
     for id, (_, changes) in careful.items():
         assert app.client.find_schedule(f"digest-{id}").next_time == changes[-1] + timedelta(days=1)
@@ -118,7 +120,9 @@ def test_failed_customers_are_found_and_repaired_once(shop: Shop) -> None:
     app, reader, ids, at = shop.app, shop.reader, range(100, 150), in_seconds(4)
     shop.unreachable = {107, 133}
     app.store_all([app.Customer(id, str(at.tzinfo), at.time()) for id in ids])
-    until(lambda: sum(shop.sent[id] for id in ids) == 48 and len(app.client.runs(states=["FAILED"])) == 2)
+    until(
+        "all results", lambda: sum(shop.sent[id] for id in ids) == 48 and len(app.client.runs(states=["FAILED"])) == 2
+    )
     for command, exit_code in zip(reader.block("--only-discrepancies").splitlines(), (0, 1), strict=True):
         code, printed = reader.attempt(command)
         assert (code, set(re.findall(r"digest-(\d+)", printed))) == (exit_code, {"107", "133"}), printed
@@ -133,9 +137,8 @@ def test_the_service_takes_a_renewed_token_without_a_restart(shop: Shop) -> None
     reader.run(reader.block("shop.token.new"))
     reader.run(f"belfry account revoke shop {former['id']}")
     # The executor must connect again, and only the new token lets it in.
-    reader.nodes[0].terminate()
-    reader.nodes[0].wait(120)
-    reader.start_node(0)
-    until(lambda: reader.attempt("belfry account list")[0] == 0)
+    end(reader.cluster.nodes[0].process)
+    reader.cluster.nodes[0].start()
+    until("the node", lambda: reader.attempt("belfry account list")[0] == 0)
     app.store(app.Customer(2, str(noon_zone()), in_seconds(-3600).time()))
     assert app.client.trigger("digest-2").wait(120).succeeded

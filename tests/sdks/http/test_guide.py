@@ -7,22 +7,23 @@ from typing import Any
 
 import pytest
 
-from conftest import until
-from reader import Reader
-from servers import Service, postgres, sql
+from harness.python.postgres import Postgres
+from harness.python.times import until
+from sdks.http.reader import Reader
+from sdks.http.servers import Service, postgres
 
 
 class Billing(Reader):
     """The service at the end of step 4."""
 
-    def connect(self, database: int, stack: ExitStack) -> None:
+    def connect(self, database: Postgres, stack: ExitStack) -> None:
         self.database = database
         self.run(self.block("account set billing"))
         self.run(self.block("api() {"))
         self.run(f"(unset BELFRY_KEY_FILE; {self.block('--signing-keys')})")
         self.service = Service(self.folder / "service", database, stack)
         self.service.environment["SIGNING_KEY"] = (self.folder / "keys/billing/jobs").read_text().strip()
-        self.run(f"nodes='{' '.join(self.web)}' receiver={self.service.go()}")
+        self.run(f"nodes='{' '.join(node.web for node in self.cluster.nodes)}' receiver={self.service.go()}")
         self.run(self.block("signed() {"))
         self.run(self.block("remind() {"))
 
@@ -74,7 +75,7 @@ def test_the_deploy_step_follows_configuration_and_roll_backs(billing: Billing) 
 def test_a_reminder_of_the_past_is_sent_once(billing: Billing) -> None:
     for _ in range(2):
         billing.run("remind appointment-1 2020-01-01T09:00:00Z 'it is \"late\"'")
-        until(lambda: billing.is_gone("appointment-1"))
+        until("the deletion", lambda: billing.is_gone("appointment-1"))
     assert billing.sent("appointment-1") == ['it is "late"']
     assert billing.is_gone("appointment-7")
 
@@ -83,10 +84,10 @@ def test_a_moved_reminder_sends_only_its_new_message(billing: Billing) -> None:
     billing.service.process.terminate()
     billing.service.process.wait(60)
     billing.run("remind appointment-2 2020-01-01T09:00:00Z Tuesday")
-    until(lambda: [run for run in billing.runs("appointment-2") if run.get("reason") == "RETRY_BACKOFF"])
+    until("a retry", lambda: [run for run in billing.runs("appointment-2") if run.get("reason") == "RETRY_BACKOFF"])
     billing.run("remind appointment-2 $(date -u -d '5 seconds' +%FT%TZ) Friday")
     billing.service.serve("./billing")
-    until(lambda: billing.is_gone("appointment-2"))
+    until("the deletion", lambda: billing.is_gone("appointment-2"))
     assert billing.sent("appointment-2") == ["Friday"]
 
 
@@ -97,16 +98,16 @@ def test_a_killed_receiver_is_unknown_without_further_attempts(billing: Billing)
     witness.parent.mkdir()
     witness.touch()
     name = json.loads(billing.run("api POST schedules/pay:trigger"))["name"]
-    until(witness.read_text)
+    until("the work to begin", witness.read_text)
     billing.service.process.kill()
     billing.service.process.wait(60)
     billing.service.serve("./billing")
-    until(lambda: billing.belfry(f"run get {name}")["state"] != "RUNNING")
+    until("the end of the run", lambda: billing.belfry(f"run get {name}")["state"] != "RUNNING")
     run = billing.belfry(f"run get {name}")
     assert (run["state"], run["attempt"], witness.read_text()) == ("UNKNOWN", 1, "began\n"), run
 
     (statement,) = (code for code in billing.page.split("`") if code.startswith("UPDATE job_runs"))
-    sql(billing.database, statement.replace("…", run["message"].split("'")[1]))
+    billing.database.sql(statement.replace("…", run["message"].split("'")[1]))
     (witness.parent / "1.pay").touch()
     billing.run(f"belfry run resolve {name} --failed --reason 'the bank has nothing'")
     billing.run("belfry repair billing/pay --reason 'the receiver was killed' --yes --wait")
@@ -114,10 +115,10 @@ def test_a_killed_receiver_is_unknown_without_further_attempts(billing: Billing)
 
 
 def test_calls_outlast_the_leader_and_a_mistake_fails_them(billing: Billing) -> None:
-    leader = int(billing.belfry("cluster status")["leader_id"]) - 1
-    billing.run(f'nodes="{billing.web[leader]} $nodes"')
-    billing.nodes[leader].kill()
+    leader = billing.cluster.leader()
+    billing.run(f'nodes="{leader.web} $nodes"')
+    leader.process.kill()
     billing.run("remind appointment-3 2020-01-01T09:00:00Z soon")
-    until(lambda: billing.sent("appointment-3"))
+    until("the reminder", lambda: billing.sent("appointment-3"))
     code, printed = billing.attempt("remind appointment-4 tomorrow soon")
     assert (code, json.loads(printed)["error"]["code"]) == (1, 400)

@@ -4,8 +4,10 @@ import time
 from http.server import BaseHTTPRequestHandler, HTTPServer, ThreadingHTTPServer
 from threading import Thread
 
-from conftest import Payment, running, until
-from servers import listens, reserve_port
+from harness.python.processes import reserve_port, running
+from harness.python.times import until
+from sdks.http.payment import Payment
+from sdks.http.servers import listens
 
 
 def test_a_timeout_of_varnish_starts_no_work_again(payment: Payment) -> None:
@@ -23,7 +25,7 @@ def test_a_timeout_of_varnish_starts_no_work_again(payment: Payment) -> None:
         Thread(target=server.serve_forever, daemon=True).start()
         flags = ["-F", "-j", "none", "-T", "none", "-n", str(payment.folder / "varnish"), "-p", "first_byte_timeout=1"]
         with running("/usr/sbin/varnishd", *flags, "-a", f"127.0.0.1:{port}", "-b", f"127.0.0.1:{server.server_port}"):
-            until(lambda: listens(port))
+            until("the proxy", lambda: listens(port))
             payment.start(f"http://127.0.0.1:{port}/jobs")
             assert "503" in payment.ends("UNKNOWN", "paid")["message"]
         server.shutdown()

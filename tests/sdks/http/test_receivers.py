@@ -12,16 +12,18 @@ from urllib.request import ProxyHandler, Request, build_opener
 import pytest
 from standardwebhooks.webhooks import Webhook
 
-from conftest import KEY, WRONG_KEY, Payment, until
-from servers import Service, postgres, sql
+from harness.python.postgres import Postgres
+from harness.python.times import until
+from sdks.http.payment import KEY, WRONG_KEY, Payment
+from sdks.http.servers import Service, postgres
 
 RETRIES = ("--retries=9", "--retry-backoff=1s")
 
 
 @pytest.fixture(scope="module")
-def database() -> Iterator[int]:
-    with postgres() as port:
-        yield port
+def database() -> Iterator[Postgres]:
+    with postgres() as server:
+        yield server
 
 
 @pytest.fixture(scope="module", params=["rails", "java", "go", "php"])
@@ -30,7 +32,7 @@ def language(request: pytest.FixtureRequest) -> str:
 
 
 @pytest.fixture(scope="module")
-def shared(database: int, language: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
+def shared(database: Postgres, language: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
     with ExitStack() as stack:
         yield Service(tmp_path_factory.mktemp(language), database, stack)
 
@@ -41,12 +43,12 @@ def url(shared: Service, language: str) -> str:
 
 
 @pytest.fixture
-def service(payment: Payment, database: int) -> Service:
+def service(payment: Payment, database: Postgres) -> Service:
     return Service(payment.folder / "service", database, payment.stack)
 
 
 @pytest.fixture
-def pair(payment: Payment, database: int, service: Service, language: str, url: str) -> str:
+def pair(payment: Payment, database: Postgres, service: Service, language: str, url: str) -> str:
     """The URL of two instances. `service` does the work, and the shared one answers the polls."""
     return Service(payment.folder / "front", database, payment.stack).balancer(getattr(service, language)(), url)
 
@@ -54,16 +56,16 @@ def pair(payment: Payment, database: int, service: Service, language: str, url: 
 class Row:
     """The row of the payment that began last."""
 
-    def __init__(self, payment: Payment, database: int) -> None:
-        until(payment.witness)
+    def __init__(self, payment: Payment, database: Postgres) -> None:
+        until("the work to begin", payment.witness)
         self.database = database
-        self.id = sql(database, "SELECT id FROM job_runs ORDER BY created_at DESC LIMIT 1")
+        self.id = database.sql("SELECT id FROM job_runs ORDER BY created_at DESC LIMIT 1")
 
     def get(self, column: str) -> str:
-        return sql(self.database, f"SELECT {column} FROM job_runs WHERE id = '{self.id}'")
+        return self.database.sql(f"SELECT {column} FROM job_runs WHERE id = '{self.id}'")
 
     def set(self, assignment: str) -> None:
-        sql(self.database, f"UPDATE job_runs SET {assignment} WHERE id = '{self.id}'")
+        self.database.sql(f"UPDATE job_runs SET {assignment} WHERE id = '{self.id}'")
 
     def skip_the_wait(self) -> None:
         """Makes the last heartbeat 30 seconds older."""
@@ -85,17 +87,17 @@ def test_a_retry_does_failed_work_again(payment: Payment, url: str) -> None:
 
 def test_a_cancel_stops_the_work(payment: Payment, url: str) -> None:
     payment.start(url, "--cancel-grace=1m")
-    until(payment.witness)
+    until("the work to begin", payment.witness)
     payment.cancel()
     payment.ends("CANCELLED", "began")
 
 
 def test_another_executor_resumes_polling(payment: Payment, url: str) -> None:
     payment.start(url, "--on-unknown=retry", "--lease=5s", *RETRIES)
-    until(payment.witness)
+    until("the work to begin", payment.witness)
     payment.executor.kill()
     payment.start_executor()
-    until(lambda: payment.run()["attempt"] > 1)
+    until("a second attempt", lambda: payment.run()["attempt"] > 1)
     payment.shows("is working")
     payment.order("1.pay")
     payment.ends("SUCCEEDED", "began paid")
@@ -117,19 +119,19 @@ def test_a_repair_does_failed_work_again_and_done_work_not(payment: Payment, url
     payment.ends("FAILED", "began")
     (payment.folder / "1.fail").unlink()
     payment.belfry("repair", "pay", "--reason=test", "--yes")
-    until(lambda: payment.witness() == "began began")
+    until("a second start", lambda: payment.witness() == "began began")
     payment.executor.kill()
     payment.order("1.pay")
-    until(lambda: payment.witness() == "began began paid")
+    until("the payment", lambda: payment.witness() == "began began paid")
     payment.start_executor()
-    until(lambda: payment.belfry("run", "list", "pay", "--state=unknown")["runs"])
+    until("the UNKNOWN run", lambda: payment.belfry("run", "list", "pay", "--state=unknown")["runs"])
     lost = payment.belfry("run", "list", "pay", "--state=unknown")["runs"][0]["name"]
     payment.belfry("run", "resolve", lost, "--failed", "--reason=a wrong verdict")
     payment.belfry("repair", "pay", "--reason=test", "--yes", "--wait")
     assert payment.witness() == "began began paid"
 
 
-def test_killed_work_is_unknown_until_a_person_decides(payment: Payment, database: int, pair: str) -> None:
+def test_killed_work_is_unknown_until_a_person_decides(payment: Payment, database: Postgres, pair: str) -> None:
     payment.start(pair, "--on-unknown=retry", "--retries=2", "--retry-backoff=1s")
     row = Row(payment, database)
     os.kill(int((payment.folder / "pid").read_text()), signal.SIGKILL)
@@ -146,20 +148,20 @@ def test_killed_work_is_unknown_until_a_person_decides(payment: Payment, databas
     payment.ends("SUCCEEDED", "began began paid")
 
 
-def test_slow_work_is_not_given_up(payment: Payment, database: int, url: str) -> None:
+def test_slow_work_is_not_given_up(payment: Payment, database: Postgres, url: str) -> None:
     payment.order("1.block")
     payment.start(url)
     row = Row(payment, database)
     # Each round is like an outage of the database. Together they last for more than the ten polls of schema.sql.
     for _ in range(3):
         row.skip_the_wait()
-        until(lambda: row.get("heartbeat_at > now() - interval '30 seconds'") == "t")
+        until("a heartbeat", lambda: row.get("heartbeat_at > now() - interval '30 seconds'") == "t")
     payment.order("1.pay")
     payment.ends("SUCCEEDED", "began paid")
 
 
 def test_work_that_ends_after_a_stall_is_not_done_again(
-    payment: Payment, database: int, service: Service, pair: str
+    payment: Payment, database: Postgres, service: Service, pair: str
 ) -> None:
     payment.order("1.block")
     payment.start(pair)
@@ -173,17 +175,17 @@ def test_work_that_ends_after_a_stall_is_not_done_again(
     row.set("state = 'failed'")
     payment.order("1.pay")
     os.killpg(service.process.pid, signal.SIGCONT)
-    until(lambda: row.get("state") == "succeeded")
+    until("the success", lambda: row.get("state") == "succeeded")
     payment.repair()
     payment.ends("SUCCEEDED", "began paid")
 
 
-def test_an_attempt_that_was_given_up_stops_and_only_its_success_counts(database: int) -> None:
+def test_an_attempt_that_was_given_up_stops_and_only_its_success_counts(database: Postgres) -> None:
     def ask(call: str) -> str:
-        return sql(database, f"SELECT {call}")
+        return database.sql(f"SELECT {call}")
 
     assert ask("claim_run('stalled', '1')") == "t"
-    sql(database, "UPDATE job_runs SET state = 'failed' WHERE id = 'stalled'")
+    database.sql("UPDATE job_runs SET state = 'failed' WHERE id = 'stalled'")
     assert ask("claim_run('stalled', '2')") == "t"
     assert ask("must_stop_run('stalled', '1'), must_stop_run('stalled', '2')") == "t|f"
     assert ask("renew_run('stalled', '1'), finish_run('stalled', '1', 'cancelled', '')") == "|"
@@ -193,12 +195,12 @@ def test_an_attempt_that_was_given_up_stops_and_only_its_success_counts(database
     assert json.loads(ask("report_run('stalled', 'run.status')"))["state"] == "succeeded"
 
 
-def test_work_in_a_queue_needs_no_heartbeat_and_a_cancel_withdraws_it(database: int) -> None:
+def test_work_in_a_queue_needs_no_heartbeat_and_a_cancel_withdraws_it(database: Postgres) -> None:
     def ask(call: str) -> str:
-        return sql(database, f"SELECT {call}")
+        return database.sql(f"SELECT {call}")
 
     assert ask("claim_run('queued', '1', true)") == "t"
-    sql(database, "UPDATE job_runs SET heartbeat_at = '2000-01-01', polls = 99 WHERE id = 'queued'")
+    database.sql("UPDATE job_runs SET heartbeat_at = '2000-01-01', polls = 99 WHERE id = 'queued'")
     assert json.loads(ask("report_run('queued', 'run.status')"))["state"] == "running"
     assert json.loads(ask("report_run('queued', 'run.cancel')"))["state"] == "cancelled"
     assert ask("take_run('queued', '1')") == ""
@@ -257,9 +259,9 @@ def test_a_start_during_a_deploy_is_repeated_only_by_policy(payment: Payment, se
     payment.start(url, *RETRIES, schedule="held")
     assert payment.ends("UNKNOWN")["attempt"] == 1
     payment.start(url, "--on-unknown=retry", *RETRIES)
-    until(lambda: (service.folder / "access.log").read_text().count('" 502 ') > 1)
+    until("two refusals", lambda: (service.folder / "access.log").read_text().count('" 502 ') > 1)
     service.serve("./billing")
-    until(payment.witness)
+    until("the work to begin", payment.witness)
     payment.order(f"{payment.run()['attempt']}.pay")
     payment.ends("SUCCEEDED", "began paid")
 

@@ -8,7 +8,7 @@ from threading import Thread
 import pytest
 from standardwebhooks.webhooks import Webhook, WebhookVerificationError
 
-from conftest import KEY, OLD_KEY, WRONG_KEY, Payment
+from sdks.http.payment import KEY, OLD_KEY, WRONG_KEY, Payment
 
 VERIFY = """
 const { Webhook } = require("standardwebhooks");
