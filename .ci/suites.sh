@@ -56,7 +56,8 @@ with program tools part guest 'tests/sdks/guest/check.sh' \
     "Cargo.toml Cargo.lock proto client/sdk node/schedule node/timing tests/sdks/guest deploy/release.sh"
 with program part rust-examples '.ci/suite alone examples' "$api client/sdk tests/long/upgrades/examples.rs tests/harness/rust/examples.rs"
 with program wheel npm-package part clients 'tests/run tests/sdks/clients' \
-    "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/sdks/clients $harness"
+    "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/sdks/clients $harness
+    client/go client/java/pom.xml client/java/sdk"
 with program wheel part customers 'tests/run tests/sdks/http/test_customers.py' \
     "$api $rust_sdk client/executor/src/signed client/python/belfry client/python/src tests/sdks/http docs/customers.md docs/receivers $harness"
 

@@ -5,6 +5,9 @@ A client takes a question and a name, and answers with one word:
     repeat RUN         repeats it unless its work may be done: the reason of the refusal, or REPEATED
     trigger SCHEDULE   triggers it and waits for all items: SUCCEEDED or FAILED
     report SCHEDULE    its discrepancies and the verdict, once that is complete: 1,NOT_CLEAN
+
+The SDKs for Go and Java repeat, wait and report through their generated calls.
+It needs Go, Maven, and a `check.sh build` in client/python and in client/typescript.
 """
 
 import json
@@ -12,9 +15,10 @@ import subprocess
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -23,13 +27,31 @@ import pytest
 import belfry
 from harness.python.checkout import ROOT, binary
 from harness.python.dev import DevCluster
-from harness.python.times import until
+from harness.python.times import PATIENCE, until
 
-ASK_TYPESCRIPT = ROOT / "target/typescript/build/tests/ask.mjs"
+
+@cache
+def programs() -> dict[str, list[str]]:
+    """Builds the programs for Go and Java. Returns the command that asks each SDK."""
+    go = subprocess.check_output([ROOT / "client/go/install.sh"], text=True).strip()
+    subprocess.run([f"{go}/go", "build", "-o", ROOT / "target/ask-go", "./ask"], cwd=ROOT / "client/go/dev", check=True)
+    java = ROOT / "client/java/sdk/target"
+    plugin = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1"
+    goals = ["test-compile", f"{plugin}:build-classpath", f"-Dmdep.outputFile={java}/jars"]
+    subprocess.run(["mvn", "--quiet", "--batch-mode", *goals], cwd=java.parent, check=True)
+    classes = f"{java}/classes:{java}/test-classes:{(java / 'jars').read_text()}"
+    return {
+        "Rust": [str(Path(binary()).with_name("ask"))],
+        "TypeScript": ["node", f"{ROOT}/target/typescript/build/tests/ask.mjs"],
+        "Go": [f"{ROOT}/target/ask-go"],
+        "Java": ["java", "-XX:TieredStopAtLevel=1", "-cp", classes, "example.belfry.programs.Ask"],
+    }
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DevCluster]:
+    # A build beside the nodes would starve them.
+    programs()
     with closing(DevCluster(tmp_path_factory.mktemp("cluster"), 3)) as cluster:
         yield cluster
 
@@ -89,21 +111,18 @@ def by_python(cluster: DevCluster, question: str, name: str) -> str:
     return "REPEATED"
 
 
-def by_rust(cluster: DevCluster, question: str, name: str) -> str:
-    return subprocess.check_output(
-        [Path(binary()).with_name("ask"), cluster.endpoint, question, name], text=True
-    ).strip()
-
-
-def by_typescript(cluster: DevCluster, question: str, name: str) -> str:
-    return subprocess.check_output(["node", ASK_TYPESCRIPT, cluster.endpoint, question, name], text=True).strip()
+def by_program(command: list[str], cluster: DevCluster, question: str, name: str) -> str:
+    return subprocess.check_output([*command, cluster.endpoint, question, name], text=True, timeout=PATIENCE).strip()
 
 
 def check(cluster: DevCluster, question: str, name: str, expected: str) -> None:
     """Asks all clients at once. The Python SDK has no report."""
-    clients = [by_cli, by_rest, by_rust, by_typescript] + ([] if question == "report" else [by_python])
+    clients: dict[str, Callable[[DevCluster, str, str], str]] = {"CLI": by_cli, "REST": by_rest}
+    clients |= {language: partial(by_program, command) for language, command in programs().items()}
+    if question != "report":
+        clients["Python"] = by_python
     with ThreadPoolExecutor(len(clients)) as pool:
-        answers = dict(pool.map(lambda client: (client.__name__, client(cluster, question, name)), clients))
+        answers = dict(pool.map(lambda client: (client, clients[client](cluster, question, name)), clients))
     assert answers == dict.fromkeys(answers, expected)
     status = cluster.ask("cluster", "status")
     assert {client["level"] for client in status["clients"]} == {status["feature_level"]}
