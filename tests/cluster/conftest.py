@@ -1,4 +1,7 @@
-"""Gives each test its clusters, ends their processes, and prints their last words for a failure."""
+"""Gives each test its clusters, ends their processes, and prints their last words for a failure.
+
+The tests take the steps of docs/disaster-recovery.md and docs/runbooks.md. They need libfaketime, openssl and nm.
+"""
 
 import signal
 import sys

@@ -25,6 +25,8 @@
 //! - DOCS-7: every alert has a chapter of its name in the runbooks, and names it.
 //! - DOCS-8: the table of contents lists every page once. The site has only the pages that it lists.
 //! - DOCS-9: each page on the way from the README to a repaired job links to the next, and together they have at most 6000 words.
+//!
+//! Needs curl, openssl and python3.
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 

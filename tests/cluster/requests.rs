@@ -1,4 +1,6 @@
 //! Requests whose lists fill a whole message. The descriptors name the lists, so a new one is tried without a change here.
+//!
+//! Needs `prlimit`.
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 

@@ -1,4 +1,6 @@
 //! One judge: `report`, `why`, `describe`, REST at a follower and the dashboard name the same cause.
+//!
+//! Needs chromium and chromedriver.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

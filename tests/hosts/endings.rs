@@ -1,5 +1,7 @@
 //! An ending says what happened: real executors against real HTTP servers and a real daemon of docker. The files that
 //! the work leaves behind are the judge.
+//!
+//! Needs root, and Debian's docker.io and busybox-static.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};

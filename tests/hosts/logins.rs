@@ -1,4 +1,6 @@
 //! Logins on real nodes: single sign-on in a browser against a real provider, and the commands around tokens.
+//!
+//! Needs chromium, chromedriver, Node.js and `provider/install.sh`.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Stdio;

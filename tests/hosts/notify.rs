@@ -1,4 +1,7 @@
 //! Channels against their receivers, over restarts of all nodes.
+//!
+//! Needs prometheus-alertmanager, and the Mailpit of `receivers/install.sh`. Slack and PagerDuty are stand-ins.
+//! `BELFRY_TEST_SCHEDULES=10000` enlarges the dead pool.
 
 use std::io::Read as _;
 use std::path::Path;

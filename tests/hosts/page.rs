@@ -3,6 +3,9 @@
 //! - PAGE-3: names, messages and outputs of users are text on every page, and never markup.
 //! - PAGE-4: while no node leads, the page shows what it knows, and says that nothing fires.
 //! - PAGE-5: an account sees the buttons for what it may do, and no others.
+//!
+//! Needs chromium, chromedriver and `node/page/check.sh --install`. `page/tour.rs` checks every page with
+//! axe-core: add a new page to its list.
 
 mod chain;
 mod channels;

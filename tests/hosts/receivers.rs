@@ -1,4 +1,7 @@
 //! Channels against receivers that are slow, refusing or doubled.
+//!
+//! Needs prometheus-alertmanager and Node.js. `receivers/install.sh` adds Postfix's `smtp-sink`, and Microsoft's
+//! parser of cards for Teams.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

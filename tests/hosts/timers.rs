@@ -1,6 +1,8 @@
 //! `belfry import systemd` against the real `systemd-analyze calendar`, for seeded expressions. Both refuse the same ones.
 //! The others fire at the same instants, except for the differences that the import reports. The variable
 //! `BELFRY_TEST_SEED` draws other expressions.
+//!
+//! Needs systemd and tzdata.
 
 use std::collections::BTreeSet;
 use std::process::Command;

@@ -1,4 +1,6 @@
 //! A privileged executor runs commands as other users. It has a mount namespace with users of its own.
+//!
+//! Needs root and `unshare`.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;

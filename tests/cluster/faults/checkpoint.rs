@@ -2,6 +2,8 @@
 //! last checkpoint, so nothing else can repair it.
 //!
 //! `BELFRY_TEST_POINTS` sets the number of points for each fault.
+//!
+//! Needs `prlimit`, and root for the full disk.
 
 use std::ops::Range;
 use std::path::Path;

@@ -1,4 +1,6 @@
 //! Tests of full disks and damaged files: one node has the fault, beside two healthy ones.
+//!
+//! Needs root for the full disks.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;

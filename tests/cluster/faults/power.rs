@@ -1,4 +1,6 @@
 //! Two power cuts. The script makes any number of them.
+//!
+//! Needs root, `mkfs.ext4` and loop devices.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;

@@ -1,5 +1,4 @@
-//! A short backlog of due runs without an executor. The long form, which looks at memory, is a program: see
-//! `tests/README.md`.
+//! A short backlog of due runs without an executor. The long form, which looks at memory, is `overload backlog`.
 
 use tokio::process::Command;
 

@@ -1,4 +1,4 @@
-//! A short rolling deploy. The long one is a program, which also judges the delay of runs: see `tests/README.md`.
+//! A short rolling deploy. The long one is `bin/rolling.rs`, which also judges the delay of runs.
 
 use std::path::Path;
 
