@@ -18,7 +18,7 @@ use belfry_core::command::{
     Action, Begin, BeginGroup, Command, Completion, Fire, FireGroup, Freeze, LeaseLoss, Outcome, Prune,
     ResumeMissed, Retime, Retryable, TriggerOverlap,
 };
-use belfry_core::coverage::{Kind, Periods, STRETCHES_MAX, Window};
+use belfry_core::coverage::{PeriodKind, Periods, STRETCHES_MAX, Window};
 use belfry_core::definition::{Declaration, Definition, OverlapPolicy, Target, Timing, WindowPolicy};
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, RunState};
 use belfry_core::state::{Restoration, UNKNOWN_KEPT_MAX};
@@ -196,7 +196,7 @@ impl Life {
                 if let Some(run) =
                     self.some_run(|run| run.state.ended_at().is_some() && !run.state.is_unknown())
                 {
-                    self.apply(Action::RepeatRun { run: run.id, actor, reason, unless_served: true });
+                    self.apply(Action::RepeatRun { run: run.id, actor, reason, unless_done: true });
                 }
             }
             24 => self.backfill(),
@@ -319,9 +319,9 @@ impl Life {
 
     fn dismiss(&mut self, within: Window) {
         let periods = self.periods();
-        let debts = periods.ending_in(within).filter(|span| span.kind.is_debt());
+        let debts = periods.ending_in(within).filter(|span| span.kind.is_owed());
         self.excused.extend(debts.flat_map(|span| seconds(span.window())));
-        self.apply(Action::DismissDebt { key: key(), within, actor: "ops".into(), reason: "why".into() });
+        self.apply(Action::Dismiss { key: key(), within, actor: "ops".into(), reason: "why".into() });
     }
 
     /// Takes a snapshot while nothing runs, or goes back to it.
@@ -332,7 +332,7 @@ impl Life {
             return;
         };
         // The restored cluster cannot know of an edit, or of a backfill of history, since the snapshot.
-        let before = snapshot.periods(ID).parts(Window::ALL, |kind| kind == Kind::Before);
+        let before = snapshot.periods(ID).parts(Window::ALL, |kind| kind == PeriodKind::Before);
         let has_history =
             before.into_iter().flat_map(seconds).any(|second| self.worked.contains_key(&second));
         let is_aligned = snapshot.schedule(ID).unwrap().definition.timing.declared == "1";
@@ -377,7 +377,7 @@ impl Life {
         self.offered.retain(|id, _| self.state.ready().contains(id));
         self.apply(Action::RaiseFeatureLevel(level));
         let before = self.periods();
-        let excused = before.parts(Window::ALL, |kind| kind.is_excused() || kind == Kind::Blurred);
+        let excused = before.parts(Window::ALL, |kind| kind.is_excused() || kind == PeriodKind::PossiblyDone);
         let widened = self.state.active_runs(ID).map(Run::window);
         self.excused.extend(excused.into_iter().chain(widened).flat_map(seconds));
     }
@@ -392,12 +392,12 @@ impl Life {
             let kind = periods.state_at(at(second)).unwrap();
             let (worked, allowed) =
                 (self.worked.get(&second).copied().unwrap_or(0), self.allowed.get(&second));
-            let is_silent = kind.is_excused() || kind == Kind::Blurred;
+            let is_silent = kind.is_excused() || kind == PeriodKind::PossiblyDone;
             let fault = match worked {
                 _ if worked > 1 + allowed.unwrap_or(&0) => "it is worked twice",
-                0 if kind == Kind::Served => "it is served and not worked",
+                0 if kind == PeriodKind::Done => "it is served and not worked",
                 0 if is_silent && !self.excused.contains(&second) => "it is lost while clean",
-                1.. if allowed.is_none() && (kind.is_owed() || kind.is_excused()) => {
+                1.. if allowed.is_none() && (kind.is_failed_or_missed() || kind.is_excused()) => {
                     "it is worked and missing"
                 }
                 _ => continue,
@@ -431,7 +431,7 @@ impl Life {
             self.begin();
             self.end(0);
             self.advance();
-            let owed = self.periods().spans(Window::ALL).find(|span| span.kind.is_owed());
+            let owed = self.periods().spans(Window::ALL).find(|span| span.kind.is_failed_or_missed());
             if let Some(owed) = owed {
                 self.apply(Action::MakeUp {
                     key: key(),
@@ -446,7 +446,7 @@ impl Life {
             }
         }
         self.dismiss(Window::ALL);
-        let left = (self.periods().debts().all, self.state.active_runs(ID).map(brief).collect::<Vec<_>>());
+        let left = (self.periods().owed().all, self.state.active_runs(ID).map(brief).collect::<Vec<_>>());
         assert_eq!(left, (None, vec![]));
     }
 }
@@ -528,8 +528,8 @@ fn cover_4_an_account_is_bounded() {
     assert_eq!(stored(&every_second(50, |_| 1)), Some(1), "steady failure is one stretch");
     let flapping = every_second(3000, |count| count % 2);
     assert_eq!(stored(&flapping), Some(STRETCHES_MAX));
-    assert_eq!(flapping.periods().state_at(at(CREATED + 3)), Some(Kind::BlurredOwing));
-    assert_eq!(flapping.periods().debts().all.unwrap().count, STRETCHES_MAX as u64);
+    assert_eq!(flapping.periods().state_at(at(CREATED + 3)), Some(PeriodKind::PossiblyDoneAndOwed));
+    assert_eq!(flapping.periods().owed().all.unwrap().count, STRETCHES_MAX as u64);
 }
 
 #[test]
@@ -537,5 +537,5 @@ fn unknown_rows_stay_up_to_a_limit_and_leave_blurred_debts() {
     let life = every_second(UNKNOWN_KEPT_MAX + 2, |_| 4);
     assert_eq!(life.state.unknown().len(), UNKNOWN_KEPT_MAX);
     let kinds = [2, 3].map(|second| life.periods().state_at(at(CREATED + second)));
-    assert_eq!(kinds, [Some(Kind::BlurredOwing), Some(Kind::Unknown)]);
+    assert_eq!(kinds, [Some(PeriodKind::PossiblyDoneAndOwed), Some(PeriodKind::Unknown)]);
 }

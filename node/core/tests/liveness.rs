@@ -251,7 +251,7 @@ fn a_missed_success_goes_by_the_account_and_not_by_rows() {
     world.apply(31 * MINUTE, Action::Prune(prune));
     assert_eq!((world.state.run_count(), world.missed(31)), (1, Some(25)));
     let (key, actor, reason) = (ScheduleKey::new("n", "s"), "ann".into(), "obsolete".into());
-    world.apply(32 * MINUTE, Action::DismissDebt { key, within: Window::ALL, actor, reason });
+    world.apply(32 * MINUTE, Action::Dismiss { key, within: Window::ALL, actor, reason });
     assert_eq!(world.missed(39), None);
 }
 

@@ -270,11 +270,11 @@ fn action() -> impl Strategy<Value = Action> {
             actor: "a".into(),
             reason: "r".into(),
         }),
-        2 => run().prop_map(|run| Action::RepeatRun { unless_served: false, run, actor: "a".into(), reason: "r".into() }),
+        2 => run().prop_map(|run| Action::RepeatRun { unless_done: false, run, actor: "a".into(), reason: "r".into() }),
         1 => (name(), 0..20i64).prop_map(|(key, at)| Action::MakeUp {
             key, nominal_at: UnixMillis(at * SECOND), actor: "a".into(), reason: "r".into(),
         }),
-        1 => (name(), any::<i64>(), any::<i64>()).prop_map(|(key, start, end)| Action::DismissDebt {
+        1 => (name(), any::<i64>(), any::<i64>()).prop_map(|(key, start, end)| Action::Dismiss {
             key, within: Window::new(UnixMillis(start), UnixMillis(end)), actor: "a".into(), reason: "r".into(),
         }),
         // A client can send any plan.
@@ -395,7 +395,7 @@ fn planned(state: &State, mut declare: Box<Declare>, now: UnixMillis) -> Action 
             current: pair.current.map(|it| (it.id, it.revision)),
             uid: "uid".into(),
             pause: None,
-            retime: Retime::From(definition.leader().is_none().then_some(next)),
+            retime: Retime::From(definition.timing_upstream().is_none().then_some(next)),
             calendars: calendars_of(state, &definition),
             definition,
         });
@@ -439,7 +439,8 @@ fn proposed(state: &State, action: Action, now: UnixMillis) -> Action {
         }
         Action::UpdateSchedule { key, expected, definition, retime, .. } => {
             let timing = state.schedule_named(&key).map(|schedule| &schedule.definition.timing);
-            let was_led = state.schedule_named(&key).is_some_and(|it| it.definition.leader().is_some());
+            let was_led =
+                state.schedule_named(&key).is_some_and(|it| it.definition.timing_upstream().is_some());
             let is_kept = retime == Retime::Keep && timing == Some(&definition.timing) && !was_led;
             let retime = if is_kept { Retime::Keep } else { Retime::From(Some(next)) };
             let calendars = calendars_of(state, &definition);
@@ -544,7 +545,7 @@ fn check_ledger(state: &State, pruned: bool, were_over: &mut BTreeSet<ScheduleId
     for id in state.schedule_ids_from(ScheduleId(0)) {
         let schedule = state.schedule(id).unwrap();
         // A follower has the holes of its leader.
-        if schedule.is_exhausted() || schedule.definition.leader().is_some() {
+        if schedule.is_exhausted() || schedule.definition.timing_upstream().is_some() {
             were_over.insert(id);
         }
         // A schedule that gains or loses items leaves its rows behind.

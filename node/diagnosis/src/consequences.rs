@@ -11,8 +11,8 @@ use belfry_core::{Action, Feature, Schedule, ScheduleId, ScheduleKey, State, Uni
 use belfry_proto::v1 as pb;
 use pb::consequence::Kind;
 
-use crate::account::owes_each;
 use crate::names;
+use crate::owed::owes_each;
 use crate::wire::timestamp;
 use crate::words::{counted, time};
 
@@ -84,7 +84,7 @@ pub fn of_resume(pauses: &[(ScheduleId, UnixMillis)], after: &State, key: &Sched
     let spans = ended.flat_map(|&(id, since)| {
         let periods = after.periods_alone(id);
         let spans = periods.ending_in(Window::new(since, Window::ALL.end));
-        spans.filter(|span| span.kind == coverage::Kind::Paused).collect::<Vec<_>>()
+        spans.filter(|span| span.kind == coverage::PeriodKind::Paused).collect::<Vec<_>>()
     });
     let tally = spans
         .map(|span| Tally { count: span.count.into(), first: span.first, last: span.end })
@@ -102,7 +102,7 @@ pub fn of_repair(state: &State, plan: &Plan) -> Option<String> {
     let has_failed = |target: &Target| {
         let periods = state.periods_alone(target.schedule);
         let mut spans = target.windows.owed.iter().flat_map(|window| periods.spans(*window));
-        !target.triggers.is_empty() || spans.any(|span| span.kind == coverage::Kind::Failed)
+        !target.triggers.is_empty() || spans.any(|span| span.kind == coverage::PeriodKind::Failed)
     };
     let mut targets = plan.targets.iter().filter(|target| state.schedule(target.schedule).is_some());
     (plan.request.mode != Mode::Done && targets.any(has_failed)).then(|| {
@@ -135,8 +135,9 @@ pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
         return None;
     }
     // The trigger of a failed one-off holds its period, which then is no debt.
-    let has_debt = |it: &Schedule| state.has_debts(it.id) && state.periods_alone(it.id).debts().all.is_some();
-    let owes = state.items_under(schedule).chain([schedule]).any(has_debt);
+    let has_owed_time =
+        |it: &Schedule| state.has_owed_time(it.id) && state.periods_alone(it.id).owed().all.is_some();
+    let owes = state.items_under(schedule).chain([schedule]).any(has_owed_time);
     let name = names::short(&names::schedule_name(key));
     owes.then(|| format!("A trigger serves no owed period. `belfry repair {name} --reason …` does."))
 }

@@ -227,7 +227,9 @@ pub fn kept_items(state: &State, key: &ScheduleKey, definition: &Definition) -> 
 /// repair lets `b` begin at 08:00, `a` has no failure left. With another timing in between, the links may mean other instants.
 pub fn contradiction(state: &State, key: &ScheduleKey, definition: &Definition) -> Option<String> {
     let links = definition.links();
-    if links.len() < 2 || definition.leader().is_none() || links.iter().all(|link| link.when != When::Failed)
+    if links.len() < 2
+        || definition.timing_upstream().is_none()
+        || links.iter().all(|link| link.when != When::Failed)
     {
         return None;
     }

@@ -1,6 +1,6 @@
 //! The items of a schedule, by their present state.
 
-use belfry_core::coverage::Kind;
+use belfry_core::coverage::PeriodKind;
 use belfry_core::quota::Quota;
 use belfry_core::{Schedule, ScheduleKey, State};
 use belfry_proto::v1 as pb;
@@ -29,8 +29,9 @@ enum Standing {
 
 fn standing(state: &State, item: &Schedule) -> Standing {
     let periods = item.coverage().map(|_| state.periods(item.id));
-    let owes = periods.as_ref().is_some_and(|periods| periods.debts().pressing.is_some());
-    let is_served = periods.is_none_or(|periods| periods.state_at(item.handed_until) == Some(Kind::Served));
+    let owes = periods.as_ref().is_some_and(|periods| periods.owed().pressing.is_some());
+    let is_served =
+        periods.is_none_or(|periods| periods.state_at(item.handed_until) == Some(PeriodKind::Done));
     match state.active_counts(item.id) {
         _ if owes || state.unknown_runs(item.id).next().is_some() => Standing::Owed,
         (_, 1..) => Standing::Running,

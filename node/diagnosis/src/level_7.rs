@@ -5,7 +5,7 @@ use belfry_core::{Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::step::Action;
 
-use crate::account::Unserved;
+use crate::owed::OwedWork;
 use crate::{names, steps, wire};
 
 /// Items of one schedule that get a step.
@@ -107,9 +107,9 @@ impl Lowering<'_> {
             let executor = run.state.lease().map_or("", |lease| &lease.executor_name);
             return Some(steps::settle(&names::run_name(&schedule.key, run), executor));
         }
-        let pressing = || Unserved::pressing(state, schedule, &state.periods(schedule.id));
-        let unserved = at.and_then(|at| Unserved::at(state, schedule, at)).or_else(pressing)?;
-        Some(steps::remedy(&Unserved { has_repair: false, is_restored: false, ..unserved }))
+        let pressing = || OwedWork::pressing(state, schedule, &state.periods(schedule.id));
+        let owed = at.and_then(|at| OwedWork::at(state, schedule, at)).or_else(pressing)?;
+        Some(steps::remedy(&OwedWork { has_repair: false, is_restored: false, ..owed }))
     }
 }
 

@@ -10,7 +10,6 @@
 //! Everything here is a pure function: no clock, no I/O, no Raft. [`run::complete`] and [`range::complete`] need only
 //! messages of the contract, so the command line can word the answers of an older node.
 
-mod account;
 pub mod audit;
 pub mod calendar_change;
 pub mod catch_up;
@@ -31,6 +30,7 @@ pub mod names;
 pub mod now;
 pub mod output;
 pub mod overview;
+mod owed;
 pub mod owners;
 pub mod periods;
 pub mod range;
@@ -47,4 +47,4 @@ pub mod timeline;
 mod wire;
 pub mod words;
 
-use account::{Owing, Unserved};
+use owed::{OwedWork, Owing};

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use belfry_core::chain::When;
-use belfry_core::coverage::Kind;
+use belfry_core::coverage::PeriodKind;
 use belfry_core::run::{Ending, Reason, RunState, Series};
 use belfry_core::state::Merges;
 use belfry_core::{Run, RunId, Schedule, ScheduleId, State, UnixMillis};
@@ -232,20 +232,26 @@ fn work_at<'a>(state: &'a State, schedule: &Schedule, instant: Instant) -> (Work
     }
     let has_failed = rows.iter().any(|run| state_of_run(run) <= WorkState::Missed);
     let found = match state.periods_alone(schedule.id).state_at(instant.at) {
-        Some(Kind::Served) if schedule.stale_windows().iter().any(|it| it.has(instant.at)) => {
+        Some(PeriodKind::Done) if schedule.stale_windows().iter().any(|it| it.has(instant.at)) => {
             WorkState::Stale
         }
-        Some(Kind::Served) if run.and_then(Run::reason) == Some(Reason::NotNeeded) => WorkState::Skipped,
-        Some(Kind::Served) if has_failed => WorkState::Repaired,
-        Some(Kind::Served) => WorkState::Succeeded,
-        Some(Kind::Failed) => WorkState::Failed,
-        Some(Kind::Missed) => WorkState::Missed,
-        Some(Kind::Unknown) => WorkState::Unknown,
-        Some(Kind::Open) => WorkState::Waiting,
-        Some(Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Upstream) => {
-            WorkState::Skipped
+        Some(PeriodKind::Done) if run.and_then(Run::reason) == Some(Reason::NotNeeded) => WorkState::Skipped,
+        Some(PeriodKind::Done) if has_failed => WorkState::Repaired,
+        Some(PeriodKind::Done) => WorkState::Succeeded,
+        Some(PeriodKind::Failed) => WorkState::Failed,
+        Some(PeriodKind::Missed) => WorkState::Missed,
+        Some(PeriodKind::Unknown) => WorkState::Unknown,
+        Some(PeriodKind::Open) => WorkState::Waiting,
+        Some(
+            PeriodKind::Paused
+            | PeriodKind::Frozen
+            | PeriodKind::Cancelled
+            | PeriodKind::Dismissed
+            | PeriodKind::Upstream,
+        ) => WorkState::Skipped,
+        Some(PeriodKind::Before | PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed) | None => {
+            by_run
         }
-        Some(Kind::Before | Kind::Blurred | Kind::BlurredOwing) | None => by_run,
     };
     (found, run)
 }

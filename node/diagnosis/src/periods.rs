@@ -1,6 +1,6 @@
 //! The account of a schedule as the contract has it, with its states in words.
 
-use belfry_core::coverage::{Kind, Stretch, Window};
+use belfry_core::coverage::{PeriodKind, Stretch, Window};
 use belfry_core::{Run, State};
 use belfry_proto::v1 as pb;
 use pb::period::{Cause, State as Wire};
@@ -9,7 +9,7 @@ use crate::names;
 use crate::wire::timestamp;
 
 /// The state of a period in words.
-pub fn kind_in_words(kind: Kind) -> &'static str {
+pub fn kind_in_words(kind: PeriodKind) -> &'static str {
     row(kind).2
 }
 
@@ -21,20 +21,20 @@ pub fn stretch(stretch: &Stretch) -> pb::Period {
 
 /// Some periods in a row. Each of the `stale` windows inside served time is an entry of its own.
 pub fn with_stale(span: &Stretch, stale: &[Window]) -> Vec<pb::Period> {
-    if span.kind != Kind::Served {
+    if span.kind != PeriodKind::Done {
         return vec![stretch(span)];
     }
     let mut all = Vec::new();
     let mut reached = span.start;
     for window in stale.iter().map(|it| it.within(span.window())).filter(|it| !it.is_empty()) {
         if reached < window.start {
-            all.push(period(Window::new(reached, window.start), Kind::Served));
+            all.push(period(Window::new(reached, window.start), PeriodKind::Done));
         }
-        all.push(as_stale(period(window, Kind::Served)));
+        all.push(as_stale(period(window, PeriodKind::Done)));
         reached = window.end;
     }
     if reached < span.end {
-        all.push(period(Window::new(reached, span.end), Kind::Served));
+        all.push(period(Window::new(reached, span.end), PeriodKind::Done));
     }
     all
 }
@@ -48,7 +48,7 @@ fn as_stale(served: pb::Period) -> pb::Period {
 }
 
 /// One period.
-pub fn period(window: Window, kind: Kind) -> pb::Period {
+pub fn period(window: Window, kind: PeriodKind) -> pb::Period {
     let (state, cause, text) = row(kind);
     pb::Period {
         start_time: (window.start > Window::ALL.start).then(|| timestamp(window.start)),
@@ -56,7 +56,7 @@ pub fn period(window: Window, kind: Kind) -> pb::Period {
         state: state.into(),
         cause: cause.into(),
         count: kind.has_periods().into(),
-        owing: kind.is_debt(),
+        owing: kind.is_owed(),
         text: text.to_owned(),
         ..Default::default()
     }
@@ -79,47 +79,49 @@ pub fn with_run(period: pb::Period, state: &State, run: Option<&Run>) -> pb::Per
 pub fn of_run(state: &State, run: &Run) -> Option<pb::Period> {
     let kind = state.state_of_window(run)?;
     let other = match kind {
-        Kind::Served => state.served_by(run),
-        Kind::Open => state.held_by(run),
+        PeriodKind::Done => state.done_by(run),
+        PeriodKind::Open => state.held_by(run),
         _unserved => None,
     };
     let mut found = with_run(period(run.window(), kind), state, other);
     if other.is_some_and(|other| other.id != run.id) {
-        let verb = if kind == Kind::Served { "done by" } else { "held by" };
+        let verb = if kind == PeriodKind::Done { "done by" } else { "held by" };
         let id = found.run.rsplit('/').next().unwrap_or_default();
         let asked =
             if found.actor.is_empty() { String::new() } else { format!(", which {} asked for", found.actor) };
         found.text = format!("{verb} the run {id}{asked}");
     }
     let stale = state.schedule(run.schedule)?.stale_windows();
-    if kind == Kind::Served && stale.iter().any(|window| !window.within(run.window()).is_empty()) {
+    if kind == PeriodKind::Done && stale.iter().any(|window| !window.within(run.window()).is_empty()) {
         found = as_stale(found);
     }
     Some(found)
 }
 
-fn row(kind: Kind) -> (Wire, Cause, &'static str) {
+fn row(kind: PeriodKind) -> (Wire, Cause, &'static str) {
     match kind {
-        Kind::Served => (Wire::Served, Cause::Unspecified, "done"),
-        Kind::Open => (Wire::Open, Cause::Unspecified, "its run is not over"),
-        Kind::Unknown => {
+        PeriodKind::Done => (Wire::Served, Cause::Unspecified, "done"),
+        PeriodKind::Open => (Wire::Open, Cause::Unspecified, "its run is not over"),
+        PeriodKind::Unknown => {
             (Wire::Unknown, Cause::Unspecified, "its run is UNKNOWN, and may have done the work")
         }
-        Kind::Failed => (Wire::Owed, Cause::Failed, "owed: its run did not succeed"),
-        Kind::Missed => (Wire::Owed, Cause::Missed, "owed: no run began"),
-        Kind::Paused => (Wire::Excused, Cause::Paused, "excused by a pause"),
-        Kind::Frozen => (Wire::Excused, Cause::Frozen, "excused by a freeze"),
-        Kind::Cancelled => {
+        PeriodKind::Failed => (Wire::Owed, Cause::Failed, "owed: its run did not succeed"),
+        PeriodKind::Missed => (Wire::Owed, Cause::Missed, "owed: no run began"),
+        PeriodKind::Paused => (Wire::Excused, Cause::Paused, "excused by a pause"),
+        PeriodKind::Frozen => (Wire::Excused, Cause::Frozen, "excused by a freeze"),
+        PeriodKind::Cancelled => {
             (Wire::Excused, Cause::Cancelled, "excused: its run was not needed, or was cancelled")
         }
-        Kind::Dismissed => (Wire::Excused, Cause::Dismissed, "excused: it was dismissed"),
-        Kind::Upstream => (Wire::Excused, Cause::Upstream, "excused, like the work that it runs after"),
-        Kind::Before => (Wire::Excused, Cause::Before, "excused: before Belfry tracked this schedule"),
-        Kind::Blurred => (
+        PeriodKind::Dismissed => (Wire::Excused, Cause::Dismissed, "excused: it was dismissed"),
+        PeriodKind::Upstream => (Wire::Excused, Cause::Upstream, "excused, like the work that it runs after"),
+        PeriodKind::Before => (Wire::Excused, Cause::Before, "excused: before Belfry tracked this schedule"),
+        PeriodKind::PossiblyDone => (
             Wire::Blurred,
             Cause::Unspecified,
             "possibly done: its details are lost, or another scheduler had it",
         ),
-        Kind::BlurredOwing => (Wire::Blurred, Cause::Unspecified, "no details: some of it may be owed"),
+        PeriodKind::PossiblyDoneAndOwed => {
+            (Wire::Blurred, Cause::Unspecified, "no details: some of it may be owed")
+        }
     }
 }

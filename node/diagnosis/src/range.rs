@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use belfry_core::command::Freeze;
-use belfry_core::coverage::{Kind as Time, Periods, Stretch, Window};
+use belfry_core::coverage::{PeriodKind, Periods, Stretch, Window};
 use belfry_core::deadline::LateEnd;
 use belfry_core::liveness::{self, Fault, Judgement, START_GRACE, overdue_at};
 use belfry_core::run::{Ending, RunState, Series};
@@ -20,11 +20,11 @@ use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 use pb::discrepancy::Kind;
 
-use crate::account::{self, Ended};
 use crate::now::{self, Suspect};
+use crate::owed::{self, Ended};
 use crate::repairable::Repairable;
 use crate::run::facts::is_of_retry;
-use crate::{Owing, Unserved, deadline, names, steps, wire, words};
+use crate::{OwedWork, Owing, deadline, names, steps, wire, words};
 
 /// Limit on listed discrepancies of a schedule. Their number is always complete.
 pub const TOLD_MAX: usize = 20;
@@ -98,8 +98,8 @@ impl Tally {
         (now, freeze): (UnixMillis, Freeze),
         looked_at: &mut usize,
     ) -> Self {
-        let periods = account::periods(state, schedule, looked_at);
-        let debts = account::reported(schedule, &periods, range);
+        let periods = owed::periods(state, schedule, looked_at);
+        let debts = owed::reported(schedule, &periods, range);
         Self {
             now,
             freeze,
@@ -125,7 +125,7 @@ impl Tally {
     }
 
     /// Reports whether any debt counts.
-    pub fn has_debts(&self) -> bool {
+    pub fn has_owed_time(&self) -> bool {
         !self.debts.is_empty()
     }
 
@@ -151,29 +151,32 @@ impl Tally {
             .flat_map(|debt| debt.periods().rev().map(move |period| (debt, period.end)));
         self.owed = each.take(TOLD_MAX).map(|(debt, at)| owed(state, schedule, debt, at)).collect();
         // One discrepancy has the steps for all debts.
-        if let Some(all) = Unserved::of(state, schedule, &self.debts) {
+        if let Some(all) = OwedWork::of(state, schedule, &self.debts) {
             let told = self.owed.iter_mut().find(|one| wire::instant(one.nominal_time) == Some(all.at));
             told.into_iter().for_each(|one| one.steps = steps::serve(&all));
         }
         self.count_late_ends(state, schedule, range);
         let has_ended_inside = |run: &Run| run.state.ended_at().is_some_and(|at| range.has(at));
         for run in state.unknown_runs(schedule.id).rev().filter(|run| !range.has(run.nominal_at)) {
-            if account::owes_each(schedule) || has_ended_inside(run) {
+            if owed::owes_each(schedule) || has_ended_inside(run) {
                 self.tell(|| discrepancy(state, schedule, run, run, Kind::NotSucceeded, None));
             }
         }
         let Some(ledger_start) = ledger_start else { return };
         self.discrepancies += u64::from(self.strictness.is_strict());
         let dropped = range.within(Window::of_range(schedule.created_at.next(), ledger_start));
-        let debts =
-            self.debts.iter().filter(|debt| debt.kind.is_owed()).filter_map(|debt| debt.ending_in(dropped));
+        let debts = self
+            .debts
+            .iter()
+            .filter(|debt| debt.kind.is_failed_or_missed())
+            .filter_map(|debt| debt.ending_in(dropped));
         let periods: u64 = debts.map(|debt| u64::from(debt.count)).sum();
         // Retention spares a few rows, which count by themselves.
         let rows =
             state.rows_from(schedule.id, dropped.start.next()).take_while(|run| dropped.has(run.nominal_at));
         let is_spared = |run: &&Run| {
             run.series() == Series::Timing
-                && self.debt_ending_at(run.nominal_at).is_some_and(|debt| debt.kind.is_owed())
+                && self.debt_ending_at(run.nominal_at).is_some_and(|debt| debt.kind.is_failed_or_missed())
         };
         let lost = periods.saturating_sub(rows.filter(is_spared).count() as u64);
         self.expected += lost;
@@ -233,24 +236,28 @@ impl Tally {
         let merged = matches!(run.state.ending(), Some(Ending::Merged { .. }));
         let has_succeeded = standing.is_some_and(|run| run.state.ending() == Some(Ending::Succeeded));
         let fate = match time {
-            Some(Time::Served) => Fate::Good,
-            Some(Time::Failed | Time::Missed | Time::Unknown) => Fate::Bad,
+            Some(PeriodKind::Done) => Fate::Good,
+            Some(PeriodKind::Failed | PeriodKind::Missed | PeriodKind::Unknown) => Fate::Bad,
             _ if standing.is_some_and(|run| is_overdue(state, schedule, run, (self.now, self.freeze))) => {
                 Fate::Bad
             }
             _ if standing.is_some_and(|run| run.state.ending().is_none()) => Fate::Open,
-            Some(Time::Open) => Fate::Open,
+            Some(PeriodKind::Open) => Fate::Open,
             // The row knows more than the account.
-            Some(Time::Blurred | Time::BlurredOwing | Time::Before) | None if has_succeeded => Fate::Good,
-            Some(Time::BlurredOwing) => Fate::Bad,
+            Some(PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed | PeriodKind::Before) | None
+                if has_succeeded =>
+            {
+                Fate::Good
+            }
+            Some(PeriodKind::PossiblyDoneAndOwed) => Fate::Bad,
             Some(
-                Time::Paused
-                | Time::Frozen
-                | Time::Cancelled
-                | Time::Dismissed
-                | Time::Upstream
-                | Time::Blurred
-                | Time::Before,
+                PeriodKind::Paused
+                | PeriodKind::Frozen
+                | PeriodKind::Cancelled
+                | PeriodKind::Dismissed
+                | PeriodKind::Upstream
+                | PeriodKind::PossiblyDone
+                | PeriodKind::Before,
             )
             | None => Fate::Wanted,
         };
@@ -277,7 +284,7 @@ impl Tally {
         self.tell(|| {
             let one = discrepancy(state, schedule, run, standing.unwrap_or(run), kind, late);
             match (debt, fate) {
-                (Some(debt), _) => with_steps(one, &Unserved::of_period(state, schedule, &debt, end)),
+                (Some(debt), _) => with_steps(one, &OwedWork::of_period(state, schedule, &debt, end)),
                 // Only the strict rules count it, and its time is served, excused or held (STEP-2).
                 (None, Fate::Good | Fate::Wanted | Fate::Open) => pb::Discrepancy {
                     steps: vec![ask(&names::schedule_name(&schedule.key), run.nominal_at)],
@@ -488,8 +495,8 @@ fn by_kind(schedule: &str, one: &pb::Discrepancy, is_deleted: bool) -> (Cause, V
             ) if matches!(one.state(), State::Skipped | State::Cancelled) => (Cause::Unspecified, ask()),
             (state, reason) => {
                 let run = Some(Ended { name: one.run.clone(), ..Ended::default() });
-                let unserved = Unserved::one(schedule, at, Owing::of(state, reason), run);
-                (unserved.cause, steps::serve(&Unserved { is_deleted, has_account: false, ..unserved }))
+                let owed = OwedWork::one(schedule, at, Owing::of(state, reason), run);
+                (owed.cause, steps::serve(&OwedWork { is_deleted, has_coverage: false, ..owed }))
             }
         },
         Kind::MergedIntoDropped | Kind::Owed | Kind::Blurred => (Cause::NotServed, ask()),
@@ -505,17 +512,17 @@ fn ask(schedule: &str, at: UnixMillis) -> pb::Step {
 
 /// The discrepancy for the period of a debt that ends at `at`.
 fn owed(state: &State, schedule: &Schedule, debt: &Stretch, at: UnixMillis) -> pb::Discrepancy {
-    let one = match (state.debtor(schedule.id, at), debt.kind) {
+    let one = match (state.left_owed_by(schedule.id, at), debt.kind) {
         (Some(run), _) => discrepancy(state, schedule, run, run, Kind::NotSucceeded, None),
-        (None, Time::Failed) => {
+        (None, PeriodKind::Failed) => {
             pb::Discrepancy { message: "its run did not succeed".into(), ..of_instant(Kind::Owed, at) }
         }
-        (None, Time::Missed) => {
+        (None, PeriodKind::Missed) => {
             pb::Discrepancy { message: "no run began".into(), ..of_instant(Kind::Owed, at) }
         }
         (None, _) => of_instant(Kind::Blurred, at),
     };
-    with_steps(one, &Unserved::of_period(state, schedule, debt, at))
+    with_steps(one, &OwedWork::of_period(state, schedule, debt, at))
 }
 
 fn ended_late(state: &State, schedule: &Schedule, end: &LateEnd) -> pb::Discrepancy {
@@ -528,8 +535,8 @@ fn ended_late(state: &State, schedule: &Schedule, end: &LateEnd) -> pb::Discrepa
     }
 }
 
-fn with_steps(one: pb::Discrepancy, unserved: &Unserved) -> pb::Discrepancy {
-    pb::Discrepancy { cause: unserved.cause.into(), steps: steps::serve(unserved), ..one }
+fn with_steps(one: pb::Discrepancy, owed: &OwedWork) -> pb::Discrepancy {
+    pb::Discrepancy { cause: owed.cause.into(), steps: steps::serve(owed), ..one }
 }
 
 fn start_grace(schedule: &Schedule) -> Duration {

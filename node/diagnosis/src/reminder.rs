@@ -3,7 +3,7 @@
 //! A reminder of 09:00 fails on a bad address. At 09:30 a program stores it with the same instant and the right address.
 //! That instant has its row, so nothing runs, and the answer must say so.
 
-use belfry_core::coverage::{Kind, Window};
+use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::run::{Ending, Series};
 use belfry_core::{Schedule, State, UnixMillis};
 
@@ -47,10 +47,10 @@ impl Work {
         }
         let periods = state.periods_alone(schedule.id);
         match periods.spans(Window::of_range(at, at.next())).next() {
-            Some(span) if span.kind == Kind::Served => Self::Done,
+            Some(span) if span.kind == PeriodKind::Done => Self::Done,
             // A trigger can succeed without serving the period.
-            Some(span) if span.kind.is_owed() && !span.is_latest => Self::Done,
-            Some(span) if span.kind.is_owed() && !schedule.is_deleted() => Self::Owed,
+            Some(span) if span.kind.is_failed_or_missed() && !span.is_latest => Self::Done,
+            Some(span) if span.kind.is_failed_or_missed() && !schedule.is_deleted() => Self::Owed,
             Some(_) | None => undone,
         }
     }

@@ -263,7 +263,7 @@ fn owed_runs(state: &State, schedule: &Schedule, entry: &Entry) -> String {
     if entry.runs > 1 {
         text += ", one at a time";
     }
-    let oldest = entry.instants.and_then(|(first, _)| state.debtor(schedule.id, first));
+    let oldest = entry.instants.and_then(|(first, _)| state.left_owed_by(schedule.id, first));
     if oldest.is_some_and(|run| run.generation != schedule.generation) {
         text += ", with the edited definition";
     }
@@ -293,9 +293,9 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
             ),
         ),
         Hindrance::PausedRepair(id) => ("its repair is paused", steps::resume_repair(&schedule.key, id)),
-        Hindrance::Blurred(window) => {
+        Hindrance::PossiblyDone(window) => {
             let clause = format!("the time up to {} has no details, and is left out", time(window.end));
-            return Some((clause, Some(steps::check_blurred(name, (window.start.next(), window.end)))));
+            return Some((clause, Some(steps::check_possibly_done(name, (window.start.next(), window.end)))));
         }
         Hindrance::Paused => {
             ("held by a pause", steps::resume(&crate::items::paused_with(state, &schedule.key)))

@@ -5,7 +5,7 @@ use belfry_core::{Feature, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::text::quoted;
 
-use crate::{Unserved, steps};
+use crate::{OwedWork, steps};
 
 /// The work in a report that a repair can take.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -40,9 +40,9 @@ impl Repairable {
         if is_current {
             debts.extend(periods.spans(Window::ALL).filter(|span| periods.presses(span)));
             all.extend(state.unknown_runs(schedule.id).map(|run| at(run.nominal_at)));
-            all.extend(Unserved::of_trigger(state, schedule).map(|trigger| at(trigger.at)));
+            all.extend(OwedWork::of_trigger(state, schedule).map(|trigger| at(trigger.at)));
         }
-        for debt in debts.iter().filter(|debt| debt.kind.is_owed()) {
+        for debt in debts.iter().filter(|debt| debt.kind.is_failed_or_missed()) {
             all.push(Self {
                 needs_range: !is_current || !periods.presses(debt),
                 last: debt.end,

@@ -12,7 +12,7 @@ use pb::repair_status::State as Status;
 
 use crate::run::{self, facts};
 use crate::words::{self, counted};
-use crate::{account, items, names, steps, wire};
+use crate::{items, names, owed, steps, wire};
 
 /// A repair as the state has it. The caller completes its waits, because only the leader knows why a ready run has not begun.
 #[derive(Debug)]
@@ -177,7 +177,7 @@ fn shown(state: &State, part: &Part<'_>) -> pb::repair_status::Part {
     let (text, steps) = match (&backfill.state, part.state) {
         (BackfillState::Cancelled(by), PartState::Failed) => {
             let error = part.run.and_then(|run| state.report(run.id)).filter(|it| !it.message.is_empty());
-            let error = error.map_or_else(String::new, |it| format!(" ({})", account::told(it)));
+            let error = error.map_or_else(String::new, |it| format!(" ({})", owed::told(it)));
             (format!("Its repair has stopped, because {}{error}.", by.reason), see_why())
         }
         (BackfillState::Cancelled(by), _) => {

@@ -16,7 +16,7 @@ use pb::step::Action;
 
 use crate::names::{self, short};
 use crate::words::{counted, time};
-use crate::{Owing, Unserved, wire};
+use crate::{OwedWork, Owing, wire};
 
 /// The remedy for a run whose work cannot begin.
 pub(crate) const REMOVE_OBSTACLE: &str =
@@ -321,7 +321,7 @@ pub(crate) fn use_other_version(state: &State, schedule: &Schedule) -> Option<St
     Some(advice(text, format!("belfry owner use {} {}", owner.key, other.version)))
 }
 
-pub(crate) fn check_blurred(schedule: &str, instants: (UnixMillis, UnixMillis)) -> Step {
+pub(crate) fn check_possibly_done(schedule: &str, instants: (UnixMillis, UnixMillis)) -> Step {
     advice(
         "Belfry cannot tell which of this work was done. Check that first, and leave what was done out of the range",
         backfill(schedule, instants, " --reprocess"),
@@ -345,51 +345,51 @@ pub(crate) fn vouch_as_done(selection: &str) -> Step {
 }
 
 /// The step that runs unserved work. A cluster without repairs gets one repeat or backfill.
-pub(crate) fn remedy(unserved: &Unserved) -> Step {
-    let Unserved { schedule, at, .. } = unserved;
-    let (flag, text) = match unserved.owing {
+pub(crate) fn remedy(owed: &OwedWork) -> Step {
+    let OwedWork { schedule, at, .. } = owed;
+    let (flag, text) = match owed.owing {
         Owing::Failed => (" --failed", "Fix the cause, then run it again"),
         Owing::Missed => ("", "Run it if its work is still needed"),
-        Owing::Blurred if unserved.is_restored => return vouch(&short(schedule)),
-        Owing::Blurred => return check_blurred(schedule, unserved.stretch),
+        Owing::PossiblyDone if owed.is_restored => return vouch(&short(schedule)),
+        Owing::PossiblyDone => return check_possibly_done(schedule, owed.stretch),
     };
-    let text = if unserved.may_be_done {
+    let text = if owed.may_be_done {
         "Check whether the work was done. The repair asks before it runs it again"
     } else {
         text
     };
-    if unserved.has_repair {
-        let range = (unserved.first, unserved.last);
-        return if unserved.presses { repair(schedule, text) } else { repair_within(schedule, range, text) };
+    if owed.has_repair {
+        let range = (owed.first, owed.last);
+        return if owed.presses { repair(schedule, text) } else { repair_within(schedule, range, text) };
     }
-    match &unserved.run {
+    match &owed.run {
         // An edit may be the fix, and a repeat would not have it.
-        Some(run) if !run.is_edited || !unserved.has_account => repeat(&run.name, text),
-        Some(_) if unserved.count == 0 => trigger(schedule, text),
+        Some(run) if !run.is_edited || !owed.has_coverage => repeat(&run.name, text),
+        Some(_) if owed.count == 0 => trigger(schedule, text),
         Some(_) => advice(text, backfill(schedule, (*at, *at), flag)),
         None => make_up(schedule, *at, flag, text),
     }
 }
 
 /// Serves periods, or gives them up (STEP-2).
-pub(crate) fn serve(unserved: &Unserved) -> Vec<Step> {
-    let Unserved { schedule, owing, first, last, count, .. } = unserved;
-    let run = unserved.run.as_ref().map(|run| run.name.as_str());
+pub(crate) fn serve(owed: &OwedWork) -> Vec<Step> {
+    let OwedWork { schedule, owing, first, last, count, .. } = owed;
+    let run = owed.run.as_ref().map(|run| run.name.as_str());
     let mut steps: Vec<_> = run.filter(|_| *owing == Owing::Failed).map(see_output).into_iter().collect();
-    if unserved.is_deleted {
+    if owed.is_deleted {
         return steps;
     }
-    steps.push(remedy(unserved));
-    if !unserved.has_account {
+    steps.push(remedy(owed));
+    if !owed.has_coverage {
         return steps;
     }
-    let all = if unserved.may_be_more { "periods".to_owned() } else { counted(*count, "period", "periods") };
-    if *count > 1 && (unserved.may_be_more || !unserved.has_repair) {
+    let all = if owed.may_be_more { "periods".to_owned() } else { counted(*count, "period", "periods") };
+    if *count > 1 && (owed.may_be_more || !owed.has_repair) {
         steps.push(inspect(schedule, format!("List all {all} that are not done"), "schedule coverage"));
     }
     let text = match count {
         0 => "If the work is no longer needed, dismiss the failure".to_owned(),
-        1 if !unserved.may_be_more => "If the work is no longer needed, dismiss the period".to_owned(),
+        1 if !owed.may_be_more => "If the work is no longer needed, dismiss the period".to_owned(),
         _ => format!("If the work is no longer needed, dismiss all {all}"),
     };
     steps.push(dismiss(schedule, (*first, *last), text));

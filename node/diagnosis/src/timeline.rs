@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use belfry_core::change::Change;
-use belfry_core::coverage::{Kind, Window};
+use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::liveness::slow_at;
 use belfry_core::{Run, RunState, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -121,9 +121,9 @@ impl Timeline {
 
     /// Adds the owed periods of a schedule (TIMELINE-1), and its pause after failures, which the audit does not have.
     /// Returns the cost, in rows that could be read meanwhile.
-    pub fn add_debts(&mut self, state: &State, schedule: &Schedule) -> usize {
-        let (periods, mut cost) = (state.periods_alone(schedule.id), account_cost(schedule));
-        for debt in periods.ending_in(self.window(0, CELLS_MAX)).filter(|span| span.kind.is_debt()) {
+    pub fn add_owed(&mut self, state: &State, schedule: &Schedule) -> usize {
+        let (periods, mut cost) = (state.periods_alone(schedule.id), coverage_cost(schedule));
+        for debt in periods.ending_in(self.window(0, CELLS_MAX)).filter(|span| span.kind.is_owed()) {
             let [first, last] = [debt.first, debt.end].map(|at| (at.0 - self.from.0) / self.step);
             for cell in first..=last {
                 cost += 1;
@@ -140,7 +140,7 @@ impl Timeline {
         cost
     }
 
-    /// Adds a run, unless the account has it as a debt. Returns the cost, as [`Self::add_debts`] does.
+    /// Adds a run, unless the account has it as a debt. Returns the cost, as [`Self::add_owed`] does.
     pub fn add_run(&mut self, state: &State, schedule: &Schedule, run: &Run) -> usize {
         let row = names::run_state(&run.state);
         let is_in_time = || match &run.state {
@@ -159,12 +159,13 @@ impl Timeline {
             self.add(&schedule.key.declared(), run.nominal_at, Outcome::Succeeded, 1);
             return 0;
         }
-        let window = if schedule.is_deleted() { Some(Kind::Dismissed) } else { state.state_of_window(run) };
+        let window =
+            if schedule.is_deleted() { Some(PeriodKind::Dismissed) } else { state.state_of_window(run) };
         if let Some(outcome) = outcome(row, window) {
             self.counted.insert(place);
             self.add(&schedule.key.declared(), run.nominal_at, outcome, 1);
         }
-        account_cost(schedule)
+        coverage_cost(schedule)
     }
 
     /// Adds a change of a caller, if it is an edit, a pause or a resume. Newer changes go first.
@@ -289,16 +290,26 @@ impl Lane {
 }
 
 /// The fate of a run that did not succeed, by the state of its window. `None` for a debt: the account counts that.
-fn outcome(row: Row, window: Option<Kind>) -> Option<Outcome> {
+fn outcome(row: Row, window: Option<PeriodKind>) -> Option<Outcome> {
     let has_failed = matches!(row, Row::Failed | Row::TimedOut | Row::Expired | Row::Unknown);
     match window {
         None => has_failed.then_some(Outcome::FailedByHand),
-        Some(Kind::Failed | Kind::Missed | Kind::BlurredOwing | Kind::Blurred) => None,
-        Some(Kind::Unknown) => Some(Outcome::Unknown),
-        Some(Kind::Open) => Some(Outcome::Open),
-        Some(Kind::Served) => Some(if has_failed { Outcome::MadeUp } else { Outcome::Succeeded }),
         Some(
-            Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Upstream | Kind::Before,
+            PeriodKind::Failed
+            | PeriodKind::Missed
+            | PeriodKind::PossiblyDoneAndOwed
+            | PeriodKind::PossiblyDone,
+        ) => None,
+        Some(PeriodKind::Unknown) => Some(Outcome::Unknown),
+        Some(PeriodKind::Open) => Some(Outcome::Open),
+        Some(PeriodKind::Done) => Some(if has_failed { Outcome::MadeUp } else { Outcome::Succeeded }),
+        Some(
+            PeriodKind::Paused
+            | PeriodKind::Frozen
+            | PeriodKind::Cancelled
+            | PeriodKind::Dismissed
+            | PeriodKind::Upstream
+            | PeriodKind::Before,
         ) => Some(if has_failed { Outcome::Dismissed } else { Outcome::Excused }),
     }
 }
@@ -308,7 +319,7 @@ fn is_trouble(outcome: Outcome) -> bool {
 }
 
 /// The cost of reading an account, in rows.
-fn account_cost(schedule: &Schedule) -> usize {
+fn coverage_cost(schedule: &Schedule) -> usize {
     2 + schedule.coverage().map_or(0, |coverage| coverage.stretches.len() / 16)
 }
 

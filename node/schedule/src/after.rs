@@ -46,7 +46,7 @@ pub fn zone(schedule: &pb::Schedule) -> &str {
 }
 
 /// The schedule whose instants this one has, if it has no rules of its own.
-pub fn leader(schedule: &pb::Schedule) -> Option<&str> {
+pub fn timing_upstream(schedule: &pb::Schedule) -> Option<&str> {
     let has_rules = schedule.timing.as_ref().is_some_and(|timing| !timing.include.is_empty());
     schedule.after.first().filter(|_| !has_rules).map(|first| first.schedule.as_str())
 }
@@ -142,7 +142,7 @@ impl Reader<'_> {
 }
 
 /// Reads the timing of a follower. It has only a zone, in which its times are read and shown.
-pub(crate) fn timing_of_follower(given: Option<pb::Timing>, found: &mut Violations) -> pb::Timing {
+pub(crate) fn timing_from_upstream(given: Option<pb::Timing>, found: &mut Violations) -> pb::Timing {
     let given = given.unwrap_or_default();
     let time_zone = compile::zone(&given, found).map_or_else(String::new, |zone| zone.name().to_owned());
     if given != (pb::Timing { time_zone: given.time_zone.clone(), ..Default::default() }) {

@@ -70,8 +70,8 @@ impl Reader<'_> {
     /// Reads a whole schedule.
     pub fn schedule(&self, given: pb::Schedule, found: &mut Violations) -> pb::Schedule {
         let stored = self.stored;
-        let timing = match after::leader(&given) {
-            Some(_) => Some(after::timing_of_follower(given.timing, found)),
+        let timing = match after::timing_upstream(&given) {
+            Some(_) => Some(after::timing_from_upstream(given.timing, found)),
             None => self.timing(given.timing, found),
         };
         let target = self.target(given.target, found);

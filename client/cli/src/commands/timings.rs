@@ -98,5 +98,5 @@ pub(crate) fn scheduled(uid: &str, timing: &Timing, window: i64, nominal: i64) -
 pub(crate) fn lacks_instants(schedule: &pb::Schedule) -> bool {
     let rules = schedule.timing.iter().flat_map(|timing| &timing.include);
     rules.into_iter().any(|rule| matches!(rule.rule, Some(pb::rule::Rule::FixedDelay(_))))
-        || belfry_schedule::after::leader(schedule).is_some()
+        || belfry_schedule::after::timing_upstream(schedule).is_some()
 }

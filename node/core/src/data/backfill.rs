@@ -2,7 +2,7 @@
 
 use arcstr::ArcStr;
 
-use crate::data::coverage::Kind;
+use crate::data::coverage::PeriodKind;
 use crate::data::definition::Timing;
 use crate::data::ids::{BackfillId, ScheduleId, UnixMillis};
 use crate::data::repair::Windows;
@@ -82,10 +82,11 @@ pub struct BackfillScope {
 
 impl BackfillScope {
     /// Reports whether periods of the account that have this kind get a run.
-    pub fn takes(self, kind: Kind) -> bool {
-        kind == Kind::Missed
-            || (kind == Kind::Failed && self.failed)
-            || (matches!(kind, Kind::Paused | Kind::Frozen | Kind::Upstream) && !self.owed_only)
+    pub fn takes(self, kind: PeriodKind) -> bool {
+        kind == PeriodKind::Missed
+            || (kind == PeriodKind::Failed && self.failed)
+            || (matches!(kind, PeriodKind::Paused | PeriodKind::Frozen | PeriodKind::Upstream)
+                && !self.owed_only)
     }
 }
 

@@ -11,7 +11,7 @@
 
 use thiserror::Error;
 
-use crate::data::coverage::{Kind, Periods, Stretch, Window};
+use crate::data::coverage::{PeriodKind, Periods, Stretch, Window};
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 
 /// Number of schedules that may name one schedule. One chore visits all of them.
@@ -79,7 +79,7 @@ pub enum Obstacle {
     /// An UNKNOWN run covers it.
     Unknown,
     /// It is owed.
-    Debt {
+    Owed {
         /// A later success ends the wait, too.
         is_lenient: bool,
         /// The debt needs a person by the rules of its own schedule.
@@ -112,22 +112,24 @@ impl When {
         }
         let is_superseded = |debt: &Stretch| {
             let mut later = periods.spans(Window::new(debt.end, Window::ALL.end));
-            is_lenient && (!debt.is_latest || later.any(|span| span.kind == Kind::Served))
+            is_lenient && (!debt.is_latest || later.any(|span| span.kind == PeriodKind::Done))
         };
         let is_in_the_way = |span: &&Stretch| match span.kind {
-            Kind::Open | Kind::Unknown => true,
-            kind if kind.is_owed() => self == When::Succeeded && !is_superseded(span),
-            kind => kind.is_debt() && !is_superseded(span),
+            PeriodKind::Open | PeriodKind::Unknown => true,
+            kind if kind.is_failed_or_missed() => self == When::Succeeded && !is_superseded(span),
+            kind => kind.is_owed() && !is_superseded(span),
         };
         // A debt goes first, because time alone does not end it.
-        if let Some(span) = spans.iter().filter(is_in_the_way).min_by_key(|span| span.kind == Kind::Open) {
+        if let Some(span) =
+            spans.iter().filter(is_in_the_way).min_by_key(|span| span.kind == PeriodKind::Open)
+        {
             return Ruling::Wait(*span);
         }
         if self == When::Failed {
-            let has_failed = spans.iter().any(|span| span.kind == Kind::Failed);
+            let has_failed = spans.iter().any(|span| span.kind == PeriodKind::Failed);
             return if has_failed { Ruling::Go } else { Ruling::NotNeeded };
         }
-        let is_excused = own.has(newest) && excused.iter().any(|span| span.kind != Kind::Before);
+        let is_excused = own.has(newest) && excused.iter().any(|span| span.kind != PeriodKind::Before);
         if spans.is_empty() && is_excused { Ruling::Excused } else { Ruling::Go }
     }
 }

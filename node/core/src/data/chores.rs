@@ -46,7 +46,7 @@ pub enum Duty {
     /// Do the same for its followers and theirs, because its next instant has changed.
     WakeAll,
     /// Tell the schedules that name this one that it has served excused time after all, or owes it.
-    Served(Window),
+    Done(Window),
     /// Owe the periods of this time that were skipped because of another schedule.
     Owe(Window),
     /// Tell the schedules that need the success of this one that it has done work late, or again.
@@ -74,8 +74,8 @@ impl Duty {
     /// Judge all waiting rows.
     pub(crate) const JUDGE: Duty = Duty::Judge(RunId(0));
 
-    fn passes_debts(self) -> bool {
-        matches!(self, Duty::Served(_) | Duty::Owe(_))
+    fn passes_owed_time(self) -> bool {
+        matches!(self, Duty::Done(_) | Duty::Owe(_))
     }
 }
 
@@ -116,7 +116,7 @@ impl Chores {
         if let Duty::Fire { head, window } = chore.duty {
             self.firing.entry(head).or_insert((window.end, 0)).1 += 1;
         }
-        if chore.duty.passes_debts() {
+        if chore.duty.passes_owed_time() {
             *self.passing.entry(namespace.clone()).or_default() += 1;
         }
         Some(self.queues.entry(namespace.clone()).or_default())
@@ -130,7 +130,7 @@ impl Chores {
             self.queues.remove(namespace);
         }
         self.queued.remove(&chore);
-        if chore.duty.passes_debts()
+        if chore.duty.passes_owed_time()
             && let Some(left) = self.passing.get_mut(namespace)
         {
             *left -= 1;
@@ -142,7 +142,7 @@ impl Chores {
     }
 
     /// Reports whether debts are on their way downstream in a namespace.
-    pub(crate) fn passes_debts_in(&self, namespace: &str) -> bool {
+    pub(crate) fn passes_owed_time_in(&self, namespace: &str) -> bool {
         self.passing.contains_key(namespace)
     }
 

@@ -108,7 +108,7 @@ impl Definition {
     }
 
     /// The name of the schedule whose instants it has, if it is a follower.
-    pub fn leader(&self) -> Option<&str> {
+    pub fn timing_upstream(&self) -> Option<&str> {
         Some(&self.chain.as_ref().filter(|chain| chain.follows)?.links.first()?.schedule)
     }
 
@@ -125,7 +125,7 @@ impl Definition {
     }
 
     /// Reports whether all executors that fit `other` fit this definition, too.
-    pub fn is_served_by(&self, other: &Definition) -> bool {
+    pub fn fits_executors_of(&self, other: &Definition) -> bool {
         let has = |(key, value): (&String, &String)| other.executor_labels.get(key) == Some(value);
         self.pool == other.pool
             && self.target.handler == other.target.handler

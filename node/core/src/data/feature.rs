@@ -130,9 +130,9 @@ features! {
     /// The time of Belfry's own pause is owed. So is that of a begun run that is cancelled, in a chain or under `each`.
     ExcusesByPeople = 8,
     /// Excused time that becomes owed is owed by all downstream schedules that have skipped it.
-    DebtsGoDownstream = 8,
+    OwedTimeGoesDownstream = 8,
     /// A debt that a strict link will wait for needs a person, even after a later success.
-    AwaitedDebts = 8,
+    AwaitedOwedTime = 8,
     /// A run is marked as stale when upstream work for its time succeeds after it began.
     StaleRuns = 8,
     /// A schedule records the runs that succeeded after their deadline.

@@ -175,7 +175,7 @@ impl Schedule {
 
     /// Reports whether it takes its instants from this upstream schedule.
     pub fn follows(&self, upstream: &Schedule) -> bool {
-        self.definition.leader().is_some_and(|name| upstream.is_called(name))
+        self.definition.timing_upstream().is_some_and(|name| upstream.is_called(name))
     }
 }
 

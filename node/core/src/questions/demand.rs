@@ -143,7 +143,7 @@ impl State {
             | Action::ResumeSchedule { key, .. }
             | Action::TriggerSchedule { key, .. }
             | Action::MakeUp { key, .. }
-            | Action::DismissDebt { key, .. }
+            | Action::Dismiss { key, .. }
             | Action::CreateBackfill { key, .. } => Some(key),
             Action::CancelRun { run, .. }
             | Action::ResolveRun { run, .. }

@@ -164,11 +164,11 @@ impl<'a> Choice<'a> {
             | Action::PauseSchedule { key, .. }
             | Action::ResumeSchedule { key, .. }
             | Action::TriggerSchedule { key, .. }
-            | Action::DismissDebt { key, .. } => self.name(key, None),
+            | Action::Dismiss { key, .. } => self.name(key, None),
             Action::CreateBackfill { key, request } => self.name(key, Some(request.from_at)),
             Action::MakeUp { key, nominal_at, .. } => {
                 self.name(key, Some(*nominal_at));
-                if let Some(run) = state.id_named(key).and_then(|id| state.debtor(id, *nominal_at)) {
+                if let Some(run) = state.id_named(key).and_then(|id| state.left_owed_by(id, *nominal_at)) {
                     self.name_run(run);
                 }
             }

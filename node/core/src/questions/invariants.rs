@@ -226,7 +226,7 @@ impl State {
         if coverage.is_some_and(|coverage| !coverage.is_valid() || coverage.stretches.len() > STRETCHES_MAX) {
             say("COVER-4", format!("the account of schedule {id} is {coverage:?}"));
         }
-        if coverage.is_some_and(|coverage| coverage.has_debt()) != self.has_debts(id) {
+        if coverage.is_some_and(|coverage| coverage.has_owed_time()) != self.has_owed_time(id) {
             say("COVER-3", format!("the debts of schedule {id} are not known"));
         }
         if slot.schedule.has_marks() != self.stale_schedules().any(|stale| stale == id) {

@@ -13,7 +13,7 @@
 use std::time::Duration;
 
 use crate::data::command::Freeze;
-use crate::data::coverage::{Kind, Owed, Window};
+use crate::data::coverage::{Owed, PeriodKind, Window};
 use crate::data::definition::Owes;
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
@@ -155,15 +155,15 @@ pub fn owing(state: &State, schedule: &Schedule, now: UnixMillis, looked_at: &mu
     let coverage = schedule.coverage().filter(|_| !liveness.disabled && !schedule.is_deleted())?;
     *looked_at += coverage.stretches.len().div_ceil(STRETCHES_PER_ROW);
     let is_held = schedule.pause.as_ref().is_some_and(|pause| pause.holds(now) && !pause.is_automatic());
-    let may_owe = coverage.has_debt() && (liveness.owes == Owes::Each || !is_held);
-    may_owe.then(|| state.periods(schedule.id).debts().pressing).flatten()
+    let may_owe = coverage.has_owed_time() && (liveness.owes == Owes::Each || !is_held);
+    may_owe.then(|| state.periods(schedule.id).owed().pressing).flatten()
 }
 
 /// The time since which a schedule has had work that no run has ended for.
 pub fn missing_since(state: &State, schedule: &Schedule) -> Option<UnixMillis> {
     let ends = [schedule.counters.last_success, schedule.counters.last_failure];
     let after = ends.into_iter().filter_map(|last| Some(last.get()?.1)).max().unwrap_or(schedule.created_at);
-    let (scheduled_at, made_at) = *first_unserved(state, schedule, after, &mut 0).first()?;
+    let (scheduled_at, made_at) = *first_not_done(state, schedule, after, &mut 0).first()?;
     Some(scheduled_at.max(made_at))
 }
 
@@ -237,7 +237,7 @@ fn success_missed(
     let within = definition.liveness.success_within.map(|within| since.plus(within));
     // The instant of a one-off may lie before the creation.
     let after = if last.is_some() { since } else { since.min(UnixMillis(schedule.watermark.0 - 1)) };
-    let unserved = first_unserved(state, schedule, after, looked_at);
+    let unserved = first_not_done(state, schedule, after, looked_at);
     // Look at the row of the last success now at the earliest: older rows cost more.
     let deadline = |(scheduled_at, made_at): (UnixMillis, UnixMillis)| {
         let took = last.and_then(|(run, at)| Some(at.since(state.run(run)?.state.lease()?.begun_at)));
@@ -268,7 +268,7 @@ fn has_run_out(schedule: &Schedule, now: UnixMillis) -> bool {
 
 /// The first two periods after `after` that are neither served nor excused, oldest first. Each has its scheduled time,
 /// and the time at which its row was made.
-fn first_unserved(
+fn first_not_done(
     state: &State,
     schedule: &Schedule,
     after: UnixMillis,
@@ -285,7 +285,7 @@ fn first_unserved(
     };
     let periods = state.periods(schedule.id);
     let spans = periods.ending_in(Window::new(after, Window::ALL.end));
-    let spans = spans.filter(|span| span.kind.is_debt() || span.kind == Kind::Unknown);
+    let spans = spans.filter(|span| span.kind.is_owed() || span.kind == PeriodKind::Unknown);
     let ended = spans.flat_map(|span| span.periods()).take(2).map(|period| {
         let row = state.run_at(schedule.id, period.end, Series::Timing);
         row.map_or((period.end, period.end), |run| (run.scheduled_at, run.created_at))

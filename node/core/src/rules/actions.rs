@@ -44,16 +44,15 @@ impl Step<'_> {
             Action::ResolveRun { run, resolution, actor, reason } => {
                 self.resolve_run(run, resolution, Verdict { actor, reason, at: now })
             }
-            Action::RepeatRun { run, actor, reason, unless_served } => {
-                let repeats =
-                    self.state.repeats_of(run, unless_served, &Verdict { actor, reason, at: now })?;
+            Action::RepeatRun { run, actor, reason, unless_done } => {
+                let repeats = self.state.repeats_of(run, unless_done, &Verdict { actor, reason, at: now })?;
                 Ok(self.add_repeats(repeats))
             }
             Action::MakeUp { key, nominal_at, actor, reason } => {
                 let repeats = self.state.make_up_of(&key, nominal_at, &Verdict { actor, reason, at: now })?;
                 Ok(self.add_repeats(repeats))
             }
-            Action::DismissDebt { key, within, .. } => self.dismiss_debt(&key, within.within(Window::ALL)),
+            Action::Dismiss { key, within, .. } => self.dismiss(&key, within.within(Window::ALL)),
             Action::Repair { namespace, plan, actor, reason } => {
                 self.repair(&namespace, *plan, &Verdict { actor, reason, at: now })
             }

@@ -185,7 +185,7 @@ impl World {
             },
             // repeat #1 reason=lost
             "repeat" => Action::RepeatRun {
-                unless_served: words.options.contains_key("unless-served"),
+                unless_done: words.options.contains_key("unless-done"),
                 run: run_id(name),
                 actor: "ops".into(),
                 reason: words.options["reason"].into(),
@@ -200,7 +200,7 @@ impl World {
                 reason: "why".into(),
             },
             // dismiss NAME from=10 until=40
-            "dismiss" => Action::DismissDebt {
+            "dismiss" => Action::Dismiss {
                 key: key(name),
                 within: Window::of_range(at(words.options["from"]), at(words.options["until"])),
                 actor: "ops".into(),

@@ -56,8 +56,9 @@ impl World {
         for pair in plan.pairs {
             let Member { name, definition, .. } = pair.member;
             let options = &parts.iter().find(|part| name == part.words[0]).unwrap().options;
-            let is_timed =
-                options.contains_key("next") || pair.current.is_none() || definition.leader().is_some();
+            let is_timed = options.contains_key("next")
+                || pair.current.is_none()
+                || definition.timing_upstream().is_some();
             puts.push(Put {
                 uid: format!("uid-{name}-{}", self.index).into(),
                 name,

@@ -47,7 +47,7 @@ impl World {
                 writeln!(out, "  {} may be done twice", show(*at)).unwrap();
             }
         }
-        let debts = periods.debts();
+        let debts = periods.owed();
         let [all, pressing] = [debts.all, debts.pressing].map(|owed| owed.map_or(0, |owed| owed.count));
         out + &format!("  owed={all} pressing={pressing}\n")
     }

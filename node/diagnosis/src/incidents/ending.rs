@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use belfry_core::change::Change;
-use belfry_core::coverage::Kind;
+use belfry_core::coverage::PeriodKind;
 use belfry_core::run::{Ending as RunEnding, Series};
 use belfry_core::{Run, RunId, Schedule, ScheduleId, State, UnixMillis};
 use belfry_internal::{Incident, Notice};
@@ -76,9 +76,11 @@ impl Work {
     fn of(state: &State, run: &Run) -> Self {
         match state.state_of_window(run) {
             _ if run.state.ending() == Some(RunEnding::Succeeded) => Self::Done,
-            Some(Kind::Served) => Self::MadeUp,
-            Some(Kind::Unknown | Kind::Blurred | Kind::BlurredOwing) => Self::PossiblyDone,
-            Some(kind) if kind.is_owed() => Self::Owed,
+            Some(PeriodKind::Done) => Self::MadeUp,
+            Some(PeriodKind::Unknown | PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed) => {
+                Self::PossiblyDone
+            }
+            Some(kind) if kind.is_failed_or_missed() => Self::Owed,
             Some(kind) if kind.is_excused() => Self::Excused,
             Some(_) | None => Self::NotDone,
         }
@@ -173,7 +175,7 @@ fn still_owed<'a>(schedules: impl Iterator<Item = &'a Schedule>, since: UnixMill
     let (mut count, mut owing) = (0, BTreeSet::new());
     for schedule in schedules {
         let stretches = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-        for debt in stretches.filter(|stretch| stretch.kind.is_debt() && stretch.booked_at >= since) {
+        for debt in stretches.filter(|stretch| stretch.kind.is_owed() && stretch.booked_at >= since) {
             count += u64::from(debt.count);
             owing.insert(schedule.key.declared());
         }
@@ -229,7 +231,7 @@ impl Reader<'_> {
             (Fate::Dismissed, actor)
         } else if is_about_work && let Some(actor) = self.repairer(schedule, &name, from) {
             let is_stopped = StoppedRepair::of(self.state, schedule).is_some_and(|it| it.stopped_at >= from);
-            let is_partial = is_stopped && self.state.has_debts(schedule.id);
+            let is_partial = is_stopped && self.state.has_owed_time(schedule.id);
             (if is_partial { Fate::PartlyRepaired } else { Fate::Repaired }, actor)
         } else if let Some(actor) = self.actor("CancelRun", &name, from) {
             (Fate::Cancelled, actor)

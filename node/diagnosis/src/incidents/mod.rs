@@ -497,12 +497,12 @@ impl Open<'_> {
         let id = if count == 0 { last.thread.clone() } else { format!("{}-{count}", last.thread) };
         let causes = if self.found.is_empty() { &self.deadlines } else { &self.found };
         let mut notice = worded(causes, Notice { kind: kind.into(), id, unix_ms: now.0, ..last });
-        let unserved: u64 = self.found.iter().map(|finding| finding.work.unserved_count).sum();
-        let periods = format!(" {unserved} owed periods");
+        let owed: u64 = self.found.iter().map(|finding| finding.work.unserved_count).sum();
+        let periods = format!(" {owed} owed periods");
         if let Some((text, failed_run)) = of_repair {
             notice.text = text;
             notice.run = failed_run.unwrap_or(notice.run);
-        } else if kind != Kind::Opened && unserved > 1 && !notice.text.contains(&periods) {
+        } else if kind != Kind::Opened && owed > 1 && !notice.text.contains(&periods) {
             notice.text += &format!(";{periods} so far");
         }
         if !self.found.is_empty() {

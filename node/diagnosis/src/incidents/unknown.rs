@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use belfry_core::coverage::Kind;
+use belfry_core::coverage::PeriodKind;
 use belfry_core::{Run, RunId, State, UnixMillis};
 use belfry_internal::{ChannelMemory, Incident};
 use belfry_proto::v1::concern::Cause;
@@ -38,8 +38,8 @@ pub(super) fn is_about(incident: &Incident) -> bool {
 /// can say whether the work is done.
 pub(super) fn is_being_repaired(state: &State, incident: &Incident) -> bool {
     let is_under_way = |run: &Run| match state.state_of_window(run) {
-        Some(kind) if kind.is_owed() => state.repair_ahead(run.schedule).is_some(),
-        kind => kind == Some(Kind::Open),
+        Some(kind) if kind.is_failed_or_missed() => state.repair_ahead(run.schedule).is_some(),
+        kind => kind == Some(PeriodKind::Open),
     };
     unpack(&incident.runs).filter_map(|id| state.run(RunId(id))).any(is_under_way)
 }

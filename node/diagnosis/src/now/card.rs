@@ -16,10 +16,10 @@ use super::held_up::NAMED_MAX;
 use super::judge::{Affected, Why};
 use super::words;
 use super::work::Work;
-use crate::account::EXIT_CODE;
 use crate::names::short;
+use crate::owed::EXIT_CODE;
 use crate::words::{NOTHING_FIRES, reason_in_words, time};
-use crate::{Owing, Unserved, steps};
+use crate::{OwedWork, Owing, steps};
 
 /// The card of a cause whose remedy is `steps`.
 pub(super) fn of(why: &Why, affected: &Affected<'_>, steps: &[pb::Step], facts: &Facts) -> Card {
@@ -87,12 +87,12 @@ pub(super) fn deadline(affected: &Affected<'_>) -> Option<String> {
 }
 
 /// The card of periods that need nobody any more.
-pub(super) fn past(unserved: &Unserved, steps: &[pb::Step]) -> Card {
+pub(super) fn past(owed: &OwedWork, steps: &[pb::Step]) -> Card {
     Card {
-        title: short(&unserved.schedule),
-        schedule: unserved.schedule.clone(),
+        title: short(&owed.schedule),
+        schedule: owed.schedule.clone(),
         primary_step: primary(steps),
-        ..owed(unserved, 0)
+        ..owed(owed, 0)
     }
 }
 
@@ -169,7 +169,7 @@ fn wording(why: &Why, affected: &Affected<'_>) -> Card {
         Why::Vanished { executor } => unknown(affected, executor),
         Why::PausedByFailures { reason, .. } => {
             let card = plain("Paused by failures", &format!("It paused itself: {reason}"));
-            with_error(card, suspect.and_then(|it| it.unserved.as_ref()))
+            with_error(card, suspect.and_then(|it| it.owed.as_ref()))
         }
         Why::CannotStart { .. } | Why::Alike { cause: Cause::CannotStart, .. } => {
             let message = suspect.and_then(|it| it.not_started.as_ref()).map_or("", |it| &it.message);
@@ -184,10 +184,10 @@ fn wording(why: &Why, affected: &Affected<'_>) -> Card {
             } else {
                 plain("Not done", "They owe work for the same reason")
             };
-            with_error(card, suspect.and_then(|it| it.unserved.as_ref()))
+            with_error(card, suspect.and_then(|it| it.owed.as_ref()))
         }
-        Why::Unserved { .. } => {
-            let card = suspect.and_then(|it| Some(owed(it.unserved.as_ref()?, it.failures_in_a_row)));
+        Why::OwedWork { .. } => {
+            let card = suspect.and_then(|it| Some(owed(it.owed.as_ref()?, it.failures_in_a_row)));
             let mut card = card.unwrap_or_default();
             if suspect.is_some_and(|it| it.pause.is_some()) {
                 card.text += " The schedule is paused.";
@@ -264,31 +264,31 @@ fn late(cause: Cause, example: &Suspect, affected: &Affected<'_>) -> Card {
     plain(state, &format!("{subject} {predicate}"))
 }
 
-fn owed(unserved: &Unserved, failures_in_a_row: u32) -> Card {
-    let ending = unserved.run.as_ref().map(|run| run.state);
-    let state = match (unserved.cause, ending) {
-        _ if unserved.canceller().is_some() => "Cancelled".to_owned(),
+fn owed(owed: &OwedWork, failures_in_a_row: u32) -> Card {
+    let ending = owed.run.as_ref().map(|run| run.state);
+    let state = match (owed.cause, ending) {
+        _ if owed.canceller().is_some() => "Cancelled".to_owned(),
         (Cause::Failing, _) if failures_in_a_row > 1 => format!("Failed {failures_in_a_row} times"),
         (_, Some(pb::run::State::TimedOut)) => "Timed out".to_owned(),
         (Cause::Failing, _) | (_, Some(pb::run::State::Failed)) => "Failed".to_owned(),
         (_, _) => "Not done".to_owned(),
     };
-    let at = time(unserved.at);
-    let text = match unserved.count {
-        _ if unserved.owing == Owing::Blurred => format!("It is not known which work up to {at} was done"),
+    let at = time(owed.at);
+    let text = match owed.count {
+        _ if owed.owing == Owing::PossiblyDone => format!("It is not known which work up to {at} was done"),
         0 => format!("The manual run of {at} failed"),
         1 => format!("The run of {at} is owed"),
         count => {
-            let least = if unserved.may_be_more { "At least " } else { "" };
-            format!("{least}{count} periods are owed since {}", time(unserved.first))
+            let least = if owed.may_be_more { "At least " } else { "" };
+            format!("{least}{count} periods are owed since {}", time(owed.first))
         }
     };
-    with_error(plain(&state, &text), Some(unserved))
+    with_error(plain(&state, &text), Some(owed))
 }
 
 /// Quotes the message of the run behind a debt, or else the reason for its state.
-fn with_error(card: Card, unserved: Option<&Unserved>) -> Card {
-    let Some(run) = unserved.and_then(|it| it.run.as_ref()) else { return card };
+fn with_error(card: Card, owed: Option<&OwedWork>) -> Card {
+    let Some(run) = owed.and_then(|it| it.run.as_ref()) else { return card };
     if let Some((code, last_line)) = run.message.split_once(": ")
         && code.starts_with(EXIT_CODE)
     {

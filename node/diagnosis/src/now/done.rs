@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use belfry_core::chain::{Wait, When};
 use belfry_core::command::Freeze;
-use belfry_core::coverage::{Kind, Window};
+use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::deadline::first_instant;
 use belfry_core::run::{RunState, Series};
 use belfry_core::{Run, RunId, Schedule, State, UnixMillis};
@@ -16,9 +16,9 @@ use belfry_timing::format_duration;
 use pb::concern::Cause;
 
 use super::facts::NamedRun;
-use crate::account::owes_each;
+use crate::owed::owes_each;
 use crate::words::time;
-use crate::{Unserved, deadline, names, steps};
+use crate::{OwedWork, deadline, names, steps};
 
 /// Runs of one schedule that are judged, the oldest first.
 pub(super) const JUDGED_MAX: usize = 8;
@@ -310,13 +310,13 @@ impl Reader<'_> {
         }
         let (periods, at) = (state.periods(schedule.id), until.min(schedule.handed_until));
         let span = periods.spans(Window::of_range(at, at.next())).next()?;
-        let is_owed = span.kind.is_debt() && wanted.when == When::Succeeded;
+        let is_owed = span.kind.is_owed() && wanted.when == When::Succeeded;
         let name = names::schedule_name(&schedule.key);
-        let (stand, not_before) = if span.kind == Kind::Open {
+        let (stand, not_before) = if span.kind == PeriodKind::Open {
             return Some(
                 self.run(schedule, state.active_runs(schedule.id).find(|run| run.window().has(at))?),
             );
-        } else if span.kind == Kind::Unknown {
+        } else if span.kind == PeriodKind::Unknown {
             let why = format!("the result of {} is unknown", names::short(&name));
             let run = state.unknown_runs(schedule.id).find(|run| run.window().has(at));
             let can_repair = steps::can_repair(state, schedule);
@@ -330,8 +330,8 @@ impl Reader<'_> {
         {
             return Some(self.run(schedule, later));
         } else {
-            let owed = Unserved::of_period(state, schedule, &span, at);
-            let stand = Stand::Stuck(super::words::unserved(&owed, 0), steps::serve(&owed));
+            let owed = OwedWork::of_period(state, schedule, &span, at);
+            let stand = Stand::Stuck(super::words::owed(&owed, 0), steps::serve(&owed));
             (stand, next.filter(|_| wanted.is_lenient).unwrap_or(NEVER))
         };
         Some(Work { not_before, ..self.work(schedule, at, stand) })

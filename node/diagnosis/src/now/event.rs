@@ -9,7 +9,7 @@ use belfry_proto::v1 as pb;
 use super::facts::{Facts, Suspect, Unsettled};
 use super::held_up::ChainSearch;
 use super::judge::{self, Affected, Why};
-use crate::{Unserved, names, steps};
+use crate::{OwedWork, names, steps};
 
 /// The concern about a run that ended without success. `None` if its work is done or dismissed by now.
 pub fn of_ended(state: &State, schedule: &Schedule, run: &Run) -> Option<pb::Concern> {
@@ -21,20 +21,20 @@ pub fn of_ended(state: &State, schedule: &Schedule, run: &Run) -> Option<pb::Con
         };
         return judge::concerns(&facts).pop();
     }
-    let unserved = if run.window().is_empty() {
-        Unserved::of_trigger(state, schedule).filter(|trigger| trigger.at == run.nominal_at)?
+    let owed = if run.window().is_empty() {
+        OwedWork::of_trigger(state, schedule).filter(|trigger| trigger.at == run.nominal_at)?
     } else {
         let (periods, instant) =
             (state.periods(schedule.id), Window::of_range(run.nominal_at, run.nominal_at.next()));
-        let debt = periods.ending_in(instant).find(|span| span.kind.is_debt())?;
-        Unserved::of_period(state, schedule, &debt, run.nominal_at)
+        let debt = periods.ending_in(instant).find(|span| span.kind.is_owed())?;
+        OwedWork::of_period(state, schedule, &debt, run.nominal_at)
     };
-    Some(judge::past(&unserved))
+    Some(judge::past(&owed))
 }
 
 /// The concern about the debts of a schedule that need a person.
-pub fn of_debts(state: &State, schedule: &Schedule) -> Option<pb::Concern> {
-    Unserved::pressing(state, schedule, &state.periods(schedule.id)).as_ref().map(judge::past)
+pub fn of_owed_work(state: &State, schedule: &Schedule) -> Option<pb::Concern> {
+    OwedWork::pressing(state, schedule, &state.periods(schedule.id)).as_ref().map(judge::past)
 }
 
 /// The concern about a run that takes longer than expected, or took longer.

@@ -24,7 +24,7 @@ use crate::dropped::Dropped;
 use crate::range::{USUAL_RANGE, is_overdue};
 use crate::stale::Stale;
 use crate::words::clipped;
-use crate::{Unserved, account, names};
+use crate::{OwedWork, names, owed};
 
 /// Rows of a schedule that are searched for the run that has waited longest.
 pub(super) const ROWS_MAX: usize = 256;
@@ -186,9 +186,9 @@ pub struct Suspect {
     pub(super) pause: Option<Paused>,
     pub(super) not_started: Option<NotStarted>,
     /// The work for which it needs a person.
-    pub(super) unserved: Option<Unserved>,
+    pub(super) owed: Option<OwedWork>,
     /// The periods that the report of the last day counts against it.
-    pub(super) reported: Option<Unserved>,
+    pub(super) reported: Option<OwedWork>,
     pub(super) owes_each: bool,
     /// True if a run that is not over makes up for the past.
     pub(super) is_making_up: bool,
@@ -368,11 +368,11 @@ impl Suspect {
         let is_unwatched = schedule.definition.liveness.disabled;
         let is_late = !judgement.is_well()
             || (is_unwatched && active.any(|run| is_overdue(state, schedule, run, (now, freeze))));
-        let periods = account::periods(state, schedule, looked_at);
-        let reported = account::reported(schedule, &periods, last_day(now));
+        let periods = owed::periods(state, schedule, looked_at);
+        let reported = owed::reported(schedule, &periods, last_day(now));
         let is_stopped = pause.is_some() || freeze == Freeze::Frozen;
         let was_troubled = schedule.counters.consecutive_failures > 0
-            || periods.spans(Window::ALL).any(|span| span.kind.is_debt() && span.is_latest);
+            || periods.spans(Window::ALL).any(|span| span.kind.is_owed() && span.is_latest);
         let is_kept_waiting = |run: &Run| {
             matches!(run.state, RunState::Due { .. })
                 && (is_stopped || state.waits_for_executor(run))
@@ -411,20 +411,20 @@ impl Suspect {
                 reason: clipped(&pause.reason),
             }),
             not_started: not_started(state, schedule, now).filter(|_| freeze == Freeze::Open),
-            unserved: Unserved::pressing(state, schedule, &periods),
-            reported: Unserved::of(state, schedule, &reported),
-            owes_each: account::owes_each(schedule),
+            owed: OwedWork::pressing(state, schedule, &periods),
+            reported: OwedWork::of(state, schedule, &reported),
+            owes_each: owed::owes_each(schedule),
             stopped_repair: None,
             is_making_up: state.active_runs(schedule.id).take(ROWS_MAX).any(Run::is_remedy),
             failures_in_a_row: schedule.counters.consecutive_failures,
-            may_recover: !account::owes_each(schedule)
+            may_recover: !owed::owes_each(schedule)
                 && !state.has_strict_dependents(schedule.id)
                 && schedule.definition.liveness.done_within.is_none()
                 && (state.next_instant(schedule).is_some()
                     || schedule.definition.timing.fixed_delay.is_some()),
             owed_at: periods
                 .spans(Window::ALL)
-                .filter(|span| span.kind.is_debt())
+                .filter(|span| span.kind.is_owed())
                 .map(|debt| debt.booked_at)
                 .max(),
             is_late,
@@ -441,7 +441,7 @@ impl Suspect {
             doubts,
             holds_up: Arc::default(),
         };
-        if suspect.unserved.is_some() || suspect.stale.is_some() {
+        if suspect.owed.is_some() || suspect.stale.is_some() {
             suspect.stopped_repair = StoppedRepair::of(state, schedule).map(Box::new);
         }
         // A link that only waits for its chain has no cause of its own, and would use up the search.
@@ -457,7 +457,7 @@ impl Suspect {
             || self.waits.is_some()
             || self.pause.is_some()
             || self.not_started.is_some()
-            || self.unserved.is_some()
+            || self.owed.is_some()
             || self.reported.is_some()
             || self.late.is_some()
     }
@@ -492,16 +492,15 @@ impl Suspect {
 /// Reports whether a schedule is worth judging although its timing has no fault. It reads no row of a healthy schedule.
 pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     let Schedule { counters, pause, definition, .. } = schedule;
-    let counts = |debt: &Stretch| {
-        debt.is_latest || account::owes_each(schedule) || debt.booked_at > last_day(now).start
-    };
+    let counts =
+        |debt: &Stretch| debt.is_latest || owed::owes_each(schedule) || debt.booked_at > last_day(now).start;
     let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches).rev();
-    let may_owe = stored.any(|stretch| stretch.kind.is_debt() && counts(stretch))
+    let may_owe = stored.any(|stretch| stretch.kind.is_owed() && counts(stretch))
         || (!state.has(Feature::Coverage) && counters.has_trouble());
     let is_awaited = || {
-        state.has_debts(schedule.id)
+        state.has_owed_time(schedule.id)
             && state.dependents(state.declared(schedule.id)).next().is_some()
-            && state.periods(schedule.id).debts().pressing.is_some()
+            && state.periods(schedule.id).owed().pressing.is_some()
     };
     let has_work = may_owe
         || schedule.has_marks()

@@ -129,7 +129,7 @@ pub fn findings(facts: &Facts) -> Option<Findings> {
     facts.executors.as_ref()?;
     let doubts = facts.suspects.iter().flat_map(|suspect| {
         let Doubts { waits, work, outcome, done, stale } = suspect.doubts;
-        let work = work || suspect.unserved.is_some() || suspect.success_missed_at.is_some();
+        let work = work || suspect.owed.is_some() || suspect.success_missed_at.is_some();
         let all = [
             (waits, Cause::NoExecutor),
             (work, Cause::Failing),
@@ -220,7 +220,7 @@ fn shown_run(concern: &pb::Concern, affected: &Affected<'_>) -> Option<String> {
     }
     let example = affected.named().next()?.1;
     match family(concern.cause()) {
-        Cause::Failing => Some(example?.unserved.as_ref()?.run.as_ref()?.name.clone()),
+        Cause::Failing => Some(example?.owed.as_ref()?.run.as_ref()?.name.clone()),
         Cause::NotDone => Some(example?.late.as_ref()?.run.as_ref()?.1.clone()),
         Cause::StaleRuns => example?.stale.as_ref()?.run.clone(),
         _shared_by_all => concern.runs.first().cloned(),

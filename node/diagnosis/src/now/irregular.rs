@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use belfry_core::coverage::{Kind, Window};
+use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::definition::{MisfirePolicy, OverlapPolicy, WindowPolicy};
 use belfry_core::run::Series;
 use belfry_core::{Schedule, State, UnixMillis};
@@ -11,7 +11,7 @@ use belfry_proto::v1 as pb;
 use super::facts::{NamedRun, ROWS_MAX, last_day, named};
 use crate::names::{self, short};
 use crate::words::{counted, time};
-use crate::{account, steps};
+use crate::{owed, steps};
 
 /// The work of one schedule that may have been done twice.
 #[derive(Clone, Debug)]
@@ -75,7 +75,7 @@ impl Merged {
     /// Reports whether a schedule may have such runs. An author who names one policy that merges has asked for them.
     pub(super) fn is_possible(schedule: &Schedule) -> bool {
         let policies = &schedule.definition.policies;
-        account::owes_each(schedule)
+        owed::owes_each(schedule)
             && schedule.counters.not_started > 0
             && policies.overlap == OverlapPolicy::HoldOne
             && policies.misfire == MisfirePolicy::Coalesce
@@ -136,9 +136,10 @@ impl Frozen {
     const TOLD_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 
     pub(super) fn of(schedule: &Schedule, now: UnixMillis) -> Option<Self> {
-        let stretches = &schedule.coverage().filter(|_| account::owes_each(schedule))?.stretches;
+        let stretches = &schedule.coverage().filter(|_| owed::owes_each(schedule))?.stretches;
         let recent = stretches.iter().rev().take_while(|it| now.since(it.end) < Self::TOLD_FOR);
-        let frozen = recent.filter(|it| it.kind == Kind::Frozen).map(|it| (u64::from(it.count), it.first));
+        let frozen =
+            recent.filter(|it| it.kind == PeriodKind::Frozen).map(|it| (u64::from(it.count), it.first));
         let (count, first) = frozen.reduce(|newer, older| (newer.0 + older.0, older.1))?;
         Some(Self { schedule: names::schedule_name(&schedule.key.declared()), count, first })
     }

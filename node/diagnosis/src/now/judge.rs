@@ -24,7 +24,7 @@ use super::settings::Differences;
 use super::{card, words};
 use crate::causes::traits;
 use crate::dropped::Dropped;
-use crate::{Owing, Unserved, likeness, names, steps, wire};
+use crate::{OwedWork, Owing, likeness, names, steps, wire};
 
 /// Schedules and runs that a concern names.
 const NAMED_MAX: usize = 5;
@@ -84,7 +84,7 @@ pub(super) enum Why {
         message: String,
     },
     /// The schedule is failing, or has other debts.
-    Unserved {
+    OwedWork {
         cause: Cause,
         schedule: String,
         can_wait: bool,
@@ -246,8 +246,8 @@ impl<'a> Affected<'a> {
         self.add(suspect.name.clone(), Some(suspect), run, since);
         self.waiting.push(&suspect.holds_up);
         let is_missing = match &why {
-            Why::Unserved { .. } => {
-                let is_missed = suspect.unserved.as_ref().is_some_and(|one| one.owing == Owing::Missed);
+            Why::OwedWork { .. } => {
+                let is_missed = suspect.owed.as_ref().is_some_and(|one| one.owing == Owing::Missed);
                 is_missed && no_executor(suspect, executors).is_some()
             }
             _other => true,
@@ -307,7 +307,7 @@ impl Why {
     /// Moves a cause of one schedule to another schedule. Other causes stay as they are.
     fn about(mut self, name: &str) -> Self {
         if let Why::PausedByFailures { schedule, .. }
-        | Why::Unserved { schedule, .. }
+        | Why::OwedWork { schedule, .. }
         | Why::Stale { schedule, .. }
         | Why::DoneTwice { schedule }
         | Why::Merged { schedule }
@@ -335,7 +335,7 @@ impl Why {
             Why::Away { .. } => Cause::NoExecutor,
             Why::Vanished { .. } => Cause::UnknownOutcome,
             Why::PausedByFailures { .. } => Cause::PausedByFailures,
-            Why::Alike { cause, .. } | Why::Unserved { cause, .. } | Why::Late { cause, .. } => *cause,
+            Why::Alike { cause, .. } | Why::OwedWork { cause, .. } | Why::Late { cause, .. } => *cause,
             Why::CannotStart { .. } | Why::KeptOff { .. } => Cause::CannotStart,
             Why::Limit { limit: Limit::PoolPaused { .. }, .. } => Cause::PoolPaused,
             Why::Limit { limit: Limit::PoolSlots(_), .. } | Why::ExecutorsBusy { .. } => Cause::NoSlot,
@@ -370,7 +370,7 @@ impl Why {
             Why::NodeAway { is_led, .. } => *is_led,
             Why::Cluster(notice) => notice.can_wait(),
             Why::Skipped { .. } => true,
-            Why::Unserved { can_wait, .. } | Why::Stale { can_wait, .. } => *can_wait,
+            Why::OwedWork { can_wait, .. } | Why::Stale { can_wait, .. } => *can_wait,
             other => traits(other.cause()).can_wait,
         }
     }
@@ -404,7 +404,7 @@ impl Why {
             | Why::InPool { pool } => pool.clone(),
             Why::Vanished { executor } => executor.clone(),
             Why::PausedByFailures { schedule, .. }
-            | Why::Unserved { schedule, .. }
+            | Why::OwedWork { schedule, .. }
             | Why::Stale { schedule, .. }
             | Why::DoneTwice { schedule }
             | Why::Merged { schedule }
@@ -549,19 +549,19 @@ pub(super) fn concern(why: &Why, affected: &Affected<'_>) -> pb::Concern {
 }
 
 /// The concern about periods that need nobody any more.
-pub(super) fn past(unserved: &Unserved) -> pb::Concern {
-    let steps = steps::serve(unserved);
+pub(super) fn past(owed: &OwedWork) -> pb::Concern {
+    let steps = steps::serve(owed);
     pb::Concern {
-        cause: unserved.cause.into(),
-        subject: unserved.schedule.clone(),
-        text: words::unserved(unserved, 0),
+        cause: owed.cause.into(),
+        subject: owed.schedule.clone(),
+        text: words::owed(owed, 0),
         remedy: crate::words::steps(&steps),
-        since: Some(wire::timestamp(unserved.since)),
+        since: Some(wire::timestamp(owed.since)),
         schedule_count: 1,
-        schedules: vec![unserved.schedule.clone()],
-        runs: unserved.run.iter().map(|run| run.name.clone()).collect(),
+        schedules: vec![owed.schedule.clone()],
+        runs: owed.run.iter().map(|run| run.name.clone()).collect(),
         can_wait: true,
-        card: Some(Box::new(card::past(unserved, &steps))),
+        card: Some(Box::new(card::past(owed, &steps))),
         steps,
     }
 }
@@ -654,11 +654,11 @@ fn late(suspect: &Suspect) -> Option<Found> {
 /// The greatest cause from which a schedule suffers (ATTENTION-1).
 fn greatest(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Option<Found> {
     let name = || suspect.name.clone();
-    let unserved = || {
-        let Unserved { cause, since, .. } = suspect.unserved.as_ref()?;
+    let owed = || {
+        let OwedWork { cause, since, .. } = suspect.owed.as_ref()?;
         // A person who pauses a schedule does not expect its latest period to be served before the resume.
         let can_wait = suspect.pause.is_some() && !suspect.owes_each;
-        Some((Why::Unserved { cause: *cause, schedule: name(), can_wait }, unserved_run(suspect), *since))
+        Some((Why::OwedWork { cause: *cause, schedule: name(), can_wait }, unserved_run(suspect), *since))
     };
     let not_started = || {
         let wait = suspect.not_started.as_ref().filter(|wait| now.since(wait.since) >= GRACE)?;
@@ -692,7 +692,7 @@ fn greatest(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Opt
         // Triggers and repeats pass a pause.
         let waits = suspect.waits.as_ref().filter(|waits| waits.may_begin);
         let waits = waits.and_then(|waits| of_wait(suspect, waits, executors, now));
-        return not_started().or(waits).or_else(unserved).or(long);
+        return not_started().or(waits).or_else(owed).or(long);
     }
     let no_row = suspect.no_row_since.map(|since| (Why::NoRow, None, since));
     let waits = || suspect.waits.as_ref().and_then(|waits| of_wait(suspect, waits, executors, now));
@@ -703,12 +703,12 @@ fn greatest(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Opt
         let why = no_executor(suspect, executors).unwrap_or_else(|| Why::SuccessMissed { schedule: name() });
         Some((why, None, at))
     };
-    no_row.or_else(not_started).or_else(waits).or_else(ahead).or_else(unserved).or_else(missed)
+    no_row.or_else(not_started).or_else(waits).or_else(ahead).or_else(owed).or_else(missed)
 }
 
 fn unserved_run(suspect: &Suspect) -> Option<NamedRun> {
-    let unserved = suspect.unserved.as_ref()?;
-    Some((unserved.at, unserved.run.as_ref()?.name.clone()))
+    let owed = suspect.owed.as_ref()?;
+    Some((owed.at, owed.run.as_ref()?.name.clone()))
 }
 
 /// The cause for which a run waits.
@@ -770,11 +770,11 @@ fn no_executor(suspect: &Suspect, executors: Executors<'_>) -> Option<Why> {
 /// The cause that a schedule shares with others that have a like message (ATTENTION-2).
 pub(super) fn alike(why: &Why, suspect: &Suspect) -> Option<Why> {
     let message = match why {
-        Why::Unserved { cause: Cause::Failing, can_wait: false, .. } => {
-            suspect.unserved.as_ref()?.run.as_ref()?.pattern.clone()
+        Why::OwedWork { cause: Cause::Failing, can_wait: false, .. } => {
+            suspect.owed.as_ref()?.run.as_ref()?.pattern.clone()
         }
-        Why::Unserved { can_wait: false, .. } => {
-            format!("their runs are {}", words::fate(suspect.unserved.as_ref()?)?)
+        Why::OwedWork { can_wait: false, .. } => {
+            format!("their runs are {}", words::fate(suspect.owed.as_ref()?)?)
         }
         Why::Late { cause, .. } => words::are_late(*cause).to_owned(),
         Why::CannotStart { .. } => likeness::pattern(&suspect.not_started.as_ref()?.message),

@@ -71,13 +71,13 @@ pub fn attention(facts: &Facts) -> pb::Attention {
     let urgent = found.iter().filter(|(why, _)| !why.can_wait()).count();
     let unjudged = unjudged(facts);
     let reported = || facts.suspects.iter().filter_map(|suspect| Some((suspect, suspect.reported.as_ref()?)));
-    let unserved_count: u64 = reported().map(|(_, unserved)| unserved.count).sum();
+    let unserved_count: u64 = reported().map(|(_, owed)| owed.count).sum();
     let unserved_schedule_count = reported().count() as u64;
     let is_late = facts.is_behind || facts.suspects.iter().any(|suspect| suspect.is_late);
     let all_clear = urgent == 0 && unjudged.is_empty() && unserved_schedule_count == 0 && !is_late;
 
-    let mut past: Vec<_> = reported().filter(|(suspect, _)| suspect.unserved.is_none()).collect();
-    past.sort_by_key(|(_, unserved)| Reverse(unserved.last));
+    let mut past: Vec<_> = reported().filter(|(suspect, _)| suspect.owed.is_none()).collect();
+    past.sort_by_key(|(_, owed)| Reverse(owed.last));
     let shown = &found[..found.len().min(CONCERNS_MAX)];
     let explanations = card::explanations(shown);
     let headline = match urgent - explanations.iter().filter(|heads| !heads.is_empty()).count() {
@@ -90,7 +90,7 @@ pub fn attention(facts: &Facts) -> pb::Attention {
     } else if unserved_schedule_count > 0 {
         let (periods, verb) =
             (counted(unserved_count, "period", "periods"), if unserved_count == 1 { "is" } else { "are" });
-        let least = if reported().any(|(_, unserved)| unserved.may_be_more) { "At least " } else { "" };
+        let least = if reported().any(|(_, owed)| owed.may_be_more) { "At least " } else { "" };
         format!(
             "{least}{periods} of {} {verb} not done.",
             counted(unserved_schedule_count, "schedule", "schedules")
@@ -113,7 +113,7 @@ pub fn attention(facts: &Facts) -> pb::Attention {
         concerns: shown.iter().enumerate().map(with_card).collect(),
         further_count: count(found.len().saturating_sub(CONCERNS_MAX)),
         urgent_count: count(urgent),
-        past_concerns: past.into_iter().take(PAST_MAX).map(|(_, unserved)| judge::past(unserved)).collect(),
+        past_concerns: past.into_iter().take(PAST_MAX).map(|(_, owed)| judge::past(owed)).collect(),
         all_clear,
         headline,
         summary,

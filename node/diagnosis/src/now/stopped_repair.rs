@@ -5,8 +5,8 @@ use belfry_core::run::{Ending, Series};
 use belfry_core::schedule::BELFRY;
 use belfry_core::{Schedule, State, UnixMillis};
 
-use crate::account::told;
 use crate::names::{self, short};
+use crate::owed::told;
 use crate::words::{by, clipped};
 
 /// The part of such a repair that was for one schedule.

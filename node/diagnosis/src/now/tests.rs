@@ -7,8 +7,8 @@ use belfry_proto::v1 as pb;
 
 use super::facts::{Facts, Limit, NamedRun, Need, Node, NotStarted, Paused, Slow, Suspect, Unsettled, Waits};
 use super::{FailingChannel, LastToken, attention, concerns as judge, findings};
-use crate::account::Ended;
-use crate::{Owing, Unserved};
+use crate::owed::Ended;
+use crate::{OwedWork, Owing};
 
 const MINUTE: i64 = 60_000;
 const NOW: UnixMillis = UnixMillis(10_000 * MINUTE);
@@ -33,7 +33,7 @@ fn suspect(name: &str) -> Suspect {
         no_row_since: None,
         pause: None,
         not_started: None,
-        unserved: None,
+        owed: None,
         reported: None,
         owes_each: false,
         is_making_up: false,
@@ -82,8 +82,8 @@ fn limited(limit: Limit, suspect: Suspect) -> Suspect {
 /// A schedule whose latest period is owed.
 fn owing(name: &str, owing: Owing, ended: Ended) -> Suspect {
     let ended = Ended { name: run(name).1, ..ended };
-    let unserved = Unserved::one(&format!("namespaces/ops/schedules/{name}"), ago(30), owing, Some(ended));
-    Suspect { unserved: Some(unserved.clone()), reported: Some(unserved), ..suspect(name) }
+    let owed = OwedWork::one(&format!("namespaces/ops/schedules/{name}"), ago(30), owing, Some(ended));
+    Suspect { owed: Some(owed.clone()), reported: Some(owed), ..suspect(name) }
 }
 
 fn failing(name: &str, message: &str) -> Suspect {
@@ -171,7 +171,7 @@ fn attention_2_a_pool_without_executors_is_one_concern() {
 fn attention_1_a_schedule_is_named_under_its_greatest_cause() {
     let everything = Suspect {
         success_missed_at: Some(ago(9)),
-        unserved: failing("a", "").unserved,
+        owed: failing("a", "").owed,
         ..waiting("a", "mainframe", 23)
     };
     assert_eq!(
@@ -515,7 +515,7 @@ fn clear_1_the_all_clear_is_earned() {
     );
 
     // A later run has succeeded.
-    let past = || Suspect { unserved: None, ..expired("a") };
+    let past = || Suspect { owed: None, ..expired("a") };
     let answer = attention(&facts(vec![past()]));
     assert_eq!((answer.all_clear, answer.concerns.len(), answer.past_concerns.len()), (false, 0, 1));
     assert_eq!(actions(&answer.past_concerns[0]), ["REPEAT_RUN", "DISMISS"]);
@@ -593,7 +593,7 @@ fn a_finding_keeps_its_key_while_its_words_change() {
 #[test]
 fn findings_have_all_members_and_need_known_executors() {
     let mut suspects: Vec<_> = ["a", "b", "c", "d", "e", "f"].map(|name| waiting(name, "dead", 1)).into();
-    suspects[0].unserved = failing("a", "").unserved;
+    suspects[0].owed = failing("a", "").owed;
     let seen = findings(&facts(suspects.clone())).unwrap();
     assert_eq!((seen.found.len(), seen.found[0].members.len()), (1, 6));
     let still_fails = |suspect: &Suspect| seen.is_unwell("FAILING", suspect.id.0);
@@ -675,7 +675,7 @@ fn only_failures_that_a_later_run_makes_up_for_are_tolerable() {
 #[test]
 fn a_deadline_has_the_subject_of_the_failure_that_it_waits_for() {
     let head = failing("a", "");
-    let late = not_done("b", NOW, crate::steps::serve(head.unserved.as_ref().unwrap()));
+    let late = not_done("b", NOW, crate::steps::serve(head.owed.as_ref().unwrap()));
     let found = findings(&facts(vec![head, late])).unwrap().found;
     assert_eq!(found[0].work.subjects.len(), 1);
     assert_eq!(found[0].work.subjects, found[1].work.subjects);
@@ -704,7 +704,7 @@ fn card_1_a_message_stands_apart_from_the_sentence() {
 fn the_card_of_several_items_repairs_them_all() {
     let item = |name: &str| {
         let mut item = failing(name, "disk full");
-        item.unserved = item.unserved.map(|it| Unserved { has_repair: true, presses: true, ..it });
+        item.owed = item.owed.map(|it| OwedWork { has_repair: true, presses: true, ..it });
         item
     };
     let command = |suspects| only_card(suspects).primary_step.unwrap().command;

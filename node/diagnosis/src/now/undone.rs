@@ -3,7 +3,7 @@
 //! - CLEAR-2: the all-clear says "has run" only if no work of the last day is excused, and no run is kept waiting.
 
 use belfry_core::chain::When;
-use belfry_core::coverage::{Kind, Periods, Stretch};
+use belfry_core::coverage::{PeriodKind, Periods, Stretch};
 use belfry_core::run::{Ending, RunState, Series};
 use belfry_core::{Schedule, State, UnixMillis};
 
@@ -78,8 +78,8 @@ pub(crate) fn has_excused(state: &State, schedule: &Schedule, from: UnixMillis) 
 /// Reports whether a stretch had work that was excused. A run after `:failed` has none while there is no failure.
 fn is_given_up(schedule: &Schedule, stretch: &Stretch) -> bool {
     let is_standby = schedule.definition.links().iter().any(|link| link.when == When::Failed);
-    let is_needless = is_standby && stretch.kind == Kind::Cancelled;
-    stretch.kind.is_excused() && stretch.kind != Kind::Before && !is_needless
+    let is_needless = is_standby && stretch.kind == PeriodKind::Cancelled;
+    stretch.kind.is_excused() && stretch.kind != PeriodKind::Before && !is_needless
 }
 
 /// The newest run of a schedule with `done_within`, if it was skipped in the last day because upstream work is excused.
@@ -91,7 +91,10 @@ pub(super) fn skipped(state: &State, schedule: &Schedule, now: UnixMillis) -> Op
         return None;
     }
     let newest = schedule.coverage()?.stretches.last()?;
-    if newest.kind != Kind::Upstream || newest.end < schedule.handed_until || !last_day(now).has(newest.end) {
+    if newest.kind != PeriodKind::Upstream
+        || newest.end < schedule.handed_until
+        || !last_day(now).has(newest.end)
+    {
         return None;
     }
     Some(named(schedule, state.run_at(schedule.id, newest.end, Series::Timing)?))

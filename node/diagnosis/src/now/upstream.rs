@@ -92,7 +92,7 @@ impl Upstream {
     /// Drops the facts about a schedule outside the view that hold up no run.
     pub fn narrow(&self, mut suspect: Suspect) -> Suspect {
         let is_debt_awaited = self.found.get(&suspect.id).is_some_and(|it| it.debt);
-        suspect.unserved.take_if(|unserved| !is_debt_awaited && unserved.cause != Cause::Failing);
+        suspect.owed.take_if(|owed| !is_debt_awaited && owed.cause != Cause::Failing);
         Suspect {
             is_outside: true,
             reported: None,
@@ -111,7 +111,7 @@ impl Upstream {
             self.next.insert(id);
         }
         let found = self.found.entry(id).or_default();
-        found.debt |= matches!(wait.obstacle, Obstacle::Debt { .. });
+        found.debt |= matches!(wait.obstacle, Obstacle::Owed { .. });
         found.unknown_run |= wait.obstacle == Obstacle::Unknown;
     }
 }

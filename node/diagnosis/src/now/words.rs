@@ -11,7 +11,7 @@ use super::facts::{Limit, Need, Suspect};
 use super::judge::{Affected, Why};
 use crate::names::short;
 use crate::words::{NOTHING_FIRES, by, counted, reason_in_words, time};
-use crate::{Owing, Unserved, items, steps};
+use crate::{OwedWork, Owing, items, steps};
 
 /// Kinds of executors that a concern asks to start: as many as a person reads.
 const KINDS_MAX: usize = 3;
@@ -62,7 +62,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         }
         Why::PausedByFailures { schedule, reason } => format!("{} paused itself: {reason}", short(schedule)),
         Why::Alike { cause: Cause::Failing, .. } => {
-            let run = suspect.and_then(|it| it.unserved.as_ref()?.run.as_ref());
+            let run = suspect.and_then(|it| it.owed.as_ref()?.run.as_ref());
             format!(
                 "{count} schedules fail with the same error{}",
                 after_colon(run.map_or("", |it| &it.message))
@@ -86,8 +86,8 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             format!("{count} schedules {message}. For example, {}", late())
         }
         Why::Alike { message, .. } => format!("{count} schedules have owed periods: {message}"),
-        Why::Unserved { .. } => suspect
-            .and_then(|suspect| Some(unserved(suspect.unserved.as_ref()?, suspect.failures_in_a_row)))
+        Why::OwedWork { .. } => suspect
+            .and_then(|suspect| Some(owed(suspect.owed.as_ref()?, suspect.failures_in_a_row)))
             .unwrap_or_default(),
         Why::CannotStart { schedule } => {
             let message = suspect.and_then(|suspect| suspect.not_started.as_ref()).map(|one| &*one.message);
@@ -209,15 +209,15 @@ pub(super) fn waiting(affected: &Affected<'_>) -> String {
 }
 
 /// The sentence about the unserved periods of one schedule.
-pub(super) fn unserved(unserved: &Unserved, failures_in_a_row: u32) -> String {
-    let (schedule, at) = (short(&unserved.schedule), time(unserved.at));
-    if let Some(person) = unserved.canceller() {
+pub(super) fn owed(owed: &OwedWork, failures_in_a_row: u32) -> String {
+    let (schedule, at) = (short(&owed.schedule), time(owed.at));
+    if let Some(person) = owed.canceller() {
         return format!(
             "The run of {schedule} for {at} was cancelled{}, and its work is still owed",
             by(person)
         );
     }
-    if let Some(run) = unserved.run.as_ref().filter(|_| unserved.cause == Cause::Failing) {
+    if let Some(run) = owed.run.as_ref().filter(|_| owed.cause == Cause::Failing) {
         let often = if failures_in_a_row > 1 {
             format!(", {failures_in_a_row} runs in a row")
         } else {
@@ -225,20 +225,20 @@ pub(super) fn unserved(unserved: &Unserved, failures_in_a_row: u32) -> String {
         };
         return format!("{schedule} {}{often}{}", run.state.as_str_name(), after_colon(&run.message));
     }
-    let periods = counted(unserved.count, "owed period", "owed periods");
-    let what = match (fate(unserved), unserved.owing) {
+    let periods = counted(owed.count, "owed period", "owed periods");
+    let what = match (fate(owed), owed.owing) {
         (Some(fate), _) => format!("the run of {at} is {fate}"),
         (None, Owing::Failed) => format!("the run of {at} failed"),
         (None, Owing::Missed) => format!("no run began for {at}"),
-        (None, Owing::Blurred) => format!("it is not known which work up to {at} was done"),
+        (None, Owing::PossiblyDone) => format!("it is not known which work up to {at} was done"),
     };
-    let least = if unserved.may_be_more { "at least " } else { "" };
+    let least = if owed.may_be_more { "at least " } else { "" };
     format!("{schedule} has {least}{periods}: {what}")
 }
 
 /// The state of the run of an unserved period, with its reason.
-pub(super) fn fate(unserved: &Unserved) -> Option<String> {
-    let run = unserved.run.as_ref()?;
+pub(super) fn fate(owed: &OwedWork) -> Option<String> {
+    let run = owed.run.as_ref()?;
     let why = reason_in_words(run.reason.into()).unwrap_or(&run.message);
     let why = if why.is_empty() { String::new() } else { format!(" ({why})") };
     Some(format!("{}{why}", run.state.as_str_name()))
@@ -252,7 +252,7 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
         affected.named().map(|(name, suspect)| of(name, suspect)).collect()
     };
     let serve = |suspect: Option<&Suspect>| {
-        suspect.and_then(|suspect| suspect.unserved.as_ref()).map(steps::serve).unwrap_or_default()
+        suspect.and_then(|suspect| suspect.owed.as_ref()).map(steps::serve).unwrap_or_default()
     };
     let all = match why {
         Why::Vanished { .. } => return for_unknown(affected),
@@ -281,7 +281,7 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             let selection = format!("-N {}", only.unwrap_or(&"-"));
             vec![steps::vouch(&selection), steps::vouch_as_done(&selection)]
         }
-        Why::Unserved { .. } | Why::Alike { .. } => {
+        Why::OwedWork { .. } | Why::Alike { .. } => {
             let mut groups: Vec<Vec<_>> = each(&|_, suspect| serve(suspect));
             if let Some(first) = groups.first_mut() {
                 first.splice(..0, start(affected, None));
@@ -416,7 +416,7 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
 
 /// Reports whether the debts of all schedules are restored periods, which one repair takes.
 fn is_all_restored(affected: &Affected<'_>) -> bool {
-    let is_restored = |suspect: &Suspect| suspect.unserved.as_ref().is_some_and(|it| it.is_restored);
+    let is_restored = |suspect: &Suspect| suspect.owed.as_ref().is_some_and(|it| it.is_restored);
     affected.schedules.values().all(|suspect| suspect.is_some_and(is_restored))
 }
 
@@ -436,7 +436,7 @@ fn for_unknown(affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
 
 /// Widens the repair of one item to all, if several hold up the view. The repair of the view does not reach them.
 fn repair_upstream_items(why: &Why, affected: &Affected<'_>, first: &mut [pb::Step]) {
-    let Why::Unserved { schedule, .. } = why else { return };
+    let Why::OwedWork { schedule, .. } = why else { return };
     let outside = affected.schedules.values().flatten().filter(|suspect| suspect.is_outside);
     if outside.count() > 1
         && let Some(step) = first.iter_mut().find(|step| step.action() == pb::step::Action::Repair)

@@ -40,7 +40,7 @@ impl Work {
             work.tolerable_failures = suspects().map(|suspect| suspect.failures_in_a_row.max(1)).max();
         }
         if family(cause) == Cause::Failing {
-            let mut runs = suspects().map(|it| it.unserved.as_ref().and_then(|it| it.run.as_ref()));
+            let mut runs = suspects().map(|it| it.owed.as_ref().and_then(|it| it.run.as_ref()));
             work.is_left_by_person = runs.all(|run| run.is_some_and(|run| run.ended_by.is_some()));
         }
         if matches!(family(cause), Cause::Failing | Cause::StaleRuns) {
@@ -53,9 +53,9 @@ impl Work {
 
     fn add(&mut self, cause: Cause, suspect: &Suspect) {
         match (family(cause), suspect) {
-            (Cause::Failing, Suspect { unserved: Some(unserved), reported, owed_at, .. }) => {
-                self.newest_at = self.newest_at.max(unserved.since).max(owed_at.unwrap_or_default());
-                self.unserved_count += unserved.count.max(reported.as_ref().map_or(0, |it| it.count));
+            (Cause::Failing, Suspect { owed: Some(owed), reported, owed_at, .. }) => {
+                self.newest_at = self.newest_at.max(owed.since).max(owed_at.unwrap_or_default());
+                self.unserved_count += owed.count.max(reported.as_ref().map_or(0, |it| it.count));
                 self.subjects.insert(suspect.name.clone());
             }
             (Cause::Slow, Suspect { slow: Some(slow), .. }) => {
@@ -82,6 +82,6 @@ impl Work {
 ///
 /// The run of 02:00 fails, and that of 03:00 expires. The failures in a row may stay at one for ever, so it is told now.
 fn is_tolerable(suspect: &Suspect) -> bool {
-    let is_newest_debt = suspect.unserved.as_ref().is_some_and(|it| it.at == it.last);
+    let is_newest_debt = suspect.owed.as_ref().is_some_and(|it| it.at == it.last);
     suspect.may_recover && is_newest_debt && suspect.pause.is_none() && suspect.success_missed_at.is_none()
 }

@@ -7,11 +7,11 @@ use pb::period::{Cause as Excuse, State as Period};
 use pb::run::{Reason, State};
 use pb::run_explanation::Finding;
 
-use crate::account::Ended;
 use crate::causes::traits;
 use crate::names::{self, last_segment, short};
+use crate::owed::Ended;
 use crate::words::{self, time};
-use crate::{Owing, Unserved, deadline, steps, wire};
+use crate::{OwedWork, Owing, deadline, steps, wire};
 
 /// The advice for a skipped run of a triggered chain, unless a repair names the failed run.
 const REPAIR_UPSTREAM: &str = "If a run before it has failed, repair that one: the chain then continues";
@@ -253,8 +253,8 @@ fn on_ended(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
         None => {
             let at = wire::instant(run.nominal_time).unwrap_or_default();
             let ended = Some(Ended { name: run.name.clone(), ..Ended::default() });
-            let one = Unserved::one(&answer.schedule, at, Owing::of(run.state(), run.reason()), ended);
-            steps::serve(&Unserved { has_account: false, ..one })
+            let one = OwedWork::one(&answer.schedule, at, Owing::of(run.state(), run.reason()), ended);
+            steps::serve(&OwedWork { has_coverage: false, ..one })
         }
     }
 }
@@ -266,10 +266,10 @@ fn on_debt(answer: &pb::RunExplanation) -> Vec<pb::Step> {
     let (owing, first) = match period.cause() {
         Excuse::Failed => (Owing::Failed, at),
         Excuse::Missed => (Owing::Missed, at),
-        _blurred => (Owing::Blurred, start.next()),
+        _blurred => (Owing::PossiblyDone, start.next()),
     };
     let run = (!period.run.is_empty()).then(|| Ended { name: period.run.clone(), ..Ended::default() });
-    steps::serve(&Unserved { stretch: (first, at), first, ..Unserved::one(&answer.schedule, at, owing, run) })
+    steps::serve(&OwedWork { stretch: (first, at), first, ..OwedWork::one(&answer.schedule, at, owing, run) })
 }
 
 /// The steps for a run that waits. Empty if only time helps.

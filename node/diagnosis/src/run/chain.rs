@@ -54,9 +54,9 @@ fn awaited<'a>(state: &'a State, wait: &Wait) -> (Option<&'a Run>, String) {
         Obstacle::Open(run) => state.run(run),
         Obstacle::Unknown => (state.unknown_runs(wait.schedule).find(|run| run.window().has(wait.at)))
             .or_else(|| state.part_in_chain(wait.schedule, wait.at)),
-        Obstacle::Debt { .. } => {
+        Obstacle::Owed { .. } => {
             let period = state.periods_alone(wait.schedule).period_at(wait.at);
-            period.and_then(|(period, _)| state.debtor(wait.schedule, period.end))
+            period.and_then(|(period, _)| state.left_owed_by(wait.schedule, period.end))
         }
     };
     (

@@ -1,6 +1,6 @@
 //! The state of an explained run or instant in the account.
 
-use belfry_core::coverage::{Kind, Window};
+use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::run::{Ending, Trigger};
 use belfry_core::{Run, RunId, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -11,8 +11,8 @@ use crate::periods;
 pub fn covering<'a>(state: &'a State, run: &Run) -> Option<&'a Run> {
     run.state.ending().filter(|ending| *ending != Ending::Succeeded)?;
     match state.state_of_window(run)? {
-        Kind::Served => state.served_by(run),
-        Kind::Open => state.held_by(run),
+        PeriodKind::Done => state.done_by(run),
+        PeriodKind::Open => state.held_by(run),
         _unserved => None,
     }
 }
@@ -24,16 +24,16 @@ pub fn period(state: &State, schedule: &Schedule, at: UnixMillis, run: Option<&R
     let moment = Run { window_start_at, ..Run::due(RunId::default(), schedule, at, Trigger::Timer, at) };
     let subject = run.unwrap_or(&moment);
     let account = state.periods(schedule.id);
-    let owed = account.spans(subject.window()).filter(|span| span.kind.is_owed()).last();
+    let owed = account.spans(subject.window()).filter(|span| span.kind.is_failed_or_missed()).last();
     if let Some((window, kind)) = owed.and_then(|span| account.period_at(span.end)) {
         return Some(periods::with_run(
             periods::period(window, kind),
             state,
-            state.debtor(schedule.id, window.end),
+            state.left_owed_by(schedule.id, window.end),
         ));
     }
     let found = periods::of_run(state, subject)?;
-    let whole = account.spans(Window::ALL).find(|span| span.kind.is_blurred() && span.window().has(at));
+    let whole = account.spans(Window::ALL).find(|span| span.kind.is_possibly_done() && span.window().has(at));
     Some(match (whole.filter(|_| found.state() == pb::period::State::Blurred), run) {
         (Some(whole), _) => periods::stretch(&whole),
         (None, Some(_)) => found,

@@ -7,7 +7,7 @@ use belfry_core::{Feature, Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
 use crate::repair::is_skipped_link;
-use crate::{Unserved, names, steps, wire};
+use crate::{OwedWork, names, steps, wire};
 
 /// Number of runs that are followed upstream.
 const FOLLOWED_MAX: usize = 32;
@@ -26,20 +26,20 @@ pub(super) fn steps(
         let (_, key) = names::parse_run(&run.name, usize::MAX).ok()?;
         state.run_at(schedule.id, key.nominal_at, key.series)
     });
-    let unserved = match (run, &answer.period) {
+    let owed = match (run, &answer.period) {
         (Some(run), _) if run.state.ending().is_none() => return Some(for_waiting(state, run)),
         (Some(run), _) if run.state.is_unknown() => return Some(vec![for_unknown(state, schedule, run)]),
         (Some(run), _) if state.failed_trigger(schedule) == Some(run) => {
-            Unserved::of_trigger(state, schedule)
+            OwedWork::of_trigger(state, schedule)
         }
-        (_, Some(period)) if period.owing => Unserved::at(state, schedule, wire::instant(period.end_time)?),
+        (_, Some(period)) if period.owing => OwedWork::at(state, schedule, wire::instant(period.end_time)?),
         (Some(run), _) if is_skipped_link(run) => {
             let all = for_skipped(state, schedule, run.nominal_at);
             return (!all.is_empty()).then_some(all);
         }
         _owes_nothing => None,
     };
-    Some(vec![steps::remedy(&unserved?)])
+    Some(vec![steps::remedy(&owed?)])
 }
 
 fn for_unknown(state: &State, schedule: &Schedule, run: &Run) -> pb::Step {
@@ -83,10 +83,9 @@ fn for_waiting(state: &State, run: &Run) -> Vec<pb::Step> {
         for wait in state.waits_of(run) {
             match wait.obstacle {
                 Obstacle::Open(other) => next.extend(state.run(other)),
-                Obstacle::Debt { .. } => {
-                    let unserved =
-                        state.schedule(wait.schedule).and_then(|it| Unserved::at(state, it, wait.at));
-                    all.extend(unserved.as_ref().map(steps::remedy));
+                Obstacle::Owed { .. } => {
+                    let owed = state.schedule(wait.schedule).and_then(|it| OwedWork::at(state, it, wait.at));
+                    all.extend(owed.as_ref().map(steps::remedy));
                 }
                 Obstacle::Unknown => {
                     let lost =

@@ -187,15 +187,15 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             actor: actor.to_string(),
             reason: reason.to_string(),
         }),
-        Action::DismissDebt { key, within, actor, reason } => Wire::DismissDebt(pb::DismissDebt {
+        Action::Dismiss { key, within, actor, reason } => Wire::Dismiss(pb::Dismiss {
             key: encode_key(key),
             after_unix_ms: within.start.0,
             until_unix_ms: within.end.0,
             actor: actor.to_string(),
             reason: reason.to_string(),
         }),
-        Action::RepeatRun { run, actor, reason, unless_served } => Wire::RepeatRun(pb::RepeatRun {
-            unless_served: *unless_served,
+        Action::RepeatRun { run, actor, reason, unless_done } => Wire::RepeatRun(pb::RepeatRun {
+            unless_done: *unless_done,
             run: run.0,
             actor: actor.to_string(),
             reason: reason.to_string(),
@@ -399,7 +399,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
             run: RunId(repeat.run),
             actor: repeat.actor.into(),
             reason: repeat.reason.into(),
-            unless_served: repeat.unless_served,
+            unless_done: repeat.unless_done,
         },
         Wire::MakeUp(make_up) => Action::MakeUp {
             key: decode_key(make_up.key)?,
@@ -413,7 +413,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
             actor: repair.actor.into(),
             reason: repair.reason.into(),
         },
-        Wire::DismissDebt(dismiss) => Action::DismissDebt {
+        Wire::Dismiss(dismiss) => Action::Dismiss {
             key: decode_key(dismiss.key)?,
             within: Window::new(UnixMillis(dismiss.after_unix_ms), UnixMillis(dismiss.until_unix_ms)),
             actor: dismiss.actor.into(),

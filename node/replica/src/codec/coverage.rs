@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use belfry_core::coverage::{Coverage, Doubt, Kind, Stretch, Window};
+use belfry_core::coverage::{Coverage, Doubt, PeriodKind, Stretch, Window};
 use belfry_core::{FencingToken, RunId, ScheduleId, UnixMillis};
 use belfry_internal as pb;
 
@@ -30,7 +30,7 @@ fn decode_stretches(stored: &[pb::coverage::Stretch]) -> Result<Vec<Stretch>, Co
             reached.0 = reached.0.saturating_add(millis);
             reached
         });
-        let kind = Kind::from_number(stretch.kind);
+        let kind = PeriodKind::from_number(stretch.kind);
         let kind =
             kind.ok_or(CodecError::Unknown { field: "kind of a stretch", value: stretch.kind.into() })?;
         let (count, is_latest, booked_at) =

@@ -191,7 +191,7 @@ fn chain_of(schedule: &pb::Schedule) -> Result<Option<Box<Chain>>, CodecError> {
         };
         links.push(Link { schedule: after.schedule.clone(), when });
     }
-    let follows = belfry_schedule::after::leader(schedule).is_some();
+    let follows = belfry_schedule::after::timing_upstream(schedule).is_some();
     Ok((!links.is_empty()).then(|| Box::new(Chain { links, follows })))
 }
 

@@ -344,7 +344,7 @@ mod tests {
             (
                 91_000,
                 Action::RepeatRun {
-                    unless_served: false,
+                    unless_done: false,
                     run: RunId(1),
                     actor: "ops".into(),
                     reason: "why".into(),

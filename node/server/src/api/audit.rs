@@ -180,7 +180,7 @@ impl Api {
                     ),
                 )
             }
-            Action::DismissDebt { key, .. } => ("DismissDebt", present_name(key)),
+            Action::Dismiss { key, .. } => ("DismissDebt", present_name(key)),
             Action::CancelRun { run, .. } => ("CancelRun", run_name(*run)),
             Action::ResolveRun { run, .. } => ("ResolveRun", run_name(*run)),
             Action::RepeatRun { run, .. } => ("RepeatRun", run_name(*run)),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use belfry_core::account::Right;
-use belfry_core::coverage::{Kind, Window};
+use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::run::{Ending, Series};
 use belfry_core::{Action, Feature, Outcome, Rejection, Schedule, ScheduleId, State, UnixMillis};
 use belfry_diagnosis::periods;
@@ -62,7 +62,7 @@ impl Api {
         Ok(pb::Coverage {
             periods: read.spans(within).flat_map(|span| periods::with_stale(&span, &stale)).collect(),
             handed_until_time: Some(timestamp(read.handed_until())),
-            owed_count: read.debts().all.map_or(0, |owed| owed.count),
+            owed_count: read.owed().all.map_or(0, |owed| owed.count),
         })
     }
 
@@ -112,7 +112,7 @@ impl Api {
         self.barrier(&permit, Freshness::Linearizable).await?;
         self.needs(Feature::Coverage, "the dismissal of owed periods")?;
         let (actor, reason) = (caller.signed(&request.actor).into(), request.reason.into());
-        let action = Action::DismissDebt { key, within, actor, reason };
+        let action = Action::Dismiss { key, within, actor, reason };
         let Foreseen { checked, consequences } =
             self.look_ahead(&permit, flags, request_key.as_ref(), &action).await?;
         let answer = if let Some(checked) = checked {
@@ -133,7 +133,7 @@ fn dismissed(state: &State, outcome: &Outcome) -> Result<pb::DismissDebtResponse
         _other => return Err(ApiError::WrongOutcome),
     };
     let all = state.schedule(id).into_iter().flat_map(|it| state.items_under(it).chain([it]));
-    let owed_count = all.filter_map(|it| state.periods_alone(it.id).debts().all).map(|owed| owed.count).sum();
+    let owed_count = all.filter_map(|it| state.periods_alone(it.id).owed().all).map(|owed| owed.count).sum();
     Ok(pb::DismissDebtResponse { dismissed_count, owed_count, consequences: None })
 }
 
@@ -173,13 +173,15 @@ fn read_page(
         }
         let account = state.periods_alone(schedule.id);
         read += schedule.coverage().map_or(0, |coverage| coverage.stretches.len());
-        for span in
-            account.ending_in(Window::new(after, question.within.end)).filter(|span| span.kind.is_owed())
+        for span in account
+            .ending_in(Window::new(after, question.within.end))
+            .filter(|span| span.kind.is_failed_or_missed())
         {
             for window in span.periods() {
                 if question.wants(state, schedule.id, window.end, span.kind) {
                     let period = periods::period(window, span.kind);
-                    let period = periods::with_run(period, state, state.debtor(schedule.id, window.end));
+                    let period =
+                        periods::with_run(period, state, state.left_owed_by(schedule.id, window.end));
                     page.push(pb::Period { schedule: names::schedule_name(&schedule.key), ..period });
                 }
                 (after, read) = (window.end, read + 1);
@@ -206,13 +208,13 @@ impl Question {
     }
 
     /// Reports whether a run of a period ended in one of the states. A period without such a row goes by its kind.
-    fn wants(&self, state: &State, schedule: ScheduleId, nominal_at: UnixMillis, kind: Kind) -> bool {
+    fn wants(&self, state: &State, schedule: ScheduleId, nominal_at: UnixMillis, kind: PeriodKind) -> bool {
         use pb::run::State::{Expired, Failed, Skipped, TimedOut};
         let has = |state: pb::run::State| self.states.contains(&state.into());
         let mut rows = state.rows_from(schedule, nominal_at).take_while(|run| run.nominal_at == nominal_at);
-        let debtor = state.debtor(schedule, nominal_at).and_then(|run| run.state.ending());
-        let has_no_row = debtor.is_none_or(|ending| matches!(ending, Ending::Merged { .. }));
-        let by_kind = if kind == Kind::Failed { [Failed, TimedOut] } else { [Expired, Skipped] };
+        let left_owed_by = state.left_owed_by(schedule, nominal_at).and_then(|run| run.state.ending());
+        let has_no_row = left_owed_by.is_none_or(|ending| matches!(ending, Ending::Merged { .. }));
+        let by_kind = if kind == PeriodKind::Failed { [Failed, TimedOut] } else { [Expired, Skipped] };
         self.states.is_empty()
             || rows.any(|run| has(encode::run_state(&run.state)))
             || (has_no_row && by_kind.into_iter().any(has))

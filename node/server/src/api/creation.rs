@@ -261,7 +261,7 @@ impl Api {
         let Creation { permit, key, definition, assumed, past, .. } = creation;
         self.check_pool(permit, key, definition)?;
         let now = self.0.clock.now();
-        if definition.leader().is_some() {
+        if definition.timing_upstream().is_some() {
             return Ok((now, None, Revision::default()));
         }
         let after = match *past {

@@ -145,7 +145,7 @@ impl Api {
         assumed: &Assumed,
     ) -> Option<CompiledTiming> {
         let timing = &definition.timing;
-        if timing.fixed_delay.is_some() || definition.leader().is_some() {
+        if timing.fixed_delay.is_some() || definition.timing_upstream().is_some() {
             return None;
         }
         let timings = &self.0.timings;

@@ -76,8 +76,8 @@ impl ScheduleView {
         let leader_zone = leader_zone.unwrap_or_default().to_owned();
         let (due, running) = state.active_counts(schedule.id);
         let timing = Uncompiled::assuming(state, timings, &schedule, assumed);
-        let has_account = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
-        let owed = has_account.then(|| state.periods_alone(schedule.id).debts().all).flatten();
+        let has_coverage = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
+        let owed = has_coverage.then(|| state.periods_alone(schedule.id).owed().all).flatten();
         let mut view = Self {
             unknown: state.unknown_run_ids(schedule.id).count(),
             by_hand: state.runs_by_hand(&schedule),
@@ -111,7 +111,7 @@ impl ScheduleView {
         let (due, running) = state.active_counts(item.id);
         (self.due, self.running) = (self.due + due, self.running + running);
         self.unknown += state.unknown_run_ids(item.id).count();
-        if let Some(more) = item.coverage().and_then(|_| state.periods_alone(item.id).debts().all) {
+        if let Some(more) = item.coverage().and_then(|_| state.periods_alone(item.id).owed().all) {
             let oldest = self.owed.filter(|owed| owed.oldest.end < more.oldest.end).unwrap_or(more);
             self.owed = Some(Owed { count: self.owed.map_or(0, |owed| owed.count) + more.count, ..oldest });
         }

@@ -160,7 +160,7 @@ fn is_failing(state: &State, schedule: &Schedule) -> bool {
     counters.consecutive_failures > 0
         || state.items_under(schedule).any(|item| is_failing(state, item))
         || (failure > success && state.unknown_runs(schedule.id).next().is_some())
-        || (schedule.coverage().is_some() && state.periods(schedule.id).debts().pressing.is_some())
+        || (schedule.coverage().is_some() && state.periods(schedule.id).owed().pressing.is_some())
 }
 
 fn subject<'a>(state: &State, schedule: &'a Schedule, is_failing: bool) -> Subject<'a> {

@@ -44,9 +44,8 @@ impl Api {
             (state.repeats_of(run, request.unless_served, &asked).map_err(ApiError::from), period)
         });
         // Below level 7 only this node can refuse what is served.
-        let unless_served =
-            request.unless_served && self.0.replica.read(|state| state.has(Feature::Coverage));
-        let action = Action::RepeatRun { run, actor: asked.actor, reason: asked.reason, unless_served };
+        let unless_done = request.unless_served && self.0.replica.read(|state| state.has(Feature::Coverage));
+        let action = Action::RepeatRun { run, actor: asked.actor, reason: asked.reason, unless_done };
         let repeat =
             self.run_again(&permit, view.into_schedule(), planned, flags, request_key, action).await?;
         if request.validate_only {

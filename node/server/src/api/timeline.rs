@@ -58,7 +58,7 @@ impl Api {
         };
         let own = self.0.replica.read(|state| own_schedules(state, namespaces.as_ref(), OWN_SCHEDULES_MAX));
         let own = own.as_deref();
-        let has_all_debts = self.add_debts(&mut timeline, &is_about, own).await;
+        let has_all_debts = self.add_owed(&mut timeline, &is_about, own).await;
         let troubles_from = self.add_runs(&mut timeline, &is_about, own, TROUBLED_STATES).await;
         let usual_from = self.add_runs(&mut timeline, &is_about, own, USUAL_STATES).await;
         self.0.leader.with_elections(|elections| timeline.add_elections(elections));
@@ -94,19 +94,19 @@ impl Api {
     }
 
     /// Returns false if the limit left some schedules out.
-    async fn add_debts(
+    async fn add_owed(
         &self,
         timeline: &mut Timeline,
         is_about: IsAbout<'_>,
         own: Option<&[ScheduleId]>,
     ) -> bool {
         let ids = self.0.replica.read(|state| match own {
-            Some(own) => own.iter().copied().filter(|id| state.has_debts(*id)).collect(),
+            Some(own) => own.iter().copied().filter(|id| state.has_owed_time(*id)).collect(),
             None => state.unwell().take(SLICES_MAX * ROWS_PER_SLICE + 1).collect(),
         });
         let add = |state: &State, id| {
             let schedule = state.schedule(id).filter(|it| !it.is_deleted() && is_about(state, it));
-            schedule.map_or(0, |schedule| timeline.add_debts(state, schedule))
+            schedule.map_or(0, |schedule| timeline.add_owed(state, schedule))
         };
         self.in_slices(ids, SLICES_MAX, add).await.is_empty()
     }

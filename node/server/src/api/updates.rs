@@ -391,7 +391,7 @@ impl Api {
         // Start at the watermark at least: the clock of another leader may have been ahead, and its instants
         // have rows.
         let after = now.max(current.watermark);
-        Ok(if definition.leader().is_some() {
+        Ok(if definition.timing_upstream().is_some() {
             (Retime::From(None), Revision::default())
         } else if definition.timing != old.timing || definition.max_runs != old.max_runs {
             let (mut next, calendars) = self.first_after(key, &definition.timing, after, assumed)?;
@@ -442,7 +442,8 @@ impl Api {
         next: Option<UnixMillis>,
         now: UnixMillis,
     ) -> Result<(), ApiError> {
-        let due = current.next_fire_at.filter(|due| *due <= now && current.definition.leader().is_none());
+        let due =
+            current.next_fire_at.filter(|due| *due <= now && current.definition.timing_upstream().is_none());
         let Some(nominal_at) = due else { return Ok(()) };
         let timings = &self.0.timings;
         let timing = &current.definition.timing;

@@ -360,7 +360,7 @@ fn due_2_a_repeat_does_not_starve_its_schedule() {
         run: attempt.run,
         actor: "ann".into(),
         reason: "again".into(),
-        unless_served: true,
+        unless_done: true,
     });
     check_rounds_of_held(world);
 }

@@ -189,7 +189,7 @@ fn concern_of(Transition { kind, condition, .. }: &Transition, parts: &Parts) ->
         let schedule = state.schedule(condition.id)?;
         match kind {
             TransitionKind::Recovered => None,
-            TransitionKind::Owes(_) => judged::of_debts(state, schedule),
+            TransitionKind::Owes(_) => judged::of_owed_work(state, schedule),
             TransitionKind::Raised(Fault::Slow) => {
                 let slow = condition.troubles.iter().find(|trouble| trouble.fault == Fault::Slow)?;
                 judged::of_slow(schedule, state.run(slow.run_id?)?)

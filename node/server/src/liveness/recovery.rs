@@ -3,7 +3,7 @@
 //! - LIVE-4: only a success or a dismissal is a recovery. A fault also ends by a pause, by the end of the timing or by
 //!   the end of a slow run, and the work is not done then.
 
-use belfry_core::coverage::Kind;
+use belfry_core::coverage::PeriodKind;
 use belfry_core::{RunId, Schedule, ScheduleId, State, UnixMillis};
 
 /// The successes and dismissals of a schedule at the time of a fault.
@@ -19,7 +19,8 @@ impl Mark {
     pub(super) fn of(schedule: &Schedule, at: UnixMillis) -> Self {
         let last_success = schedule.counters.last_success.get().filter(|(_, ended_at)| *ended_at <= at);
         let stretches = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-        let dismissed = stretches.filter(|stretch| matches!(stretch.kind, Kind::Dismissed | Kind::Blurred));
+        let dismissed = stretches
+            .filter(|stretch| matches!(stretch.kind, PeriodKind::Dismissed | PeriodKind::PossiblyDone));
         Self {
             last_success: last_success.map(|(run, _)| run),
             dismissed: dismissed.map(|stretch| u64::from(stretch.count)).sum(),
@@ -39,6 +40,6 @@ impl Mark {
         };
         let now = Self::now(schedule);
         now.last_success != self.last_success
-            || (now.dismissed > self.dismissed && state.periods(id).debts().pressing.is_none())
+            || (now.dismissed > self.dismissed && state.periods(id).owed().pressing.is_none())
     }
 }

@@ -356,7 +356,7 @@ fn act(chance: &mut Chance, at: u64, verb: Verb, place: usize) -> Act {
                 ("beside", 4, &["allow", "refuse"]),
             ],
         ),
-        Verb::Repeat => some(chance, &[("unless-served", 2, &["yes"])]),
+        Verb::Repeat => some(chance, &[("unless-done", 2, &["yes"])]),
         Verb::Backfill => some(
             chance,
             &[

@@ -55,9 +55,9 @@ pub(super) async fn show(context: &Context, args: &CoverageArgs) -> Result<(), F
     }
     if coverage.owed_count > 0 {
         let (name, periods) = (names::shown(&name), counted(coverage.owed_count, "period", "periods"));
-        let is_blurred =
+        let is_possibly_done =
             coverage.periods.iter().any(|it| it.owing && it.state() == pb::period::State::Blurred);
-        let periods = if is_blurred {
+        let periods = if is_possibly_done {
             format!("at least {periods}: possibly done time counts as one, and may have more")
         } else {
             periods

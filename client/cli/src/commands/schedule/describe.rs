@@ -35,7 +35,7 @@ pub(crate) async fn run(context: &Context, args: &NameArgs) -> Result<(), Failur
     let name = context.schedule(&args.name)?;
     let client = context.client()?;
     let schedule = client.get_schedule(pb::GetScheduleRequest { name: name.clone() }).await?;
-    let words = match belfry_schedule::after::leader(&schedule) {
+    let words = match belfry_schedule::after::timing_upstream(&schedule) {
         Some(leader) => vec![format!("It has the instants and windows of {leader}.")],
         None => schedule.timing.as_ref().map(in_words).unwrap_or_default(),
     };

@@ -14,7 +14,7 @@ pub(super) async fn read(
     client: &Client,
     schedule: &pb::Schedule,
 ) -> Result<Option<pb::TimingPreview>, Failure> {
-    if belfry_schedule::after::leader(schedule).is_some() {
+    if belfry_schedule::after::timing_upstream(schedule).is_some() {
         return Ok(None);
     }
     let request = pb::PreviewTimingRequest {

@@ -331,7 +331,7 @@ fn definition(schedule: &pb::Schedule, items: &[&pb::Schedule]) -> Result<Arc<De
         completion_action: pb::CompletionAction::Keep.into(),
         ..schedule.clone()
     };
-    if after::leader(schedule).is_none() || is_completed(schedule) {
+    if after::timing_upstream(schedule).is_none() || is_completed(schedule) {
         let hourly =
             pb::Interval { every: Some(text::proto_duration(Duration::from_secs(3600))), phase: None };
         let include = vec![pb::Rule { rule: Some(pb::rule::Rule::Interval(hourly)) }];

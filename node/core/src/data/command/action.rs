@@ -133,7 +133,7 @@ pub enum Action {
         /// Reason, in the caller's words.
         reason: ArcStr,
         /// Refuse if no work of its window is left. Feature level 7.
-        unless_served: bool,
+        unless_done: bool,
     },
     /// Makes a run for an owed period. Feature level 7.
     MakeUp {
@@ -147,7 +147,7 @@ pub enum Action {
         reason: ArcStr,
     },
     /// Ends debts without a run. Feature level 7.
-    DismissDebt {
+    Dismiss {
         /// The schedule.
         key: ScheduleKey,
         /// The time in which the nominal times of the periods lie.
@@ -299,7 +299,7 @@ impl Action {
             | Action::ResolveRun { .. }
             | Action::RepeatRun { .. }
             | Action::MakeUp { .. }
-            | Action::DismissDebt { .. }
+            | Action::Dismiss { .. }
             | Action::Repair { .. }
             | Action::Declare(_)
             | Action::RegisterArchive { .. }

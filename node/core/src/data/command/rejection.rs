@@ -7,7 +7,7 @@ use crate::data::account::TOKENS_MAX;
 use crate::data::archive::{ARCHIVED_NAMESPACES_MAX, ARCHIVES_MAX};
 use crate::data::chain::ChainProblem;
 use crate::data::channel::CHANNELS_MAX;
-use crate::data::coverage::Kind;
+use crate::data::coverage::PeriodKind;
 use crate::data::ids::{BackfillId, DrawnId, Generation, Revision, RunId, ScheduleKey, UnixMillis};
 use crate::data::object::ObjectName;
 use crate::data::params::ParamError;
@@ -91,10 +91,10 @@ pub enum Rejection {
     },
     /// A remedy would do work again, or beside another run.
     #[error("{key} does not owe this period: it {}", match state {
-        Some(Kind::Served) => "is done",
-        Some(Kind::Open) => "has a run that is not over, so wait for its end or cancel it",
-        Some(Kind::Unknown) => "has an UNKNOWN run, so settle that first",
-        Some(Kind::Blurred | Kind::BlurredOwing) => "is possibly done",
+        Some(PeriodKind::Done) => "is done",
+        Some(PeriodKind::Open) => "has a run that is not over, so wait for its end or cancel it",
+        Some(PeriodKind::Unknown) => "has an UNKNOWN run, so settle that first",
+        Some(PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed) => "is possibly done",
         Some(kind) if kind.is_excused() => "is excused",
         Some(_) | None => "does not end at this time",
     })]
@@ -102,7 +102,7 @@ pub enum Rejection {
         /// The schedule.
         key: ScheduleKey,
         /// State of the period.
-        state: Option<Kind>,
+        state: Option<PeriodKind>,
     },
     /// A schedule that owes each period has debts.
     #[error(

@@ -25,10 +25,10 @@ mod stretch;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use doubts::{DOUBTS_MAX, Doubt};
-pub use periods::{Debts, Owed, Periods};
+pub use periods::{Owed, OwedPeriods, Periods};
 pub use stale::STALE_MAX;
 pub(crate) use stale::cut_out;
-pub use stretch::{Kind, Stretch, Window};
+pub use stretch::{PeriodKind, Stretch, Window};
 
 use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
 
@@ -69,14 +69,14 @@ impl Coverage {
     }
 
     /// Makes a window one period of a kind, whatever it was.
-    pub(crate) fn book(&mut self, created_at: UnixMillis, window: Window, kind: Kind, now: UnixMillis) {
+    pub(crate) fn book(&mut self, created_at: UnixMillis, window: Window, kind: PeriodKind, now: UnixMillis) {
         if window.is_empty() {
             return;
         }
         if window.start < created_at && !self.has_before() {
             self.stretches.insert(0, Stretch::before(created_at));
         }
-        let booked = (kind != Kind::Served).then(|| Stretch::one(window, kind, now));
+        let booked = (kind != PeriodKind::Done).then(|| Stretch::one(window, kind, now));
         stretch::replace(&mut self.stretches, window, |_| booked.into_iter().collect());
         if self.stretches.first() == Some(&Stretch::before(created_at)) {
             self.stretches.remove(0);
@@ -84,10 +84,15 @@ impl Coverage {
     }
 
     /// Gives the stored periods inside a window another kind. They keep their nominal times.
-    pub(crate) fn rebook(&mut self, window: Window, now: UnixMillis, to: impl Fn(Kind) -> Option<Kind>) {
+    pub(crate) fn rebook(
+        &mut self,
+        window: Window,
+        now: UnixMillis,
+        to: impl Fn(PeriodKind) -> Option<PeriodKind>,
+    ) {
         let rebooked = |former: Stretch| match to(former.kind) {
             // A debt that becomes blurred keeps its age, so it raises no second alert.
-            Some(kind @ Kind::BlurredOwing) if former.kind.is_debt() => {
+            Some(kind @ PeriodKind::PossiblyDoneAndOwed) if former.kind.is_owed() => {
                 Stretch { is_latest: former.is_latest, ..former.as_kind(kind, former.booked_at) }
             }
             Some(kind) => former.as_kind(kind, now),
@@ -109,14 +114,14 @@ impl Coverage {
         };
         let first = usize::from(self.has_before());
         let folded = &self.stretches[first..=first + surplus];
-        let debts = || folded.iter().filter(|stretch| stretch.kind.is_debt());
+        let debts = || folded.iter().filter(|stretch| stretch.kind.is_owed());
         let window = Window::new(folded[0].start, folded[surplus].end);
         let blurred = match debts().map(|debt| debt.booked_at).max() {
             Some(booked_at) => Stretch {
                 is_latest: debts().any(|debt| debt.is_latest),
-                ..Stretch::one(window, Kind::BlurredOwing, booked_at)
+                ..Stretch::one(window, PeriodKind::PossiblyDoneAndOwed, booked_at)
             },
-            None => Stretch::one(window, Kind::Blurred, UnixMillis::default()),
+            None => Stretch::one(window, PeriodKind::PossiblyDone, UnixMillis::default()),
         };
         self.stretches.splice(first..=first + surplus, [blurred]);
         if self.stretches.capacity() > 2 * max {
@@ -136,8 +141,8 @@ impl Coverage {
     }
 
     /// Reports whether any stored time is a debt. A run may hold that time.
-    pub(crate) fn has_debt(&self) -> bool {
-        self.stretches.iter().any(|stretch| stretch.kind.is_debt())
+    pub(crate) fn has_owed_time(&self) -> bool {
+        self.stretches.iter().any(|stretch| stretch.kind.is_owed())
     }
 
     fn has_before(&self) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Coverage;
-use super::stretch::{self, Kind, Stretch, Window};
+use super::stretch::{self, PeriodKind, Stretch, Window};
 use crate::data::definition::Owes;
 use crate::data::ids::UnixMillis;
 use crate::data::run::{Run, Series};
@@ -23,7 +23,7 @@ pub struct Periods {
 
 /// The debts of a schedule. Time that a run holds, or that is UNKNOWN, is not among them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Debts {
+pub struct OwedPeriods {
     /// All debts.
     pub all: Option<Owed>,
     /// The debts that need a person, by [`Owes`] or because a link waits for them.
@@ -40,7 +40,7 @@ pub struct Owed {
     /// The newest period.
     pub newest: Window,
     /// The kind of the newest period.
-    pub kind: Kind,
+    pub kind: PeriodKind,
     /// The time of the last booking.
     pub booked_at: UnixMillis,
 }
@@ -60,23 +60,23 @@ impl Periods {
         let (mut spans, mut reached) = (Vec::with_capacity(2 * coverage.stretches.len() + 2), handed.start);
         for next in stored.map(Some).chain([None]) {
             let served = Window::new(reached, next.map_or(handed.end, |next| next.start));
-            spans.extend((!served.is_empty()).then(|| Stretch::one(served, Kind::Served, never)));
+            spans.extend((!served.is_empty()).then(|| Stretch::one(served, PeriodKind::Done, never)));
             spans.extend(next);
             reached = next.map_or(reached, |next| next.end);
         }
         for run in unknown {
             let doubted = |span: Stretch| match span.kind {
                 // A rerun of done work may still be rewriting its result.
-                Kind::Served if !run.redoes_work() => span,
-                Kind::Blurred | Kind::BlurredOwing => span,
-                _unserved => span.as_kind(Kind::Unknown, never),
+                PeriodKind::Done if !run.redoes_work() => span,
+                PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed => span,
+                _unserved => span.as_kind(PeriodKind::Unknown, never),
             };
             stretch::replace(&mut spans, run.window(), |inside| inside.into_iter().map(doubted).collect());
         }
         let mut is_running = false;
         for run in active {
             let held = run.window().within(handed);
-            stretch::replace(&mut spans, held, |_| vec![Stretch::one(held, Kind::Open, never)]);
+            stretch::replace(&mut spans, held, |_| vec![Stretch::one(held, PeriodKind::Open, never)]);
             let may_serve = matches!(run.series(), Series::Timing | Series::Manual) && !run.has_own_values();
             is_running |= run.attempt.0 > 0 && may_serve;
         }
@@ -94,8 +94,8 @@ impl Periods {
     }
 
     /// Reports whether it has a debt that needs no person.
-    pub(crate) fn has_calm_debt(&self) -> bool {
-        self.spans.iter().any(|span| span.kind.is_debt() && !self.presses(span))
+    pub(crate) fn owes_without_pressing(&self) -> bool {
+        self.spans.iter().any(|span| span.kind.is_owed() && !self.presses(span))
     }
 
     /// The end of the last window.
@@ -104,12 +104,12 @@ impl Periods {
     }
 
     /// The state of a moment, or `None` after the last window.
-    pub fn state_at(&self, at: UnixMillis) -> Option<Kind> {
+    pub fn state_at(&self, at: UnixMillis) -> Option<PeriodKind> {
         stretch::find(&self.spans, at).map(|span| span.kind)
     }
 
     /// The period that a moment lies in, if the account knows the periods of that time.
-    pub fn period_at(&self, at: UnixMillis) -> Option<(Window, Kind)> {
+    pub fn period_at(&self, at: UnixMillis) -> Option<(Window, PeriodKind)> {
         let span = stretch::find(&self.spans, at).filter(|span| span.kind.has_periods())?;
         let rest = span.ending_in(Window::of_range(at, Window::ALL.end))?;
         Some((Window::new(rest.start, rest.first), span.kind))
@@ -126,7 +126,7 @@ impl Periods {
     }
 
     /// The unbroken parts of a window whose states fit.
-    pub fn parts(&self, window: Window, fits: impl Fn(Kind) -> bool) -> Vec<Window> {
+    pub fn parts(&self, window: Window, fits: impl Fn(PeriodKind) -> bool) -> Vec<Window> {
         let mut parts: Vec<Window> = Vec::new();
         for span in self.spans(window).filter(|span| fits(span.kind)) {
             match parts.last_mut().filter(|last| last.end == span.start) {
@@ -138,14 +138,14 @@ impl Periods {
     }
 
     /// Reports whether all of a window is served, and no run holds any of it.
-    pub(crate) fn is_served(&self, window: Window) -> bool {
-        self.parts(window, |kind| kind == Kind::Served) == [window]
+    pub(crate) fn is_done(&self, window: Window) -> bool {
+        self.parts(window, |kind| kind == PeriodKind::Done) == [window]
     }
 
     /// The debts.
-    pub fn debts(&self) -> Debts {
-        let debts = || self.spans.iter().filter(|span| span.kind.is_debt());
-        Debts { all: Owed::of(debts()), pressing: Owed::of(debts().filter(|debt| self.presses(debt))) }
+    pub fn owed(&self) -> OwedPeriods {
+        let debts = || self.spans.iter().filter(|span| span.kind.is_owed());
+        OwedPeriods { all: Owed::of(debts()), pressing: Owed::of(debts().filter(|debt| self.presses(debt))) }
     }
 
     /// Reports whether a stretch is a debt that needs a person.
@@ -153,11 +153,11 @@ impl Periods {
         let has_no_successor = match self.owes {
             Owes::Each => true,
             // The run that was in the way may still succeed.
-            Owes::Latest => span.is_latest && !(span.kind == Kind::Missed && self.is_running),
+            Owes::Latest => span.is_latest && !(span.kind == PeriodKind::Missed && self.is_running),
         };
         let next = self.awaited.get(self.awaited.partition_point(|window| window.end <= span.start));
         let is_awaited = next.is_some_and(|window| window.start < span.end);
-        span.kind.is_debt() && (has_no_successor || is_awaited)
+        span.kind.is_owed() && (has_no_successor || is_awaited)
     }
 
     fn near(&self, window: Window) -> &[Stretch] {

@@ -6,7 +6,7 @@
 //! - RESTORED-1: a restored period lies in blurred time that is owed. It leaves the list when its time gets another kind.
 
 use super::Coverage;
-use super::stretch::{self, Kind, Stretch, Window};
+use super::stretch::{self, PeriodKind, Stretch, Window};
 use crate::data::ids::UnixMillis;
 
 impl Coverage {
@@ -17,7 +17,7 @@ impl Coverage {
 
     /// Keeps some periods that are blurred from now on. All but failed ones count as missed.
     pub(crate) fn note_restored(&mut self, periods: Stretch) {
-        let kind = if periods.kind == Kind::Failed { Kind::Failed } else { Kind::Missed };
+        let kind = if periods.kind == PeriodKind::Failed { PeriodKind::Failed } else { PeriodKind::Missed };
         let periods = Stretch { kind, is_latest: false, booked_at: UnixMillis::default(), ..periods };
         stretch::replace(&mut self.restored, periods.window(), |_| vec![periods]);
     }
@@ -46,7 +46,8 @@ impl Coverage {
             return;
         }
         let mut kept = Vec::new();
-        for blurred in self.stretches.iter().filter(|stretch| stretch.kind == Kind::BlurredOwing) {
+        for blurred in self.stretches.iter().filter(|stretch| stretch.kind == PeriodKind::PossiblyDoneAndOwed)
+        {
             let from = self.restored.partition_point(|periods| periods.end <= blurred.start);
             let inside = self.restored[from..].iter().take_while(|periods| periods.start < blurred.end);
             kept.extend(inside.flat_map(|periods| periods.cut(blurred.window())));
@@ -71,17 +72,17 @@ mod tests {
     #[test]
     fn restored_1_a_period_leaves_the_list_with_its_blur() {
         let (mut coverage, never) = (Coverage::default(), UnixMillis::default());
-        coverage.book(never, window(0, 45), Kind::BlurredOwing, never);
-        coverage.note_restored(Stretch::one(window(0, 45), Kind::Missed, never));
+        coverage.book(never, window(0, 45), PeriodKind::PossiblyDoneAndOwed, never);
+        coverage.note_restored(Stretch::one(window(0, 45), PeriodKind::Missed, never));
         [10, 20, 30, 99].into_iter().for_each(|at| coverage.split_restored(UnixMillis(at)));
         assert_eq!(ends(&coverage), [10, 20, 30, 45]);
 
-        coverage.book(never, window(0, 10), Kind::Served, never);
+        coverage.book(never, window(0, 10), PeriodKind::Done, never);
         coverage.owe_restored(window(20, 45));
         coverage.trim_restored(usize::MAX);
         assert_eq!(ends(&coverage), [20]);
         let kinds: Vec<_> = coverage.stretches.iter().map(|it| (it.end.0, it.kind)).collect();
-        assert_eq!(kinds, [(20, Kind::BlurredOwing), (45, Kind::Missed)]);
+        assert_eq!(kinds, [(20, PeriodKind::PossiblyDoneAndOwed), (45, PeriodKind::Missed)]);
         assert_eq!(coverage.stretches[1].periods().collect::<Vec<_>>(), [window(20, 30), window(30, 45)]);
     }
 }

@@ -50,7 +50,7 @@ pub(crate) fn cut_out(windows: &mut Vec<Window>, time: Window) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::data::coverage::Kind;
+    use crate::data::coverage::PeriodKind;
     use crate::data::ids::UnixMillis;
 
     fn window(start: i64, end: i64) -> Window {
@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn only_served_time_is_stale() {
         let mut coverage = Coverage::default();
-        coverage.book(UnixMillis(0), window(10, 20), Kind::Failed, UnixMillis(21));
+        coverage.book(UnixMillis(0), window(10, 20), PeriodKind::Failed, UnixMillis(21));
         coverage.mark_stale(window(0, 50));
         coverage.clear_stale(window(30, 40));
         assert_eq!(coverage.stale, [window(0, 10), window(20, 30), window(40, 50)]);

@@ -50,7 +50,7 @@ impl Window {
 
 /// The state of a moment in an account. The numbers are stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub enum PeriodKind {
     /// Owed: a run began, and did not succeed.
     Failed = 1,
     /// Owed: no run began.
@@ -68,56 +68,68 @@ pub enum Kind {
     /// Excused, because it was never handed to a run.
     Before = 7,
     /// The details were given up, and no debt was among them.
-    Blurred = 8,
+    PossiblyDone = 8,
     /// The details were given up, and a debt may be among them.
-    BlurredOwing = 9,
+    PossiblyDoneAndOwed = 9,
     /// A run has succeeded. It is never stored.
-    Served = 10,
+    Done = 10,
     /// A run that is not over holds it. It is never stored.
     Open = 11,
     /// It is not served, and an UNKNOWN run covers it. It is never stored.
     Unknown = 12,
 }
 
-impl Kind {
+impl PeriodKind {
     /// The kind of a stored number.
     pub fn from_number(number: u32) -> Option<Self> {
-        use Kind::{Before, Blurred, BlurredOwing, Cancelled, Dismissed, Failed, Frozen, Missed, Paused};
-        let stored = [Failed, Missed, Paused, Frozen, Cancelled, Dismissed, Before, Blurred, BlurredOwing];
-        stored.into_iter().chain([Kind::Upstream]).find(|kind| *kind as u32 == number)
+        use PeriodKind::{
+            Before, Cancelled, Dismissed, Failed, Frozen, Missed, Paused, PossiblyDone, PossiblyDoneAndOwed,
+        };
+        let stored =
+            [Failed, Missed, Paused, Frozen, Cancelled, Dismissed, Before, PossiblyDone, PossiblyDoneAndOwed];
+        stored.into_iter().chain([PeriodKind::Upstream]).find(|kind| *kind as u32 == number)
     }
 
     /// Reports whether it takes a success or a dismissal to end it.
-    pub fn is_debt(self) -> bool {
-        self.is_owed() || self == Kind::BlurredOwing
+    pub fn is_owed(self) -> bool {
+        self.is_failed_or_missed() || self == PeriodKind::PossiblyDoneAndOwed
     }
 
     /// Reports whether it is a debt whose periods are known.
-    pub fn is_owed(self) -> bool {
-        matches!(self, Kind::Failed | Kind::Missed)
+    pub fn is_failed_or_missed(self) -> bool {
+        matches!(self, PeriodKind::Failed | PeriodKind::Missed)
     }
 
     /// Reports whether its work is not done because a person wanted that.
     pub fn is_excused(self) -> bool {
         matches!(
             self,
-            Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Upstream | Kind::Before
+            PeriodKind::Paused
+                | PeriodKind::Frozen
+                | PeriodKind::Cancelled
+                | PeriodKind::Dismissed
+                | PeriodKind::Upstream
+                | PeriodKind::Before
         )
     }
 
     /// Reports whether some of its work may be done.
-    pub fn is_blurred(self) -> bool {
-        matches!(self, Kind::Blurred | Kind::BlurredOwing)
+    pub fn is_possibly_done(self) -> bool {
+        matches!(self, PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed)
     }
 
     /// Reports whether stretches of this kind know their periods.
     pub fn has_periods(self) -> bool {
-        !self.is_blurred() && !matches!(self, Kind::Before | Kind::Served)
+        !self.is_possibly_done() && !matches!(self, PeriodKind::Before | PeriodKind::Done)
     }
 
     /// The kind after a dismissal, if that changes it.
-    pub(crate) fn dismissed(self) -> Option<Kind> {
-        self.is_debt().then_some(if self.is_owed() { Kind::Dismissed } else { Kind::Blurred })
+    pub(crate) fn dismissed(self) -> Option<PeriodKind> {
+        self.is_owed().then_some(if self.is_failed_or_missed() {
+            PeriodKind::Dismissed
+        } else {
+            PeriodKind::PossiblyDone
+        })
     }
 }
 
@@ -133,7 +145,7 @@ pub struct Stretch {
     /// Number of periods, at least 1. It is 1 for a kind that does not know its periods.
     pub count: u32,
     /// State.
-    pub kind: Kind,
+    pub kind: PeriodKind,
     /// For a debt: no later run has succeeded since it was booked.
     pub is_latest: bool,
     /// For a debt: the time at which its newest part was booked.
@@ -142,20 +154,20 @@ pub struct Stretch {
 
 impl Stretch {
     /// A stretch of one period.
-    pub(crate) fn one(Window { start, end }: Window, kind: Kind, now: UnixMillis) -> Self {
+    pub(crate) fn one(Window { start, end }: Window, kind: PeriodKind, now: UnixMillis) -> Self {
         Self { start, first: end, end, count: 1, kind, is_latest: false, booked_at: now }.as_kind(kind, now)
     }
 
     /// All time up to the creation of a schedule.
     pub(super) fn before(created_at: UnixMillis) -> Self {
-        Self::one(Window::new(Window::ALL.start, created_at), Kind::Before, created_at)
+        Self::one(Window::new(Window::ALL.start, created_at), PeriodKind::Before, created_at)
     }
 
     /// Its time, booked anew.
-    pub(super) fn as_kind(self, kind: Kind, now: UnixMillis) -> Self {
+    pub(super) fn as_kind(self, kind: PeriodKind, now: UnixMillis) -> Self {
         let (first, count) = if kind.has_periods() { (self.first, self.count) } else { (self.end, 1) };
-        let booked_at = if kind.is_debt() { now } else { UnixMillis::default() };
-        Self { first, count, kind, is_latest: kind.is_debt(), booked_at, ..self }
+        let booked_at = if kind.is_owed() { now } else { UnixMillis::default() };
+        Self { first, count, kind, is_latest: kind.is_owed(), booked_at, ..self }
     }
 
     /// Reports whether its numbers describe periods at even steps.

@@ -271,7 +271,7 @@ fn write_chore(out: Canonical, chore: &Chore) -> Canonical {
         Duty::Judge(from) => out.number(2).number(from.0),
         Duty::Wake => out.number(3),
         Duty::WakeAll => out.number(4),
-        Duty::Served(window) => with(out.number(5), window),
+        Duty::Done(window) => with(out.number(5), window),
         Duty::Owe(window) => with(out.number(6), window),
         Duty::DoneLate(work) => write_late_work(out.number(20), work),
         Duty::MarkStale(work) => write_late_work(out.number(21), work),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Consequences, Fate, Work};
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, Trigger};
 use crate::data::schedule::Schedule;
@@ -91,7 +91,9 @@ impl Difference<'_> {
         }
         if !window.is_empty() {
             let periods = self.before.periods_alone(run.schedule);
-            return periods.spans(window).any(|span| span.kind == Kind::Served || span.kind.is_blurred())
+            return periods
+                .spans(window)
+                .any(|span| span.kind == PeriodKind::Done || span.kind.is_possibly_done())
                 || self
                     .with
                     .unknown_runs(run.schedule)
@@ -103,7 +105,7 @@ impl Difference<'_> {
             let last = Window::of_range(periods.handed_until(), periods.handed_until().next());
             let is_doubted = self.without.schedule(run.schedule).is_some_and(|it| it.has_open_doubt(last));
             return !run.has_own_values()
-                && (is_doubted || matches!(newest, Some(Kind::Served | Kind::Unknown)));
+                && (is_doubted || matches!(newest, Some(PeriodKind::Done | PeriodKind::Unknown)));
         }
         let rows = self.with.rows_from(run.schedule, run.nominal_at);
         rows.take_while(|other| other.nominal_at == run.nominal_at)
@@ -134,10 +136,10 @@ impl Difference<'_> {
         }
         let with = self.with.periods_alone(schedule.id);
         let without = self.without.periods_alone(schedule.id);
-        let is_given_up = |kind: Kind| kind.is_excused() || kind == Kind::Blurred;
+        let is_given_up = |kind: PeriodKind| kind.is_excused() || kind == PeriodKind::PossiblyDone;
         let not_needed = self.with.rows(schedule.id).filter(|run| self.fate_of(run) == Some(Fate::NotNeeded));
         let not_needed: Vec<_> = not_needed.map(Run::window).collect();
-        let mut add = |fate: Fate, parts: Vec<Window>, fits: &dyn Fn(Kind) -> bool| {
+        let mut add = |fate: Fate, parts: Vec<Window>, fits: &dyn Fn(PeriodKind) -> bool| {
             for span in parts.into_iter().flat_map(|part| with.spans(part)).filter(|span| fits(span.kind)) {
                 let work = Work { first_at: span.first, last_at: span.end, count: span.count.into() };
                 self.found.add(fate, &schedule.key, work);
@@ -145,7 +147,7 @@ impl Difference<'_> {
         };
         let wanted = without.parts(Window::ALL, |kind| !is_given_up(kind));
         add(Fate::Excuses, not_needed.into_iter().fold(wanted, cut_out), &is_given_up);
-        add(Fate::Owes, without.parts(Window::ALL, |kind| !kind.is_debt()), &Kind::is_debt);
+        add(Fate::Owes, without.parts(Window::ALL, |kind| !kind.is_owed()), &PeriodKind::is_owed);
     }
 }
 

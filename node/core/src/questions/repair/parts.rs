@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::data::backfill::{Backfill, BackfillState};
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::ids::UnixMillis;
 use crate::data::repair::touches;
 use crate::data::run::{Ending, Run, Series};
@@ -46,7 +46,7 @@ impl Part<'_> {
         let range = Window::of_range(self.backfill.from_at, self.backfill.until_at);
         let periods = state.periods_alone(self.schedule.id);
         touches(self.schedule.stale_windows(), range)
-            || periods.spans(range).any(|span| span.kind.is_debt() || span.kind == Kind::Unknown)
+            || periods.spans(range).any(|span| span.kind.is_owed() || span.kind == PeriodKind::Unknown)
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::walk::{Position, Walk};
 use crate::data::chain::{Obstacle, When};
-use crate::data::coverage::{Kind, Periods, Stretch, Window, cut_out};
+use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, cut_out};
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
@@ -82,7 +82,7 @@ pub enum Hindrance {
     /// A person has paused the earlier repair, which this one extends.
     PausedRepair(BackfillId),
     /// Some of this time may be served.
-    Blurred(Window),
+    PossiblyDone(Window),
     /// The pause of a person holds the runs.
     Paused,
     /// The runs cannot get the values of their parameters.
@@ -301,7 +301,7 @@ impl Look<'_> {
     }
 
     fn add_work(&self, entry: &mut Entry, read: &mut usize) {
-        let mut doubted = self.add_debts(entry, read);
+        let mut doubted = self.add_owed(entry, read);
         if self.takes_only_restored() {
             return;
         }
@@ -327,10 +327,10 @@ impl Look<'_> {
     }
 
     /// Names blurred time. Gives its restored periods, which another request can take.
-    fn add_blurred(&self, entry: &mut Entry, blurred: Window) -> Vec<Tally> {
+    fn add_possibly_done(&self, entry: &mut Entry, blurred: Window) -> Vec<Tally> {
         let mut rest = vec![blurred];
         self.restored_in(Window::ALL).for_each(|periods| cut_out(&mut rest, periods.window()));
-        entry.hindrances.extend(rest.into_iter().map(Hindrance::Blurred));
+        entry.hindrances.extend(rest.into_iter().map(Hindrance::PossiblyDone));
         self.restored_in(blurred).map(Tally::of).collect()
     }
 
@@ -353,15 +353,17 @@ impl Look<'_> {
             Some(range) => wanted.push(range),
             None => {
                 let spans = self.periods.spans(Window::ALL);
-                let pressing = spans.filter(|span| self.periods.presses(span) || span.kind == Kind::Unknown);
+                let pressing =
+                    spans.filter(|span| self.periods.presses(span) || span.kind == PeriodKind::Unknown);
                 wanted.extend(pressing.map(|span| span.window()));
                 // The verdict "failed" on 02:00 makes a new debt. An older one of 03:00 joins its stretch, and presses with it.
                 let undone =
                     self.state.unknown_runs(self.schedule.id).filter(|run| self.is_called_undone(run));
                 let undone = joined(undone.map(Run::window));
                 if !undone.is_empty() {
-                    let unserved =
-                        self.periods.parts(Window::ALL, |kind| kind.is_owed() || kind == Kind::Unknown);
+                    let unserved = self
+                        .periods
+                        .parts(Window::ALL, |kind| kind.is_failed_or_missed() || kind == PeriodKind::Unknown);
                     wanted.extend(unserved.into_iter().filter(|part| touches(&undone, *part)));
                 }
             }
@@ -382,18 +384,19 @@ impl Look<'_> {
             return;
         }
         if let Some(range) = self.request.range {
-            let excused =
-                periods.ending_in(range).filter(|span| matches!(span.kind, Kind::Paused | Kind::Frozen));
+            let excused = periods
+                .ending_in(range)
+                .filter(|span| matches!(span.kind, PeriodKind::Paused | PeriodKind::Frozen));
             return entry.leave_out(Omission::Excused, excused.map(Tally::of));
         }
         let starts = [Window::ALL.start].into_iter().chain(wanted.iter().map(|window| window.end));
         let ends = wanted.iter().map(|window| window.start).chain([Window::ALL.end]);
         let others = starts.zip(ends).flat_map(|(start, end)| periods.ending_in(Window::new(start, end)));
-        entry.leave_out(Omission::Overtaken, others.filter(|span| span.kind.is_debt()).map(Tally::of));
+        entry.leave_out(Omission::Overtaken, others.filter(|span| span.kind.is_owed()).map(Tally::of));
     }
 
     /// Adds the owed periods. Gives those that are left out, because they may be done.
-    fn add_debts(&self, entry: &mut Entry, read: &mut usize) -> Vec<Tally> {
+    fn add_owed(&self, entry: &mut Entry, read: &mut usize) -> Vec<Tally> {
         let unknown = self.state.unknown_runs(self.schedule.id);
         let (undone, others): (Vec<_>, Vec<_>) = unknown.partition(|run| self.is_called_undone(run));
         for run in &others {
@@ -417,10 +420,10 @@ impl Look<'_> {
                 joined(wanted.iter().flat_map(|it| self.restored_in(*it)).map(|periods| periods.window()));
         }
         let (mut owed, mut doubted, mut restored) = (Vec::new(), Vec::new(), Vec::new());
-        for debt in wanted.iter().flat_map(|window| periods.ending_in(*window)).filter(|it| it.kind.is_debt())
+        for debt in wanted.iter().flat_map(|window| periods.ending_in(*window)).filter(|it| it.kind.is_owed())
         {
-            if debt.kind.is_blurred() {
-                restored.extend(self.add_blurred(entry, debt.window()));
+            if debt.kind.is_possibly_done() {
+                restored.extend(self.add_possibly_done(entry, debt.window()));
             } else if self.schedule.is_group() {
                 entry.hindrances.insert(Hindrance::NoItems);
             } else if let Some(run) = self.undoing(debt.window()) {
@@ -517,7 +520,7 @@ impl Look<'_> {
         let marked = self.schedule.stale_windows().iter().copied().filter(|window| self.concerns(*window));
         let overtaken =
             self.reruns.iter().flat_map(|rerun| self.state.overtaken_by_rerun(self.schedule, *rerun));
-        let served = |window| self.periods.parts(window, |kind| kind == Kind::Served);
+        let served = |window| self.periods.parts(window, |kind| kind == PeriodKind::Done);
         let mut stale: BTreeSet<_> = marked.chain(overtaken).flat_map(served).collect();
         let has_failed = |run: &&Run| self.request.verdicts.get(&run.id) == Some(&Resolution::Failed);
         let broken =
@@ -574,7 +577,7 @@ impl Look<'_> {
             }
             for wait in self.state.waits_of(run) {
                 let needs_person = match wait.obstacle {
-                    Obstacle::Debt { .. } | Obstacle::Unknown => true,
+                    Obstacle::Owed { .. } | Obstacle::Unknown => true,
                     Obstacle::Open(other) => {
                         self.state.run(other).is_some_and(|it| !self.state.can_go_on(it))
                     }
@@ -595,7 +598,7 @@ impl Look<'_> {
         for (other, _) in self.state.named_by(self.schedule).filter(|(_, when)| *when == When::Succeeded) {
             let is_in_the_way = |it: &&Schedule| {
                 *read += 1;
-                if visited.contains(&it.id) || !self.state.has_debts(it.id) {
+                if visited.contains(&it.id) || !self.state.has_owed_time(it.id) {
                     return false;
                 }
                 let periods = self.state.periods(it.id);

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::walk::Walk;
 use crate::data::chain::Obstacle;
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::Owes;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::{Mode, Plan, Windows, touches};
@@ -143,8 +143,9 @@ impl Tracker {
     }
 
     fn has_left_out(&self, state: &State, schedule: &Schedule, is_planned: bool) -> bool {
-        let is_left =
-            |kind: Kind| kind.is_debt() || (self.has_range && matches!(kind, Kind::Paused | Kind::Frozen));
+        let is_left = |kind: PeriodKind| {
+            kind.is_owed() || (self.has_range && matches!(kind, PeriodKind::Paused | PeriodKind::Frozen))
+        };
         let has_periods =
             || state.periods_alone(schedule.id).ending_in(self.range).any(|span| is_left(span.kind));
         self.mode != Mode::Done
@@ -156,8 +157,10 @@ impl Tracker {
         let is_planned = |window| planned.is_some_and(|planned| touches(&planned.owed, window));
         let mut triggers = state.unknown_runs(schedule.id).chain(state.failed_trigger(schedule));
         let minds_stale = self.mode == Mode::Stale || schedule.definition.liveness.owes == Owes::Each;
-        periods.spans(Window::ALL).any(|span| span.kind.is_debt() && is_planned(span.window()))
-            || periods.spans(self.range).any(|span| periods.presses(&span) || span.kind == Kind::Unknown)
+        periods.spans(Window::ALL).any(|span| span.kind.is_owed() && is_planned(span.window()))
+            || periods
+                .spans(self.range)
+                .any(|span| periods.presses(&span) || span.kind == PeriodKind::Unknown)
             || triggers.any(|run| self.range.has(run.nominal_at))
             || (minds_stale && touches(schedule.stale_windows(), self.range))
     }
@@ -173,6 +176,6 @@ fn waits_briefly(state: &State, run: &Run) -> bool {
             Obstacle::Backfill => {
                 state.active_runs(wait.schedule).any(|it| it.is_remedy() && state.can_go_on(it))
             }
-            Obstacle::Unknown | Obstacle::Debt { .. } => false,
+            Obstacle::Unknown | Obstacle::Owed { .. } => false,
         })
 }

@@ -167,18 +167,18 @@ fn may_go(state: &State, run: &Run) -> bool {
         && !last
         && !state.awaits_verdict(run)
         && !state.is_answer(Subject::Run(run.id))
-        && !serves_last_failure(state, run)
+        && !makes_up_for_last_failure(state, run)
 }
 
 /// Reports whether a run has done the work of a trigger, and another run for that trigger is the last failure.
 ///
 /// A trigger fails at 09:00, and its repeat succeeds at 09:30. It has no period, so only that row keeps a later repair
 /// from doing the work again.
-fn serves_last_failure(state: &State, run: &Run) -> bool {
+fn makes_up_for_last_failure(state: &State, run: &Run) -> bool {
     if !run.window().is_empty() {
         return false;
     }
     let schedule = state.schedule(run.schedule).filter(|schedule| !schedule.is_deleted());
     let failed = schedule.and_then(|schedule| state.run(schedule.counters.last_failure.get()?.0));
-    failed.is_some_and(|failed| failed.nominal_at == run.nominal_at && state.served_by(failed) == Some(run))
+    failed.is_some_and(|failed| failed.nominal_at == run.nominal_at && state.done_by(failed) == Some(run))
 }

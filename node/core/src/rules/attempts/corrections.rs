@@ -8,7 +8,7 @@
 //!   another run has done stays done.
 
 use crate::data::command::{Completion, CompletionResult};
-use crate::data::coverage::{Kind, cut_out};
+use crate::data::coverage::{PeriodKind, cut_out};
 use crate::data::feature::Feature;
 use crate::data::ids::RunId;
 use crate::data::run::{AttemptResult, Ending, Run, RunEvent, RunState};
@@ -37,7 +37,7 @@ impl Step<'_> {
             done.for_each(|it| cut_out(&mut undone, it.window()));
             // A deleted schedule has no remedy any more.
             let is_deleted = self.state.slots[&schedule].schedule.is_deleted();
-            let kind = if is_deleted { Kind::Dismissed } else { Kind::Failed };
+            let kind = if is_deleted { PeriodKind::Dismissed } else { PeriodKind::Failed };
             undone.into_iter().for_each(|part| self.book(schedule, part, kind));
         }
         self.state.annotate(id, |run| run.rare.change(|rare| rare.resolution = None));
@@ -62,10 +62,10 @@ impl Step<'_> {
         let (schedule, at) = (run.schedule, run.nominal_at);
         let is_waiting = |it: &&Run| it.attempt.0 == 0 && it.state.ending().is_none() && it.is_remedy();
         let waiting: Vec<_> = self.state.reruns_of(run).filter(is_waiting).map(|it| it.id).collect();
-        let is_served =
-            self.state.stored_periods(schedule).spans(run.window()).any(|span| span.kind == Kind::Served);
+        let is_done =
+            self.state.stored_periods(schedule).spans(run.window()).any(|span| span.kind == PeriodKind::Done);
         let has_begun = |it: &Run| it.attempt.0 > 0 || it.state.ending() == Some(Ending::Succeeded);
-        if self.state.reruns_of(run).any(has_begun) || (is_served && !run.redoes_work()) {
+        if self.state.reruns_of(run).any(has_begun) || (is_done && !run.redoes_work()) {
             self.state.note_doubled(schedule, at);
             self.schedule_mut(schedule);
         }

@@ -248,7 +248,7 @@ impl State {
             || self.slots[&run.schedule].schedule.coverage().into_iter().flat_map(|it| &it.stretches);
         run.has_own_values()
             && run.state.ending() == Some(Ending::Succeeded)
-            && (stretches().any(|stretch| stretch.kind.is_debt() && stretch.is_latest)
+            && (stretches().any(|stretch| stretch.kind.is_owed() && stretch.is_latest)
                 || (self.active_runs(run.schedule).chain(self.unknown_runs(run.schedule)))
                     .any(|other| !other.window().is_empty()))
     }

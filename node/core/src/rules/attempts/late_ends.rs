@@ -63,7 +63,7 @@ impl State {
             return None;
         }
         let stretches = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-        let mut debts = stretches.filter(|stretch| stretch.kind.is_owed());
+        let mut debts = stretches.filter(|stretch| stretch.kind.is_failed_or_missed());
         let owed = debts.find_map(|debt| Some(debt.ending_in(run.window())?.periods().next()?.end));
         let own = if run.is_remedy() { None } else { first_instant(self, run, &mut 0) };
         owed.into_iter().chain(own).min()

@@ -114,7 +114,7 @@ impl State {
                     awaited.insert(Window::new(self.own_start(run).min(just_before(newest)), newest));
                 }
                 let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-                for debt in stored.filter(|stretch| stretch.kind.is_owed()) {
+                for debt in stored.filter(|stretch| stretch.kind.is_failed_or_missed()) {
                     awaited.insert(Stretch::window(debt));
                     owed_instants.insert(debt.first);
                 }

@@ -149,11 +149,11 @@ impl Step<'_> {
                 at = at.next();
             }
         }
-        self.act_with_followers(action, followers, at)
+        self.act_with_downstream(action, followers, at)
     }
 
     /// Carries out an action as if it were given at a time, and then for the followers of its schedule.
-    pub(crate) fn act_with_followers(
+    pub(crate) fn act_with_downstream(
         &mut self,
         action: Action,
         followers: BTreeMap<ScheduleId, Values>,
@@ -168,14 +168,14 @@ impl Step<'_> {
         self.now = now;
         let outcome = outcome?;
         if let Outcome::Run(first) = &outcome {
-            self.trigger_followers(first, &followers);
+            self.trigger_downstream(first, &followers);
         } else if let Some(request) = request {
             followers.into_keys().for_each(|id| drop(self.add_backfill(id, request.clone())));
         }
         Ok(outcome)
     }
 
-    fn trigger_followers(&mut self, first: &Run, followers: &BTreeMap<ScheduleId, Values>) {
+    fn trigger_downstream(&mut self, first: &Run, followers: &BTreeMap<ScheduleId, Values>) {
         let mut runs = BTreeMap::from([(first.schedule, first.id)]);
         for (id, values) in followers {
             // PARAMS-2: work that follows a dry run serves no period either.
@@ -202,7 +202,7 @@ impl State {
     /// The schedules that a trigger or a backfill of `head` takes along, in order of creation.
     pub fn taken_along(&self, head: ScheduleId, action: &Action) -> BTreeSet<ScheduleId> {
         if !self.has(Feature::ManualChains) || !matches!(action, Action::TriggerSchedule { .. }) {
-            return self.reach(head, |_, it| it.definition.leader().is_some() && !it.is_retired());
+            return self.reach(head, |_, it| it.definition.timing_upstream().is_some() && !it.is_retired());
         }
         let overridden = self.overridden(head, action);
         self.reach(head, |named, dependent| {
@@ -220,7 +220,7 @@ impl State {
         let left_out =
             next.difference(&taken).filter(|id| !self.slots[*id].schedule.is_retired()).map(|id| {
                 let schedule = &self.slots[id].schedule;
-                let why = match (schedule.definition.leader(), undeclared(schedule, &overridden)) {
+                let why = match (schedule.definition.timing_upstream(), undeclared(schedule, &overridden)) {
                     (None, _) => LeftOut::OwnTiming,
                     (Some(_), Some(param)) => LeftOut::LacksParam(param),
                     (Some(upstream), None) => LeftOut::TimedBy(upstream),
@@ -248,7 +248,7 @@ impl State {
     pub fn part_in_chain(&self, schedule: ScheduleId, at: UnixMillis) -> Option<&Run> {
         let runs = self.rows_in_chain(schedule, at).filter_map(|row| {
             let run = self.run(Merges::default().standing(self, row).run?)?;
-            Some(if run.state.is_unknown() { self.served_by(run).unwrap_or(run) } else { run })
+            Some(if run.state.is_unknown() { self.done_by(run).unwrap_or(run) } else { run })
         });
         let rank = |run: &Run| match run.state.ending() {
             None => 4,

@@ -69,7 +69,9 @@ impl Step<'_> {
             heard.runs.push(run);
         }
         for (id, change) in std::mem::take(&mut self.changes.schedules) {
-            if self.state.is_named(id) && self.state.slots[&id].schedule.definition.leader().is_none() {
+            if self.state.is_named(id)
+                && self.state.slots[&id].schedule.definition.timing_upstream().is_none()
+            {
                 self.cause(id, Duty::WakeAll);
             } else {
                 self.wake_dependents(id);
@@ -104,7 +106,7 @@ impl Step<'_> {
                 }
             } else if matches!(
                 chore.duty,
-                Duty::Served(_) | Duty::Owe(_) | Duty::DoneLate(_) | Duty::MarkStale(_)
+                Duty::Done(_) | Duty::Owe(_) | Duty::DoneLate(_) | Duty::MarkStale(_)
             ) {
                 // Finish one window before the next, or the queue would hold each window for each item.
                 further.into_iter().for_each(|chore| chores.push_front(namespace, chore));
@@ -125,9 +127,9 @@ impl Step<'_> {
         }
         let to = |duty| move |schedule| Chore { schedule, duty };
         match duty {
-            Duty::Fire { head, .. } if id == head => self.state.followers(id).map(to(duty)).collect(),
+            Duty::Fire { head, .. } if id == head => self.state.timed_downstream(id).map(to(duty)).collect(),
             Duty::Fire { window, .. } => {
-                let has_row = self.fire_follower(id, window, tally);
+                let has_row = self.fire_downstream(id, window, tally);
                 if has_row { self.state.fired_after(id).map(to(duty)).collect() } else { Vec::new() }
             }
             Duty::Judge(from) => {
@@ -137,10 +139,10 @@ impl Step<'_> {
             }
             Duty::Wake => self.state.dependent_ids(id).map(to(Duty::JUDGE)).collect(),
             Duty::WakeAll => {
-                let named = self.state.followers(id).filter(|follower| self.state.is_named(*follower));
+                let named = self.state.timed_downstream(id).filter(|follower| self.state.is_named(*follower));
                 self.state.dependent_ids(id).map(to(Duty::JUDGE)).chain(named.map(to(duty))).collect()
             }
-            Duty::Served(window) => {
+            Duty::Done(window) => {
                 self.state.needing_work_of(id).map(|it| it.id).map(to(Duty::Owe(window))).collect()
             }
             Duty::DoneLate(work) => self.state.chores_after(id, work),
@@ -152,8 +154,8 @@ impl Step<'_> {
             Duty::Owe(window) => {
                 self.owe(id, &[window]);
                 self.spend(self.state.item_count_of(&self.state.slots[&id].schedule) / READS_PER_ROW);
-                let has_account = |item: &ScheduleId| self.state.slots[item].schedule.coverage().is_some();
-                self.chained_items(id).filter(has_account).map(to(duty)).collect()
+                let has_coverage = |item: &ScheduleId| self.state.slots[item].schedule.coverage().is_some();
+                self.chained_items(id).filter(has_coverage).map(to(duty)).collect()
             }
         }
     }
@@ -201,9 +203,9 @@ impl State {
     ///
     /// A resume of `extract` at 08:00 makes up for 02:00, so `load` owes that time. If an edit took its link away before
     /// the chore arrives, the period would stay excused.
-    pub(crate) fn check_debts_arrived(&self, id: ScheduleId) -> Result<(), Rejection> {
+    pub(crate) fn check_owed_time_arrived(&self, id: ScheduleId) -> Result<(), Rejection> {
         let Schedule { key, definition, .. } = &self.slots[&id].schedule;
-        if definition.chain.is_some() && self.chores().passes_debts_in(&key.namespace) {
+        if definition.chain.is_some() && self.chores().passes_owed_time_in(&key.namespace) {
             return Err(Rejection::NotCaughtUp { key: key.clone() });
         }
         Ok(())

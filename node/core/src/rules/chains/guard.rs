@@ -5,7 +5,7 @@
 use std::cell::Cell;
 
 use crate::data::chain::{Judgement, Obstacle, Ruling, Wait, When};
-use crate::data::coverage::{Coverage, Kind, Periods, Window};
+use crate::data::coverage::{Coverage, PeriodKind, Periods, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Reason, Run, RunState, Trigger};
@@ -156,7 +156,7 @@ impl Guard<'_> {
     /// still owed. Likewise, a failed `close` is still owed after the items that released it were replaced.
     fn has_begun(&self, run: &Run) -> bool {
         let stored = self.schedule.coverage().and_then(|coverage| coverage.stretch_at(run.nominal_at));
-        run.attempt.0 > 0 || stored.is_some_and(|stretch| stretch.kind == Kind::Failed)
+        run.attempt.0 > 0 || stored.is_some_and(|stretch| stretch.kind == PeriodKind::Failed)
     }
 
     /// The wait of a run for one schedule, or the reason to skip it.
@@ -197,21 +197,22 @@ impl Guard<'_> {
         let newest = newest.min(other.handed_until);
         let is_missed = || {
             let stored = self.schedule.coverage().and_then(|coverage| coverage.stretch_at(run.nominal_at));
-            stored.is_some_and(|stretch| stretch.kind == Kind::Missed)
+            stored.is_some_and(|stretch| stretch.kind == PeriodKind::Missed)
         };
         let is_dismissed = || {
             let all = named.periods.spans(input_of(own, newest)).map(|span| span.kind);
-            let mut kinds = all.filter(|kind| *kind == Kind::Dismissed || !kind.is_excused());
+            let mut kinds = all.filter(|kind| *kind == PeriodKind::Dismissed || !kind.is_excused());
             if is_lenient {
-                kinds.last() == Some(Kind::Dismissed)
+                kinds.last() == Some(PeriodKind::Dismissed)
             } else {
-                kinds.any(|kind| kind == Kind::Dismissed)
+                kinds.any(|kind| kind == PeriodKind::Dismissed)
             }
         };
         match named.when.rule(&named.periods, own, newest, is_lenient) {
             // An instant that was skipped beside a running run ends with that run.
             Ruling::Go
-                if named.when == When::Ended && named.periods.state_at(newest) == Some(Kind::Missed) =>
+                if named.when == When::Ended
+                    && named.periods.state_at(newest) == Some(PeriodKind::Missed) =>
             {
                 let is_cause = |it: &&Run| it.attempt.0 > 0 && !it.rare.beside && it.nominal_at < newest;
                 let cause = self.state.active_runs(other.id).find(is_cause);
@@ -220,7 +221,7 @@ impl Guard<'_> {
             Ruling::Go
                 if named.is_leader && named.when == When::Succeeded && lacks_doubted_input(run, other) =>
             {
-                wait(newest, Obstacle::Debt { is_lenient, presses: true })
+                wait(newest, Obstacle::Owed { is_lenient, presses: true })
             }
             Ruling::Go => Ok(None),
             Ruling::Excused if self.has_begun(run) => Ok(None),
@@ -233,12 +234,14 @@ impl Guard<'_> {
             Ruling::NotNeeded => Err(Reason::NotNeeded),
             Ruling::Wait(span) => {
                 let obstacle = match span.kind {
-                    Kind::Open => (self.state.active_runs(other.id).find(|it| it.window().has(span.end)))
-                        .map_or(Obstacle::NoRow, |holder| Obstacle::Open(holder.id)),
-                    Kind::Unknown => Obstacle::Unknown,
+                    PeriodKind::Open => {
+                        (self.state.active_runs(other.id).find(|it| it.window().has(span.end)))
+                            .map_or(Obstacle::NoRow, |holder| Obstacle::Open(holder.id))
+                    }
+                    PeriodKind::Unknown => Obstacle::Unknown,
                     _debt => {
                         let is_awaited = needs_each_period(self.schedule, named.when);
-                        Obstacle::Debt { is_lenient, presses: is_awaited || named.periods.presses(&span) }
+                        Obstacle::Owed { is_lenient, presses: is_awaited || named.periods.presses(&span) }
                     }
                 };
                 wait(span.end, obstacle)
@@ -257,7 +260,7 @@ pub(crate) fn input_of(own: Window, newest: UnixMillis) -> Window {
 /// The payout of Monday is UNKNOWN, and that of Tuesday succeeds. "It did not run" must not send Monday's remittance.
 pub(super) fn lacks_doubted_input(run: &Run, leader: &Schedule) -> bool {
     let at = run.nominal_at;
-    let is_owed = |it: &Coverage| it.stretch_at(at).is_some_and(|stretch| stretch.kind.is_owed());
+    let is_owed = |it: &Coverage| it.stretch_at(at).is_some_and(|stretch| stretch.kind.is_failed_or_missed());
     !run.is_remedy() && leader.coverage().is_some_and(|it| it.doubts_at(at) && is_owed(it))
 }
 
@@ -323,7 +326,7 @@ impl State {
                 // It was there all that time and got no instant, so there was no work to wait for.
                 return item.created_at <= input.start && item.watermark >= input.end;
             }
-            self.periods_alone(item.id).spans(input).any(|span| span.kind == Kind::Served)
+            self.periods_alone(item.id).spans(input).any(|span| span.kind == PeriodKind::Done)
         })
     }
 

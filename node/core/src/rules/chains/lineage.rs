@@ -62,7 +62,7 @@ impl State {
 
     /// The first instant of a schedule that has no row yet. A follower has that of its leader.
     pub fn next_instant(&self, schedule: &Schedule) -> Option<UnixMillis> {
-        if schedule.definition.leader().is_none() {
+        if schedule.definition.timing_upstream().is_none() {
             return schedule.next_fire_at;
         }
         let lineage = self.lineage(schedule);
@@ -87,7 +87,7 @@ impl State {
     }
 
     /// The schedules whose leader a schedule is.
-    pub(crate) fn followers(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
+    pub(crate) fn timed_downstream(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
         let follows = move |it: &&Schedule| it.follows(&self.slots[&id].schedule);
         self.dependents(id).filter(follows).map(|follower| follower.id)
     }
@@ -102,13 +102,13 @@ impl State {
         if own.head != id {
             self.chains.lineages.insert(id, own);
         }
-        let mut next: Vec<_> = self.followers(id).map(|follower| (follower, own)).collect();
+        let mut next: Vec<_> = self.timed_downstream(id).map(|follower| (follower, own)).collect();
         let mut has_changed = false;
         while let Some((id, of_leader)) = next.pop() {
             let lineage = Lineage::own(&self.slots[&id].schedule).after(of_leader);
             if self.chains.lineages.insert(id, lineage) != Some(lineage) {
                 has_changed = true;
-                next.extend(self.followers(id).map(|follower| (follower, lineage)));
+                next.extend(self.timed_downstream(id).map(|follower| (follower, lineage)));
             }
         }
         has_changed
@@ -124,7 +124,7 @@ impl State {
     /// The schedule may be one that is only validated, so its own entry is not read.
     fn lineage(&self, schedule: &Schedule) -> Lineage {
         let own = Lineage::own(schedule);
-        match schedule.definition.leader().and_then(|name| self.beside(&schedule.key, name)) {
+        match schedule.definition.timing_upstream().and_then(|name| self.beside(&schedule.key, name)) {
             Some(leader) if !schedule.is_deleted() => own
                 .after(self.chains.lineages.get(&leader.id).copied().unwrap_or_else(|| Lineage::own(leader))),
             Some(_) | None => own,

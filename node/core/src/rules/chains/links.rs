@@ -89,7 +89,10 @@ impl State {
             let other = self.beside(key, name).ok_or_else(|| refusal(ChainProblem::Missing(name.clone())))?;
             Self::may_wait_for(key, definition, other)?;
             let can_lead = self.goes_on(other) || self.runs_by_hand(other);
-            if definition.leader() == Some(name) && !own.is_some_and(|own| own.follows(other)) && !can_lead {
+            if definition.timing_upstream() == Some(name)
+                && !own.is_some_and(|own| own.follows(other))
+                && !can_lead
+            {
                 return Err(refusal(ChainProblem::Completed(name.clone())));
             }
             if self.dependent_ids(other.id).filter(|id| own.is_none_or(|own| own.id != *id)).count()
@@ -178,7 +181,7 @@ impl State {
 
     /// The schedules without a timing of their own that run after a schedule, directly or not, in order of creation.
     pub fn downstream(&self, id: ScheduleId) -> BTreeSet<ScheduleId> {
-        self.reach(id, |_, dependent| dependent.definition.leader().is_some())
+        self.reach(id, |_, dependent| dependent.definition.timing_upstream().is_some())
     }
 
     /// The dependents of a schedule, and theirs, as far as each link passes a test.
@@ -207,7 +210,7 @@ impl State {
         }
         let named: BTreeSet<_> = self.chains.dependents.iter().map(|(named, _)| *named).collect();
         for id in named {
-            if self.slots[&id].schedule.definition.leader().is_none() {
+            if self.slots[&id].schedule.definition.timing_upstream().is_none() {
                 self.pass_lineage_on(id);
             }
         }

@@ -5,11 +5,11 @@
 mod awaited;
 mod by_hand;
 mod chores;
-mod debts;
-mod followers;
 mod guard;
+mod instants;
 mod lineage;
 mod links;
+mod owed;
 mod release;
 mod undoing;
 mod waits;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::data::chain::{Judgement, Obstacle, Wait};
 use crate::data::chores::Duty;
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Reason, Report, Run, RunEvent, RunState, Series};
@@ -206,7 +206,9 @@ impl Step<'_> {
         let state = &*self.state;
         let schedule = &state.slots[&id].schedule;
         let (mut notes, mut reads) = (Vec::new(), 0);
-        for (other, _) in state.named_by(schedule).skip(usize::from(schedule.definition.leader().is_some())) {
+        for (other, _) in
+            state.named_by(schedule).skip(usize::from(schedule.definition.timing_upstream().is_some()))
+        {
             let next = state.next_instant(other);
             let oldest = OnceCell::new();
             for run in rows.iter().map(|run| &state.runs[run]).filter(|run| run.is_guarded()) {
@@ -252,7 +254,7 @@ impl Step<'_> {
 /// anyway. So a leader that takes longer than its period does not starve its follower.
 fn may_merge(older: &[Wait], newer: &[Wait]) -> bool {
     let is_shared = |wait: &Wait| match wait.obstacle {
-        Obstacle::Debt { is_lenient, .. } => is_lenient,
+        Obstacle::Owed { is_lenient, .. } => is_lenient,
         Obstacle::Open(_) => newer.iter().any(|other| other.obstacle == wait.obstacle),
         Obstacle::NoRow | Obstacle::Backfill | Obstacle::Unknown => false,
     };
@@ -325,7 +327,7 @@ impl State {
             // A failed repair joins its periods, so a debt in a widened window may have had any instants.
             let is_widened = unserved.is_some_and(|stretch| {
                 between.has(stretch.first)
-                    || (stretch.kind == Kind::Failed && self.covers_since_success(newer))
+                    || (stretch.kind == PeriodKind::Failed && self.covers_since_success(newer))
             });
             (newer.merged_count > 0 || is_widened) && newer.window_start_at == older.nominal_at
         };

@@ -24,7 +24,7 @@ impl State {
         match wait.obstacle {
             Obstacle::NoRow | Obstacle::Backfill | Obstacle::Unknown => true,
             Obstacle::Open(run) => !is_paused || self.is_running(run) || self.ready().contains(&run),
-            Obstacle::Debt { presses, .. } => {
+            Obstacle::Owed { presses, .. } => {
                 let liveness = &other.definition.liveness;
                 presses && !liveness.disabled && (!is_paused || liveness.owes == Owes::Each)
             }

@@ -2,7 +2,7 @@
 //!
 //! The invariants are those of [`crate::coverage`].
 
-use crate::data::coverage::{Kind, Stretch, Window};
+use crate::data::coverage::{PeriodKind, Stretch, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, Trigger};
@@ -33,7 +33,7 @@ impl Step<'_> {
             }
             return;
         }
-        let is_implied = ending == Ending::Succeeded && is_served_by_default(schedule, run.window());
+        let is_implied = ending == Ending::Succeeded && is_done_by_default(schedule, run.window());
         let booking = (!is_implied).then(|| {
             let has_dependents = self.state.is_named(self.state.declared(schedule.id));
             let is_in_doubt = self.state.report(id).is_some_and(|report| report.is_unknown);
@@ -53,9 +53,9 @@ impl Step<'_> {
         let own = Window::new(self.state.own_start(run), window.end);
         let declared = &self.state.slots[&schedule].schedule;
         let (created_at, now) = (declared.created_at, self.now);
-        let is_restored =
-            booking == Booking::Period(Kind::BlurredOwing) && run.reason() == Some(Reason::Restored);
-        let restored = (is_restored && !own.is_empty()).then(|| Stretch::one(own, Kind::Missed, now));
+        let is_restored = booking == Booking::Period(PeriodKind::PossiblyDoneAndOwed)
+            && run.reason() == Some(Reason::Restored);
+        let restored = (is_restored && !own.is_empty()).then(|| Stretch::one(own, PeriodKind::Missed, now));
         let kept = if matches!(booking, Booking::Period(_)) { self.state.kept_by(run) } else { Vec::new() };
         // An UNKNOWN rerun holds its window until its verdict, unless only a part of that was served.
         let has_broken_off = self.state.has_broken_off(run) || (run.state.is_unknown() && !run.redoes_work());
@@ -65,7 +65,7 @@ impl Step<'_> {
                 self.state.hand_out(schedule, window.end);
                 self.owe_skipped(schedule, window);
             }
-            Booking::Period(kind) | Booking::PeriodAndDebts(kind) if kind.is_debt() => {
+            Booking::Period(kind) | Booking::PeriodAndOwed(kind) if kind.is_owed() => {
                 let excused = declared.coverage().map(|coverage| coverage.excused_in(own));
                 self.owe_downstream(schedule, &excused.unwrap_or_default());
             }
@@ -75,21 +75,21 @@ impl Step<'_> {
             coverage.own_starts.remove(&id);
             coverage.awaited.retain(|(run, _), _| *run != id);
             if let Booking::Done { overtakes_until } = booking {
-                coverage.book(created_at, window, Kind::Served, now);
+                coverage.book(created_at, window, PeriodKind::Done, now);
                 coverage.end_doubts(window);
                 overtakes_until.into_iter().for_each(|until| coverage.supersede(until));
             }
-            if let Booking::Period(kind) | Booking::PeriodAndDebts(kind) = booking {
+            if let Booking::Period(kind) | Booking::PeriodAndOwed(kind) = booking {
                 coverage.book(created_at, own, kind, now);
             }
             for served in &kept {
-                coverage.book(created_at, *served, Kind::Served, now);
+                coverage.book(created_at, *served, PeriodKind::Done, now);
                 if has_broken_off {
                     coverage.mark_stale(*served);
                 }
             }
-            if let Booking::Debts(kind) | Booking::PeriodAndDebts(kind) = booking {
-                coverage.rebook(window, now, |former| former.is_owed().then_some(kind));
+            if let Booking::Owed(kind) | Booking::PeriodAndOwed(kind) = booking {
+                coverage.rebook(window, now, |former| former.is_failed_or_missed().then_some(kind));
             }
         });
         self.state.note_restored(schedule, restored.as_slice());
@@ -115,9 +115,9 @@ impl Step<'_> {
             self.state.mark_windows_stale(schedule, [window]);
         }
         let Some((own, _)) = self.state.periods_alone(schedule).period_at(window.end) else { return };
-        let debt = if never_began { Kind::Missed } else { Kind::Failed };
+        let debt = if never_began { PeriodKind::Missed } else { PeriodKind::Failed };
         self.state.change_coverage(schedule, |coverage| {
-            coverage.rebook(own.within(window), now, |kind| (kind == Kind::Failed).then_some(debt));
+            coverage.rebook(own.within(window), now, |kind| (kind == PeriodKind::Failed).then_some(debt));
         });
     }
 }
@@ -137,7 +137,7 @@ impl State {
         if run.rare.keys.is_none() {
             return Vec::new();
         }
-        self.stored_periods(run.schedule).parts(run.window(), |kind| kind == Kind::Served)
+        self.stored_periods(run.schedule).parts(run.window(), |kind| kind == PeriodKind::Done)
     }
 
     /// Reports whether the work of an ended run began, and is known not to have come to its end.
@@ -153,7 +153,7 @@ impl State {
 }
 
 /// Reports whether the coverage of a schedule calls a window served without a booking. A healthy schedule stores none.
-fn is_served_by_default(schedule: &Schedule, window: Window) -> bool {
+fn is_done_by_default(schedule: &Schedule, window: Window) -> bool {
     schedule.coverage().is_none()
         && window.start >= schedule.created_at
         && (window.end <= schedule.handed_until || window.is_empty())

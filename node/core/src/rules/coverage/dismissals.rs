@@ -1,7 +1,7 @@
 //! Time that is given up: a person dismisses it, or its details are lost and it is blurred.
 
 use crate::data::command::{Outcome, Rejection};
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{ScheduleId, ScheduleKey};
 use crate::data::run::Run;
@@ -9,12 +9,12 @@ use crate::rules::{State, Step};
 
 impl Step<'_> {
     /// Ends the debts and stale marks whose nominal times lie in a window, by the word of a person.
-    pub(crate) fn dismiss_debt(&mut self, key: &ScheduleKey, within: Window) -> Result<Outcome, Rejection> {
+    pub(crate) fn dismiss(&mut self, key: &ScheduleKey, within: Window) -> Result<Outcome, Rejection> {
         let id = self.state.find(key)?;
         let debts: Vec<_> =
-            self.state.periods_alone(id).ending_in(within).filter(|span| span.kind.is_debt()).collect();
+            self.state.periods_alone(id).ending_in(within).filter(|span| span.kind.is_owed()).collect();
         let windows: Vec<_> = debts.iter().map(|debt| debt.window()).collect();
-        self.rebook(id, &windows, Kind::dismissed);
+        self.rebook(id, &windows, PeriodKind::dismissed);
         self.state.end_doubts(id, &windows);
         self.take_up_periods(id, windows);
         // A failed trigger has no period. The dismissal answers it, too.
@@ -39,33 +39,36 @@ impl Step<'_> {
     ///
     /// Blurred time releases downstream runs, so for an item it ends with the last time that is not excused. `lyon` is
     /// paused all Monday, and is removed and added again at 12:00. The closing of Monday still has no input.
-    pub(crate) fn blur_predecessor(&mut self, id: ScheduleId) {
+    pub(crate) fn book_predecessor(&mut self, id: ScheduleId) {
         if !self.state.has(Feature::KeptItems) {
-            return self.blur_predecessor_until_7(id);
+            return self.book_predecessor_until_7(id);
         }
         let schedule = &self.state.slots[&id].schedule;
         let Some(former) = self.state.deleted_named(&schedule.key).next() else { return };
         let periods = self.state.periods_alone(former.id);
-        let Some(first) = periods.spans(Window::ALL).find(|span| span.kind != Kind::Before) else { return };
+        let Some(first) = periods.spans(Window::ALL).find(|span| span.kind != PeriodKind::Before) else {
+            return;
+        };
         let mut end = periods.handed_until().min(schedule.handed_until);
         if schedule.item().is_some() {
             let unexcused = periods.spans(Window::ALL).filter(|span| !span.kind.is_excused());
             let Some(last) = unexcused.map(|span| span.end).max() else { return };
             end = end.min(last);
         }
-        self.book(id, Window::new(first.start, end), Kind::Blurred);
+        self.book(id, Window::new(first.start, end), PeriodKind::PossiblyDone);
     }
 }
 
 impl State {
     /// Blurs the unserved time of an UNKNOWN run whose row is dropped.
-    pub(crate) fn blur_unknown(&mut self, run: &Run) {
+    pub(crate) fn book_dropped_unknown(&mut self, run: &Run) {
         let is_deleted = self.slots[&run.schedule].schedule.is_deleted();
-        let blurred = if is_deleted { Kind::Blurred } else { Kind::BlurredOwing };
+        let blurred = if is_deleted { PeriodKind::PossiblyDone } else { PeriodKind::PossiblyDoneAndOwed };
         let ended_at = run.state.ended_at().unwrap_or(run.created_at);
         self.change_coverage(run.schedule, |coverage| {
             coverage.stale_attempts.remove(&run.id);
-            coverage.rebook(run.window(), ended_at, |kind| (kind != Kind::Dismissed).then_some(blurred));
+            coverage
+                .rebook(run.window(), ended_at, |kind| (kind != PeriodKind::Dismissed).then_some(blurred));
         });
     }
 }

@@ -2,7 +2,7 @@
 
 use std::iter::empty;
 
-use crate::data::coverage::{Coverage, Kind, Periods};
+use crate::data::coverage::{Coverage, PeriodKind, Periods};
 use crate::data::feature::Feature;
 use crate::data::ids::ScheduleId;
 use crate::data::run::{Ending, Run};
@@ -20,11 +20,11 @@ impl State {
     /// # Panics
     /// If the schedule does not exist.
     pub fn periods(&self, id: ScheduleId) -> Periods {
-        if !self.has(Feature::AwaitedDebts) {
+        if !self.has(Feature::AwaitedOwedTime) {
             return self.periods_alone(id);
         }
         let mut periods = self.periods_alone(id);
-        if periods.has_calm_debt() {
+        if periods.owes_without_pressing() {
             periods.set_awaited(self.awaited_time(&self.slots[&id].schedule));
         }
         periods
@@ -50,7 +50,7 @@ impl State {
     }
 
     /// The run that succeeded for the instant of a run, if the ledger has it. It may be that run itself.
-    pub fn served_by(&self, run: &Run) -> Option<&Run> {
+    pub fn done_by(&self, run: &Run) -> Option<&Run> {
         self.runs_for(run).find(|other| other.state.ending() == Some(Ending::Succeeded))
     }
 
@@ -64,25 +64,25 @@ impl State {
 
     /// The state of the window of a run, as a repeat finds it: work that is left goes first. A trigger has no window,
     /// and gets a state only from its own row and its repeats.
-    pub fn state_of_window(&self, run: &Run) -> Option<Kind> {
+    pub fn state_of_window(&self, run: &Run) -> Option<PeriodKind> {
         if run.window().is_empty() {
             let unknown =
-                || self.runs_for(run).any(|other| other.state.is_unknown()).then_some(Kind::Unknown);
-            let served = || self.served_by(run).map(|_| Kind::Served);
-            return self.held_by(run).map(|_| Kind::Open).or_else(served).or_else(unknown);
+                || self.runs_for(run).any(|other| other.state.is_unknown()).then_some(PeriodKind::Unknown);
+            let served = || self.done_by(run).map(|_| PeriodKind::Done);
+            return self.held_by(run).map(|_| PeriodKind::Open).or_else(served).or_else(unknown);
         }
-        let rank = |kind: &Kind| match kind {
-            Kind::Failed | Kind::Missed => 5,
-            Kind::Paused
-            | Kind::Frozen
-            | Kind::Cancelled
-            | Kind::Dismissed
-            | Kind::Upstream
-            | Kind::Before => 4,
-            Kind::Open => 3,
-            Kind::Unknown => 2,
-            Kind::Blurred | Kind::BlurredOwing => 1,
-            Kind::Served => 0,
+        let rank = |kind: &PeriodKind| match kind {
+            PeriodKind::Failed | PeriodKind::Missed => 5,
+            PeriodKind::Paused
+            | PeriodKind::Frozen
+            | PeriodKind::Cancelled
+            | PeriodKind::Dismissed
+            | PeriodKind::Upstream
+            | PeriodKind::Before => 4,
+            PeriodKind::Open => 3,
+            PeriodKind::Unknown => 2,
+            PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed => 1,
+            PeriodKind::Done => 0,
         };
         self.periods_alone(run.schedule).spans(run.window()).map(|span| span.kind).max_by_key(rank)
     }

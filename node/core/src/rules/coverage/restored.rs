@@ -1,6 +1,6 @@
 //! Restored time is written into the coverage here, with its periods. The invariants are those of `data/coverage/restored.rs`.
 
-use crate::data::coverage::{Kind, Periods, Stretch, Window};
+use crate::data::coverage::{PeriodKind, Periods, Stretch, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::Run;
@@ -9,18 +9,18 @@ use crate::rules::{State, Step};
 
 impl Step<'_> {
     /// Blurs the stored periods inside some windows that `is_owed` picks. They stay owed.
-    pub(crate) fn blur_as_restored(
+    pub(crate) fn book_as_restored(
         &mut self,
         id: ScheduleId,
         windows: &[Window],
-        is_owed: impl Fn(Kind) -> bool,
+        is_owed: impl Fn(PeriodKind) -> bool,
     ) {
         let Some(coverage) = self.state.slots[&id].schedule.coverage() else { return };
         let stored =
             coverage.stretches.iter().filter(|stretch| stretch.kind.has_periods() && is_owed(stretch.kind));
         let periods: Vec<_> =
             stored.flat_map(|stretch| windows.iter().flat_map(|it| stretch.cut(*it))).collect();
-        self.rebook(id, windows, |kind| is_owed(kind).then_some(Kind::BlurredOwing));
+        self.rebook(id, windows, |kind| is_owed(kind).then_some(PeriodKind::PossiblyDoneAndOwed));
         self.state.note_restored(id, &periods);
     }
 }

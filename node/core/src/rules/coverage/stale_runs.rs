@@ -10,7 +10,7 @@
 
 use crate::data::chain::When;
 use crate::data::chores::{Chore, Duty, LateWork};
-use crate::data::coverage::{Coverage, Kind, Window};
+use crate::data::coverage::{Coverage, PeriodKind, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Run, RunState};
@@ -59,7 +59,8 @@ impl Step<'_> {
             return;
         }
         let has_succeeded = run.state.ending() == Some(Ending::Succeeded);
-        let is_stale = has_served(run) && run.state.lease().is_some_and(|lease| Some(lease.token) == marked);
+        let is_stale =
+            has_done_its_window(run) && run.state.lease().is_some_and(|lease| Some(lease.token) == marked);
         let is_unknown = run.state.is_unknown();
         let window = run.window();
         let cleared = match has_succeeded {
@@ -127,7 +128,7 @@ impl State {
     /// The marks that some work leaves on a schedule, the rest of the work if there are too many rows, and the number of rows read.
     fn overtaken_by(&self, id: ScheduleId, work: LateWork) -> (Coverage, Option<LateWork>, usize) {
         // A redo may lie within the window of a later row.
-        let is_beyond = |run: &Run| has_served(run) && !work.is_needed_by(run) && !run.redoes_work();
+        let is_beyond = |run: &Run| has_done_its_window(run) && !work.is_needed_by(run) && !run.redoes_work();
         let from = work.first_at.max(self.stale_from(id));
         let mut all = self.rows_from(id, from).take_while(|run| !is_beyond(run));
         let mut rows: Vec<_> = all.by_ref().take(READ_MAX).collect();
@@ -143,8 +144,8 @@ impl State {
             let may_succeed = matches!(run.state, RunState::Running(_)) || run.state.is_unknown();
             match early {
                 Some(token) if may_succeed => _ = found.stale_attempts.insert(run.id, token),
-                Some(_) if has_served(run) => found.mark_stale(run.window()),
-                None if has_served(run) => found.clear_stale(run.window()),
+                Some(_) if has_done_its_window(run) => found.mark_stale(run.window()),
+                None if has_done_its_window(run) => found.clear_stale(run.window()),
                 Some(_) | None => {}
             }
         }
@@ -162,7 +163,7 @@ impl State {
             return found;
         }
         let window = Window::new(work.start_at, work.last_at);
-        found.stale = self.periods_alone(id).parts(window, |kind| kind == Kind::Served);
+        found.stale = self.periods_alone(id).parts(window, |kind| kind == PeriodKind::Done);
         schedule.stale_windows().iter().for_each(|marked| found.clear_stale(*marked));
         for (place, run) in self.rows_from(id, window.start.next()).enumerate() {
             *read += 1;
@@ -171,7 +172,7 @@ impl State {
                 found.clear_stale(Window::new(run.window_start_at, window.end));
                 break;
             }
-            if has_served(run) {
+            if has_done_its_window(run) {
                 found.clear_stale(run.window());
             }
             if found.stale.is_empty() {
@@ -252,6 +253,6 @@ impl LateWork {
     }
 }
 
-fn has_served(run: &Run) -> bool {
+fn has_done_its_window(run: &Run) -> bool {
     run.state.ending() == Some(Ending::Succeeded) && !run.window().is_empty()
 }

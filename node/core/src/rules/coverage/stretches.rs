@@ -1,6 +1,6 @@
 //! The stored coverage of schedules: its one way to change, its limits and its indexes.
 
-use crate::data::coverage::{Coverage, Kind, STRETCHES_MAX, Window};
+use crate::data::coverage::{Coverage, PeriodKind, STRETCHES_MAX, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::Run;
@@ -15,7 +15,7 @@ const STRETCHES_IN_ALL_MAX: usize = 1_000_000;
 
 impl Step<'_> {
     /// Books a window outside the end of a run.
-    pub(crate) fn book(&mut self, schedule: ScheduleId, window: Window, kind: Kind) {
+    pub(crate) fn book(&mut self, schedule: ScheduleId, window: Window, kind: PeriodKind) {
         let (created_at, now) = (self.state.slots[&schedule].schedule.created_at, self.now);
         self.state.change_coverage(schedule, |coverage| coverage.book(created_at, window, kind, now));
     }
@@ -25,7 +25,7 @@ impl Step<'_> {
         &mut self,
         schedule: ScheduleId,
         windows: &[Window],
-        to: impl Fn(Kind) -> Option<Kind>,
+        to: impl Fn(PeriodKind) -> Option<PeriodKind>,
     ) {
         let now = self.now;
         if self.state.slots[&schedule].schedule.coverage().is_some() {
@@ -88,7 +88,7 @@ impl State {
     }
 
     /// Reports whether the stored coverage of a schedule has a debt. A run may hold that time.
-    pub fn has_debts(&self, id: ScheduleId) -> bool {
+    pub fn has_owed_time(&self, id: ScheduleId) -> bool {
         self.coverage.owing.contains(&id)
     }
 
@@ -99,7 +99,7 @@ impl State {
         let stretches = coverage.map_or(0, |coverage| coverage.stretches.len());
         self.coverage.stretch_count += stretches;
         self.coverage.stretches_by_namespace.add(&schedule.key.namespace, stretches as u64);
-        if coverage.is_some_and(Coverage::has_debt) {
+        if coverage.is_some_and(Coverage::has_owed_time) {
             self.coverage.owing.insert(id);
         } else {
             self.coverage.owing.remove(&id);
@@ -117,7 +117,7 @@ impl State {
     }
 
     /// Notes that newer work has come after all debts of a schedule.
-    pub(crate) fn supersede_debts(&mut self, id: ScheduleId) {
+    pub(crate) fn supersede_owed(&mut self, id: ScheduleId) {
         self.change_coverage(id, |coverage| coverage.supersede(Window::ALL.end));
     }
 

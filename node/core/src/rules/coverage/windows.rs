@@ -8,7 +8,7 @@
 //! - WINDOW-2: a success serves the whole window. Any other ending books only the window that the run had before.
 //! - WINDOW-3: the window of a run does not grow after its first offer, because executors work by the offer.
 
-use crate::data::coverage::{Kind, Stretch, Window};
+use crate::data::coverage::{PeriodKind, Stretch, Window};
 use crate::data::definition::WindowPolicy;
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
@@ -82,7 +82,7 @@ impl Step<'_> {
             && end > schedule.handed_until
         {
             let start = self.state.hand_out(id, end);
-            self.book(id, Window::new(start, end), Kind::Missed);
+            self.book(id, Window::new(start, end), PeriodKind::Missed);
         }
     }
 
@@ -144,7 +144,7 @@ impl Step<'_> {
             if let Some((window, waiting)) = held.filter(|(window, _)| window.end >= start) {
                 let Some(older) = waiting.filter(|_| window.end == start) else { return start };
                 self.merge(older, id);
-                self.book(schedule, window, Kind::Missed);
+                self.book(schedule, window, PeriodKind::Missed);
                 start = window.start;
                 continue;
             }
@@ -183,12 +183,13 @@ impl State {
             return None;
         }
         let periods = self.periods_alone(run.schedule);
-        let is_inherited = |span: &Stretch| span.kind == Kind::Blurred && span.end <= schedule.created_at;
+        let is_inherited =
+            |span: &Stretch| span.kind == PeriodKind::PossiblyDone && span.end <= schedule.created_at;
         let mut spans =
-            periods.spans(Window::ALL).filter(|span| span.kind != Kind::Before && !is_inherited(span));
+            periods.spans(Window::ALL).filter(|span| span.kind != PeriodKind::Before && !is_inherited(span));
         let only = spans.next().filter(|span| span.count == 1 && span.end <= run.nominal_at)?;
-        let is_unsent =
-            only.kind.is_debt() || matches!(only.kind, Kind::Unknown | Kind::Paused | Kind::Frozen);
+        let is_unsent = only.kind.is_owed()
+            || matches!(only.kind, PeriodKind::Unknown | PeriodKind::Paused | PeriodKind::Frozen);
         (is_unsent && spans.next().is_none()).then(|| only.window())
     }
 
@@ -199,6 +200,10 @@ impl State {
 }
 
 /// Reports whether the next run covers time of this kind. UNKNOWN time is stored as failed.
-fn is_left_to_the_next(kind: Kind) -> bool {
-    kind.is_owed() || matches!(kind, Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Upstream)
+fn is_left_to_the_next(kind: PeriodKind) -> bool {
+    kind.is_failed_or_missed()
+        || matches!(
+            kind,
+            PeriodKind::Paused | PeriodKind::Frozen | PeriodKind::Cancelled | PeriodKind::Upstream
+        )
 }

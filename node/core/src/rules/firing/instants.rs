@@ -5,7 +5,7 @@
 //! The watermark never goes back, so nothing fires twice, whatever the clocks do.
 
 use crate::data::command::{Fire, FireGroup, FireTally, Freeze, Outcome, ScheduleChange};
-use crate::data::coverage::{Kind, Stretch, Window};
+use crate::data::coverage::{PeriodKind, Stretch, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, RunState, Trigger};
@@ -22,7 +22,7 @@ impl Step<'_> {
         self.fire_each(groups, |step, nominal_at, fire, tally| {
             let window = step.fire_one(nominal_at, fire, tally);
             if step.state.link_count() > 0 {
-                step.fire_followers(fire.schedule, window, tally);
+                step.fire_all_downstream(fire.schedule, window, tally);
             }
         })
     }
@@ -153,7 +153,7 @@ impl Step<'_> {
         // After an edit, a timing that does not move passes over the occurrences that have had their rows, too.
         let timing = &schedule.definition.timing;
         let has_occurrences = !schedule.rare().occurrences.is_empty();
-        let has_rules = || timing.fixed_delay.is_none() && schedule.definition.leader().is_none();
+        let has_rules = || timing.fixed_delay.is_none() && schedule.definition.timing_upstream().is_none();
         if timing.moves || (has_occurrences && has_rules()) {
             schedule.timed_with = Schedule::UNTIMED;
             self.state.firing.outdated.insert(fire.schedule);
@@ -184,13 +184,15 @@ impl Step<'_> {
             schedule.counters.begun.saturating_add(u64::try_from(runs).unwrap_or(u64::MAX));
         self.renew_lineage(id);
         let restored = Window::new(window.start, until);
-        self.book(id, restored, Kind::BlurredOwing);
+        self.book(id, restored, PeriodKind::PossiblyDoneAndOwed);
         // A fixed delay has no instants, so each delay counts as one period, as far as `max_runs` has runs left.
         let count = u32::try_from(left).unwrap_or(u32::MAX);
         let step = i64::try_from(delay.as_millis().max(1)).unwrap_or(i64::MAX);
         let first = UnixMillis(until.0 - step * i64::from(count - 1));
-        self.state
-            .note_restored(id, &[Stretch { first, count, ..Stretch::one(restored, Kind::Missed, until) }]);
+        self.state.note_restored(
+            id,
+            &[Stretch { first, count, ..Stretch::one(restored, PeriodKind::Missed, until) }],
+        );
         until
     }
 }

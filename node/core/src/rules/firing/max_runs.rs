@@ -39,7 +39,7 @@ impl Step<'_> {
         let goes_on = was_over && !schedule.is_exhausted() && !schedule.is_deleted();
         if goes_on
             && schedule.definition.timing.fixed_delay.is_none()
-            && schedule.definition.leader().is_none()
+            && schedule.definition.timing_upstream().is_none()
         {
             schedule.timed_with = Schedule::UNTIMED;
             self.state.firing.outdated.insert(id);

@@ -44,7 +44,7 @@ impl Step<'_> {
             }
             Action::PutObject { declared, expected } => self.put_object_until_6(declared, expected),
             Action::Prune(prune) => Ok(self.state.prune_until_6(prune)),
-            Action::MakeUp { .. } | Action::DismissDebt { .. } => {
+            Action::MakeUp { .. } | Action::Dismiss { .. } => {
                 Err(Rejection::Malformed { why: "schedules have no account below feature level 7" })
             }
             other => self.act_without_level_8(other),
@@ -56,7 +56,7 @@ impl Step<'_> {
         match action {
             Action::Downstream(action) => {
                 let followers = self.state.downstream_of(&action)?;
-                self.act_with_followers(*action, followers, self.now)
+                self.act_with_downstream(*action, followers, self.now)
             }
             Action::Repair { .. } => Err(Rejection::Malformed { why: "repairs need feature level 8" }),
             Action::DoChores { .. } => {

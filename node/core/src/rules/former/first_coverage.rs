@@ -3,7 +3,7 @@
 //! - FIRST-1: time that may have been served is never called owed, and time is called served only by a kept row or by
 //!   counters without any failure.
 
-use crate::data::coverage::{Coverage, Kind, STRETCHES_MAX, Window};
+use crate::data::coverage::{Coverage, PeriodKind, STRETCHES_MAX, Window};
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Run, Series, Trigger};
 use crate::data::schedule::{LastRun, Schedule};
@@ -14,7 +14,7 @@ use crate::rules::former::level_7::kind_until_7;
 /// One window to book. Served time goes before owed time, and that before excused time.
 pub(crate) struct Entry {
     window: Window,
-    kind: Kind,
+    kind: PeriodKind,
     ended_at: UnixMillis,
     is_resume: bool,
 }
@@ -80,16 +80,16 @@ impl State {
 
         let mut coverage = Coverage::default();
         let book = |coverage: &mut Coverage, window: Window, kind, at| {
-            let kind = if schedule.is_deleted() { Kind::dismissed(kind).unwrap_or(kind) } else { kind };
+            let kind = if schedule.is_deleted() { PeriodKind::dismissed(kind).unwrap_or(kind) } else { kind };
             coverage.book(created_at, Window::new(window.start, window.end.min(handed_until)), kind, at);
         };
         // Gaps between the windows of the rows come from edits.
-        book(&mut coverage, Window::new(created_at, handed_until), Kind::Before, created_at);
+        book(&mut coverage, Window::new(created_at, handed_until), PeriodKind::Before, created_at);
         for backfill in self.backfills_of(id) {
             let kept = rows().filter(|run| run.trigger == Trigger::Backfill(backfill.id)).count();
             if (kept as u64) < backfill.counts.created {
                 let passed = Window::of_range(backfill.from_at, backfill.cursor.next());
-                book(&mut coverage, passed, Kind::Blurred, created_at);
+                book(&mut coverage, passed, PeriodKind::PossiblyDone, created_at);
             }
         }
         let end_of = |last: LastRun| last.get().map(|(_, at)| at);
@@ -100,18 +100,21 @@ impl State {
             let has_succeeded =
                 self.rows_from(id, starts_at).any(|run| run.state.ending() == Some(Ending::Succeeded));
             // The failures in a row reach back into the dropped time.
-            let kind =
-                if failed_at > succeeded_at && !has_succeeded { Kind::BlurredOwing } else { Kind::Blurred };
+            let kind = if failed_at > succeeded_at && !has_succeeded {
+                PeriodKind::PossiblyDoneAndOwed
+            } else {
+                PeriodKind::PossiblyDone
+            };
             book(&mut coverage, blurred, kind, failed_at.unwrap_or(created_at));
         }
         for Entry { window, kind, ended_at, is_resume } in self.entries(schedule, starts_at) {
             // Feature level 5 began the window of a resume at the pause, and not at the instant before it.
             let paused = coverage.stretch_at(window.start.next()).filter(|_| is_resume);
-            let paused = paused.filter(|stretch| stretch.kind == Kind::Paused);
+            let paused = paused.filter(|stretch| stretch.kind == PeriodKind::Paused);
             let start =
                 paused.and_then(|stretch| stretch.ending_in(window)).map_or(window.start, |it| it.start);
             // The row does not say that this time was worked.
-            let before = if kind == Kind::Served { Kind::Blurred } else { kind };
+            let before = if kind == PeriodKind::Done { PeriodKind::PossiblyDone } else { kind };
             book(&mut coverage, Window::new(start.min(window.start), window.start), before, ended_at);
             book(&mut coverage, window, kind, ended_at);
         }
@@ -120,8 +123,8 @@ impl State {
             let kept_from = self.totals.restored_until.map_or(since, |until| until.max(since));
             let unserved = Window::new(kept_from, handed_until);
             coverage.rebook(unserved, failed_at.unwrap_or(created_at), |kind| match kind {
-                Kind::Before | Kind::Blurred => Some(Kind::Cancelled),
-                Kind::BlurredOwing => Some(Kind::Failed),
+                PeriodKind::Before | PeriodKind::PossiblyDone => Some(PeriodKind::Cancelled),
+                PeriodKind::PossiblyDoneAndOwed => Some(PeriodKind::Failed),
                 _known => None,
             });
         }
@@ -137,7 +140,7 @@ impl State {
                 coverage.own_starts.insert(run.id, start.max(run.window_start_at));
             }
         }
-        for debt in coverage.stretches.iter_mut().filter(|stretch| stretch.kind.is_debt()) {
+        for debt in coverage.stretches.iter_mut().filter(|stretch| stretch.kind.is_owed()) {
             debt.is_latest = Some(debt.booked_at) > succeeded_at;
         }
         coverage.fold(STRETCHES_MAX);
@@ -154,7 +157,7 @@ impl State {
             if !run.is_remedy() && !window.is_empty() {
                 // A run that was widened answers only for the time since the row before it.
                 let own_start = std::mem::replace(&mut former, window.end).max(window.start);
-                window.start = if kind == Kind::Served { window.start } else { own_start };
+                window.start = if kind == PeriodKind::Done { window.start } else { own_start };
             }
             // Retention keeps the last failure, and drops the repeat that mended it.
             let is_doubtful =
@@ -164,7 +167,7 @@ impl State {
                 entries.push(Entry { window, kind, ended_at, is_resume: run.trigger == Trigger::Resume });
             }
         }
-        entries.sort_by_key(|entry| (entry.kind == Kind::Served, entry.kind.is_debt()));
+        entries.sort_by_key(|entry| (entry.kind == PeriodKind::Done, entry.kind.is_owed()));
         entries
     }
 

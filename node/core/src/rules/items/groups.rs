@@ -119,11 +119,11 @@ impl Step<'_> {
         if kept.iter().any(|id| self.state.open_backfill(*id).is_some()) {
             have_defaults(&key, &definition)?;
         }
-        if former.leader() != definition.leader() {
+        if former.leader() != definition.timing_upstream() {
             kept.iter().try_for_each(|id| self.caught_up(*id))?;
         }
         if !removed.is_empty() {
-            self.state.check_debts_arrived(group)?;
+            self.state.check_owed_time_arrived(group)?;
         }
         if !added.is_empty() || !removed.is_empty() {
             removed.iter().chain([&group]).try_for_each(|id| self.caught_up(*id))?;
@@ -298,7 +298,7 @@ impl Step<'_> {
             group.definition.has_roster()
                 && group.revision == change.revision
                 && self.caught_up(group.id).is_ok()
-                && (change.left.is_empty() || self.state.check_debts_arrived(group.id).is_ok())
+                && (change.left.is_empty() || self.state.check_owed_time_arrived(group.id).is_ok())
         };
         let Some(key) = group.filter(is_current).map(|group| group.key.clone()) else {
             return Outcome::Amended(0);
@@ -346,7 +346,7 @@ impl Step<'_> {
         }
         if schedule.coverage().is_some() {
             // The instants without any item are not the latest ones any more.
-            self.state.supersede_debts(id);
+            self.state.supersede_owed(id);
         }
         self.state.count_in_pause(id, nominal_at);
         self.wake_dependents(id);
@@ -361,7 +361,7 @@ fn subject(action: &mut Action) -> Option<(&mut ScheduleKey, Option<&mut Option<
         | Action::DeleteSchedule { key, expected, .. }
         | Action::PauseSchedule { key, expected, .. }
         | Action::ResumeSchedule { key, expected, .. } => Some((key, Some(expected))),
-        Action::TriggerSchedule { key, .. } | Action::DismissDebt { key, .. } => Some((key, None)),
+        Action::TriggerSchedule { key, .. } | Action::Dismiss { key, .. } => Some((key, None)),
         _other => None,
     }
 }

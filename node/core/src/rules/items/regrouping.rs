@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::data::command::{Action, Outcome, Rejection};
-use crate::data::coverage::{Coverage, Kind, Stretch, Window};
+use crate::data::coverage::{Coverage, PeriodKind, Stretch, Window};
 use crate::data::definition::Definition;
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::repair::joined;
@@ -76,13 +76,13 @@ impl Step<'_> {
             }
             let is_common = |stretch: &&Stretch| counts[&identity(stretch)] == listed.len();
             let common: Vec<_> = stretches_of(first).iter().filter(is_common).copied().collect();
-            counts.retain(|(_, kind), count| *count < listed.len() && *kind != Kind::Before as u8);
+            counts.retain(|(_, kind), count| *count < listed.len() && *kind != PeriodKind::Before as u8);
             let mixed: Vec<Window> = counts.into_keys().map(|(window, _)| window).collect();
             let end = covered_until(first, &self.state.slots[&id].schedule);
             self.state.hand_out(id, end);
             let own = self.state.slots[&id].schedule.coverage().cloned().unwrap_or_default();
             self.state.set_coverage(id, Coverage { stretches: common, ..own });
-            joined(mixed).into_iter().for_each(|window| self.book(id, window, Kind::Blurred));
+            joined(mixed).into_iter().for_each(|window| self.book(id, window, PeriodKind::PossiblyDone));
         }
         for item in self.state.items_of(&key).map(|item| item.id).collect::<Vec<_>>() {
             self.delete_and_forget(item);

@@ -9,7 +9,7 @@
 use arcstr::ArcStr;
 
 use crate::data::command::Outcome;
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::Owes;
 use crate::data::each::ITEMS_MAX;
 use crate::data::feature::Feature;
@@ -44,10 +44,10 @@ impl Step<'_> {
             // The guard may have ended this row after the former one was cancelled.
             let is_owed = row.state.ending().is_none() && !row.is_remedy();
             let own = Window::new(self.state.own_start(row), row.nominal_at);
-            let debt = if row.attempt.0 > 0 { Kind::Failed } else { Kind::Missed };
+            let debt = if row.attempt.0 > 0 { PeriodKind::Failed } else { PeriodKind::Missed };
             self.cancel_because(run, reason);
             if is_owed {
-                self.rebook(id, &[own], |kind| (kind == Kind::Cancelled).then_some(debt));
+                self.rebook(id, &[own], |kind| (kind == PeriodKind::Cancelled).then_some(debt));
             }
         }
     }
@@ -106,7 +106,7 @@ impl Step<'_> {
             if end == item.created_at
                 && item.coverage().is_none()
                 && let Some(upstream) =
-                    item.definition.leader().and_then(|name| self.state.beside(&item.key, name))
+                    item.definition.timing_upstream().and_then(|name| self.state.beside(&item.key, name))
             {
                 end = end.min(upstream.handed_until);
             }
@@ -163,7 +163,7 @@ impl State {
         let schedule = &self.slots[&id].schedule;
         let is_stale =
             schedule.definition.liveness.owes == Owes::Each && !schedule.stale_windows().is_empty();
-        self.has_debts(id) || is_stale || runs.any(|run| !run.window().is_empty())
+        self.has_owed_time(id) || is_stale || runs.any(|run| !run.window().is_empty())
     }
 
     /// The items on the list or the roster of a group, without the removed ones that are kept.

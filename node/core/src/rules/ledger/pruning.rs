@@ -75,7 +75,7 @@ impl State {
         }
         let Some(run) = self.take_row(id) else { return false };
         if run.state.is_unknown() {
-            self.blur_unknown(&run);
+            self.book_dropped_unknown(&run);
         }
         self.forget_deleted(run.schedule);
         true

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use crate::data::command::Retime;
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::{Owes, TimingRules};
 use crate::data::feature::Feature;
 use crate::data::ids::{Revision, ScheduleId, UnixMillis};
@@ -76,7 +76,7 @@ impl Step<'_> {
             self.hand_out_triggered(id);
             let window = Window::new(self.state.hand_out(id, until), until);
             if !is_group && !window.is_empty() {
-                self.book(id, window, Kind::BlurredOwing);
+                self.book(id, window, PeriodKind::PossiblyDoneAndOwed);
             }
             self.pass_over(id, until);
         }
@@ -91,7 +91,7 @@ impl Step<'_> {
         }
         let Schedule { next_fire_at, timed_with, watermark, .. } = *group;
         let is_level = item.watermark >= watermark && next_fire_at.is_none_or(|next| next > item.watermark);
-        if item.definition.leader().is_some() {
+        if item.definition.timing_upstream().is_some() {
             // The instants that its group has had will not come again, so no downstream run may wait for their rows.
             self.pass_over(id, watermark);
         }
@@ -107,7 +107,7 @@ impl Step<'_> {
 
     fn restart_timing(&mut self, id: ScheduleId, next: Option<UnixMillis>, timed_with: Revision) {
         let definition = &self.state.slots[&id].schedule.definition;
-        if definition.leader().is_none() && !self.state.waits_for_its_end(id, definition) {
+        if definition.timing_upstream().is_none() && !self.state.waits_for_its_end(id, definition) {
             self.move_next(id, next);
             self.state.set_timed_with(id, timed_with);
             self.state.watch_calendars(id);
@@ -122,7 +122,7 @@ impl Step<'_> {
     /// 20:00 and catches up. That makes `close` stale, or owed.
     pub(crate) fn owe_gap(&mut self, item: ScheduleId, window: Window) {
         if !window.is_empty() {
-            self.book(item, window, Kind::Missed);
+            self.book(item, window, PeriodKind::Missed);
             self.owe_downstream(item, &[window]);
         }
     }
@@ -179,7 +179,8 @@ impl State {
             return false;
         }
         let item = &self.slots[&id].schedule;
-        let has_passed_instants = item.definition.leader().is_some() && item.watermark > item.handed_until;
+        let has_passed_instants =
+            item.definition.timing_upstream().is_some() && item.watermark > item.handed_until;
         (item.updated_at >= nominal_at || has_passed_instants)
             && item.item().is_some()
             && self.ownership(item).is_some()
@@ -192,7 +193,7 @@ impl State {
             && !schedule.is_deleted()
             && (schedule.item().is_none() || schedule.is_removed())
             && !self.is_named(schedule.id)
-            && self.check_debts_arrived(schedule.id).is_ok()
+            && self.check_owed_time_arrived(schedule.id).is_ok()
             && self.with_items(schedule).all(|it| self.is_at_rest(it))
     }
 
@@ -203,7 +204,7 @@ impl State {
             && self.open_backfill(id).or(self.open_repair(id)).is_none()
             && self.failed_trigger(schedule).is_none()
             && self.unknown_run_ids(id).next().is_none()
-            && (!self.has_debts(id) || self.periods(id).debts().pressing.is_none())
+            && (!self.has_owed_time(id) || self.periods(id).owed().pressing.is_none())
             && (schedule.stale_windows().is_empty() || schedule.definition.liveness.owes == Owes::Latest)
     }
 }

@@ -46,7 +46,7 @@ impl Step<'_> {
             }
             // An edit may give its downstream schedules the instants of another one.
             if put.current.is_none_or(|(id, _)| state.slots[&id].schedule.definition != put.definition)
-                && let Some(upstream) = put.definition.leader()
+                && let Some(upstream) = put.definition.timing_upstream()
             {
                 let renamed = declare.stored().find(|(_, put)| put.name == upstream).map(|(id, _)| id);
                 let upstream = renamed.or(state.beside(&declare.owner, upstream).map(|it| it.id));
@@ -58,7 +58,7 @@ impl Step<'_> {
 
     fn all_caught_up(&self, id: ScheduleId) -> Result<(), Rejection> {
         self.chain_caught_up(id)?;
-        self.state.check_debts_arrived(id)?;
+        self.state.check_owed_time_arrived(id)?;
         self.state.items_under(&self.state.slots[&id].schedule).try_for_each(|item| self.caught_up(item.id))
     }
 

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use crate::data::backfill::BackfillVerb;
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::ids::ScheduleId;
 use crate::data::run::{Reason, Run, RunEvent, RunState, Series, Trigger, Verdict};
 use crate::data::schedule::BELFRY;
@@ -58,22 +58,22 @@ impl Step<'_> {
             Verdict { actor: BELFRY.into(), reason: "a roll-back took its code away".into(), at: self.now };
         self.control_backfill(repair, BackfillVerb::Cancel, verdict).expect("it was just found");
         join(&mut left);
-        let unbegun = self.state.time_of_kind(id, &left, Kind::Missed);
-        self.rebook(id, &unbegun, |_| Some(Kind::Cancelled));
+        let unbegun = self.state.time_of_kind(id, &left, PeriodKind::Missed);
+        self.rebook(id, &unbegun, |_| Some(PeriodKind::Cancelled));
         unbegun
     }
 
     /// Makes the withdrawn periods of a returning schedule or item owed. Those of a paused one count with its pause.
     pub(super) fn owe_withdrawn(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
-        let excused = self.state.time_of_kind(id, schedule.withdrawn(), Kind::Cancelled);
+        let excused = self.state.time_of_kind(id, schedule.withdrawn(), PeriodKind::Cancelled);
         if excused.is_empty() {
             return;
         }
         if schedule.pause.is_some() {
-            self.rebook(id, &excused, |_| Some(Kind::Paused));
+            self.rebook(id, &excused, |_| Some(PeriodKind::Paused));
         } else {
-            self.rebook(id, &excused, |_| Some(Kind::Missed));
+            self.rebook(id, &excused, |_| Some(PeriodKind::Missed));
             self.owe_downstream(id, &excused);
         }
     }
@@ -81,7 +81,7 @@ impl Step<'_> {
 
 impl State {
     /// The parts of some ascending windows that have a kind in the coverage of a schedule.
-    pub fn time_of_kind(&self, id: ScheduleId, windows: &[Window], kind: Kind) -> Vec<Window> {
+    pub fn time_of_kind(&self, id: ScheduleId, windows: &[Window], kind: PeriodKind) -> Vec<Window> {
         if windows.is_empty() {
             return Vec::new();
         }

@@ -7,7 +7,7 @@ use crate::data::backfill::{
     Backfill, BackfillCounts, BackfillMode, BackfillRequest, BackfillState, BackfillVerb, LastInstants,
 };
 use crate::data::command::{Outcome, Rejection};
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::Timing;
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis};
@@ -150,9 +150,9 @@ impl Step<'_> {
         self.book(
             schedule,
             Window::new(start, window.start),
-            if has_next { Kind::Missed } else { Kind::Before },
+            if has_next { PeriodKind::Missed } else { PeriodKind::Before },
         );
-        self.book(schedule, Window::new(start.max(window.start), window.end), Kind::Missed);
+        self.book(schedule, Window::new(start.max(window.start), window.end), PeriodKind::Missed);
         self.add_backfill_row(id, window);
         Outcome::Advanced(1)
     }
@@ -274,7 +274,7 @@ impl State {
         have_defaults(&declared.key, &declared.definition)?;
         let unknown_until = match mode {
             BackfillMode::Reprocess => None,
-            BackfillMode::Missing => self.blurred_until(declared, from_at, until_at),
+            BackfillMode::Missing => self.possibly_done_until(declared, from_at, until_at),
         };
         match unknown_until {
             Some(until) => Err(Rejection::LedgerTooShort { key: declared.key.clone(), pruned_until: until }),
@@ -283,7 +283,7 @@ impl State {
     }
 
     /// The end of the newest time that may have been served, if a range has some of it.
-    fn blurred_until(
+    fn possibly_done_until(
         &self,
         schedule: &Schedule,
         from_at: UnixMillis,
@@ -292,7 +292,7 @@ impl State {
         if !self.has(Feature::Coverage) {
             return pruned_from(schedule, from_at);
         }
-        let blurred = self.periods_alone(schedule.id).parts(Window::ALL, Kind::is_blurred);
+        let blurred = self.periods_alone(schedule.id).parts(Window::ALL, PeriodKind::is_possibly_done);
         let range = Window::of_range(from_at, until_at);
         blurred.iter().rfind(|part| !part.within(range).is_empty()).map(|part| part.end)
     }
@@ -314,7 +314,7 @@ impl State {
         let periods = self.periods_alone(backfill.schedule);
         // A removed item is kept only for the work that it has left (EACH-7).
         if self.slots[&backfill.schedule].schedule.is_removed() {
-            return periods.ending_in(ahead).find(|span| span.kind.is_owed())?.periods().next();
+            return periods.ending_in(ahead).find(|span| span.kind.is_failed_or_missed())?.periods().next();
         }
         let starts = instants.iter().scan(previous, |previous, at| {
             Some(previous.replace(*at).unwrap_or(UnixMillis(at.0.saturating_sub(1))))
@@ -328,14 +328,15 @@ impl State {
         let is_free = |window: &Window| next_fire_at.is_none_or(|next| window.end < next);
         let mut timed = timed.filter(|window| ahead.has(window.end) && !window.is_empty() && is_free(window));
         if backfill.mode == BackfillMode::Reprocess {
-            let mut held = periods.parts(Window::ALL, |kind| kind == Kind::Open);
+            let mut held = periods.parts(Window::ALL, |kind| kind == PeriodKind::Open);
             held.extend(self.held_by_former_items(&schedule.key));
             return timed.find(|window| held.iter().all(|part| part.within(*window).is_empty()));
         }
         let unserved = periods.ending_in(ahead).find(|span| backfill.scope.takes(span.kind));
-        let untouched = timed.find(|window| periods.spans(*window).all(|span| span.kind == Kind::Before));
+        let untouched =
+            timed.find(|window| periods.spans(*window).all(|span| span.kind == PeriodKind::Before));
         let before = if backfill.scope.partial {
-            periods.parts(Window::ALL, |kind| kind == Kind::Before)
+            periods.parts(Window::ALL, |kind| kind == PeriodKind::Before)
         } else {
             vec![]
         };

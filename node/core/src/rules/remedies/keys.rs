@@ -5,7 +5,7 @@
 //! - KEY-2: a remedy for the window of an attempt in doubt has the idempotency key of that attempt. Any other has its own,
 //!   and so has a Job.
 
-use crate::data::coverage::Kind;
+use crate::data::coverage::PeriodKind;
 use crate::data::feature::Feature;
 use crate::data::ids::RunId;
 use crate::data::run::Ending;
@@ -36,8 +36,8 @@ impl State {
     fn period_series(&self, run: &Run) -> Series {
         let at = run.nominal_at;
         let is_done = match run.window().is_empty() {
-            true => self.served_by(run).is_some(),
-            false => self.stored_periods(run.schedule).state_at(at) == Some(Kind::Served),
+            true => self.done_by(run).is_some(),
+            false => self.stored_periods(run.schedule).state_at(at) == Some(PeriodKind::Done),
         };
         if is_done {
             // A rerun that broke off may have had its effect, so the next one goes on with its key.

@@ -9,7 +9,7 @@ use crate::data::backfill::{
 use crate::data::chain::When;
 use crate::data::chores::Duty;
 use crate::data::command::{Outcome, Rejection};
-use crate::data::coverage::{Kind, Periods, Window};
+use crate::data::coverage::{PeriodKind, Periods, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
@@ -145,7 +145,11 @@ impl Step<'_> {
         let is_named = matches!(run.trigger, Trigger::Manual | Trigger::Repeat);
         let window = run.window();
         self.cancel(id, Cancellation { cause: Reason::Replaced, verdict: asked.clone() });
-        let is_owed = self.state.periods_alone(schedule).state_at(window.end).is_some_and(Kind::is_owed);
+        let is_owed = self
+            .state
+            .periods_alone(schedule)
+            .state_at(window.end)
+            .is_some_and(PeriodKind::is_failed_or_missed);
         Some(if is_owed && !is_named { Withdrawn::Owed(window) } else { Withdrawn::AskedFor })
     }
 
@@ -197,7 +201,7 @@ impl Step<'_> {
         owed.truncate(planned);
         owed.retain(|window| self.state.undoing(id, *window).is_none());
         let row_of =
-            |window: Window| repeat(schedule, self.state.debtor(id, window.end), window, asked, true);
+            |window: Window| repeat(schedule, self.state.left_owed_by(id, window.end), window, asked, true);
         let mut rows: Vec<_> = owed.into_iter().map(row_of).collect();
         for run in BTreeSet::from_iter(target.triggers).into_iter().filter_map(|run| self.state.run(run)) {
             if run.schedule == id && self.state.is_unanswered(run) {
@@ -396,11 +400,15 @@ fn take_next(ahead: &mut Windows, schedule: &Schedule, periods: &Periods) -> Opt
 
 /// The parts of a window that are owed, and have no open doubt.
 fn runnable(schedule: &Schedule, periods: &Periods, window: Window) -> Vec<Window> {
-    periods.parts(window, Kind::is_owed).into_iter().flat_map(|part| schedule.beyond_doubt(part)).collect()
+    periods
+        .parts(window, PeriodKind::is_failed_or_missed)
+        .into_iter()
+        .flat_map(|part| schedule.beyond_doubt(part))
+        .collect()
 }
 
 fn is_stale(schedule: &Schedule, periods: &Periods, window: Window) -> bool {
-    schedule.stale_windows().iter().any(|marked| marked.within(window) == window) && periods.is_served(window)
+    schedule.stale_windows().iter().any(|marked| marked.within(window) == window) && periods.is_done(window)
 }
 
 impl State {
@@ -436,7 +444,8 @@ impl State {
         let mut planned = joined(windows.owed.into_iter().map(|window| window.within(Window::ALL)));
         if let Some((newest, until)) = planned.last_mut().zip(grows_until) {
             let later = periods.ending_in(Window::new(newest.end, until).within(Window::ALL));
-            newest.end = later.take_while(|span| span.kind.is_owed()).fold(newest.end, |_, span| span.end);
+            newest.end =
+                later.take_while(|span| span.kind.is_failed_or_missed()).fold(newest.end, |_, span| span.end);
         }
         let owed = planned.into_iter().flat_map(|window| runnable(schedule, &periods, window));
         let mut stale = windows.stale;
@@ -487,7 +496,7 @@ impl State {
             && run.window().is_empty()
             && !self.is_trial(run)
             && self.held_by(run).is_none()
-            && self.served_by(run).is_none()
+            && self.done_by(run).is_none()
             && !self.is_refused_by_guard(run)
     }
 
@@ -637,6 +646,6 @@ impl State {
             && self
                 .periods_alone(upstream.id)
                 .spans(input)
-                .any(|span| span.kind.is_debt() || span.kind == Kind::Unknown)
+                .any(|span| span.kind.is_owed() || span.kind == PeriodKind::Unknown)
     }
 }

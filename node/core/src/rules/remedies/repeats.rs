@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::data::change::Former;
 use crate::data::command::{Outcome, Rejection};
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::Definition;
 use crate::data::feature::Feature;
 use crate::data::ids::{Generation, RunId, ScheduleId, ScheduleKey, UnixMillis};
@@ -69,12 +69,12 @@ impl Step<'_> {
 
 impl State {
     /// The rows that repeat a run (REPEAT-2). An error if the run cannot be repeated.
-    pub fn repeats_of(&self, id: RunId, unless_served: bool, asked: &Verdict) -> Result<Repeats, Rejection> {
+    pub fn repeats_of(&self, id: RunId, unless_done: bool, asked: &Verdict) -> Result<Repeats, Rejection> {
         if !self.has(Feature::GuardedAttempts) {
-            return self.repeats_until_7(id, unless_served, asked);
+            return self.repeats_until_7(id, unless_done, asked);
         }
         let (run, definition) = self.repeatable(id)?;
-        self.repeats_for(run, definition, self.left_of(run, unless_served)?, asked, unless_served)
+        self.repeats_for(run, definition, self.left_of(run, unless_done)?, asked, unless_done)
     }
 
     /// A run that may be repeated, with its definition.
@@ -130,12 +130,13 @@ impl State {
         let schedule = &self.slots[&self.find(key)?].schedule;
         self.runs_itself(schedule.id)?;
         let periods = self.periods_alone(schedule.id);
-        let period =
-            periods.period_at(nominal_at).filter(|(window, kind)| window.end == nominal_at && kind.is_owed());
+        let period = periods
+            .period_at(nominal_at)
+            .filter(|(window, kind)| window.end == nominal_at && kind.is_failed_or_missed());
         let refusal = || Rejection::NotOwed { key: key.clone(), state: periods.state_at(nominal_at) };
         let (window, _) = period.ok_or_else(refusal)?;
         self.has_room_for(schedule, 1)?;
-        let run = self.debtor(schedule.id, nominal_at);
+        let run = self.left_owed_by(schedule.id, nominal_at);
         let then = run.and_then(|run| self.definition_then(schedule.id, run.generation, run.created_at));
         let mut last = repeat(schedule, run, window, asked, is_guarded);
         let definition = then.unwrap_or_else(|| {
@@ -147,7 +148,7 @@ impl State {
     }
 
     /// The newest run that has left the period of a nominal time unserved, if the ledger has it.
-    pub fn debtor(&self, schedule: ScheduleId, nominal_at: UnixMillis) -> Option<&Run> {
+    pub fn left_owed_by(&self, schedule: ScheduleId, nominal_at: UnixMillis) -> Option<&Run> {
         let rows = self.rows_from(schedule, nominal_at).take_while(|run| run.nominal_at == nominal_at);
         let has_booked = |run: &&Run| !run.window().is_empty() && (run.attempt.0 > 0 || !run.is_remedy());
         let is_unserved = |run: &&Run| run.state.ending().is_some_and(|ending| ending != Ending::Succeeded);
@@ -155,16 +156,18 @@ impl State {
     }
 
     /// The parts of a run's window whose work is left. None stands for the whole window.
-    pub(crate) fn left_of(&self, run: &Run, unless_served: bool) -> Result<Vec<Window>, Rejection> {
-        let is_left = |kind: Kind| {
-            kind.is_owed() || kind.is_excused() || (kind == Kind::Unknown && run.state.is_unknown())
+    pub(crate) fn left_of(&self, run: &Run, unless_done: bool) -> Result<Vec<Window>, Rejection> {
+        let is_left = |kind: PeriodKind| {
+            kind.is_failed_or_missed()
+                || kind.is_excused()
+                || (kind == PeriodKind::Unknown && run.state.is_unknown())
         };
-        let wants_all = !unless_served && run.state.ending() == Some(Ending::Succeeded);
+        let wants_all = !unless_done && run.state.ending() == Some(Ending::Succeeded);
         let left = self.periods_alone(run.schedule).parts(run.window(), |kind| is_left(kind) && !wants_all);
         let state = match self.held_by(run) {
             _ if !left.is_empty() => None,
-            Some(_) if unless_served || !run.window().is_empty() => Some(Kind::Open),
-            Some(_) | None => self.state_of_window(run).filter(|kind| unless_served && !is_left(*kind)),
+            Some(_) if unless_done || !run.window().is_empty() => Some(PeriodKind::Open),
+            Some(_) | None => self.state_of_window(run).filter(|kind| unless_done && !is_left(*kind)),
         };
         match state {
             Some(_) => Err(Rejection::NotOwed { key: self.slots[&run.schedule].schedule.key.clone(), state }),

@@ -118,7 +118,7 @@ fn words_of(action: &Action) -> (ArcStr, ArcStr) {
         | Action::RepeatRun { actor, reason, .. }
         | Action::Repair { actor, reason, .. }
         | Action::MakeUp { actor, reason, .. }
-        | Action::DismissDebt { actor, reason, .. }
+        | Action::Dismiss { actor, reason, .. }
         | Action::ControlBackfill { actor, reason, .. } => (actor.clone(), reason.clone()),
         _without_words => Default::default(),
     }

@@ -49,7 +49,7 @@ impl State {
             Action::ResolveRun { .. }
             | Action::RepeatRun { .. }
             | Action::MakeUp { .. }
-            | Action::DismissDebt { .. } => Subject { is_judgement: true, ..Subject::default() },
+            | Action::Dismiss { .. } => Subject { is_judgement: true, ..Subject::default() },
             _other => Subject::default(),
         }
     }

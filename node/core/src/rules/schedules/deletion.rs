@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::data::answer::Subject;
 use crate::data::command::{DeletedSchedule, Outcome, Rejection};
-use crate::data::coverage::{Coverage, Kind, Window};
+use crate::data::coverage::{Coverage, PeriodKind, Window};
 use crate::data::definition::Owes;
 use crate::data::feature::Feature;
 use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
@@ -49,7 +49,7 @@ impl Step<'_> {
             return false;
         }
         let schedule = &self.state.slots[&id].schedule;
-        let fans_out = schedule.definition.each.is_some() || schedule.definition.leader().is_some();
+        let fans_out = schedule.definition.each.is_some() || schedule.definition.timing_upstream().is_some();
         let (Some(pause), Some(next)) = (&schedule.pause, self.state.next_instant(schedule)) else {
             return false;
         };
@@ -84,7 +84,7 @@ impl Step<'_> {
         }
         self.state.forget_former_definitions(id);
         self.keep_judgements(id, Vec::new());
-        self.rebook(id, &[Window::ALL], Kind::dismissed);
+        self.rebook(id, &[Window::ALL], PeriodKind::dismissed);
         let schedule = Box::new(self.schedule_mut(id).clone());
         self.state.schedules.deleted.insert((key, id));
         self.tell_of_deleted(id);
@@ -102,7 +102,7 @@ impl State {
     pub(crate) fn may_delete_alone(&self, id: ScheduleId, dismiss: bool) -> Result<(), Rejection> {
         let schedule = &self.slots[&id].schedule;
         let asks = schedule.definition.liveness.owes == Owes::Each && !dismiss;
-        match asks.then(|| self.periods_alone(id).debts().all).flatten() {
+        match asks.then(|| self.periods_alone(id).owed().all).flatten() {
             Some(owed) => Err(Rejection::Owing { key: schedule.key.clone(), count: owed.count }),
             None => Ok(()),
         }
@@ -122,9 +122,9 @@ impl State {
         }
         let periods = self.periods(id);
         let last = periods.state_at(schedule.handed_until);
-        let is_given_up =
-            matches!(last, Some(Kind::Dismissed | Kind::Blurred)) && schedule.counters.ended() > 0;
-        periods.debts().pressing.is_none()
+        let is_given_up = matches!(last, Some(PeriodKind::Dismissed | PeriodKind::PossiblyDone))
+            && schedule.counters.ended() > 0;
+        periods.owed().pressing.is_none()
             && schedule.doubled().next().is_none()
             && (schedule.stale_windows().is_empty() || schedule.definition.liveness.owes == Owes::Latest)
             && (self.has_had_its_run(id) || (is_given_up && schedule.pause.is_none()))

@@ -28,7 +28,7 @@ impl Step<'_> {
         self.state.name_is_free(&key)?;
         self.state.check_calendars(&key, &definition)?;
         self.check_own_links(&key, &definition)?;
-        let next_fire_at = next_fire_at.filter(|_| definition.leader().is_none());
+        let next_fire_at = next_fire_at.filter(|_| definition.timing_upstream().is_none());
         let passed = self.passed(&key, next_fire_at)?;
         let (key, definition) =
             (self.state.schedules.names.sharing(key), self.state.schedules.definitions.share(definition));
@@ -55,7 +55,7 @@ impl Step<'_> {
         if let Some(at) = passed {
             self.state.go_back_before(id, at);
         }
-        self.blur_predecessor(id);
+        self.book_predecessor(id);
         Ok(self.state.schedule_outcome(id))
     }
 
@@ -89,14 +89,15 @@ impl Step<'_> {
         }
         self.check_own_links(&key, &definition)?;
         if definition.chain != self.state.slots[&id].schedule.definition.chain {
-            self.state.check_debts_arrived(id)?;
+            self.state.check_owed_time_arrived(id)?;
         }
-        let is_led_anew = definition.leader() != self.state.slots[&id].schedule.definition.leader();
+        let is_led_anew =
+            definition.timing_upstream() != self.state.slots[&id].schedule.definition.timing_upstream();
         if is_led_anew && self.state.is_firing(self.state.timed_by(&self.state.slots[&id].schedule).id) {
             // CHORE-3.
             return Err(Rejection::NotCaughtUp { key });
         }
-        let retime = match definition.leader() {
+        let retime = match definition.timing_upstream() {
             Some(_) if is_led_anew => Retime::From(None),
             Some(_) => Retime::Keep,
             None => retime_of(&self.state.slots[&id].schedule, retime),

@@ -3,7 +3,7 @@
 //! - THEIRS-1: the periods that another scheduler has had are blurred, so only a person's word runs them again.
 //! - TRIED-1: a trigger during the pause of an import is a trial. Its failure leaves nothing to repair, also after the resume.
 
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::ScheduleId;
 use crate::data::run::Run;
@@ -17,9 +17,9 @@ impl Step<'_> {
             return;
         }
         let periods = self.state.periods_alone(id);
-        let paused = periods.ending_in(window).filter(|span| span.kind == Kind::Paused);
+        let paused = periods.ending_in(window).filter(|span| span.kind == PeriodKind::Paused);
         let windows: Vec<_> = paused.map(|span| span.window()).collect();
-        self.rebook(id, &windows, |kind| (kind == Kind::Paused).then_some(Kind::Blurred));
+        self.rebook(id, &windows, |kind| (kind == PeriodKind::Paused).then_some(PeriodKind::PossiblyDone));
     }
 
     /// Notes the end of the trials, if a resume has lifted the hold of an import from the `former` pause.

@@ -6,7 +6,7 @@ use arcstr::ArcStr;
 
 use crate::data::backfill::{BackfillMode, BackfillRequest, BackfillScope};
 use crate::data::command::{Outcome, Rejection, ResumeMissed, ScheduleChange};
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::params::{Values, have_defaults};
@@ -114,9 +114,10 @@ impl Step<'_> {
         }
         let inside = Window::new(pause.paused_at, Window::ALL.end);
         // The instants that Belfry's own hold has skipped are debts already.
-        let is_skipped = |kind: Kind| matches!(kind, Kind::Paused | Kind::Missed);
-        let is_wanted =
-            |kind: Kind| (is_skipped(kind) || kind == Kind::Blurred) && missed != ResumeMissed::Skip;
+        let is_skipped = |kind: PeriodKind| matches!(kind, PeriodKind::Paused | PeriodKind::Missed);
+        let is_wanted = |kind: PeriodKind| {
+            (is_skipped(kind) || kind == PeriodKind::PossiblyDone) && missed != ResumeMissed::Skip
+        };
         let wanted: Vec<_> =
             self.state.periods_alone(id).ending_in(inside).filter(|span| is_wanted(span.kind)).collect();
         let paused = || wanted.iter().filter(|span| is_skipped(span.kind));
@@ -147,7 +148,7 @@ impl Step<'_> {
         let stored = stored.filter(|span| is_wanted(span.kind)).filter_map(|span| span.ending_in(inside));
         let windows: Vec<_> = stored.map(|span| span.window()).collect();
         self.rebook(id, &windows, |kind| {
-            Some(if is_skipped(kind) { Kind::Missed } else { Kind::BlurredOwing })
+            Some(if is_skipped(kind) { PeriodKind::Missed } else { PeriodKind::PossiblyDoneAndOwed })
         });
         self.owe_downstream(id, &windows);
         if missed == ResumeMissed::Coalesce {

@@ -24,7 +24,7 @@ use arcstr::ArcStr;
 
 use crate::data::backfill::{BackfillState, BackfillVerb};
 use crate::data::command::FireTally;
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, LogPosition, ScheduleId, UnixMillis};
 use crate::data::object::ObjectName;
@@ -160,7 +160,7 @@ impl Step<'_> {
         }
         if skip_until.is_some() {
             tally.paused_backfills = self.pause_backfills();
-            self.blur_coverage();
+            self.book_as_possibly_done();
             tally.not_run = self.end_waiting_runs(passed);
         }
         tally
@@ -188,7 +188,7 @@ impl Step<'_> {
     }
 
     /// RESTORE-1. A debt stays a debt, and no remedy runs it unasked.
-    fn blur_coverage(&mut self) {
+    fn book_as_possibly_done(&mut self) {
         for id in self.state.slots.keys().collect::<Vec<_>>() {
             // A person has asked for the periods that an open backfill has ahead.
             if let Some(backfill) = self.state.open_backfill(id).and_then(|open| self.state.backfill(open)) {
@@ -196,13 +196,15 @@ impl Step<'_> {
                 let ahead = periods.ending_in(Window::of_range(backfill.cursor.next(), backfill.until_at));
                 let wanted: Vec<_> =
                     ahead.filter(|span| scope.takes(span.kind)).map(|span| span.window()).collect();
-                self.blur_as_restored(id, &wanted, |_| true);
+                self.book_as_restored(id, &wanted, |_| true);
             }
-            self.blur_as_restored(id, &[Window::ALL], Kind::is_owed);
+            self.book_as_restored(id, &[Window::ALL], PeriodKind::is_failed_or_missed);
             self.rebook(id, &[Window::ALL], |kind| match kind {
-                Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Upstream => {
-                    Some(Kind::Blurred)
-                }
+                PeriodKind::Paused
+                | PeriodKind::Frozen
+                | PeriodKind::Cancelled
+                | PeriodKind::Dismissed
+                | PeriodKind::Upstream => Some(PeriodKind::PossiblyDone),
                 _settled => None,
             });
         }
@@ -254,7 +256,9 @@ impl Step<'_> {
         for id in self.state.slots.keys().collect::<Vec<_>>() {
             let head = self.state.timed_by(&self.state.slots[&id].schedule).id;
             for window in [id, head].iter().filter_map(|id| beyond.get(id)) {
-                self.rebook(id, &[*window], |kind| (kind == Kind::BlurredOwing).then_some(Kind::Cancelled));
+                self.rebook(id, &[*window], |kind| {
+                    (kind == PeriodKind::PossiblyDoneAndOwed).then_some(PeriodKind::Cancelled)
+                });
             }
         }
     }

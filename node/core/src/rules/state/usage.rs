@@ -244,7 +244,7 @@ mod tests {
             let fires = vec![Fire::new(up.id, up.generation, Some(UnixMillis(now + 1)))];
             apply(&mut state, now, Action::Fire(vec![FireGroup { nominal_at: UnixMillis(now), fires }]));
         }
-        let owed = state.periods_alone(down.id).debts().all.map_or(0, |owed| owed.count);
+        let owed = state.periods_alone(down.id).owed().all.map_or(0, |owed| owed.count);
         (state.active_runs(down.id).count(), owed)
     }
 

@@ -11,7 +11,7 @@
 
 use crate::data::chain::{Obstacle, Wait};
 use crate::data::command::Effect;
-use crate::data::coverage::Kind;
+use crate::data::coverage::PeriodKind;
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::Run;
@@ -71,9 +71,11 @@ impl State {
         let other = &self.slots[&wait.schedule].schedule;
         match wait.obstacle {
             Obstacle::Open(run) => other.pause.is_none() || self.is_running(run),
-            Obstacle::Debt { is_lenient, .. } => {
+            Obstacle::Owed { is_lenient, .. } => {
                 let debt = other.coverage().and_then(|coverage| coverage.stretch_at(wait.at));
-                is_lenient && other.pause.is_none() && debt.is_some_and(|debt| debt.kind == Kind::Missed)
+                is_lenient
+                    && other.pause.is_none()
+                    && debt.is_some_and(|debt| debt.kind == PeriodKind::Missed)
             }
             Obstacle::NoRow | Obstacle::Backfill | Obstacle::Unknown => false,
         }

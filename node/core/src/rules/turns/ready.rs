@@ -89,7 +89,7 @@ impl State {
             return false;
         }
         let schedule = &self.slots[&run.schedule].schedule;
-        !schedule.definition_of(run.generation).is_served_by(&schedule.definition)
+        !schedule.definition_of(run.generation).fits_executors_of(&schedule.definition)
     }
 
     /// Reports whether a run waits for an executor. A run of the timing that is under way hides none that

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use belfry_core::archive::{ALL_NAMESPACES, Position, pages};
-use belfry_core::coverage::{Kind, Window};
+use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::repair::PartState;
 use belfry_core::run::Ending;
 use belfry_core::state::{Contents, Record};
@@ -84,7 +84,7 @@ const FEATURES: &[(Feature, &str, Holds)] = &[
     (Feature::HandOvers, "a hand-over after a trial", |state| {
         let tried = schedules(state).filter(|it| it.rare().trials_until.is_some());
         let mut stretches = tried.filter_map(Schedule::coverage).flat_map(|it| &it.stretches);
-        stretches.any(|it| it.kind == Kind::Blurred)
+        stretches.any(|it| it.kind == PeriodKind::PossiblyDone)
     }),
     (Feature::Archives, "an archive", |state| state.archive(&history()).is_some()),
 ];

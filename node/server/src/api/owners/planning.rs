@@ -157,7 +157,10 @@ impl Api {
             self.check_pool(&call.permit, &key, &definition)?;
         }
         let (retime, calendars) = self.next_of_member(&key, pair, &definition, now)?;
-        if retime == Retime::From(None) && definition.leader().is_none() && !definition.timing.allows_never {
+        if retime == Retime::From(None)
+            && definition.timing_upstream().is_none()
+            && !definition.timing.allows_never
+        {
             warnings.push(format!("{name}: its timing has no instant from now on, so nothing runs"));
         }
         let mut notes = self.edit_notes(&key, &definition, retime, &Assumed::new(), now);
@@ -215,7 +218,7 @@ impl Api {
         new: &Definition,
         now: UnixMillis,
     ) -> Result<(Retime, Revision), ApiError> {
-        if new.leader().is_some() {
+        if new.timing_upstream().is_some() {
             return Ok((Retime::From(None), Revision::default()));
         }
         let after = match &pair.current {

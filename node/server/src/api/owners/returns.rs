@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belfry_core::coverage::{Kind, Window};
+use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::definition::MisfirePolicy;
 use belfry_core::owner::Declare;
 use belfry_core::repair::{Plan, Request, Windows};
@@ -53,8 +53,10 @@ fn plan(state: &State, withdrawn: &Withdrawn) -> Option<Plan> {
         let planned =
             |window: &Window| target.windows.owed.iter().map(|owed| owed.within(*window)).collect::<Vec<_>>();
         let owed: Vec<_> = allowed.iter().flat_map(planned).filter(|window| !window.is_empty()).collect();
-        target.windows =
-            Windows { owed: state.time_of_kind(target.schedule, &owed, Kind::Missed), stale: Vec::new() };
+        target.windows = Windows {
+            owed: state.time_of_kind(target.schedule, &owed, PeriodKind::Missed),
+            stale: Vec::new(),
+        };
         (target.triggers, target.replaced, target.resumes) = (Vec::new(), Vec::new(), false);
     }
     plan.has_work().then_some(plan)

@@ -382,7 +382,7 @@ fn begin(
     let range = Window::of_range(question.from, question.to);
     let moment = crate::freeze::moment(state, &question.timings, schedule, question.now, steps);
     let mut tally = Tally::new(state, schedule, range, question.strictness, moment, steps);
-    if !question.has_life_of(schedule) && !tally.has_debts() {
+    if !question.has_life_of(schedule) && !tally.has_owed_time() {
         return None;
     }
     let ledger_start = ledger::starts_at(state, id).filter(|start| *start > question.from);

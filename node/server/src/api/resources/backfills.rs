@@ -5,7 +5,7 @@ use belfry_core::account::Right;
 use belfry_core::backfill::{
     Backfill, BackfillMode, BackfillRequest, BackfillScope, BackfillState, BackfillVerb,
 };
-use belfry_core::coverage::{Kind, Periods, Window};
+use belfry_core::coverage::{PeriodKind, Periods, Window};
 use belfry_core::object::{Object, ObjectKind};
 use belfry_core::{Action, BackfillId, Feature, Rejection, ScheduleKey, State, UnixMillis};
 use belfry_diagnosis::periods;
@@ -346,9 +346,9 @@ fn rests(account: &Periods, timing: &CompiledTiming, within: Window) -> Vec<pb::
         let last = timing.previous(part.end.0 + 1).filter(|at| *at >= part.start.0);
         head.into_iter().chain(last.map(|at| Window::new(UnixMillis(at), part.end)))
     };
-    let rests = account.parts(Window::ALL, |kind| kind == Kind::Before).into_iter().flat_map(of_part);
+    let rests = account.parts(Window::ALL, |kind| kind == PeriodKind::Before).into_iter().flat_map(of_part);
     let rests = rests.filter(|rest| !rest.is_empty() && within.has(rest.end)).take(RESTS_MAX);
-    rests.map(|rest| periods::period(rest, Kind::Before)).collect()
+    rests.map(|rest| periods::period(rest, PeriodKind::Before)).collect()
 }
 
 fn encode_object(key: &ScheduleKey, object: &Object) -> Result<pb::Backfill, ApiError> {

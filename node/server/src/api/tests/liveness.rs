@@ -210,9 +210,9 @@ async fn events(hook: &TcpListener, count: usize) -> BTreeMap<String, Value> {
 
 #[belfry_limit::test(threads = 2)]
 async fn a_slow_failure_is_reported_as_owed_and_recovers_by_its_dismissal() {
-    let (all, of_debts) = (listener().await, listener().await);
+    let (all, of_owed_work) = (listener().await, listener().await);
     let endpoint = |url, events| Webhook { url, events, secret_file: String::new() };
-    let endpoints = vec![endpoint(all.1, Vec::new()), endpoint(of_debts.1, vec!["work.owed".into()])];
+    let endpoints = vec![endpoint(all.1, Vec::new()), endpoint(of_owed_work.1, vec!["work.owed".into()])];
     let alone = Alone::start_with(|config| config.webhooks.endpoints = endpoints).await;
     let minute = Duration::from_secs(60);
     let at = pb::rule::Rule::AtTime(crate::codec::normal::timestamp(alone.clock.now().plus(minute)));
@@ -232,7 +232,7 @@ async fn a_slow_failure_is_reported_as_owed_and_recovers_by_its_dismissal() {
     let first = events(&all.0, 2).await;
     assert_eq!(first.keys().collect::<Vec<_>>(), ["liveness.slow", "run.failed"]);
     assert_eq!(first["liveness.slow"]["run"]["name"], grants[0].run);
-    let owed = &events(&of_debts.0, 1).await["work.owed"];
+    let owed = &events(&of_owed_work.0, 1).await["work.owed"];
     assert_eq!(owed["owed"]["count"], 1);
     assert_eq!(first["liveness.slow"]["cause"], "SLOW");
     let attention = pb::GetAttentionRequest { parent: "namespaces/team".into(), ..Default::default() };

@@ -107,7 +107,7 @@ impl Life {
                 return untold("TOLD-1: owed work has no open incident", schedule);
             }
             for wait in state.active_runs(schedule.id).flat_map(|run| state.waits_of(run)) {
-                let is_stuck = matches!(wait.obstacle, Obstacle::Debt { .. })
+                let is_stuck = matches!(wait.obstacle, Obstacle::Owed { .. })
                     && self.needs_a_person(self.schedule(wait.schedule));
                 if is_stuck && !channel.has_told_of(wait.schedule) {
                     return untold("TOLD-1: the upstream cause has no open incident", schedule);

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use belfry_core::coverage::{Kind, Window};
+use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::{Action, FEATURE_LEVEL, Feature, Outcome, RunId, Schedule, ScheduleKey, State, UnixMillis};
 
 use crate::draw::{Act, Options, Verb};
@@ -137,7 +137,7 @@ impl Life {
             let mut skipped = Vec::new();
             for schedule in self.schedules() {
                 let paused =
-                    self.state().periods(schedule.id).parts(Window::ALL, |kind| kind == Kind::Paused);
+                    self.state().periods(schedule.id).parts(Window::ALL, |kind| kind == PeriodKind::Paused);
                 skipped.extend(paused.into_iter().map(|window| (first_name(&schedule.key.name), window)));
             }
             skipped.iter().for_each(|(name, window)| self.witness.excuse(name, *window));

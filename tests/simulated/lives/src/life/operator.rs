@@ -165,7 +165,7 @@ impl Life {
         let state = self.state();
         let Some(run) = state.run(id) else { return Vec::new() };
         let schedule = self.schedule(run.schedule);
-        let times = belfry_diagnosis::periods::period(run.window(), belfry_core::coverage::Kind::Open);
+        let times = belfry_diagnosis::periods::period(run.window(), belfry_core::coverage::PeriodKind::Open);
         let is_manual = run.trigger == belfry_core::run::Trigger::Manual;
         let shown = pb::Run {
             name: names::run_name(&schedule.key, run),
@@ -214,7 +214,8 @@ impl Life {
                 "--from" => options += &format!(" from={}", time()),
                 "--to" => options += &format!(" until={}", time()),
                 "--reprocess" | "--stale" => options += &format!(" mode={}", &word[2..]),
-                "--failed" | "--unless-served" | "--downstream" => options += &format!(" {}=yes", &word[2..]),
+                "--unless-served" => options += " unless-done=yes",
+                "--failed" | "--downstream" => options += &format!(" {}=yes", &word[2..]),
                 _other => {}
             }
         }
@@ -256,7 +257,7 @@ impl Life {
         let Some(schedule) = state.schedule_named(&key(name)) else { return false };
         let is_unfit = |run: &Run| run.values_under(&schedule.definition).is_none();
         schedule.is_group()
-            || (!state.has_debts(schedule.id) && state.failed_trigger(schedule).is_some_and(is_unfit))
+            || (!state.has_owed_time(schedule.id) && state.failed_trigger(schedule).is_some_and(is_unfit))
     }
 
     fn run_named(&self, name: &str) -> Option<RunId> {

@@ -160,13 +160,13 @@ impl Life {
                     self.effects().excuse(name, run.window());
                 }
             }
-            (Action::RepeatRun { unless_served: false, .. }, _) => {
+            (Action::RepeatRun { unless_done: false, .. }, _) => {
                 for Offer { name, run, .. } in made {
                     self.effects().force(run.id);
                     self.effects().permit_double(name, run.window());
                 }
             }
-            (Action::DismissDebt { key, within, .. }, _) => {
+            (Action::Dismiss { key, within, .. }, _) => {
                 let names: Vec<_> = self
                     .schedules()
                     .filter(|it| it.key.is_within(key))
@@ -210,7 +210,8 @@ impl Life {
         let mut planner = Planner::new(Request::default());
         self.schedules().filter(|it| state.may_need_repair(it)).for_each(|it| planner.select(state, it));
         while let Some((_, entry)) = planner.step(state, &mut 0) {
-            let owed = state.periods(entry.target.schedule).parts(Window::ALL, |kind| kind.is_owed());
+            let owed =
+                state.periods(entry.target.schedule).parts(Window::ALL, |kind| kind.is_failed_or_missed());
             let is_taken =
                 |window: &Window| entry.target.windows.owed.iter().any(|it| it.within(*window) == *window);
             if entry.hindrances.is_empty() && !owed.iter().all(is_taken) {

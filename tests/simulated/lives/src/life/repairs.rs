@@ -78,10 +78,10 @@ impl Life {
         self.wait(self.now)?;
         if self.state().stale_schedules().next().is_some() {
             // A stale run makes the overtaken debts upstream press, whose repair can make further runs stale.
-            let has_debts = self.schedules().any(|it| self.state().has_debts(it.id));
+            let has_owed_time = self.schedules().any(|it| self.state().has_owed_time(it.id));
             self.say("repair mode=stale")?;
             self.wait(dawn)?;
-            if has_debts && !has_range {
+            if has_owed_time && !has_range {
                 return Ok(());
             }
         }
@@ -106,7 +106,7 @@ impl Life {
         // Without the upstream rows, Belfry cannot tell which instant a skipped run needed. It rather owes that run.
         let lacks_instants = |schedule: &Schedule| {
             let mut others =
-                state.named_by(schedule).skip(usize::from(schedule.definition.leader().is_some()));
+                state.named_by(schedule).skip(usize::from(schedule.definition.timing_upstream().is_some()));
             others.any(|(upstream, _)| self.pruned.contains(&first_name(&upstream.key.name)))
         };
         // Work on excused time makes new debts downstream when it succeeds. So may a link that is newer than an excuse,
@@ -122,7 +122,7 @@ impl Life {
                     || self.witness.is_relinked(&first_name(&schedule.key.name))
                     || shares_excuse(schedule)
                     || lacks_instants(schedule)
-                    || self.first_level < Feature::DebtsGoDownstream.level())
+                    || self.first_level < Feature::OwedTimeGoesDownstream.level())
         };
         let mut unknown = state.unknown().iter().filter_map(|run| state.run(run));
         if self.schedules().any(may_reopen) || unknown.any(|run| self.schedule(run.schedule).is_deleted()) {
@@ -137,7 +137,7 @@ impl Life {
                 it,
                 Hindrance::Doubtful(_)
                     | Hindrance::Undoing(_)
-                    | Hindrance::Blurred(_)
+                    | Hindrance::PossiblyDone(_)
                     | Hindrance::NoItems
                     | Hindrance::Params
             )

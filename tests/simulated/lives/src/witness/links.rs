@@ -51,7 +51,7 @@ impl Witness {
             return Ok(());
         }
         // The window of a remedy can end between two instants. It needs the same time of the schedule that times it.
-        if own.definition.leader() == Some(&link.schedule)
+        if own.definition.timing_upstream() == Some(&link.schedule)
             && !self.is_relinked(&offer.name)
             && self.declared(&link.schedule).newest(u64::MAX) >= window.end
         {

@@ -191,7 +191,8 @@ impl Witness {
         for item in removed.map(|(item, _)| item.clone()).collect::<Vec<_>>() {
             self.remove_item(&item, false);
         }
-        let downstream = self.schedules.iter().filter(|(_, it)| it.definition.leader() == Some(name));
+        let downstream =
+            self.schedules.iter().filter(|(_, it)| it.definition.timing_upstream() == Some(name));
         for name in downstream.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             self.instant(&name, at, is_frozen);
         }

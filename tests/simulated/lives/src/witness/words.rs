@@ -46,15 +46,13 @@ impl Witness {
             (Action::ResolveRun { run, resolution, .. }, _) => {
                 self.end(*run, *resolution == Resolution::Succeeded)
             }
-            // Released clients repeat an UNKNOWN run with `unless_served`.
-            (Action::RepeatRun { unless_served, .. }, Some(named))
-                if !unless_served || named.run.state.is_unknown() =>
+            // Released clients repeat an UNKNOWN run with `unless_done`.
+            (Action::RepeatRun { unless_done, .. }, Some(named))
+                if !unless_done || named.run.state.is_unknown() =>
             {
                 self.forced.extend(made.iter().map(|offer| offer.run.id));
             }
-            (Action::DismissDebt { key, within, .. }, _) => {
-                self.dismiss(now, &first_name(&key.name), *within)
-            }
+            (Action::Dismiss { key, within, .. }, _) => self.dismiss(now, &first_name(&key.name), *within),
             (Action::CreateBackfill { key, request }, _) => {
                 self.book_mut(&first_name(&key.name)).backfilled_until = second(request.until_at);
                 if request.mode == BackfillMode::Reprocess && !self.is_advised {

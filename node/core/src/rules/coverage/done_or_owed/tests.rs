@@ -2,10 +2,10 @@
 //!
 //! The run has the window from 10 to 20.
 
-use super::Booking::{Debts, Done, Nothing, Period, PeriodAndDebts};
+use super::Booking::{Done, Nothing, Owed, Period, PeriodAndOwed};
 use super::{Booking, Circumstances, booking_of};
 use crate::data::chain::Chain;
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::{Declaration, Definition, Owes, Target, Timing};
 use crate::data::ids::{AttemptNo, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::run::Ending::{Cancelled, Expired, Failed, Merged, Skipped, Succeeded, TimedOut, Unknown};
@@ -15,18 +15,18 @@ use crate::data::schedule::{BELFRY, Pause, Schedule};
 #[test]
 fn work_that_is_left_is_owed() {
     check(&[
-        (Failed(None), "begun", Period(Kind::Failed)),
-        (TimedOut, "begun", Period(Kind::Failed)),
-        (Unknown(Reason::LeaseLost), "begun", Period(Kind::Failed)),
-        (Expired, "", Period(Kind::Missed)),
-        (Skipped(Reason::Overlap), "", Period(Kind::Missed)),
-        (Skipped(Reason::Misfire), "", Period(Kind::Missed)),
-        (Skipped(Reason::Paused), "own-pause", Period(Kind::Missed)),
-        (Cancelled(Reason::Replaced), "", Period(Kind::Missed)),
-        (Cancelled(Reason::Replaced), "begun", Period(Kind::Failed)),
-        (Cancelled(Reason::CancelRequested), "begun each", Period(Kind::Failed)),
-        (Cancelled(Reason::CancelRequested), "begun chain", Period(Kind::Failed)),
-        (Cancelled(Reason::CancelRequested), "begun dependents", Period(Kind::Failed)),
+        (Failed(None), "begun", Period(PeriodKind::Failed)),
+        (TimedOut, "begun", Period(PeriodKind::Failed)),
+        (Unknown(Reason::LeaseLost), "begun", Period(PeriodKind::Failed)),
+        (Expired, "", Period(PeriodKind::Missed)),
+        (Skipped(Reason::Overlap), "", Period(PeriodKind::Missed)),
+        (Skipped(Reason::Misfire), "", Period(PeriodKind::Missed)),
+        (Skipped(Reason::Paused), "own-pause", Period(PeriodKind::Missed)),
+        (Cancelled(Reason::Replaced), "", Period(PeriodKind::Missed)),
+        (Cancelled(Reason::Replaced), "begun", Period(PeriodKind::Failed)),
+        (Cancelled(Reason::CancelRequested), "begun each", Period(PeriodKind::Failed)),
+        (Cancelled(Reason::CancelRequested), "begun chain", Period(PeriodKind::Failed)),
+        (Cancelled(Reason::CancelRequested), "begun dependents", Period(PeriodKind::Failed)),
         (Merged { into: RunId(2), reason: Reason::Overlap }, "", Nothing),
     ]);
 }
@@ -34,25 +34,25 @@ fn work_that_is_left_is_owed() {
 #[test]
 fn excuse_1_only_a_command_or_a_setting_excuses_time() {
     check(&[
-        (Skipped(Reason::Paused), "paused", Period(Kind::Paused)),
-        (Skipped(Reason::Blackout), "", Period(Kind::Frozen)),
-        (Skipped(Reason::MaxRuns), "", Period(Kind::Cancelled)),
-        (Skipped(Reason::AfterExcused), "chain", Period(Kind::Upstream)),
-        (Skipped(Reason::NotNeeded), "chain", Period(Kind::Cancelled)),
-        (Cancelled(Reason::NotNeeded), "begun chain", PeriodAndDebts(Kind::Cancelled)),
-        (Cancelled(Reason::CancelRequested), "each", Period(Kind::Cancelled)),
-        (Cancelled(Reason::CancelRequested), "begun", Period(Kind::Cancelled)),
-        (Failed(None), "begun deleted", Period(Kind::Dismissed)),
+        (Skipped(Reason::Paused), "paused", Period(PeriodKind::Paused)),
+        (Skipped(Reason::Blackout), "", Period(PeriodKind::Frozen)),
+        (Skipped(Reason::MaxRuns), "", Period(PeriodKind::Cancelled)),
+        (Skipped(Reason::AfterExcused), "chain", Period(PeriodKind::Upstream)),
+        (Skipped(Reason::NotNeeded), "chain", Period(PeriodKind::Cancelled)),
+        (Cancelled(Reason::NotNeeded), "begun chain", PeriodAndOwed(PeriodKind::Cancelled)),
+        (Cancelled(Reason::CancelRequested), "each", Period(PeriodKind::Cancelled)),
+        (Cancelled(Reason::CancelRequested), "begun", Period(PeriodKind::Cancelled)),
+        (Failed(None), "begun deleted", Period(PeriodKind::Dismissed)),
     ]);
 }
 
 #[test]
 fn doubt_is_kept() {
     check(&[
-        (Skipped(Reason::Restored), "", Period(Kind::BlurredOwing)),
-        (Skipped(Reason::Restored), "remedy", Period(Kind::BlurredOwing)),
-        (Cancelled(Reason::CancelRequested), "begun doubt", Period(Kind::BlurredOwing)),
-        (Cancelled(Reason::ScheduleDeleted), "begun doubt deleted", Period(Kind::Blurred)),
+        (Skipped(Reason::Restored), "", Period(PeriodKind::PossiblyDoneAndOwed)),
+        (Skipped(Reason::Restored), "remedy", Period(PeriodKind::PossiblyDoneAndOwed)),
+        (Cancelled(Reason::CancelRequested), "begun doubt", Period(PeriodKind::PossiblyDoneAndOwed)),
+        (Cancelled(Reason::ScheduleDeleted), "begun doubt deleted", Period(PeriodKind::PossiblyDone)),
     ]);
 }
 
@@ -60,10 +60,10 @@ fn doubt_is_kept() {
 fn a_remedy_ends_a_debt_only_by_success_or_by_its_guard() {
     check(&[
         (Cancelled(Reason::CancelRequested), "remedy", Nothing),
-        (Cancelled(Reason::CancelRequested), "remedy begun", Period(Kind::Failed)),
-        (Failed(None), "remedy begun", Period(Kind::Failed)),
-        (Skipped(Reason::NotNeeded), "remedy chain", Debts(Kind::Cancelled)),
-        (Cancelled(Reason::AfterExcused), "remedy begun chain", Debts(Kind::Upstream)),
+        (Cancelled(Reason::CancelRequested), "remedy begun", Period(PeriodKind::Failed)),
+        (Failed(None), "remedy begun", Period(PeriodKind::Failed)),
+        (Skipped(Reason::NotNeeded), "remedy chain", Owed(PeriodKind::Cancelled)),
+        (Cancelled(Reason::AfterExcused), "remedy begun chain", Owed(PeriodKind::Upstream)),
     ]);
 }
 
@@ -108,7 +108,7 @@ fn read(ending: Ending, words: &str) -> (Run, Schedule, Circumstances) {
         Circumstances { has_dependents: false, is_in_doubt: false, follows_until: Window::ALL.end };
     let fail = |schedule: &mut Schedule, start: i64| {
         let window = Window::new(UnixMillis(start), UnixMillis(start + 10));
-        schedule.change_coverage(|coverage| coverage.book(zero, window, Kind::Failed, window.end));
+        schedule.change_coverage(|coverage| coverage.book(zero, window, PeriodKind::Failed, window.end));
     };
     for word in words.split_whitespace() {
         match word {

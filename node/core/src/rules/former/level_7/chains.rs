@@ -85,9 +85,12 @@ impl Step<'_> {
         let state = &*self.state;
         let schedule = &state.slots[&id].schedule;
         let mut notes = Vec::new();
-        for (other, _) in state.named_by(schedule).skip(usize::from(schedule.definition.leader().is_some())) {
-            let to_come =
-                self.firing_at.filter(|at| other.definition.leader().is_some() && other.watermark < *at);
+        for (other, _) in
+            state.named_by(schedule).skip(usize::from(schedule.definition.timing_upstream().is_some()))
+        {
+            let to_come = self
+                .firing_at
+                .filter(|at| other.definition.timing_upstream().is_some() && other.watermark < *at);
             let next = to_come.into_iter().chain(state.next_instant(other)).min();
             for run in rows.iter().map(|run| &state.runs[run]).filter(|run| run.is_guarded()) {
                 if schedule.awaited(run.id, other.id).is_none()

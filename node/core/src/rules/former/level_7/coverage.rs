@@ -4,7 +4,7 @@ use arcstr::ArcStr;
 
 use crate::data::backfill::{BackfillMode, BackfillRequest, BackfillScope};
 use crate::data::command::{Rejection, ResumeMissed};
-use crate::data::coverage::{Kind, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, Series, Verdict};
@@ -26,7 +26,7 @@ impl Step<'_> {
             }
             return;
         }
-        if booking == Some(Kind::Served)
+        if booking == Some(PeriodKind::Done)
             && declared.coverage().is_none()
             && window.start >= declared.created_at
         {
@@ -34,11 +34,11 @@ impl Step<'_> {
         }
         let is_doubtful =
             matches!(ending, Ending::Cancelled(_)) && self.state.report(id).is_some_and(|it| it.is_unknown);
-        let booking = if is_doubtful { Some(Kind::BlurredOwing) } else { booking };
+        let booking = if is_doubtful { Some(PeriodKind::PossiblyDoneAndOwed) } else { booking };
         let is_remedy = run.is_remedy() && !window.is_empty();
         let own = Window::new(self.state.own_start(run), window.end);
         let (created_at, is_deleted, now) = (declared.created_at, declared.is_deleted(), self.now);
-        if booking == Some(Kind::Served) && !window.is_empty() {
+        if booking == Some(PeriodKind::Done) && !window.is_empty() {
             self.state.hand_out(schedule, window.end);
             self.owe_skipped_at_once(schedule, window);
         }
@@ -46,10 +46,10 @@ impl Step<'_> {
         coverage.own_starts.remove(&id);
         coverage.awaited.retain(|(run, _), _| *run != id);
         match (booking, ending) {
-            (Some(Kind::Served), _) => {
-                let newest = coverage.stretches.iter().rev().find(|stretch| stretch.kind.is_debt());
+            (Some(PeriodKind::Done), _) => {
+                let newest = coverage.stretches.iter().rev().find(|stretch| stretch.kind.is_owed());
                 let is_later = !is_remedy || newest.is_some_and(|debt| debt.end <= window.end);
-                coverage.book(created_at, window, Kind::Served, now);
+                coverage.book(created_at, window, PeriodKind::Done, now);
                 if is_later {
                     coverage.supersede(after);
                 }
@@ -59,10 +59,13 @@ impl Step<'_> {
             }
             (Some(kind), _) => coverage.book(created_at, own, kind, now),
             (None, Ending::Skipped(Reason::NotNeeded)) => {
-                coverage.rebook(window, now, |kind| (kind == Kind::Missed).then_some(Kind::Cancelled));
+                coverage.rebook(window, now, |kind| {
+                    (kind == PeriodKind::Missed).then_some(PeriodKind::Cancelled)
+                });
             }
             (None, Ending::Skipped(Reason::AfterExcused)) => {
-                coverage.rebook(window, now, |kind| (kind == Kind::Missed).then_some(Kind::Upstream));
+                coverage
+                    .rebook(window, now, |kind| (kind == PeriodKind::Missed).then_some(PeriodKind::Upstream));
             }
             (None, _) => {}
         }
@@ -83,9 +86,9 @@ impl Step<'_> {
                 periods.ending_in(Window::new(window.start, end))
             });
             let skipped: Vec<_> =
-                touched.filter(|span| span.kind == Kind::Upstream).map(|span| span.window()).collect();
+                touched.filter(|span| span.kind == PeriodKind::Upstream).map(|span| span.window()).collect();
             if !skipped.is_empty() {
-                self.rebook(dependent, &skipped, |_| Some(Kind::Missed));
+                self.rebook(dependent, &skipped, |_| Some(PeriodKind::Missed));
             }
         }
     }
@@ -105,17 +108,19 @@ impl Step<'_> {
     }
 
     /// Blurs the time of a deleted schedule for the new one of its name, so that no backfill does it again.
-    pub(crate) fn blur_predecessor_until_7(&mut self, id: ScheduleId) {
+    pub(crate) fn book_predecessor_until_7(&mut self, id: ScheduleId) {
         if !self.state.has(Feature::Coverage) {
             return;
         }
         let schedule = &self.state.slots[&id].schedule;
         let Some(former) = self.state.deleted_named(&schedule.key).next() else { return };
         let periods = self.state.periods_alone(former.id);
-        let Some(first) = periods.spans(Window::ALL).find(|span| span.kind != Kind::Before) else { return };
+        let Some(first) = periods.spans(Window::ALL).find(|span| span.kind != PeriodKind::Before) else {
+            return;
+        };
         let end = periods.handed_until().min(schedule.handed_until);
 
-        self.book(id, Window::new(first.start, end), Kind::Blurred);
+        self.book(id, Window::new(first.start, end), PeriodKind::PossiblyDone);
     }
 
     /// Ends a pause. To make up for it, its periods become debts. So those that get no run stay owed.
@@ -130,10 +135,11 @@ impl Step<'_> {
             return self.resume_by_rows(id, pause, missed, actor);
         }
         let inside = Window::new(pause.paused_at, Window::ALL.end);
-        let is_skipped = |kind: Kind| kind == Kind::Paused;
+        let is_skipped = |kind: PeriodKind| kind == PeriodKind::Paused;
 
-        let is_wanted =
-            |kind: Kind| (is_skipped(kind) || kind == Kind::Blurred) && missed != ResumeMissed::Skip;
+        let is_wanted = |kind: PeriodKind| {
+            (is_skipped(kind) || kind == PeriodKind::PossiblyDone) && missed != ResumeMissed::Skip
+        };
         let wanted: Vec<_> =
             self.state.periods_alone(id).ending_in(inside).filter(|span| is_wanted(span.kind)).collect();
         let paused = || wanted.iter().filter(|span| is_skipped(span.kind));
@@ -164,7 +170,7 @@ impl Step<'_> {
         let stored = stored.filter(|span| is_wanted(span.kind)).filter_map(|span| span.ending_in(inside));
         let windows: Vec<_> = stored.map(|span| span.window()).collect();
         self.rebook(id, &windows, |kind| {
-            Some(if is_skipped(kind) { Kind::Missed } else { Kind::BlurredOwing })
+            Some(if is_skipped(kind) { PeriodKind::Missed } else { PeriodKind::PossiblyDoneAndOwed })
         });
 
         if missed == ResumeMissed::Coalesce {
@@ -188,27 +194,27 @@ impl Step<'_> {
 }
 
 /// The state that a run leaves its window in, or `None` if the run changes nothing.
-pub(crate) fn kind_until_7(run: &Run, ending: Ending) -> Option<Kind> {
+pub(crate) fn kind_until_7(run: &Run, ending: Ending) -> Option<PeriodKind> {
     let kind = match ending {
-        Ending::Succeeded => return Some(Kind::Served),
+        Ending::Succeeded => return Some(PeriodKind::Done),
         // The newer row holds the window.
         Ending::Merged { .. } => return None,
 
         // The former cluster may have done the work.
         Ending::Skipped(Reason::Restored) | Ending::Cancelled(Reason::Restored) => {
-            return Some(Kind::BlurredOwing);
+            return Some(PeriodKind::PossiblyDoneAndOwed);
         }
         Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_) | Ending::Cancelled(Reason::Replaced) => {
-            Kind::Failed
+            PeriodKind::Failed
         }
-        Ending::Skipped(Reason::Paused) => Kind::Paused,
-        Ending::Skipped(Reason::Blackout) => Kind::Frozen,
-        Ending::Skipped(Reason::AfterExcused) => Kind::Upstream,
-        Ending::Cancelled(_) | Ending::Skipped(Reason::MaxRuns | Reason::NotNeeded) => Kind::Cancelled,
-        Ending::Skipped(_) | Ending::Expired => Kind::Missed,
+        Ending::Skipped(Reason::Paused) => PeriodKind::Paused,
+        Ending::Skipped(Reason::Blackout) => PeriodKind::Frozen,
+        Ending::Skipped(Reason::AfterExcused) => PeriodKind::Upstream,
+        Ending::Cancelled(_) | Ending::Skipped(Reason::MaxRuns | Reason::NotNeeded) => PeriodKind::Cancelled,
+        Ending::Skipped(_) | Ending::Expired => PeriodKind::Missed,
     };
     match run.is_remedy() {
-        true => (run.attempt.0 > 0).then_some(Kind::Failed),
+        true => (run.attempt.0 > 0).then_some(PeriodKind::Failed),
         false => Some(kind),
     }
 }
@@ -218,12 +224,12 @@ impl State {
     pub(crate) fn repeats_until_7(
         &self,
         id: RunId,
-        unless_served: bool,
+        unless_done: bool,
         asked: &Verdict,
     ) -> Result<Repeats, Rejection> {
         let (run, definition) = self.repeatable(id)?;
-        let parts = if self.has(Feature::Coverage) || unless_served {
-            self.left_of(run, unless_served)?
+        let parts = if self.has(Feature::Coverage) || unless_done {
+            self.left_of(run, unless_done)?
         } else {
             Vec::new()
         };

@@ -10,7 +10,7 @@ impl Step<'_> {
     pub(crate) fn fire_until_7(&mut self, groups: Vec<FireGroup>) -> Outcome {
         self.fire_each(groups, |step, nominal_at, fire, tally| {
             let window = step.fire_one_until_7(nominal_at, fire, tally);
-            step.fire_followers_at_once(fire.schedule, window, tally);
+            step.fire_all_downstream_at_once(fire.schedule, window, tally);
         })
     }
 
@@ -26,11 +26,11 @@ impl Step<'_> {
     }
 
     /// Makes the rows of the followers of a schedule that has fired, and of theirs (AFTER-3).
-    fn fire_followers_at_once(&mut self, leader: ScheduleId, window: Window, tally: &mut FireTally) {
-        let mut next: Vec<_> = self.state.followers(leader).collect();
+    fn fire_all_downstream_at_once(&mut self, leader: ScheduleId, window: Window, tally: &mut FireTally) {
+        let mut next: Vec<_> = self.state.timed_downstream(leader).collect();
         self.firing_at = Some(window.end);
         while let Some(id) = next.pop() {
-            if self.fire_follower_until_7(id, window, tally) {
+            if self.fire_downstream_until_7(id, window, tally) {
                 next.extend(self.state.fired_after(id));
             }
         }
@@ -38,7 +38,7 @@ impl Step<'_> {
     }
 
     /// Makes the row of a follower for a row of its leader (AFTER-3). Returns false if it takes no such row.
-    fn fire_follower_until_7(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
+    fn fire_downstream_until_7(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
         let is_backfilled = self.state.open_backfill(id).is_some();
         let Some(Slot { schedule, .. }) = self.state.slots.get_mut(&id) else { return false };
         if window.end <= schedule.watermark || schedule.is_exhausted() || schedule.is_deleted() {

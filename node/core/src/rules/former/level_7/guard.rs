@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use crate::data::chain::{Obstacle, Ruling, Wait, When};
-use crate::data::coverage::{Kind, Periods, Window};
+use crate::data::coverage::{PeriodKind, Periods, Window};
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, RunState, Series, Trigger};
 use crate::data::schedule::Schedule;
@@ -112,13 +112,14 @@ impl FormerGuard<'_> {
         let newest = newest.min(other.handed_until);
         let is_missed = || {
             let stored = self.schedule.coverage().and_then(|coverage| coverage.stretch_at(run.nominal_at));
-            stored.is_some_and(|stretch| stretch.kind == Kind::Missed)
+            stored.is_some_and(|stretch| stretch.kind == PeriodKind::Missed)
         };
 
         match named.when.rule(&named.periods, own, newest, is_lenient) {
             // An instant that was skipped beside a running run ends with that run.
             Ruling::Go
-                if named.when == When::Ended && named.periods.state_at(newest) == Some(Kind::Missed) =>
+                if named.when == When::Ended
+                    && named.periods.state_at(newest) == Some(PeriodKind::Missed) =>
             {
                 let is_cause = |it: &&Run| it.attempt.0 > 0 && !it.rare.beside && it.nominal_at < newest;
                 let cause = self.state.active_runs(other.id).find(is_cause);
@@ -134,10 +135,12 @@ impl FormerGuard<'_> {
             Ruling::NotNeeded => Err(Reason::NotNeeded),
             Ruling::Wait(span) => {
                 let obstacle = match span.kind {
-                    Kind::Open => (self.state.active_runs(other.id).find(|it| it.window().has(span.end)))
-                        .map_or(Obstacle::NoRow, |holder| Obstacle::Open(holder.id)),
-                    Kind::Unknown => Obstacle::Unknown,
-                    _debt => Obstacle::Debt { is_lenient, presses: named.periods.presses(&span) },
+                    PeriodKind::Open => {
+                        (self.state.active_runs(other.id).find(|it| it.window().has(span.end)))
+                            .map_or(Obstacle::NoRow, |holder| Obstacle::Open(holder.id))
+                    }
+                    PeriodKind::Unknown => Obstacle::Unknown,
+                    _debt => Obstacle::Owed { is_lenient, presses: named.periods.presses(&span) },
                 };
                 wait(span.end, obstacle)
             }

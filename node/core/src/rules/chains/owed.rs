@@ -5,7 +5,7 @@ use std::iter::empty;
 
 use crate::data::chain::{Link, Ruling, When};
 use crate::data::chores::Duty;
-use crate::data::coverage::{Kind, Periods, Stretch, Window};
+use crate::data::coverage::{PeriodKind, Periods, Stretch, Window};
 use crate::data::ids::ScheduleId;
 use crate::data::repair::joined;
 use crate::data::schedule::Schedule;
@@ -33,7 +33,7 @@ impl Step<'_> {
         let id = self.state.declared(id);
 
         if self.state.is_named(id) {
-            made_up.into_iter().for_each(|window| self.cause(id, Duty::Served(window)));
+            made_up.into_iter().for_each(|window| self.cause(id, Duty::Done(window)));
         }
     }
 
@@ -49,12 +49,12 @@ impl Step<'_> {
             let end = periods.period_at(window.end).map_or(window.end, |(period, _)| period.end);
             periods.ending_in(Window::new(window.start, end))
         });
-        let skipped = touched.filter(|span| span.kind == Kind::Upstream);
+        let skipped = touched.filter(|span| span.kind == PeriodKind::Upstream);
         let mut reads = 0;
         let skipped = self.state.without_other_excuses(id, &periods, skipped, &mut reads);
         self.spend(reads / READS_PER_ROW);
         if !skipped.is_empty() {
-            self.rebook(id, &skipped, |_| Some(Kind::Missed));
+            self.rebook(id, &skipped, |_| Some(PeriodKind::Missed));
             self.owe_downstream(id, &skipped);
         }
     }
@@ -69,7 +69,7 @@ impl Step<'_> {
         }
         let id = self.state.declared(id);
         if self.state.is_named(id) {
-            owed.iter().for_each(|window| self.cause(id, Duty::Served(*window)));
+            owed.iter().for_each(|window| self.cause(id, Duty::Done(*window)));
             self.cause(id, Duty::Wake);
         }
     }
@@ -89,7 +89,7 @@ impl State {
     ) -> Vec<Window> {
         let schedule = &self.slots[&id].schedule;
         let has_same_periods =
-            schedule.definition.links().len() == 1 && schedule.definition.leader().is_some();
+            schedule.definition.links().len() == 1 && schedule.definition.timing_upstream().is_some();
         if has_same_periods {
             return skipped.map(|span| span.window()).collect();
         }
@@ -110,8 +110,9 @@ impl State {
         }
         // One run for 18:00 and 19:00 was skipped because the daily work of 18:00 was excused. Both hours are owed again.
         let end = owed.last().map_or(Window::ALL.end, |last| last.end);
-        let later =
-            periods.spans(Window::new(end, Window::ALL.end)).take_while(|span| span.kind == Kind::Upstream);
+        let later = periods
+            .spans(Window::new(end, Window::ALL.end))
+            .take_while(|span| span.kind == PeriodKind::Upstream);
         for period in later.flat_map(Stretch::periods) {
             if *reads >= EXCUSES_READ_MAX
                 || self.named_by(schedule).any(|(upstream, when)| self.excuses(upstream, when, period, reads))

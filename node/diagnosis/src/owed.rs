@@ -1,6 +1,6 @@
 //! Reads from the account of a schedule which work is left undone.
 
-use belfry_core::coverage::{Kind, Periods, Stretch, Window};
+use belfry_core::coverage::{PeriodKind, Periods, Stretch, Window};
 use belfry_core::definition::Owes;
 use belfry_core::run::{Ending, Reason, Report};
 use belfry_core::{Feature, Run, Schedule, State, UnixMillis};
@@ -21,14 +21,14 @@ pub(crate) enum Owing {
     /// No run began.
     Missed,
     /// The account has no details: some of the work may be done.
-    Blurred,
+    PossiblyDone,
 }
 
 impl Owing {
     /// The debt that the row of a run suggests. For triggers, and for answers of older nodes.
     pub(crate) fn of(state: pb::run::State, reason: pb::run::Reason) -> Self {
         match (state, reason) {
-            (_, pb::run::Reason::Restored) => Self::Blurred,
+            (_, pb::run::Reason::Restored) => Self::PossiblyDone,
             (pb::run::State::Failed | pb::run::State::TimedOut, _) => Self::Failed,
             (_, _) => Self::Missed,
         }
@@ -37,11 +37,11 @@ impl Owing {
 
 /// Periods of one schedule that are not served. One of them stands for the others in sentences and steps.
 #[derive(Clone, Debug)]
-pub(crate) struct Unserved {
+pub(crate) struct OwedWork {
     pub(crate) schedule: String,
     pub(crate) is_deleted: bool,
     /// False below feature level 7, where a repeat is the only remedy.
-    pub(crate) has_account: bool,
+    pub(crate) has_coverage: bool,
     /// False below feature level 8.
     pub(crate) has_repair: bool,
     /// True if these are the debts that need attention, so that their repair needs no range.
@@ -83,13 +83,13 @@ pub(crate) struct Ended {
     pub(crate) is_edited: bool,
 }
 
-impl Unserved {
+impl OwedWork {
     /// One period.
     pub(crate) fn one(schedule: &str, at: UnixMillis, owing: Owing, run: Option<Ended>) -> Self {
         Self {
             schedule: schedule.to_owned(),
             is_deleted: false,
-            has_account: true,
+            has_coverage: true,
             has_repair: false,
             presses: false,
             cause: if owing == Owing::Failed { Cause::Failing } else { Cause::NotServed },
@@ -100,7 +100,7 @@ impl Unserved {
             first: at,
             last: at,
             count: 1,
-            may_be_more: owing == Owing::Blurred,
+            may_be_more: owing == Owing::PossiblyDone,
             may_be_done: false,
             is_restored: false,
             since: at,
@@ -121,7 +121,7 @@ impl Unserved {
     /// The work that a repair does for one moment of a schedule, if that is owed.
     pub(crate) fn at(state: &State, schedule: &Schedule, at: UnixMillis) -> Option<Self> {
         let periods = state.periods(schedule.id);
-        let debt = periods.spans(Window::ALL).find(|span| span.kind.is_debt() && span.window().has(at))?;
+        let debt = periods.spans(Window::ALL).find(|span| span.kind.is_owed() && span.window().has(at))?;
         let end = periods.period_at(at).map_or(debt.end, |(period, _)| period.end);
         Some(Self::of_period(state, schedule, &debt, end))
     }
@@ -131,7 +131,7 @@ impl Unserved {
         let (oldest, newest) = (debts.first()?, debts.last()?);
         let told = debts.iter().rfind(|debt| is_failing(schedule, debt)).unwrap_or(newest);
         let one = Self::of_period(state, schedule, told, told.end);
-        let first_end = state.debtor(schedule.id, oldest.first).and_then(|run| run.state.ended_at());
+        let first_end = state.left_owed_by(schedule.id, oldest.first).and_then(|run| run.state.ended_at());
         let presses = one.presses && {
             let periods = state.periods(schedule.id);
             debts.iter().all(|debt| periods.presses(debt))
@@ -142,7 +142,7 @@ impl Unserved {
             first: instants(oldest).0,
             last: newest.end,
             count: debts.iter().map(|debt| u64::from(debt.count)).sum(),
-            may_be_more: debts.iter().any(|debt| debt.kind.is_blurred()),
+            may_be_more: debts.iter().any(|debt| debt.kind.is_possibly_done()),
             since: first_end.unwrap_or(oldest.booked_at),
             ..one
         })
@@ -151,16 +151,16 @@ impl Unserved {
     /// The period of a debt that ends at `at`. Blurred time counts as one period.
     pub(crate) fn of_period(state: &State, schedule: &Schedule, debt: &Stretch, at: UnixMillis) -> Self {
         let owing = match debt.kind {
-            Kind::Failed => Owing::Failed,
-            Kind::Missed => Owing::Missed,
-            _blurred => Owing::Blurred,
+            PeriodKind::Failed => Owing::Failed,
+            PeriodKind::Missed => Owing::Missed,
+            _blurred => Owing::PossiblyDone,
         };
-        let run = state.debtor(schedule.id, at).map(|run| Ended::of(state, schedule, run));
+        let run = state.left_owed_by(schedule.id, at).map(|run| Ended::of(state, schedule, run));
         let is_settled_as_not_run = run.as_ref().is_some_and(|run| run.state == pb::run::State::Skipped);
         let is_failing = is_failing(schedule, debt) && !is_settled_as_not_run;
-        let (first, last) = if owing == Owing::Blurred { instants(debt) } else { (at, at) };
+        let (first, last) = if owing == Owing::PossiblyDone { instants(debt) } else { (at, at) };
         Self {
-            has_account: state.has(Feature::Coverage),
+            has_coverage: state.has(Feature::Coverage),
             has_repair: state.has(Feature::Repairs),
             presses: state.has(Feature::Repairs) && state.periods(schedule.id).presses(debt),
             cause: if is_failing { Cause::Failing } else { Cause::NotServed },
@@ -185,7 +185,7 @@ impl Unserved {
             may_be_done: schedule.has_open_doubt(run.window()),
             count: 0,
             since,
-            has_account: state.has(Feature::Coverage),
+            has_coverage: state.has(Feature::Coverage),
             ..one
         })
     }
@@ -207,7 +207,7 @@ pub(crate) fn owes_each(schedule: &Schedule) -> bool {
 
 /// The debts that a report on a range counts, oldest first (REPORT-1).
 pub(crate) fn reported(schedule: &Schedule, periods: &Periods, range: Window) -> Vec<Stretch> {
-    let debts = periods.spans(Window::ALL).filter(|span| span.kind.is_debt());
+    let debts = periods.spans(Window::ALL).filter(|span| span.kind.is_owed());
     let counted = |debt: Stretch| match owes_each(schedule) {
         true => Some(debt),
         false => debt.ending_in(range).or(range.has(debt.booked_at).then_some(debt)),
@@ -218,7 +218,7 @@ pub(crate) fn reported(schedule: &Schedule, periods: &Periods, range: Window) ->
 /// Reports whether a debt is a failure after which no run has succeeded.
 fn is_failing(schedule: &Schedule, debt: &Stretch) -> bool {
     let succeeded_at = schedule.counters.last_success.get().map(|(_, at)| at);
-    debt.kind == Kind::Failed && debt.is_latest && succeeded_at.is_none_or(|at| at <= debt.booked_at)
+    debt.kind == PeriodKind::Failed && debt.is_latest && succeeded_at.is_none_or(|at| at <= debt.booked_at)
 }
 
 /// The first and the last instant of a debt. Blurred time may have an instant at any moment.

@@ -11,7 +11,7 @@ use crate::rules::{State, Step};
 
 impl Step<'_> {
     /// Makes the row of a follower for a row of its leader (AFTER-3). Returns false if it takes no such row.
-    pub(super) fn fire_follower(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
+    pub(super) fn fire_downstream(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
         let is_backfilled = self.state.open_backfill(id).is_some();
         let Some(Slot { schedule, .. }) = self.state.slots.get_mut(&id) else { return false };
         if window.end <= schedule.watermark || schedule.is_exhausted() || schedule.is_deleted() {
@@ -32,8 +32,8 @@ impl Step<'_> {
 
     /// Passes an instant on to the followers of a schedule (AFTER-3). They get their rows now if the batch has room, so
     /// that this command can fire the next instant, too.
-    pub(crate) fn fire_followers(&mut self, head: ScheduleId, window: Window, tally: &mut FireTally) {
-        if self.state.followers(head).next().is_some() {
+    pub(crate) fn fire_all_downstream(&mut self, head: ScheduleId, window: Window, tally: &mut FireTally) {
+        if self.state.timed_downstream(head).next().is_some() {
             self.enqueue(Chore { schedule: head, duty: Duty::Fire { head, window } });
             let namespace = self.state.slots[&head].schedule.key.namespace.clone();
             if self.tended.contains(&namespace) {
@@ -46,6 +46,6 @@ impl Step<'_> {
 impl State {
     /// The schedules that get an instant from a follower, the first one last.
     pub(crate) fn fired_after(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
-        self.followers(id).chain(self.items_under(&self.slots[&id].schedule).rev().map(|item| item.id))
+        self.timed_downstream(id).chain(self.items_under(&self.slots[&id].schedule).rev().map(|item| item.id))
     }
 }
