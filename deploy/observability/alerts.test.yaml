@@ -17,7 +17,7 @@ tests:
               summary: "1 schedules should have begun a run. `belfry report -N billing` says which, and why."
               runbook: docs/runbooks.md#belfryoverdue
 
-  - name: a debt raises an alert only if it lasts
+  - name: an owed period raises an alert only if it lasts
     interval: 1m
     input_series:
       - {series: 'belfry_schedules_owing{job="belfry", instance="a", schedule_namespace="billing"}', values: "2x40"}

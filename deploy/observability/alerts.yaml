@@ -30,7 +30,7 @@ groups:
           summary: "{{ $value }} schedules have not succeeded for too long. `belfry report -N {{ $labels.schedule_namespace }}` says which."
           runbook: docs/runbooks.md#belfrysuccessmissed
       - alert: BelfryOwing
-        # The next run often ends the debt of a frequent schedule.
+        # The next run often makes up for the owed period of a frequent schedule.
         expr: max by (job, namespace, schedule_namespace) (belfry_schedules_owing) > 0
         for: 30m
         labels: {severity: warning}

@@ -153,7 +153,7 @@ async fn a_chain_without_instants_goes_on_after_a_repeat() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_item_of_a_wide_follower_runs_once_although_the_leader_dies_between_batches() {
+async fn each_item_of_a_wide_downstream_schedule_runs_once_although_the_leader_dies_between_batches() {
     let mut cluster = Setup::new(3).secured().config("[dispatch]\nfire_batch_max = 2").start().await.unwrap();
     cluster.wait_for_level().await.unwrap();
     cluster.start_executor("host", 8).unwrap();

@@ -628,7 +628,7 @@ async fn an_account_sees_all_its_namespaces_while_it_may() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_the_red_button_does_served_work_twice() {
+async fn only_the_red_button_repeats_done_work() {
     let site = Site::start(1).await;
     let run = site.daily("payout", &["--command", &site.witnessed("paid")], "failed").await;
     site.mend();

@@ -442,7 +442,7 @@ fn a_resume_by_reason_leaves_another_pause_on_an_older_node() {
 }
 
 #[belfry_limit::test]
-fn an_older_node_gets_no_repeat_unless_served() {
+fn an_older_node_gets_no_repeat_unless_done() {
     let node = StandIn::start();
     node.raise_feature_level(6);
     let ended = run(&node, &["run", "repeat", "pay/20270101T000000Z", "--unless-served", "--reason", "x"]);

@@ -155,15 +155,15 @@ impl Plan {
             Err(reason) => return Err(Rejected { place, text: expression, reason }),
         };
         // A draft that runs after another one has that one's `when`, to show its next fires.
-        let follows = !schedule.after.is_empty();
-        for warning in warnings.into_iter().filter(|_| !follows) {
+        let is_downstream = !schedule.after.is_empty();
+        for warning in warnings.into_iter().filter(|_| !is_downstream) {
             if !remarks.notes.contains(&warning) {
                 remarks.notes.push(warning);
             }
         }
         let mut definition = schedule;
         definition.name.clone_from(&name);
-        definition.timing = Some(match follows {
+        definition.timing = Some(match is_downstream {
             true => pb::Timing { time_zone: when.time_zone.clone(), ..Default::default() },
             false => when.proto(next.is_empty()),
         });
@@ -182,7 +182,7 @@ impl Plan {
         Ok(Self {
             place,
             name,
-            timing: if follows { expression.clone() } else { when.shown() },
+            timing: if is_downstream { expression.clone() } else { when.shown() },
             expression,
             time_zone: when.time_zone,
             command: what,

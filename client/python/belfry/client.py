@@ -136,7 +136,7 @@ class Client(_Base):
         """Runs a schedule once, now, with these values for its parameters. The answer can be waited for.
 
         Triggers with the same ``request_id`` make one run, for as long as the cluster remembers the id (1 hour).
-        With ``downstream`` its followers run after it.
+        With ``downstream`` the schedules that take their instants from it run after it.
         """
         run = _wait(self._client.trigger(name, _request_id(request_id), dict(params or {}), downstream))
         return result_of(Triggered, run | {"client": self, "has_items": "@" in run["name"] and "@" not in name})
@@ -194,7 +194,7 @@ class Client(_Base):
         """Makes a run again, for the same instant and with the same target. The answer can be waited for.
 
         Without ``force`` it raises :class:`belfry.FailedPrecondition` if the work is done or may be: with the reason
-        NOT_OWED if it is served or another run holds it, and with RUN_UNKNOWN until the run is resolved. A run
+        NOT_OWED if it is done or another run holds it, and with RUN_UNKNOWN until the run is resolved. A run
         that has failed by ``on_unknown="fail"`` is repeated.
         """
         return result_of(
@@ -202,7 +202,7 @@ class Client(_Base):
         )
 
     def dismiss(self, name: str, reason: str, *, start: datetime | None = None, end: datetime | None = None) -> int:
-        """Ends the debts of a schedule without a run, from ``start`` on and before ``end``. Gives back their number."""
+        """Excuses the owed periods of a schedule, from ``start`` on and before ``end``. Gives back their number."""
         return int(_wait(self._client.dismiss(name, reason, start, end)))
 
     def repair(
@@ -221,9 +221,10 @@ class Client(_Base):
     ) -> Repair:
         """Runs the owed work of some schedules or of the namespace once, in the order of their chains.
 
-        It takes the debts that need attention, or all from ``start`` on and before ``end``. An UNKNOWN run is left out
-        unless ``verdicts`` has its outcome, and work that a proxy's answer left in doubt unless ``possibly_done`` is
-        set. ``restored`` also takes the periods from ``start`` on that a restore has left as possibly done.
+        It takes the owed periods that need attention, or all from ``start`` on and before ``end``. An UNKNOWN run is
+        left out unless ``verdicts`` has its outcome, and work that a proxy's answer left in doubt unless
+        ``possibly_done`` is set. ``restored`` also takes the periods from ``start`` on that a restore has left as
+        possibly done.
         The summary names all that is left out. ``dry_run`` only returns the plan, and needs no ``reason``.
         """
         given = dict(verdicts or {})
@@ -376,7 +377,7 @@ class AsyncClient(_Base):
     async def dismiss(
         self, name: str, reason: str, *, start: datetime | None = None, end: datetime | None = None
     ) -> int:
-        """Ends the debts of a schedule without a run, from ``start`` on and before ``end``. Gives back their number."""
+        """Excuses the owed periods of a schedule, from ``start`` on and before ``end``. Gives back their number."""
         return int(await _answer(self._client.dismiss(name, reason, start, end)))
 
     async def repair(

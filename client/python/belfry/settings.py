@@ -40,7 +40,7 @@ class ReminderSettings(TypedDict, total=False):
     on_unknown: Literal["hold", "retry", "pause", "fail"]
     window: Literal["since-instant", "since-success"]
     owes: Literal["latest", "each"]
-    """The debts that need a person: only the latest one, or each until it is served or dismissed."""
+    """The owed periods that need a person: only the latest one, or each until it is done or dismissed."""
     retries: int
     """Further attempts after a failed one."""
     retry_backoff: Span

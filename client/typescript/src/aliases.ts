@@ -20,7 +20,7 @@ interface Values {
   pauseAfterFailures: number;
   retryBackoff: Span;
   retryMaxBackoff: Span;
-  /** The debts that need attention: only the latest one, or each until it is served or dismissed. */
+  /** The owed periods that need attention: only the latest one, or each until it is done or dismissed. */
   owes: "latest" | "each";
   startGrace: Span;
   successWithin: Span;

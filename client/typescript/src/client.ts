@@ -274,7 +274,7 @@ export class Client {
     return waitable(make(), ({ name }, limits) => this.wait(name, limits));
   }
 
-  /** Ends the debts of a schedule without a run, and gives their number. Default: all up to now. */
+  /** Excuses the owed periods of a schedule, and gives their number. Default: all up to now. */
   async dismiss(name: string, reason: string, range: Pick<RepairOptions, "fromTime" | "toTime"> = {}): Promise<number> {
     refuseUnknown(range, ["fromTime", "toTime"]);
     return (await this.call("DismissDebt", { ...range, name: this.#schedule(name), reason })).dismissedCount;

@@ -138,7 +138,7 @@ test("wait by name covers all items of a trigger", async (t) => {
   assert.equal((await client.wait(name.replace("@a/", "@a-b/"))).item, "a-b");
 });
 
-test("UNKNOWN work is repeated only once it is resolved, and a debt can be dismissed", async (t) => {
+test("UNKNOWN work is repeated only once it is resolved, and an owed period can be dismissed", async (t) => {
   const { client, executor } = service("remedies");
   let starts = 0;
   const handler = executor.handler("pay", () => {

@@ -212,7 +212,7 @@ async fn a_node_goes_on_with_the_snapshot_of_a_release() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restore_names_the_key_of_channels_and_gives_no_exact_count_of_blurred_periods() {
+async fn a_restore_names_the_key_of_channels_and_gives_no_exact_count_of_possibly_done_periods() {
     let mut cluster = unpack(RELEASES[0]).await;
     let key = cli(&cluster, &format!("key show {}/cluster.key", cluster.folder().display())).await;
     let warnings = restore(&cluster, "").await;

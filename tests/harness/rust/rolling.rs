@@ -142,11 +142,11 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
     ensure!(record.failures.is_empty(), "calls failed: {:#?}\n{}", record.failures, scenario.cluster.logs());
     let levels = (level, level_in_force(&scenario.cluster).await?);
     if let Some(former) = &deploy.from {
-        // The first accounts were made under load, from rows that all succeeded or were merged.
+        // The first coverage was made under load, from rows that all succeeded or were merged.
         let request =
             pb::ListOwedPeriodsRequest { parent: "namespaces/-/schedules/-".into(), ..Default::default() };
         let owed = scenario.client.list_owed_periods(request).await?.periods;
-        ensure!(owed.is_empty(), "the upgrade has found debts: {owed:?}");
+        ensure!(owed.is_empty(), "the upgrade has found owed periods: {owed:?}");
         // The host that takes the backups may be upgraded last.
         let file = scenario.cluster.folder().join("backup");
         let mut save = tokio::process::Command::new(former);

@@ -116,7 +116,7 @@ async fn every_page_is_accessible_and_keeps_to_its_host_and_its_screen() {
     assert!(breaches.is_empty(), "PAGE-6\n{}", breaches.join("\n"));
 }
 
-/// Creates an edited schedule with a debt, and returns the address of its failed run.
+/// Creates an edited schedule with an owed period, and returns the address of its failed run.
 async fn fail_payout(site: &Site) -> String {
     let run =
         site.daily("billing/payout", &["--command", &format!("echo '{MARKUP}'; exit 1")], "failed").await;
@@ -141,22 +141,22 @@ async fn add_other_schedules(site: &Site) {
 async fn failed_work_of_two_namespaces_is_repaired_once() {
     let setup = Setup::new(1).secured();
     let mut site = Site::start_by(setup).await;
-    let [owed, also_owed, served, foreign, payout] =
-        ["owed", "also-owed", "served", "foreign", "payout"].map(|file| site.witnessed(file));
+    let [owed, also_owed, made_up, foreign, payout] =
+        ["owed", "also-owed", "made-up", "foreign", "payout"].map(|file| site.witnessed(file));
     let vanishes = format!("{payout} || sleep 600");
-    let flags = [&owed, &also_owed, &served, &foreign].map(|command| ["--command", command]);
+    let flags = [&owed, &also_owed, &made_up, &foreign].map(|command| ["--command", command]);
     let unknown = ["--lease", "5s", "--command", &vanishes];
-    let (_, _, served, ..) = tokio::join!(
+    let (_, _, made_up, ..) = tokio::join!(
         site.daily("billing/owed", &flags[0], "failed"),
         site.daily("shop/also-owed", &flags[1], "failed"),
-        site.daily("shop/served", &flags[2], "failed"),
+        site.daily("shop/made-up", &flags[2], "failed"),
         site.daily("ops/foreign", &flags[3], "failed"),
         site.daily("billing/payout", &unknown, "running"),
     );
     site.cluster.kill_executor("worker-1").await.unwrap();
     site.mend();
     site.cluster.start_executor("worker-2", 4).unwrap();
-    site.cli(&["run", "repeat", &served, "--reason", "first", "--wait"]).await.ok().unwrap();
+    site.cli(&["run", "repeat", &made_up, "--reason", "first", "--wait"]).await.ok().unwrap();
     site.run_in("billing/payout", "unknown").await;
 
     let token = site.account("anna", &["--run=billing", "--run=shop"]).await;
@@ -189,7 +189,7 @@ async fn failed_work_of_two_namespaces_is_repaired_once() {
     site.see("1 unknown, 3 made up for").await;
     site.press("Repair all…").await;
     site.see("The repair needs your answer").await;
-    let done = ["owed", "also-owed", "served", "foreign", "payout"].map(|file| site.periods_done(file));
+    let done = ["owed", "also-owed", "made-up", "foreign", "payout"].map(|file| site.periods_done(file));
     assert_eq!(done, [1, 1, 1, 0, 0]);
 
     site.run("document.querySelector('dialog [value=DID_NOT_RUN]').click()").await;

@@ -222,7 +222,7 @@ fn widen(
         }
         match kind {
             Kind::Overtaken => {
-                // A range must also hold the debts that other pages have taken without one.
+                // A range must also hold the owed periods that other pages have taken without one.
                 let planned =
                     pages.iter().flat_map(|page| &page.entries).filter_map(|entry| entry.first_time);
                 let times = all.iter().filter_map(|it| it.first_time).chain(planned);

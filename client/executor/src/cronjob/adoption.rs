@@ -337,13 +337,13 @@ impl Adoption {
         } else {
             "Kubernetes runs it"
         };
-        let debts = match status.map_or(0, |status| status.owed_count) {
+        let dismissed = match status.map_or(0, |status| status.owed_count) {
             0 => String::new(),
             count => format!("; {count} period(s) without a success are not owed any more"),
         };
         self.tell(
             cron_job,
-            Event::normal("GivenBack", format!("Belfry deleted its schedule: {runner}{debts}"), &uid),
+            Event::normal("GivenBack", format!("Belfry deleted its schedule: {runner}{dismissed}"), &uid),
         )
         .await;
         Ok(())

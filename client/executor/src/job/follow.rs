@@ -43,7 +43,7 @@ const RECURS_WITHIN: Duration = Duration::from_secs(420);
 pub(super) const CHANGE_FOR: Duration = Duration::from_secs(600);
 
 /// Follows the Job of an attempt.
-struct Follower<'a> {
+struct JobWatcher<'a> {
     site: &'a Site,
     run: &'a RunContext,
     created: &'a Created,
@@ -65,9 +65,9 @@ pub(super) enum Deletion {
 pub(crate) async fn follow(site: &Site, run: &RunContext, created: Created) -> Outcome {
     let tracker = Tracker::new(site, Arc::clone(&created.job));
     let logs = Logs::new(&site.api, &created.job, &run.output);
-    let mut follower = Follower { site, run, created: &created, tracker, logs, waits: Waits::default() };
-    let outcome = follower.until_the_end().await;
-    let is_outlived = follower.tracker.seen().outlived().is_some();
+    let mut watcher = JobWatcher { site, run, created: &created, tracker, logs, waits: Waits::default() };
+    let outcome = watcher.until_the_end().await;
+    let is_outlived = watcher.tracker.seen().outlived().is_some();
     settle_once_reported(site, run, &outcome, is_outlived, created);
     outcome
 }
@@ -86,7 +86,7 @@ fn patience(site: &Site, run: &RunContext) -> Duration {
     }
 }
 
-impl Follower<'_> {
+impl JobWatcher<'_> {
     async fn until_the_end(&mut self) -> Outcome {
         let mut start_by = Instant::now() + self.site.limits.start_timeout;
         let mut proxy_ends_by = None;

@@ -269,13 +269,13 @@ calls! {
         mutation trigger_schedule(TriggerScheduleRequest) -> pb::Run;
         /// Asks the executors of a schedule whether they could start its command. Starts nothing.
         read check_schedule(CheckScheduleRequest) -> pb::CheckScheduleResponse;
-        /// Reads the account of a schedule: which of its time is served, owed or excused.
+        /// Reads the coverage of a schedule: which of its time is done, owed or excused.
         read get_coverage(GetCoverageRequest) -> pb::Coverage;
         /// Reads one page of owed periods.
         read list_owed_periods(ListOwedPeriodsRequest) -> pb::ListOwedPeriodsResponse;
         /// Runs one owed period, with its old window.
         mutation make_up(MakeUpRequest) -> pb::Run;
-        /// Ends debts without a run.
+        /// Excuses owed periods without a run.
         mutation dismiss_debt(DismissDebtRequest) -> pb::DismissDebtResponse;
         /// Reads when a timing would fire, and how that differs from a schedule as it is.
         read preview_timing(PreviewTimingRequest) -> pb::TimingPreview;

@@ -1,4 +1,4 @@
-//! Remedies for work that was not done: settling an UNKNOWN run, repeating a run, and dismissing debts.
+//! Remedies for work that was not done: settling an UNKNOWN run, repeating a run, and dismissing owed periods.
 
 use std::ops::{Bound, RangeBounds};
 
@@ -13,7 +13,7 @@ use crate::run::{Run, RunState};
 use crate::time::UnixMillis;
 use crate::{names, pb};
 
-/// The feature level from which on nodes know which periods are served.
+/// The feature level from which on nodes know which periods are done.
 const COVERAGE: u32 = 7;
 /// The feature level from which on nodes can refuse to repeat an UNKNOWN run.
 const UNLESS_UNKNOWN: u32 = 8;
@@ -38,7 +38,7 @@ impl Client {
     /// to call twice. A run whose lost result the schedule's policy has turned into a failure is repeated.
     ///
     /// # Errors
-    /// [`ClientError::FailedPrecondition`] with the reason NOT_OWED if the work is served or another run holds it,
+    /// [`ClientError::FailedPrecondition`] with the reason NOT_OWED if the work is done or another run holds it,
     /// RUN_UNKNOWN if the run must be [settled](Client::resolve) first, and FEATURE_LEVEL if the cluster is too old to tell.
     pub fn repeat(&self, run: impl AsRef<str>, reason: impl Into<String>) -> Call<'_, Run> {
         let request = self.repetition(run.as_ref(), reason.into());
@@ -94,7 +94,7 @@ impl Client {
         Box::pin(async { Ok(self.repeat_run(request?).await?.into()) })
     }
 
-    /// Ends the debts of a schedule without a run: those with a nominal time in `times`, or all for `..`. Returns the number
+    /// Excuses the owed periods of a schedule: those with a nominal time in `times`, or all for `..`. Returns the number
     /// of periods that were dismissed. UNKNOWN periods stay until their runs are settled.
     pub fn dismiss(
         &self,

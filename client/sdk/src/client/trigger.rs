@@ -33,7 +33,7 @@ impl<'a> Trigger<'a> {
         self.with(|request| _ = request.params.insert(name.into(), value.into()))
     }
 
-    /// Also runs the followers of the schedule, each after its upstream runs from this trigger.
+    /// Also runs the schedules that take their instants from this one, each after its upstream runs from this trigger.
     pub fn downstream(self) -> Self {
         self.with(|request| request.downstream = true)
     }

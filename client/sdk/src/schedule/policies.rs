@@ -10,7 +10,7 @@ use crate::pb;
 /// The policy for an instant that comes while a run is running.
 pub use pb::OverlapPolicy as Overlap;
 
-/// The debts of a schedule that need a person.
+/// The owed periods of a schedule that need a person.
 pub use pb::Owes;
 
 /// The policy for instants that passed while the cluster was down.

@@ -38,9 +38,9 @@ impl Schedule {
         self.alert("done_within", |liveness| liveness.done_within = time.into().map(duration))
     }
 
-    /// The debts that need a person. Default: [`Owes::Latest`].
-    pub fn owes(self, debts: Owes) -> Self {
-        self.alert("owes", |liveness| liveness.set_owes(debts))
+    /// The owed periods that need a person. Default: [`Owes::Latest`].
+    pub fn owes(self, periods: Owes) -> Self {
+        self.alert("owes", |liveness| liveness.set_owes(periods))
     }
 
     /// Raises no alert about missed, late or slow runs.

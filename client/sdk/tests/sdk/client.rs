@@ -366,7 +366,7 @@ async fn an_older_cluster_gets_no_request_with_a_field_that_it_would_drop() {
     assert_eq!(reasons, [Some("FEATURE_LEVEL"), None, Some("FEATURE_LEVEL"), Some("SCHEDULE_EXISTS")]);
 }
 
-/// Nodes of feature level 6 ignore `unless_served`, and would do served work again.
+/// Nodes of feature level 6 ignore `unless_served`, and would repeat work that is done.
 #[belfry_limit::test(paused)]
 async fn an_older_cluster_gets_no_repeat_that_it_cannot_judge() {
     let node = FakeNode::start([]).await;

@@ -31,7 +31,7 @@ pub enum Trial {
     ItemsFrequency,
     /// All items write as much output as a row keeps.
     ItemsOutput,
-    /// Followers with all items.
+    /// Downstream schedules with all items.
     ItemsLinks,
     /// All dependents wait for all items, of which those of one schedule fail.
     LinksItems,
@@ -41,7 +41,7 @@ pub enum Trial {
     Depth,
     /// Layers of all dependents, with all links.
     DepthWidth,
-    /// A trigger of all followers that one may take along, and of more.
+    /// A trigger of all downstream schedules that one may take along, and of more.
     Downstream,
     /// Triggers with the largest values, of items and downstream.
     ParamsTriggers,
@@ -230,7 +230,7 @@ async fn layers(team: &Team, width: usize) -> anyhow::Result<()> {
 
 async fn downstream(team: &Team) -> anyhow::Result<()> {
     let (head, count) = (team.create([plain(0)]).await?, team.scale.of(DOWNSTREAM));
-    let follower = |number: usize| after([(number / DEPENDENTS) as u64], plain(number as u64));
+    let linked = |number: usize| after([(number / DEPENDENTS) as u64], plain(number as u64));
     let trigger = async |id: &&String| {
         team.client
             .trigger_schedule(pb::TriggerScheduleRequest {
@@ -241,7 +241,7 @@ async fn downstream(team: &Team) -> anyhow::Result<()> {
             .await
     };
     for numbers in [1..=count, count + 1..=count + 1] {
-        team.create_in_order(numbers.map(follower)).await?;
+        team.create_in_order(numbers.map(linked)).await?;
         team.each("trigger", &head, trigger).await?;
         team.until_runs(1 + count).await?;
     }

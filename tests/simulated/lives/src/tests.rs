@@ -70,7 +70,7 @@ fn a_life_that_stops_a_repair_of_two_branches() {
     check(56_210_742..56_210_743);
 }
 
-/// Level 7 excuses the time of an automatic pause, and passes no debt downstream. A raise changes neither.
+/// Level 7 excuses the time of an automatic pause, and passes no owed time downstream. A raise changes neither.
 #[test]
 fn lives_whose_raise_leaves_the_past_as_it_is() {
     for seed in [7489, 8709] {

@@ -46,7 +46,7 @@ async fn forget(
             "it is on no roster: `belfry schedule list @` shows all items",
         ));
     }
-    // A connected executor would join again at once, and lose its debts on the way.
+    // A connected executor would join again at once, and lose its owed periods on the way.
     let is_back =
         |item: &pb::Schedule| connected.iter().any(|one| one.display_name == name && one.pool == item.pool);
     if items.iter().all(is_back) {

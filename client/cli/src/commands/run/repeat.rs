@@ -29,8 +29,8 @@ pub(crate) struct RepeatArgs {
     #[command(flatten)]
     selection: SelectionArgs,
     /// Refuse a named run whose work is done, or may be.
-    #[arg(long = "unless-done", visible_alias = "unless-served")]
-    unless_served: bool,
+    #[arg(long, visible_alias = "unless-served")]
+    unless_done: bool,
     /// Reason, recorded with the new run.
     #[arg(long, value_name = "TEXT", value_parser = common::reason)]
     reason: String,
@@ -64,19 +64,19 @@ impl RepeatArgs {
                     })
                     .await
             }
-            Again::Run { name, unless_served } => {
-                let (name, unless_served) = (name.clone(), *unless_served);
+            Again::Run { name, unless_done } => {
+                let (name, unless_done) = (name.clone(), *unless_done);
                 let mut request = pb::RepeatRunRequest {
                     name,
                     reason,
                     actor,
                     request_id,
                     validate_only,
-                    unless_served,
+                    unless_served: unless_done,
                     unless_unknown: false,
                     explain,
                 };
-                if self.unless_served && !self.runs.is_empty() {
+                if self.unless_done && !self.runs.is_empty() {
                     request = client.unless_done(request, "leave out --unless-done").await?;
                 }
                 client.repeat_at_any_level(request).await
@@ -87,7 +87,7 @@ impl RepeatArgs {
     async fn repeated(&self, client: &Client, again: &Again, flags: Flags) -> Result<RunView, ClientError> {
         let run = said(self.call(client, again, flags).await?);
         if let Some(doubt) =
-            doubt_about(&run).filter(|_| matches!(again, Again::Run { unless_served: false, .. }))
+            doubt_about(&run).filter(|_| matches!(again, Again::Run { unless_done: false, .. }))
         {
             warning(&format!("the work of {} may be done twice: {doubt}", names::shown(&again.name())));
         }
@@ -98,7 +98,7 @@ impl RepeatArgs {
     /// Asks at a terminal before work is redone. The period of a named run tells that on older nodes, too.
     async fn consent(&self, client: &Client, chosen: &[Again]) -> Result<Flags, Failure> {
         let mut consent = Consent::new(self.selection.yes, self.check.dry_run);
-        let is_forced = !self.runs.is_empty() && !self.unless_served;
+        let is_forced = !self.runs.is_empty() && !self.unless_done;
         if is_forced && io::stdin().is_terminal() && !self.selection.yes && !self.check.dry_run {
             for name in chosen.iter().map(Again::name) {
                 let run = client.get_run(pb::GetRunRequest { name: name.clone() }).await;
@@ -112,7 +112,7 @@ impl RepeatArgs {
     }
 
     fn named(&self, name: String) -> Again {
-        Again::Run { name, unless_served: self.unless_served }
+        Again::Run { name, unless_done: self.unless_done }
     }
 }
 
@@ -139,7 +139,7 @@ pub(super) async fn repeat(context: &Context, args: &RepeatArgs) -> Result<(), F
     let mut named = Vec::with_capacity(names.len());
     for name in names {
         // One UNKNOWN run stops the command before any other run is repeated.
-        if args.unless_served {
+        if args.unless_done {
             client.check_repeat(&name, "leave out --unless-done").await?;
         }
         named.push(args.named(name));

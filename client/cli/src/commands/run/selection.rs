@@ -1,7 +1,7 @@
 //! The periods and runs of an incident, selected together for `belfry run repeat`.
 //!
 //! - MATCH-2: the selection is counted and shown first. It is repeated only after a confirmation, at the terminal or by
-//!   `--yes`. Work that is served or under way is left out, so that the command may be given again.
+//!   `--yes`. Work that is done or under way is left out, so that the command may be given again.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _};
@@ -19,7 +19,7 @@ use crate::names;
 use crate::output::prose;
 use crate::text;
 
-/// The reason with which a node refuses work that is served or under way.
+/// The reason with which a node refuses work that is done or under way.
 pub(super) const NOT_OWED: &str = "NOT_OWED";
 
 /// Runs that are named before the question.
@@ -100,7 +100,7 @@ pub(super) enum Again {
     /// An owed period of a schedule, by its nominal time.
     Period { schedule: String, nominal_time: Option<prost_types::Timestamp> },
     /// A run, by its name.
-    Run { name: String, unless_served: bool },
+    Run { name: String, unless_done: bool },
 }
 
 impl Again {
@@ -131,7 +131,7 @@ impl Again {
 struct Selected {
     /// By nominal time and schedule, each with its state in words.
     chosen: BTreeMap<(i64, String), (Again, String)>,
-    /// Runs whose work is served or under way.
+    /// Runs whose work is done or under way.
     left_out: usize,
     unknown: usize,
 }
@@ -139,11 +139,11 @@ struct Selected {
 impl Selected {
     async fn read(client: &Client, mut request: pb::ListRunsRequest, max: usize) -> Result<Self, Failure> {
         let mut selected = Self::default();
-        let has_accounts = selected.read_periods(client, &request, max).await?;
+        let has_coverage = selected.read_periods(client, &request, max).await?;
         loop {
             let page = client.list_runs(request.clone()).await?;
             for run in page.runs {
-                selected.add_run(client, run, has_accounts).await?;
+                selected.add_run(client, run, has_coverage).await?;
                 selected.check(max)?;
             }
             if page.next_page_token.is_empty() {
@@ -153,7 +153,7 @@ impl Selected {
         }
     }
 
-    /// Adds the owed periods. Returns false for a cluster that has no accounts yet.
+    /// Adds the owed periods. Returns false for a cluster that keeps no coverage yet.
     async fn read_periods(
         &mut self,
         client: &Client,
@@ -185,18 +185,18 @@ impl Selected {
         }
     }
 
-    /// Adds a run that the owed periods do not answer for: a trigger, or a run in a state that leaves no debt.
-    async fn add_run(&mut self, client: &Client, run: pb::Run, has_accounts: bool) -> Result<(), Failure> {
+    /// Adds a run that the owed periods do not answer for: a trigger, or a run in a state that leaves nothing owed.
+    async fn add_run(&mut self, client: &Client, run: pb::Run, has_coverage: bool) -> Result<(), Failure> {
         use pb::run::State::{Expired, Failed, Succeeded, TimedOut, Unknown};
         let state = run.state();
-        let again = Again::Run { name: run.name.clone(), unless_served: state != Succeeded };
+        let again = Again::Run { name: run.name.clone(), unless_done: state != Succeeded };
         let has_window = run.window_start_time != run.nominal_time;
         if self.chosen.contains_key(&place_of(&again, run.nominal_time)) {
             return Ok(());
         }
         let is_left = match state {
-            Failed | TimedOut | Expired if has_accounts && has_window => false,
-            _ if state == Succeeded || !has_accounts => {
+            Failed | TimedOut | Expired if has_coverage && has_window => false,
+            _ if state == Succeeded || !has_coverage => {
                 run.repeated_by.is_empty() && is_left(client, &run).await?
             }
             _ => is_left(client, &run).await?,

@@ -1,4 +1,4 @@
-//! `belfry schedule coverage` and `dismiss`: the account of a schedule.
+//! `belfry schedule coverage` and `dismiss`: the done, owed and excused periods of a schedule.
 
 use belfry_diagnosis::words::counted;
 use belfry_document::written;
@@ -49,7 +49,7 @@ pub(super) async fn show(context: &Context, args: &CoverageArgs) -> Result<(), F
         printer.lay_out(&mut Table::new(vec!["AFTER", "UNTIL", "STATE", "PERIODS", "NOTE"]), &rows)
     })?;
     if coverage.owed_count > 0 && from_time.or(to_time).is_some() {
-        // The count is that of the whole account.
+        // The count is that of the whole coverage.
         coverage =
             client.get_coverage(pb::GetCoverageRequest { name: name.clone(), ..Default::default() }).await?;
     }

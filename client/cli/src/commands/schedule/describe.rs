@@ -36,7 +36,7 @@ pub(crate) async fn run(context: &Context, args: &NameArgs) -> Result<(), Failur
     let client = context.client()?;
     let schedule = client.get_schedule(pb::GetScheduleRequest { name: name.clone() }).await?;
     let words = match belfry_schedule::after::timing_upstream(&schedule) {
-        Some(leader) => vec![format!("It has the instants and windows of {leader}.")],
+        Some(upstream) => vec![format!("It has the instants and windows of {upstream}.")],
         None => schedule.timing.as_ref().map(in_words).unwrap_or_default(),
     };
     let request = pb::ListRunsRequest { parent: name.clone(), ..Default::default() };
@@ -65,7 +65,7 @@ async fn judgement(
     let pb::Attention { concerns, unjudged, .. } = answer.unwrap_or_default();
     let concerns: Vec<_> = concerns.into_iter().map(ConcernView::from).collect();
     let mut lines: Vec<_> = concerns.iter().map(|concern| attention::item(concern, now)).collect();
-    // The advice for a completed schedule is to delete it, which would dismiss its debts.
+    // The advice for a completed schedule is to delete it, which would dismiss its owed periods.
     let is_left_out = schedule.state() == pb::schedule::State::Completed && !lines.is_empty();
     let mut steps = if is_left_out { Vec::new() } else { belfry_diagnosis::schedule::steps(schedule) };
     let last = runs.iter().find(|run| run.has_succeeded() || run.is_unsuccessful());

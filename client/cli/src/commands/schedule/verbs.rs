@@ -174,10 +174,10 @@ pub(crate) async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), F
     let done = |name: &str| {
         let owed =
             order.statuses.get(name).and_then(|status| Some((status.owed_count, status.oldest_owed_time?)));
-        let debts = owed.map_or_else(String::new, |(count, oldest)| {
+        let dismissed = owed.map_or_else(String::new, |(count, oldest)| {
             format!(", and with it {count} owed period(s) from {} on", format_time(text::millis(&oldest)))
         });
-        prose(&format!("{} {name}{debts}", if dry_run { "would delete" } else { "deleted" }));
+        prose(&format!("{} {name}{dismissed}", if dry_run { "would delete" } else { "deleted" }));
     };
     if let (true, [name]) = (matched.is_one(), &matched.names[..]) {
         client.delete_schedule(request(name)).await?;

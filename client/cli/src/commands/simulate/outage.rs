@@ -134,7 +134,7 @@ impl Outage {
         let Outcome::Schedule(created) = self.cluster.try_apply(creation).map_err(refused)? else {
             unreachable!("a creation answers with its schedule")
         };
-        // A follower has the instants of the head of its chain.
+        // A downstream schedule without a timing takes its instants from the head of its chain.
         let head = self.declared.get(&self.cluster.state.timed_by(&created).id);
         let bundles = head.map_or(bundles, |head| head.bundles.clone());
         if !items.is_empty() || self.is_linked(schedule) {

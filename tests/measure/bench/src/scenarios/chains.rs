@@ -57,7 +57,7 @@ impl Chains<'_> {
         self.cli("report").await
     }
 
-    /// Lets all items fail and then succeed, and repairs the first instant. Only the strict links make its debts press.
+    /// Lets all items fail and then succeed, and repairs the first instant. Only the strict links make its owed periods press.
     pub(super) async fn repair(&self, count: u64) -> anyhow::Result<()> {
         let fan = Fan::of(count);
         self.apply(&fan.documents(), "").await?;
@@ -180,7 +180,7 @@ fn chain(names: &[String], handler: &str) -> Vec<Value> {
     names.iter().enumerate().map(document).collect()
 }
 
-/// The document of a follower. Without links it is due once a year.
+/// The document of a downstream schedule. Without links it is due once a year.
 fn schedule(name: &str, handler: &str, after: Vec<Value>) -> Value {
     let mut document = json!({"kind": "Schedule", "name": name, "target": {"handler": {"handler": handler}}});
     if after.is_empty() {
@@ -192,7 +192,7 @@ fn schedule(name: &str, handler: &str, after: Vec<Value>) -> Value {
 }
 
 fn due_soon(mut document: Value) -> Value {
-    let rules = document["timing"]["include"].as_array_mut().expect("the schedule is no follower");
+    let rules = document["timing"]["include"].as_array_mut().expect("the schedule has a timing of its own");
     rules.push(json!({"at_time": rfc_3339(now_ms() + LEAD_MS)}));
     document
 }

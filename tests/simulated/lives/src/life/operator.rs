@@ -58,7 +58,7 @@ impl Life {
         self.executors.troubles.clear();
         self.freeze = 0..0;
         for (name, file) in self.files.clone() {
-            // A start deadline and overlap policies that drop runs would make new debts while the old ones are repaired.
+            // A start deadline and overlap policies that drop runs would leave new owed periods while the old ones are repaired.
             let is_harmful = |(option, value): &(&str, String)| {
                 ["in-pool", "payload", "deadline", "limit"].contains(option)
                     || (*option == "overlap" && ["skip", "cancel-running"].contains(&&**value))
@@ -236,7 +236,7 @@ impl Life {
                 format!("repair {name}{options}{}", self.verdicts())
             }
             ["repair", name, ..] => format!("repair {name}{options}"),
-            // The operator checks blurred time by hand.
+            // The operator checks possibly done time by hand.
             ["backfill", "create", name, ..] if step.text.contains("cannot tell") => {
                 format!("dismiss {name}{options}")
             }

@@ -78,8 +78,8 @@ impl Life {
             Verb::Repeat => format!("repeat #{} reason=why", self.pick_run(act, is_over)?),
             Verb::MakeUp => {
                 let periods = self.state().periods(subject.id);
-                let debt = pick(periods.spans(Window::ALL).filter(|span| span.kind.is_owed()), act.pick)?;
-                format!("make-up {name} {}", seconds(debt.first))
+                let owed = pick(periods.spans(Window::ALL).filter(|span| span.kind.is_owed()), act.pick)?;
+                format!("make-up {name} {}", seconds(owed.first))
             }
             Verb::Dismiss => format!("dismiss {name} {range}"),
             Verb::Backfill => format!("backfill {name} {range}"),

@@ -62,7 +62,7 @@ impl Life {
         self.witness.record_done(made)
     }
 
-    /// Repairs the namespace by one command. Without a range, that leaves the debts which need no attention.
+    /// Repairs the namespace by one command. Without a range, that leaves the owed periods which need no attention.
     pub(super) fn repair_at_once(&mut self, dawn: u64, has_range: bool) -> Checked {
         // Runs that wait keep the definition of the night.
         self.executors.is_payload_fixed = true;
@@ -77,7 +77,7 @@ impl Life {
         self.say(&format!("repair{range}{}", self.verdicts()))?;
         self.wait(self.now)?;
         if self.state().stale_schedules().next().is_some() {
-            // A stale run makes the overtaken debts upstream press, whose repair can make further runs stale.
+            // A stale run makes the overtaken owed periods upstream press, whose repair can make further runs stale.
             let has_owed_time = self.schedules().any(|it| self.state().has_owed_time(it.id));
             self.say("repair mode=stale")?;
             self.wait(dawn)?;
@@ -109,8 +109,8 @@ impl Life {
                 state.named_by(schedule).skip(usize::from(schedule.definition.timing_upstream().is_some()));
             others.any(|(upstream, _)| self.pruned.contains(&first_name(&upstream.key.name)))
         };
-        // Work on excused time makes new debts downstream when it succeeds. So may a link that is newer than an excuse,
-        // and a debt that a former level has not passed downstream.
+        // Work on excused time makes periods owed downstream when it succeeds. So may a link that is newer than an excuse,
+        // and owed time that a former level has not passed downstream.
         let may_reopen = |schedule: &Schedule| {
             let mut stored = schedule.coverage().into_iter().flat_map(|it| &it.stretches);
             let is_asked_for =

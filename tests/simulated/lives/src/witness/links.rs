@@ -18,7 +18,7 @@ pub(super) struct ByHand {
     head: String,
     /// The last event before it.
     triggered: u32,
-    /// A repeat has succeeded that a person has asked for, served or not.
+    /// A repeat has succeeded that a person has asked for, whether or not the work was done.
     has_forced: bool,
     /// The links that a person has run by name, with or without their input. A repair may finish that.
     forced_links: BTreeSet<String>,

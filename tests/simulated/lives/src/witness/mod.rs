@@ -63,7 +63,7 @@ pub(crate) struct Witness {
     books: BTreeMap<String, Book>,
     /// The attempts that run, or whose result is in doubt.
     attempts: BTreeMap<RunId, Attempt>,
-    /// The repeats that a person has asked for by name, served or not.
+    /// The repeats that a person has asked for by name, whether or not the work was done.
     forced: BTreeSet<RunId>,
     /// The triggers that went downstream, by nominal time.
     by_hand: BTreeMap<UnixMillis, links::ByHand>,
@@ -108,9 +108,9 @@ struct Book {
     begun: u64,
     /// The event of the last success.
     succeeded: u32,
-    /// The event at which a person last changed its links, or the debts that count.
+    /// The event at which a person last changed its links, or the owed periods that count.
     linked: u32,
-    /// The end of the last window that a repair has served since the last command of a person.
+    /// The end of the last window that a repair has done since the last command of a person.
     repaired_until: Option<UnixMillis>,
 }
 

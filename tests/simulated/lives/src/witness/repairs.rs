@@ -1,7 +1,7 @@
 //! The witness's view of repairs.
 //!
-//! - Checks REPAIR-1: a repair runs no excused time, and served time only if that is stale and a person has asked.
-//! - Checks REPAIR-2: a repair runs only the time of its plan, and the debts that have adjoined it since.
+//! - Checks REPAIR-1: a repair runs no excused time, and done time only if that is stale and a person has asked.
+//! - Checks REPAIR-2: a repair runs only the time of its plan, and the owed periods that have adjoined it since.
 //! - Checks REPAIR-4: adjoining periods share a run, and a repair stops at its first failure.
 
 use belfry_core::chain::When;

@@ -51,7 +51,7 @@ impl Witness {
         }
     }
 
-    /// Work that any item has done must not run again. Debts that need no person end with their items.
+    /// Work that any item has done must not run again. Owed periods that need no person end with their items.
     fn join_items(&mut self, name: &str) {
         let last = self.declared(name).newest(u64::MAX);
         let items: Vec<_> = self.books.extract_if(.., |own, _| own != name && is_within(own, name)).collect();
@@ -68,7 +68,7 @@ impl Witness {
         }
     }
 
-    /// Expects no new work of an item that an owned list has dropped. Its debts stay.
+    /// Expects no new work of an item that an owned list has dropped. Its owed periods stay.
     pub(super) fn retire_item(&mut self, name: &str) {
         let last = self.declared(name).newest(u64::MAX);
         let book = self.book_mut(name);

@@ -131,14 +131,14 @@ impl Witness {
         book.is_retired = false;
     }
 
-    /// Expects no further work of an item. Under `--owes each` its debts stay.
+    /// Expects no further work of an item. Under `--owes each` its owed periods stay.
     pub(crate) fn remove_item(&mut self, name: &str, dismiss: bool) {
         self.keep_excuses(name);
-        let keeps_debts = self.declared(name).owes_each() && !dismiss;
+        let keeps_owed = self.declared(name).owes_each() && !dismiss;
         let may_widen = self.declared(name).definition.policies.window == WindowPolicy::SinceSuccess;
         let now = self.last_word_at;
         let book = self.book_mut(name);
-        if may_widen && !keeps_debts {
+        if may_widen && !keeps_owed {
             // The removal cancels a waiting trigger, which has the time since the last instant.
             book.within(0..now + 1).iter_mut().for_each(|second| second.is_waived = true);
         }
@@ -146,7 +146,7 @@ impl Witness {
         book.behind_since = None;
         book.seconds
             .iter_mut()
-            .for_each(|second| second.is_waived |= !keeps_debts || second.is_paused || second.done.is_some());
+            .for_each(|second| second.is_waived |= !keeps_owed || second.is_paused || second.done.is_some());
     }
 
     /// Judges and forgets schedules that have deleted themselves. Under `--owes each` they must have done all their work.
@@ -156,7 +156,7 @@ impl Witness {
             if own.definition.completion != CompletionAction::Delete
                 || (own.owes_each() && self.first_gap(name, 0..now + 1).is_some())
             {
-                return breach("EXCUSE-1: a schedule deletes itself with its debts", name);
+                return breach("EXCUSE-1: a schedule deletes itself with its owed periods", name);
             }
         }
         // Only now, because the judgement of one reads its upstream schedules.

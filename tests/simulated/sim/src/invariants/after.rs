@@ -1,4 +1,4 @@
-//! Checks AFTER-1: no run begins before what it waits for is served. It is checked whenever user code starts.
+//! Checks AFTER-1: no run begins before what it waits for is done. It is checked whenever user code starts.
 //! Checks AFTER-2: no waiting run is forgotten. After the faults, remedies lead each link of the chain to work all of its time.
 //!
 //! The witness judges both. Each replica also checks that it offers every run that its guard releases.
@@ -45,19 +45,19 @@ pub fn starts(record: &Record, run: &RunContext) {
         let (page, chain) = (&record.witness.pages[&format!("{PREFIX}{other}")], &record.witness.chain);
         let (newest, paused) = match *other {
             "rates" => (UnixMillis(own.end.0 - own.end.0.rem_euclid(3_000)), &[][..]),
-            _leader => (own.end, &chain.paused[..]),
+            _timing_upstream => (own.end, &chain.paused[..]),
         };
         let start = own.start.min(UnixMillis(newest.0 - 1)).max(page.created_at);
-        let mut served: Vec<_> = worked(page).collect();
+        let mut done: Vec<_> = worked(page).collect();
         if chain.is_lenient {
             // Any work since that instant will do, and a pause sends the guard further back.
-            served.iter_mut().for_each(|window| window.start = start);
-            served.extend(
+            done.iter_mut().for_each(|window| window.start = start);
+            done.extend(
                 paused.iter().map(|window| Window::new(start, window.end)).filter(|it| it.has(newest)),
             );
         }
-        served.extend(paused);
-        match first_gap(Window::new(start, newest), served) {
+        done.extend(paused);
+        match first_gap(Window::new(start, newest), done) {
             Some(gap) => record
                 .violation("AFTER-1", &format!("{name} starts, and {other} has not worked {}", span(gap))),
             None => *record.counts.entry("started_after").or_default() += 1,

@@ -1,5 +1,5 @@
 //! Checks PARAMS-1: each attempt and each repeat of a trigger gets the values that the trigger gave, whatever was edited since.
-//! Checks PARAMS-2: a run with other values than the defaults has no window. PERIOD-2 shows that it ends no debt.
+//! Checks PARAMS-2: a run with other values than the defaults has no window. PERIOD-2 shows that it makes up for no owed period.
 
 use std::collections::BTreeMap;
 

@@ -76,7 +76,7 @@ impl DefinitionArgs {
     /// Changes the fields that the flags name (DEF-1), and returns their paths for the update mask.
     pub(crate) fn apply(&self, schedule: &mut pb::Schedule) -> Result<Vec<&'static str>, Failure> {
         let mut paths = Vec::new();
-        // A follower that gets its own rules keeps the zone that it has shown.
+        // A downstream schedule that gets its own rules keeps the zone that it has shown.
         let mut timing = schedule.timing.clone();
         if let Some(timing) = &mut timing {
             timing.time_zone = belfry_schedule::after::zone(schedule).to_owned();
@@ -220,12 +220,12 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_gets_a_rule_keeps_the_zone_of_its_leader() {
+    fn a_downstream_schedule_that_gets_a_rule_keeps_the_upstream_zone() {
         let status = pb::ScheduleStatus { leader_time_zone: "Asia/Tokyo".into(), ..Default::default() };
-        let mut follower =
+        let mut downstream =
             pb::Schedule { timing: Some(pb::Timing::default()), status: Some(status), ..nightly() };
-        args(&["--cron", "30 9 * * *"]).apply(&mut follower).unwrap();
-        assert_eq!(follower.timing.unwrap().time_zone, "Asia/Tokyo");
+        args(&["--cron", "30 9 * * *"]).apply(&mut downstream).unwrap();
+        assert_eq!(downstream.timing.unwrap().time_zone, "Asia/Tokyo");
     }
 
     #[test]

@@ -37,7 +37,7 @@ impl Keeper {
             tokio::time::sleep(self.chance.millis(500..1_500)).await;
         }
         self.record.count("chain_worked_once");
-        // Runs keep failing by chance, and their followers would wait.
+        // Runs keep failing by chance, and the runs downstream would wait.
         for (link, ..) in CHAIN.iter().rev() {
             self.name = format!("{PREFIX}{link}");
             let request =
@@ -101,7 +101,7 @@ impl Keeper {
         }
     }
 
-    /// Pauses a link for some seconds. It owes the time afterwards, and so do its followers.
+    /// Pauses a link for some seconds. It owes the time afterwards, and so do its downstream schedules.
     async fn pause_link(&mut self) {
         let name = format!("{PREFIX}{}", self.chance.pick(&["head", "load", "join"]));
         self.name.clone_from(&name);

@@ -132,7 +132,7 @@ impl Keeper {
             12..=14 => self.repeat().await,
             15 | 16 => self.backfill().await,
             17 => self.dismiss().await,
-            18 => self.clear_blurred().await,
+            18 => self.clear_possibly_done().await,
             19 | 20 => self.settle().await,
             _ => {
                 let horizon = self.horizon();
@@ -173,7 +173,7 @@ impl Keeper {
             if report.discrepancy_count > 0 {
                 self.settle().await;
                 self.make_up().await;
-                self.clear_blurred().await;
+                self.clear_possibly_done().await;
             }
             self.cancel_paused_backfill().await;
             tokio::time::sleep(self.chance.millis(200..900)).await;

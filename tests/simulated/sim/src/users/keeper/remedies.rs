@@ -30,7 +30,7 @@ impl Keeper {
         }
     }
 
-    /// Plans the repair of all debts, and sends the plan back.
+    /// Plans the repair of all owed periods, and sends the plan back.
     async fn repair(&mut self) {
         let (parent, name) = self.name.split_once("/schedules/").expect("it is a resource name");
         let request = pb::RepairRequest {
@@ -140,12 +140,12 @@ impl Keeper {
         let owed = self.owed().await;
         if !owed.is_empty() {
             let period = self.chance.pick(&owed);
-            self.dismiss_debt(Window::new(instant(period.start_time), instant(period.end_time))).await;
+            self.dismiss_window(Window::new(instant(period.start_time), instant(period.end_time))).await;
         }
     }
 
-    /// Reprocesses or dismisses the time that is blurred and may hold a debt.
-    pub(super) async fn clear_blurred(&mut self) {
+    /// Reprocesses or dismisses the time that is possibly done and may hold an owed period.
+    pub(super) async fn clear_possibly_done(&mut self) {
         let request = pb::GetCoverageRequest { name: self.name.clone(), ..Default::default() };
         let coverage =
             self.ask(None, |client, _| client.get_coverage(request.clone())).await.unwrap_or_default();
@@ -156,7 +156,7 @@ impl Keeper {
             match self.chance.within(0..4) {
                 0 => self.create_backfill(window, Mode::Reprocess).await,
                 1 => self.vouch(window).await,
-                _ => self.dismiss_debt(window).await,
+                _ => self.dismiss_window(window).await,
             }
         }
     }
@@ -176,7 +176,7 @@ impl Keeper {
         let saved_at = self.record.lock().witness.saved_at;
         let was_moved = saved_at.is_none_or(|at| self.page(|page| page.moved_at) >= at);
         if from >= window.end || was_moved {
-            return self.dismiss_debt(window).await;
+            return self.dismiss_window(window).await;
         }
         let (parent, schedule) = self.name.split_once("/schedules/").expect("it is the name of a schedule");
         let request = pb::RepairRequest {
@@ -219,7 +219,7 @@ impl Keeper {
         }
     }
 
-    async fn dismiss_debt(&mut self, window: Window) {
+    async fn dismiss_window(&mut self, window: Window) {
         let request = pb::DismissDebtRequest {
             name: self.name.clone(),
             from_time: timestamp(window.start.next()),

@@ -17,7 +17,7 @@ public @interface BelfrySchedule {
   /** The whole name of the schedule. The default is {@code application.Class.method}. */
   String name() default "";
 
-  /** The whole name that the schedule had before. It keeps its runs, debts and pause. */
+  /** The whole name that the schedule had before. It keeps its runs, owed periods and pause. */
   String formerly() default "";
 
   /** The number of further attempts after a failed one. */
