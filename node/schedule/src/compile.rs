@@ -10,7 +10,7 @@ use belfry_timing::{
     Calendar, CalendarField, CalendarMode, CalendarRule, CalendarRuleError, CalendarUse, Composition,
     HashSeed, NeverFiring, OnHoliday, TimeOfDay, TimeZone, Timing, Weekday, WeekdayRule,
 };
-use pb::rule::Rule as Kind;
+use pb::rule::Rule as RuleKind;
 use thiserror::Error;
 
 use crate::time::{check_duration, check_instant, instant, span};
@@ -150,8 +150,8 @@ impl Rules<'_> {
         found: &mut Violations,
     ) -> Option<Timing> {
         match &rule.rule {
-            Some(Kind::Cron(cron)) => self.cron(field, cron, found),
-            Some(Kind::Quartz(quartz)) => {
+            Some(RuleKind::Cron(cron)) => self.cron(field, cron, found),
+            Some(RuleKind::Quartz(quartz)) => {
                 let read =
                     Timing::parse_quartz(&quartz.expression, self.zone, self.never(quartz.allow_never));
                 read.map_err(|error| {
@@ -159,17 +159,17 @@ impl Rules<'_> {
                 })
                 .ok()
             }
-            Some(Kind::Interval(interval)) => {
+            Some(RuleKind::Interval(interval)) => {
                 compile_interval(format_args!("{field}.interval"), interval, found)
             }
-            Some(Kind::AtTime(at)) => {
+            Some(RuleKind::AtTime(at)) => {
                 check_instant(format_args!("{field}.at_time"), &mut at.clone(), found).map(Timing::at)
             }
-            Some(Kind::AtLocalTime(text)) => {
+            Some(RuleKind::AtLocalTime(text)) => {
                 found.take(format_args!("{field}.at_local_time"), Timing::at_local(text, self.zone))
             }
-            Some(Kind::Calendar(rule)) => self.calendar(&format!("{field}.calendar"), rule, found),
-            Some(Kind::FixedDelay(_)) => {
+            Some(RuleKind::Calendar(rule)) => self.calendar(&format!("{field}.calendar"), rule, found),
+            Some(RuleKind::FixedDelay(_)) => {
                 let why = "counts from the end of a run, and has no instants of its own";
                 found.add(format_args!("{field}.fixed_delay"), why);
                 None

@@ -4,7 +4,7 @@ use belfry_proto::v1 as pb;
 use belfry_timing::foreign::robfig::{Schedule, Seconds, split_zone};
 use belfry_timing::foreign::spring;
 use pb::cron::Dialect;
-use pb::rule::Rule as Kind;
+use pb::rule::Rule as RuleKind;
 
 use crate::{Violations, duration, parse_calendar_rule};
 
@@ -21,7 +21,7 @@ pub(crate) fn rewrite(field: &str, timing: &mut pb::Timing, found: &mut Violatio
     let (before, mut named) = (found.count(), None);
     for (list, rules) in [("include", &mut timing.include), ("exclude", &mut timing.exclude)] {
         for (index, rule) in rules.iter_mut().enumerate() {
-            let Some(Kind::Cron(cron)) = &rule.rule else { continue };
+            let Some(RuleKind::Cron(cron)) = &rule.rule else { continue };
             let read = match Dialect::try_from(cron.dialect) {
                 Ok(Dialect::Unspecified) => continue,
                 Ok(_) if cron.expression.len() > EXPRESSION_BYTES_MAX => {
@@ -48,28 +48,30 @@ pub(crate) fn rewrite(field: &str, timing: &mut pb::Timing, found: &mut Violatio
 }
 
 /// The zone and the rule of an expression of robfig/cron. The number of its fields says whether it has seconds.
-fn robfig(cron: &pb::Cron) -> Result<(Option<String>, Kind), String> {
+fn robfig(cron: &pb::Cron) -> Result<(Option<String>, RuleKind), String> {
     let (zone, text) = split_zone(&cron.expression);
     let seconds = if text.split_whitespace().count() > 5 { Seconds::First } else { Seconds::None };
     let kind = match Schedule::parse(text, seconds).map_err(|why| format!("robfig/cron refuses it: {why}"))? {
-        Schedule::Every(every) => Kind::Interval(pb::Interval { every: Some(duration(every)), phase: None }),
+        Schedule::Every(every) => {
+            RuleKind::Interval(pb::Interval { every: Some(duration(every)), phase: None })
+        }
         Schedule::Cron(_, expression) => {
-            Kind::Cron(pb::Cron { expression, allow_never: cron.allow_never, ..Default::default() })
+            RuleKind::Cron(pb::Cron { expression, allow_never: cron.allow_never, ..Default::default() })
         }
     };
     // Go calls the zone of the process `Local`, and the SDK has put that into the timing.
     Ok((zone.filter(|zone| *zone != "Local").map(str::to_owned), kind))
 }
 
-fn spring(cron: &pb::Cron) -> Result<Kind, String> {
+fn spring(cron: &pb::Cron) -> Result<RuleKind, String> {
     let allow_never = cron.allow_never;
     Ok(match spring::rule(&cron.expression)? {
         spring::Rule::Cron(expression) => {
-            Kind::Cron(pb::Cron { expression, allow_never, ..Default::default() })
+            RuleKind::Cron(pb::Cron { expression, allow_never, ..Default::default() })
         }
-        spring::Rule::Quartz(expression) => Kind::Quartz(pb::Quartz { expression, allow_never }),
+        spring::Rule::Quartz(expression) => RuleKind::Quartz(pb::Quartz { expression, allow_never }),
         spring::Rule::Calendar(text) => {
-            Kind::Calendar(parse_calendar_rule(&text).map_err(|why| why.to_string())?)
+            RuleKind::Calendar(parse_calendar_rule(&text).map_err(|why| why.to_string())?)
         }
     })
 }

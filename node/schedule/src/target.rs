@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use belfry_proto::v1 as pb;
-use pb::target::Target as Kind;
+use pb::target::Target as TargetKind;
 use prost::Message as _;
 
 use crate::violations::PAYLOAD_TOO_LARGE;
@@ -38,10 +38,10 @@ impl Reader<'_> {
             return None;
         };
         let (field, size) = match kind {
-            Kind::Command(command) => ("command", command.encoded_len()),
-            Kind::Http(http) => ("http", http.encoded_len()),
-            Kind::Container(container) => ("container", container.encoded_len()),
-            Kind::Handler(handler) => ("handler.payload", handler.payload.len()),
+            TargetKind::Command(command) => ("command", command.encoded_len()),
+            TargetKind::Http(http) => ("http", http.encoded_len()),
+            TargetKind::Container(container) => ("container", container.encoded_len()),
+            TargetKind::Handler(handler) => ("handler.payload", handler.payload.len()),
         };
         let max = self.limits.payload_bytes_max;
         if size > max {
@@ -53,10 +53,10 @@ impl Reader<'_> {
             return None;
         }
         match kind {
-            Kind::Command(command) => check_command(command, found),
-            Kind::Http(http) => check_http("schedule.target.http.", http, found),
-            Kind::Container(container) => check_container(container, found),
-            Kind::Handler(handler) => self.check_handler(&handler.handler, found),
+            TargetKind::Command(command) => check_command(command, found),
+            TargetKind::Http(http) => check_http("schedule.target.http.", http, found),
+            TargetKind::Container(container) => check_container(container, found),
+            TargetKind::Handler(handler) => self.check_handler(&handler.handler, found),
         }
         given
     }
@@ -72,11 +72,13 @@ impl Reader<'_> {
 
 /// The handler of a target that needs secrets, or `None` if it needs none. Executors that cannot read any do not
 /// offer it.
-pub fn handler_with_secrets(target: &Kind) -> Option<&'static str> {
+pub fn handler_with_secrets(target: &TargetKind) -> Option<&'static str> {
     match target {
-        Kind::Command(command) if !command.secrets.is_empty() => Some("command+secrets"),
-        Kind::Http(http) if !http.secret_headers.is_empty() => Some("http+secrets"),
-        Kind::Command(_) | Kind::Http(_) | Kind::Container(_) | Kind::Handler(_) => None,
+        TargetKind::Command(command) if !command.secrets.is_empty() => Some("command+secrets"),
+        TargetKind::Http(http) if !http.secret_headers.is_empty() => Some("http+secrets"),
+        TargetKind::Command(_) | TargetKind::Http(_) | TargetKind::Container(_) | TargetKind::Handler(_) => {
+            None
+        }
     }
 }
 
@@ -94,9 +96,9 @@ pub fn requested_host(handler: &str, payload: &[u8]) -> Option<String> {
 const TELLING: [&str; 6] = ["PASSWORD", "PASSWD", "SECRET", "TOKEN", "API_KEY", "PRIVATE_KEY"];
 
 /// A warning for each variable and header that seems to have a secret in plain.
-pub fn plain_secrets(target: &Kind) -> Vec<String> {
+pub fn plain_secrets(target: &TargetKind) -> Vec<String> {
     if let Some(Ok(signed)) = SignedTarget::of(target) {
-        return plain_secrets(&Kind::Http(signed.to_plain()));
+        return plain_secrets(&TargetKind::Http(signed.to_plain()));
     }
     let is_telling = |name: &str| {
         let name = name.to_ascii_uppercase().replace('-', "_");
@@ -104,9 +106,9 @@ pub fn plain_secrets(target: &Kind) -> Vec<String> {
         !is_place && (name == "AUTHORIZATION" || TELLING.iter().any(|part| name.contains(part)))
     };
     let (given, what, flag) = match target {
-        Kind::Command(command) => (&command.environment, "variable", "--secret"),
-        Kind::Http(http) => (&http.headers, "header", "--secret-header"),
-        Kind::Container(_) | Kind::Handler(_) => return Vec::new(),
+        TargetKind::Command(command) => (&command.environment, "variable", "--secret"),
+        TargetKind::Http(http) => (&http.headers, "header", "--secret-header"),
+        TargetKind::Container(_) | TargetKind::Handler(_) => return Vec::new(),
     };
     let plain = given.iter().filter(|(name, value)| !value.is_empty() && is_telling(name));
     plain

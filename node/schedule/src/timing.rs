@@ -8,7 +8,7 @@ use belfry_timing::{
     COMPOSITION_CALENDARS_MAX, COMPOSITION_RULES_MAX, CompositionError, HORIZON_UNIX_MILLIS, NeverFiring,
     TimeOfDay, TimeZone, Timing, Weekday, Workweek, format_time,
 };
-use pb::rule::Rule as Kind;
+use pb::rule::Rule as RuleKind;
 
 use crate::compile::{self, Rules};
 use crate::time::{check_duration, check_instant, instant, timestamp};
@@ -119,7 +119,7 @@ impl Reader<'_> {
         past: Past,
         found: &mut Violations,
     ) -> Option<Timing> {
-        if let Some(Kind::FixedDelay(fixed)) = &rule.rule {
+        if let Some(RuleKind::FixedDelay(fixed)) = &rule.rule {
             let field = format_args!("{field}.fixed_delay.delay");
             match fixed.delay {
                 Some(delay) => check_duration(field, delay, compile::EVERY, found),
@@ -129,18 +129,21 @@ impl Reader<'_> {
         }
         let compiled = rules.compile(field, rule, found)?;
         match &mut rule.rule {
-            Some(Kind::Cron(cron)) => {
+            Some(RuleKind::Cron(cron)) => {
                 let resolved = compiled.resolved_expression().unwrap_or(&cron.expression);
                 cron.resolved_expression = resolved.to_owned();
             }
-            Some(Kind::AtTime(at)) => {
+            Some(RuleKind::AtTime(at)) => {
                 self.in_reach(format_args!("{field}.at_time"), instant(at).unwrap_or(i64::MAX), past, found);
             }
-            Some(Kind::AtLocalTime(_)) => {
+            Some(RuleKind::AtLocalTime(_)) => {
                 let at = compiled.next(i64::MIN).unwrap_or(i64::MAX);
                 self.in_reach(format_args!("{field}.at_local_time"), at, past, found);
             }
-            Some(Kind::Quartz(_) | Kind::Interval(_) | Kind::Calendar(_) | Kind::FixedDelay(_)) | None => {}
+            Some(
+                RuleKind::Quartz(_) | RuleKind::Interval(_) | RuleKind::Calendar(_) | RuleKind::FixedDelay(_),
+            )
+            | None => {}
         }
         Some(compiled)
     }
@@ -184,7 +187,7 @@ impl Reader<'_> {
         compiled: Option<(Vec<Timing>, Vec<Timing>)>,
         found: &mut Violations,
     ) {
-        let is_delay = |rule: &pb::Rule| matches!(rule.rule, Some(Kind::FixedDelay(_)));
+        let is_delay = |rule: &pb::Rule| matches!(rule.rule, Some(RuleKind::FixedDelay(_)));
         if timing.exclude.iter().any(is_delay) {
             found.add(format_args!("{FIELD}.exclude"), "cannot have a fixed_delay, which has no instants");
             return;
@@ -232,7 +235,7 @@ pub fn may_never_fire(timing: &pb::Timing) -> bool {
 
 /// Returns true if a timing counts weeks or working days.
 pub(crate) fn has_business_days(timing: &pb::Timing) -> bool {
-    let counts = |rule: &pb::Rule| matches!(&rule.rule, Some(Kind::Calendar(rule)) if rule.weeks != 0 || !rule.workdays.is_empty());
+    let counts = |rule: &pb::Rule| matches!(&rule.rule, Some(RuleKind::Calendar(rule)) if rule.weeks != 0 || !rule.workdays.is_empty());
     timing.on_holiday != 0
         || !timing.workweek.is_empty()
         || timing.include.iter().chain(&timing.exclude).any(counts)
@@ -241,7 +244,7 @@ pub(crate) fn has_business_days(timing: &pb::Timing) -> bool {
 /// Returns true if a change of the working days can move an instant of a timing to another day.
 pub fn moves(timing: &pb::Timing) -> bool {
     let is_numbered =
-        |rule: &pb::Rule| matches!(&rule.rule, Some(Kind::Calendar(rule)) if !rule.workdays.is_empty());
+        |rule: &pb::Rule| matches!(&rule.rule, Some(RuleKind::Calendar(rule)) if !rule.workdays.is_empty());
     matches!(timing.on_holiday(), pb::OnHoliday::Next | pb::OnHoliday::Previous)
         || timing.include.iter().any(is_numbered)
 }
@@ -252,7 +255,7 @@ pub fn is_one_off(timing: &pb::Timing) -> bool {
 }
 
 fn is_single(rule: &pb::Rule) -> bool {
-    matches!(rule.rule, Some(Kind::AtTime(_) | Kind::AtLocalTime(_)))
+    matches!(rule.rule, Some(RuleKind::AtTime(_) | RuleKind::AtLocalTime(_)))
 }
 
 /// Returns true if a timing has an expression with `allow_never`: it may be meant to run by hand only.
@@ -261,38 +264,38 @@ pub fn allows_never(timing: &pb::Timing) -> bool {
         matches!(
             rule.rule,
             Some(
-                Kind::Cron(pb::Cron { allow_never: true, .. })
-                    | Kind::Quartz(pb::Quartz { allow_never: true, .. })
+                RuleKind::Cron(pb::Cron { allow_never: true, .. })
+                    | RuleKind::Quartz(pb::Quartz { allow_never: true, .. })
             )
         )
     })
 }
 
 /// The rule of a schedule that runs only by hand.
-pub fn by_hand() -> Kind {
-    Kind::Cron(pb::Cron { expression: NEVER.to_owned(), allow_never: true, ..Default::default() })
+pub fn by_hand() -> RuleKind {
+    RuleKind::Cron(pb::Cron { expression: NEVER.to_owned(), allow_never: true, ..Default::default() })
 }
 
 /// Returns true if a timing has no other rule than [`by_hand`].
 pub fn is_by_hand(timing: &pb::Timing) -> bool {
-    matches!(timing.include.as_slice(), [pb::Rule { rule: Some(Kind::Cron(cron)) }] if cron.expression == NEVER)
+    matches!(timing.include.as_slice(), [pb::Rule { rule: Some(RuleKind::Cron(cron)) }] if cron.expression == NEVER)
 }
 
 /// Writes a rule as its normal form does, as far as that follows from its text alone.
 fn write_in_one_way(rule: &mut pb::Rule) {
     match &mut rule.rule {
-        Some(Kind::Cron(cron)) if cron.expression == BY_HAND => rule.rule = Some(by_hand()),
+        Some(RuleKind::Cron(cron)) if cron.expression == BY_HAND => rule.rule = Some(by_hand()),
         // Output only: a caller may send back the value of another expression.
-        Some(Kind::Cron(cron)) => cron.resolved_expression.clear(),
-        Some(Kind::Interval(interval)) => {
+        Some(RuleKind::Cron(cron)) => cron.resolved_expression.clear(),
+        Some(RuleKind::Interval(interval)) => {
             interval.phase = interval.phase.filter(|phase| *phase != prost_types::Duration::default());
         }
-        Some(Kind::AtTime(at)) => {
+        Some(RuleKind::AtTime(at)) => {
             if let Some(cut) = instant(at) {
                 *at = timestamp(cut);
             }
         }
-        Some(Kind::Calendar(rule)) => {
+        Some(RuleKind::Calendar(rule)) => {
             for weekday in &mut rule.weekdays {
                 if let Some(read) = Weekday::parse(&weekday.day) {
                     read.short_name().clone_into(&mut weekday.day);
@@ -304,7 +307,7 @@ fn write_in_one_way(rule: &mut pb::Rule) {
                 }
             }
         }
-        Some(Kind::Quartz(_) | Kind::AtLocalTime(_) | Kind::FixedDelay(_)) | None => {}
+        Some(RuleKind::Quartz(_) | RuleKind::AtLocalTime(_) | RuleKind::FixedDelay(_)) | None => {}
     }
 }
 
@@ -312,7 +315,7 @@ fn write_in_one_way(rule: &mut pb::Rule) {
 /// chose it.
 fn declares(rule: &pb::Rule, stored: &pb::Rule) -> bool {
     match (&rule.rule, &stored.rule) {
-        (Some(Kind::Cron(cron)), Some(Kind::Cron(stored))) => {
+        (Some(RuleKind::Cron(cron)), Some(RuleKind::Cron(stored))) => {
             cron.expression == stored.expression && cron.allow_never == stored.allow_never
         }
         (rule, stored) => rule == stored,

@@ -48,7 +48,7 @@ pub(crate) fn covers_cluster(channel: &pb::Channel) -> bool {
 /// The declaration of a channel with its secrets, for a delivery. It must not be logged (SECRET-1).
 pub(crate) fn opened(channel: &Channel, keys: Option<&ClusterKeys>) -> Result<pb::Channel, Unopened> {
     let (mut opened, secrets) = (shown(channel), unseal(channel, keys)?);
-    let Parts { url, key, .. } = Parts::of(&mut opened.receiver);
+    let SecretFields { url, key, .. } = SecretFields::of(&mut opened.receiver);
     for (field, secret) in [(url, secrets.url), (key, secrets.key)] {
         if let Some(field) = field.filter(|_| !secret.is_empty()) {
             *field = secret;
@@ -83,7 +83,7 @@ pub(crate) fn declare(
 /// Leaves only the shown form of a request's secrets in it. The fingerprint of a request is stored unsealed, and would
 /// let a reader of the disk test guesses.
 pub(crate) fn hide(given: &mut pb::Channel) {
-    let Parts { kind, url, key } = Parts::of(&mut given.receiver);
+    let SecretFields { kind, url, key } = SecretFields::of(&mut given.receiver);
     if let Some(url) = url {
         *url = read_url(url).map(|url| shown_url(kind, &url)).unwrap_or_default();
     }
@@ -96,7 +96,7 @@ const PAGERDUTY: &str = "pagerduty";
 const WEBHOOK: &str = "webhook";
 
 /// The fields of a receiver that may hold secrets.
-struct Parts<'a> {
+struct SecretFields<'a> {
     /// The field of the receiver in the contract.
     kind: &'static str,
     url: Option<&'a mut String>,
@@ -104,7 +104,7 @@ struct Parts<'a> {
     key: Option<&'a mut String>,
 }
 
-impl<'a> Parts<'a> {
+impl<'a> SecretFields<'a> {
     fn of(receiver: &'a mut Option<Receiver>) -> Self {
         let (kind, url, key) = match receiver {
             Some(Receiver::Slack(it)) => (SLACK, Some(&mut it.url), None),
@@ -130,13 +130,16 @@ fn take_secrets(
         }
         _others => false,
     };
-    let stored = Some(Parts::of(&mut stored)).filter(|stored| stored.kind == Parts::of(given).kind);
+    let stored =
+        Some(SecretFields::of(&mut stored)).filter(|stored| stored.kind == SecretFields::of(given).kind);
     let (stored_url, has_key) = stored.map_or((None, false), |it| (it.url.cloned(), it.key.is_some()));
     if let Some(Receiver::Webhook(webhook)) = given {
         let key = webhook.signing_secret.take().or_else(|| has_key.then(|| HIDDEN.to_owned()));
         webhook.signing_secret = key.filter(|key| !key.is_empty());
     }
-    let Parts { kind, url: Some(url), key } = Parts::of(given) else { return Ok(ChannelSecrets::default()) };
+    let SecretFields { kind, url: Some(url), key } = SecretFields::of(given) else {
+        return Ok(ChannelSecrets::default());
+    };
     let kept = |part: fn(&ChannelSecrets) -> &String| match former {
         Ok(former) => Ok(part(former).clone()),
         Err(unopened) => Err(unopened.to_string()),

@@ -56,7 +56,7 @@ impl ClockGuard {
 
     async fn rounds(self) {
         let mut readings = BTreeMap::new();
-        let mut said = Verdict::Good;
+        let mut said = ClockHealth::Good;
         let mut jump = Jump::None;
         let mut hand_over_at = Instant::now();
         loop {
@@ -70,10 +70,10 @@ impl ClockGuard {
             }
             let comparison = self.round(&mut readings).await;
             if let Some(comparison) = &comparison {
-                let verdict = Verdict::of(comparison, self.clock.bound());
-                verdict.say(said, comparison, self.clock.bound());
-                said = verdict;
-                if verdict == Verdict::Out && self.leads() && Instant::now() >= hand_over_at {
+                let health = ClockHealth::of(comparison, self.clock.bound());
+                health.say(said, comparison, self.clock.bound());
+                said = health;
+                if health == ClockHealth::Out && self.leads() && Instant::now() >= hand_over_at {
                     self.hand_over(comparison).await;
                     hand_over_at = Instant::now() + HAND_OVER_AGAIN_AFTER;
                 }
@@ -152,44 +152,44 @@ async fn led_for(mut leadership: watch::Receiver<Leadership>, long: Duration) {
 
 /// The judgement of this node's clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Verdict {
+enum ClockHealth {
     Good,
     Out,
     /// No majority of the clocks says which one is wrong. Every node then tells the same time, so any may lead.
     Split,
 }
 
-impl Verdict {
+impl ClockHealth {
     fn of(comparison: &Comparison, bound: Duration) -> Self {
         match (comparison.is_split(bound), comparison.is_out(bound)) {
-            (true, _) => Verdict::Split,
-            (false, true) => Verdict::Out,
-            (false, false) => Verdict::Good,
+            (true, _) => ClockHealth::Split,
+            (false, true) => ClockHealth::Out,
+            (false, false) => ClockHealth::Good,
         }
     }
 
-    /// Logs the verdict if it differs from the one before.
+    /// Logs the health if it differs from the one before.
     fn say(self, before: Self, comparison: &Comparison, bound: Duration) {
         let (ahead_ms, bound_ms) = (comparison.own_ahead_ms, bound.as_millis());
         match (before, self) {
-            (Verdict::Good | Verdict::Out, Verdict::Split) => tracing::error!(
+            (ClockHealth::Good | ClockHealth::Out, ClockHealth::Split) => tracing::error!(
                 apart_ms = comparison.latest.0 - comparison.reference.0,
                 bound_ms,
                 "two clocks differ by more than clock.offset_max, and no third one decides: runs follow the earlier \
                  one, and no timing can start; correct the clocks, or start the nodes that are down"
             ),
-            (Verdict::Good | Verdict::Split, Verdict::Out) => tracing::error!(
+            (ClockHealth::Good | ClockHealth::Split, ClockHealth::Out) => tracing::error!(
                 ahead_ms,
                 bound_ms,
                 "this node's clock differs from the others' by more than clock.offset_max: it must not lead; \
                  is its time service running (chronyc tracking, timedatectl)?"
             ),
-            (Verdict::Out | Verdict::Split, Verdict::Good) => {
+            (ClockHealth::Out | ClockHealth::Split, ClockHealth::Good) => {
                 tracing::info!(ahead_ms, bound_ms, "this node's clock agrees with the others' again");
             }
-            (Verdict::Good, Verdict::Good)
-            | (Verdict::Out, Verdict::Out)
-            | (Verdict::Split, Verdict::Split) => {}
+            (ClockHealth::Good, ClockHealth::Good)
+            | (ClockHealth::Out, ClockHealth::Out)
+            | (ClockHealth::Split, ClockHealth::Split) => {}
         }
     }
 }

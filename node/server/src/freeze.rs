@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use belfry_core::command::Freeze as Verdict;
+use belfry_core::command::Freeze as FreezeState;
 use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_diagnosis::now::NextDeadline;
 use belfry_proto::v1 as pb;
@@ -114,10 +114,10 @@ pub(crate) fn moment(
     schedule: &Schedule,
     now: UnixMillis,
     steps: &mut usize,
-) -> (UnixMillis, Verdict) {
+) -> (UnixMillis, FreezeState) {
     let head = state.timed_by(schedule);
     let is_frozen = is_frozen(state, timings, head, &[now, now.minus(THAW)], steps).unwrap_or(false);
-    (now, if is_frozen { Verdict::Frozen } else { Verdict::Open })
+    (now, if is_frozen { FreezeState::Frozen } else { FreezeState::Open })
 }
 
 /// The next deadline of a schedule, unless a freeze will skip its instant.

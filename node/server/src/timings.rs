@@ -40,7 +40,7 @@ impl TimingFault {
 /// The calendars of a timing, each in its current version.
 #[derive(Clone, Default, Debug)]
 pub struct Calendars {
-    used: Vec<(Version, Arc<Unread>)>,
+    used: Vec<(Version, Arc<LazyCalendar>)>,
     changed_at: UnixMillis,
     /// True if some are assumed. Timings compiled with them are not cached.
     has_assumed: bool,
@@ -51,12 +51,12 @@ pub type Assumed = BTreeMap<ScheduleKey, Arc<Calendar>>;
 
 /// A calendar that is read when it is first needed, and so not under the lock of the state.
 #[derive(Debug)]
-struct Unread {
+struct LazyCalendar {
     declared: Option<belfry_core::object::Calendar>,
     read: OnceLock<Result<Arc<Calendar>, TimingFault>>,
 }
 
-impl Unread {
+impl LazyCalendar {
     fn get(&self) -> Result<Arc<Calendar>, TimingFault> {
         let read = || {
             let declared =
@@ -70,12 +70,12 @@ impl Unread {
 /// The current version of each stored calendar that was used.
 #[derive(Default, Debug)]
 struct KnownCalendars {
-    by_id: HashMap<ObjectId, (Revision, Arc<Unread>)>,
+    by_id: HashMap<ObjectId, (Revision, Arc<LazyCalendar>)>,
     sweep_at: usize,
 }
 
 impl KnownCalendars {
-    fn get(&mut self, state: &State, object: &Object) -> Arc<Unread> {
+    fn get(&mut self, state: &State, object: &Object) -> Arc<LazyCalendar> {
         if let Some((_, known)) =
             self.by_id.get(&object.id).filter(|(revision, _)| *revision == object.revision)
         {
@@ -95,7 +95,7 @@ impl KnownCalendars {
             ObjectKind::Calendar(declared) => Some(declared.clone()),
             _other => None,
         };
-        let unread = Arc::new(Unread { declared, read: OnceLock::new() });
+        let unread = Arc::new(LazyCalendar { declared, read: OnceLock::new() });
         self.by_id.insert(object.id, (object.revision, unread.clone()));
         unread
     }
@@ -247,7 +247,7 @@ impl Timings {
             if let Some(calendar) = assumed.get(&key) {
                 found.has_assumed = true;
                 let read = OnceLock::from(Ok(calendar.clone()));
-                found.used.push((Version::default(), Arc::new(Unread { declared: None, read })));
+                found.used.push((Version::default(), Arc::new(LazyCalendar { declared: None, read })));
                 continue;
             }
             let name = ObjectName::Calendar(key);

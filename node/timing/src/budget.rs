@@ -1,7 +1,7 @@
 //! Searches that are paid from a budget. One search takes from one question to [`SEARCH_QUESTIONS_MAX`], so a count of
 //! instants does not bound the work of a loop over them.
 
-use crate::{SEARCH_QUESTIONS_MAX, Timing, rule::Kind, wall::Direction};
+use crate::{SEARCH_QUESTIONS_MAX, Timing, rule::RuleKind, wall::Direction};
 
 /// The questions that searches may still ask their rules and calendars. One takes some tenths of a microsecond.
 #[derive(Clone, Debug)]
@@ -39,7 +39,7 @@ impl Budget {
 
     fn search(&mut self, timing: &Timing, direction: Direction, from: i64) -> Result<Option<i64>, Spent> {
         let rule = timing.rule();
-        let Kind::Composed(composed) = &rule.kind else {
+        let RuleKind::Composed(composed) = &rule.kind else {
             return self.pay(1).map(|()| rule.neighbour(direction, from));
         };
         self.pay(composed.include.len())?;

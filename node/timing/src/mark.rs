@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::{
     civil::{DAY_SECONDS, format_day, format_wall},
-    rule::{Kind, LocalTime, Rule},
+    rule::{LocalTime, Rule, RuleKind},
     wall::WallRule,
     zone::{Pass, TimeZone},
 };
@@ -44,11 +44,11 @@ impl Rule {
     /// The mark of an instant at which it fires.
     pub(crate) fn mark(&self, fire: i64) -> Option<Mark> {
         match &self.kind {
-            Kind::Cron(cron) => of_wall_rule(&cron.rule, fire / 1000),
-            Kind::Calendar(calendar) => of_wall_rule(&calendar.rule, fire / 1000),
-            Kind::AtLocal(local) => of_local_time(local, fire / 1000),
-            Kind::Every(_) | Kind::At(_) => None,
-            Kind::Composed(composed) => {
+            RuleKind::Cron(cron) => of_wall_rule(&cron.rule, fire / 1000),
+            RuleKind::Calendar(calendar) => of_wall_rule(&calendar.rule, fire / 1000),
+            RuleKind::AtLocal(local) => of_local_time(local, fire / 1000),
+            RuleKind::Every(_) | RuleKind::At(_) => None,
+            RuleKind::Composed(composed) => {
                 let rules = composed.include.iter().filter(|rule| rule.next(fire - 1) == Some(fire));
                 let mut marks: Vec<Option<Mark>> = rules.map(|rule| rule.mark(fire)).collect();
                 // A fire is on time if one of the rules fires there for the time that the clocks show.

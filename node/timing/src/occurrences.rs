@@ -12,7 +12,7 @@
 use crate::{
     Budget, HORIZON_UNIX_MILLIS, Spent, Timing,
     civil::{DAY_SECONDS, format_day},
-    rule::{Kind, Rule},
+    rule::{Rule, RuleKind},
     wall::{DstRule, Walker},
     zone::TimeZone,
 };
@@ -214,7 +214,7 @@ impl Timing {
     /// An occurrence after `now` that a holiday has moved to where the timing does not fire: its day, and that instant.
     /// It looks at the next instant of each rule, and at those beside the start and the end.
     pub fn moved_away(&self, now: i64, budget: &mut Budget) -> Option<(String, i64)> {
-        let Kind::Composed(composed) = &self.rule().kind else { return None };
+        let RuleKind::Composed(composed) = &self.rule().kind else { return None };
         let (start, end) = (composed.start_at.unwrap_or(0), composed.end_at.unwrap_or(HORIZON_UNIX_MILLIS));
         for series in movable(self, budget).ok()?.iter().filter(|series| series.number == 0) {
             let wall = |instant: i64| series.zone.last_wall_passed(instant.div_euclid(1000));
@@ -253,7 +253,7 @@ impl Series<'_> {
 
 fn includes(timing: &Timing) -> &[std::sync::Arc<Rule>] {
     match &timing.rule().kind {
-        Kind::Composed(composed) => &composed.include,
+        RuleKind::Composed(composed) => &composed.include,
         _single => std::slice::from_ref(timing.rule()),
     }
 }

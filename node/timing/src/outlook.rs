@@ -9,7 +9,7 @@ use crate::{
     CalendarMode, Warning,
     civil::DAY_SECONDS,
     composition::{Composed, Covered},
-    rule::{Kind, LocalTime, Rule},
+    rule::{LocalTime, Rule, RuleKind},
     wall::{DstRule, Times, WallRule},
     zone::TimeZone,
 };
@@ -36,12 +36,12 @@ impl Rule {
             }
         }
         match &self.kind {
-            Kind::AtLocal(local) => warnings.extend(of_local_time(local, instant)),
-            Kind::Composed(composed) => {
+            RuleKind::AtLocal(local) => warnings.extend(of_local_time(local, instant)),
+            RuleKind::Composed(composed) => {
                 warnings.extend(composed.nothing_left(self, instant));
                 warnings.extend(composed.mismatches(instant));
             }
-            Kind::Cron(_) | Kind::Calendar(_) | Kind::Every(_) | Kind::At(_) => {}
+            RuleKind::Cron(_) | RuleKind::Calendar(_) | RuleKind::Every(_) | RuleKind::At(_) => {}
         }
         warnings
     }
@@ -136,7 +136,7 @@ impl Composed {
     /// The hint for a single interval without a phase. It ends with the first fire.
     fn start_between_fires(&self, instant: i64) -> Option<Warning> {
         let [rule] = self.include.as_slice() else { return None };
-        let Kind::Every(interval) = rule.kind else { return None };
+        let RuleKind::Every(interval) = rule.kind else { return None };
         if interval.phase_millis() != 0 || interval.every_millis() <= SHORT_INTERVAL_MILLIS {
             return None;
         }

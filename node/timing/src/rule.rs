@@ -17,11 +17,11 @@ use crate::{
 pub(crate) struct Rule {
     /// The text of [`Rule::canonical`]. A single instant gets it on demand, because few need it.
     canonical: OnceLock<String>,
-    pub(crate) kind: Kind,
+    pub(crate) kind: RuleKind,
 }
 
 /// The kinds of rules.
-pub(crate) enum Kind {
+pub(crate) enum RuleKind {
     Cron(Box<Cron>),
     Calendar(Box<Calendar>),
     Every(Interval),
@@ -51,19 +51,19 @@ pub(crate) struct LocalTime {
 }
 
 impl Rule {
-    pub(crate) fn new(canonical: String, kind: Kind) -> Rule {
+    pub(crate) fn new(canonical: String, kind: RuleKind) -> Rule {
         Rule { canonical: canonical.into(), kind }
     }
 
     /// The rule of a single instant.
     pub(crate) fn at(unix_millis: i64) -> Rule {
-        Rule { canonical: OnceLock::new(), kind: Kind::At(unix_millis) }
+        Rule { canonical: OnceLock::new(), kind: RuleKind::At(unix_millis) }
     }
 
     /// A text that identifies the meaning.
     pub(crate) fn canonical(&self) -> &str {
         self.canonical.get_or_init(|| {
-            let Kind::At(at) = self.kind else { unreachable!("other rules are made with their text") };
+            let RuleKind::At(at) = self.kind else { unreachable!("other rules are made with their text") };
             format!("@at {}", format_time(at))
         })
     }
@@ -71,39 +71,39 @@ impl Rule {
     /// The first fire strictly after `after`, in milliseconds like every instant here.
     pub(crate) fn next(&self, after: i64) -> Option<i64> {
         match &self.kind {
-            Kind::Cron(cron) => next_second(&cron.rule, after),
-            Kind::Calendar(calendar) => next_second(&calendar.rule, after),
-            Kind::Every(interval) => interval.next(after),
-            Kind::At(at) | Kind::AtLocal(LocalTime { at, .. }) => {
+            RuleKind::Cron(cron) => next_second(&cron.rule, after),
+            RuleKind::Calendar(calendar) => next_second(&calendar.rule, after),
+            RuleKind::Every(interval) => interval.next(after),
+            RuleKind::At(at) | RuleKind::AtLocal(LocalTime { at, .. }) => {
                 Some(*at).filter(|at| *at > after && is_within_time(*at))
             }
-            Kind::Composed(composed) => composed.neighbour(Direction::Forward, after),
+            RuleKind::Composed(composed) => composed.neighbour(Direction::Forward, after),
         }
     }
 
     /// The last fire strictly before `before`.
     pub(crate) fn previous(&self, before: i64) -> Option<i64> {
         match &self.kind {
-            Kind::Cron(cron) => previous_second(&cron.rule, before),
-            Kind::Calendar(calendar) => previous_second(&calendar.rule, before),
-            Kind::Every(interval) => interval.previous(before),
-            Kind::At(at) | Kind::AtLocal(LocalTime { at, .. }) => {
+            RuleKind::Cron(cron) => previous_second(&cron.rule, before),
+            RuleKind::Calendar(calendar) => previous_second(&calendar.rule, before),
+            RuleKind::Every(interval) => interval.previous(before),
+            RuleKind::At(at) | RuleKind::AtLocal(LocalTime { at, .. }) => {
                 Some(*at).filter(|at| *at < before && is_within_time(*at))
             }
-            Kind::Composed(composed) => composed.neighbour(Direction::Backward, before),
+            RuleKind::Composed(composed) => composed.neighbour(Direction::Backward, before),
         }
     }
 }
 
-impl Kind {
+impl RuleKind {
     /// The zone by whose clocks it fires, if there is one.
     pub(crate) fn time_zone(&self) -> Option<&TimeZone> {
         match self {
-            Kind::Cron(cron) => Some(&cron.rule.zone),
-            Kind::Calendar(calendar) => Some(&calendar.rule.zone),
-            Kind::AtLocal(local) => Some(&local.zone),
-            Kind::Composed(composed) => Some(&composed.zone),
-            Kind::Every(_) | Kind::At(_) => None,
+            RuleKind::Cron(cron) => Some(&cron.rule.zone),
+            RuleKind::Calendar(calendar) => Some(&calendar.rule.zone),
+            RuleKind::AtLocal(local) => Some(&local.zone),
+            RuleKind::Composed(composed) => Some(&composed.zone),
+            RuleKind::Every(_) | RuleKind::At(_) => None,
         }
     }
 }

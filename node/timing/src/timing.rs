@@ -16,7 +16,7 @@ use crate::{
     intern,
     interval::{Interval, TimingError},
     mark::Mark,
-    rule::{Calendar, Cron, Kind, LocalTime, Rule},
+    rule::{Calendar, Cron, LocalTime, Rule, RuleKind},
     warning::Warning,
     zone::TimeZone,
 };
@@ -66,7 +66,7 @@ impl Timing {
 
     fn of_expression(parsed: Expression, zone: &TimeZone, never: NeverFiring) -> Result<Timing, CronError> {
         let cron = || Cron { expression: parsed.clone(), rule: parsed.in_zone(zone.clone()) };
-        let kind = || Kind::Cron(Box::new(cron()));
+        let kind = || RuleKind::Cron(Box::new(cron()));
         let rule = intern::rule(format!("{parsed} {zone}"), |canonical| Rule::new(canonical, kind()));
         let mut warnings = parsed.warnings;
         if rule.next(i64::MIN).is_none() {
@@ -82,7 +82,7 @@ impl Timing {
     pub fn every(every: Duration, phase: Duration) -> Result<Timing, TimingError> {
         let interval = Interval::new(every, phase)?;
         let canonical = format!("@every {} +{}", format_duration(every), format_duration(phase));
-        Ok(Timing::plain(Rule::new(canonical, Kind::Every(interval))))
+        Ok(Timing::plain(Rule::new(canonical, RuleKind::Every(interval))))
     }
 
     /// Fires once.
@@ -103,7 +103,7 @@ impl Timing {
         let canonical = format!("@at {} {zone}", format_wall(wall));
         Ok(Timing::plain(Rule::new(
             canonical,
-            Kind::AtLocal(LocalTime { wall, zone: zone.clone(), at: seconds * 1000 }),
+            RuleKind::AtLocal(LocalTime { wall, zone: zone.clone(), at: seconds * 1000 }),
         )))
     }
 
@@ -118,7 +118,7 @@ impl Timing {
         let written = rule.checked()?;
         let kind = || Calendar { rule: written.in_zone(zone.clone()), written: written.clone() };
         let rule = intern::rule(format!("@calendar {written} {zone}"), |canonical| {
-            Rule::new(canonical, Kind::Calendar(Box::new(kind())))
+            Rule::new(canonical, RuleKind::Calendar(Box::new(kind())))
         });
         let mut warnings = Vec::new();
         // The working days depend on the composition that the rule becomes part of.
@@ -145,7 +145,7 @@ impl Timing {
         let composed = Composed::new(composition);
         let canonical = composed.canonical();
         let rule =
-            intern::rule(canonical, |canonical| Rule::new(canonical, Kind::Composed(Box::new(composed))));
+            intern::rule(canonical, |canonical| Rule::new(canonical, RuleKind::Composed(Box::new(composed))));
         let of_rules = composition.include.iter().flat_map(|timing| timing.warnings());
         // The other warnings are about fires, which an exclusion does not have.
         let of_exclusions = composition.exclude.iter().flat_map(|timing| timing.warnings());
@@ -199,8 +199,12 @@ impl Timing {
     /// The calendar that freezes an instant, with the first instant outside of it.
     pub fn freeze_at(&self, instant: i64) -> Option<(&str, i64)> {
         match &self.rule.kind {
-            Kind::Composed(composed) => composed.freeze_at(instant),
-            Kind::Cron(_) | Kind::Calendar(_) | Kind::Every(_) | Kind::At(_) | Kind::AtLocal(_) => None,
+            RuleKind::Composed(composed) => composed.freeze_at(instant),
+            RuleKind::Cron(_)
+            | RuleKind::Calendar(_)
+            | RuleKind::Every(_)
+            | RuleKind::At(_)
+            | RuleKind::AtLocal(_) => None,
         }
     }
 
@@ -247,7 +251,7 @@ impl Timing {
     }
 
     pub(crate) fn composed(&self) -> Option<&Composed> {
-        let Kind::Composed(composed) = &self.rule.kind else { return None };
+        let RuleKind::Composed(composed) = &self.rule.kind else { return None };
         Some(composed)
     }
 

@@ -43,7 +43,7 @@ pub(super) struct Bootstrap {
 
 /// The next step after a round of questions.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Verdict {
+enum BootstrapStep {
     Found(BTreeMap<u64, Member>),
     Wiped { expected: String },
     Wait(String),
@@ -58,18 +58,18 @@ impl Bootstrap {
                 return;
             }
             match judge(&self.config, &self.identity.incarnation, &self.ask_all().await) {
-                Verdict::Wiped { expected } => {
+                BootstrapStep::Wiped { expected } => {
                     let (node, found) = (self.identity.node, self.identity.incarnation.clone());
                     self.faults.raise(Fault::Wiped { node, expected, found });
                     return;
                 }
-                Verdict::Found(members) => {
+                BootstrapStep::Found(members) => {
                     return found(&self.identity, &self.raft, &self.faults, members).await;
                 }
-                Verdict::Wait(reason) if round % SAY_EVERY_ROUNDS == 0 => {
+                BootstrapStep::Wait(reason) if round % SAY_EVERY_ROUNDS == 0 => {
                     tracing::info!(reason, "waiting to join a cluster");
                 }
-                Verdict::Wait(_) => {}
+                BootstrapStep::Wait(_) => {}
             }
             tokio::time::sleep(ROUND).await;
         }
@@ -108,40 +108,47 @@ fn judge(
     config: &RaftConfig,
     incarnation: &str,
     answers: &BTreeMap<NodeId, Option<pb::IdentifyResponse>>,
-) -> Verdict {
+) -> BootstrapStep {
     let me = config.node_id;
     let remembered =
         answers.values().flatten().filter_map(|answer| answer.membership.as_ref()?.members.get(&me.0));
     if let Some(member) = remembered.into_iter().find(|member| member.incarnation != incarnation) {
-        return Verdict::Wiped { expected: member.incarnation.clone() };
+        return BootstrapStep::Wiped { expected: member.incarnation.clone() };
     }
     let founded = |(_, answer): &(&NodeId, &Option<pb::IdentifyResponse>)| {
         answer.as_ref().is_some_and(|it| it.initialized)
     };
     if let Some((id, Some(answer))) = answers.iter().find(founded) {
-        return Verdict::Wait(belongs(config, *id, answer));
+        return BootstrapStep::Wait(belongs(config, *id, answer));
     }
     let lowest = config.initial_members.keys().next().copied().unwrap_or(me);
     if me != lowest {
-        return Verdict::Wait(format!("node {lowest}, the lowest initial member, founds the cluster"));
+        return BootstrapStep::Wait(format!("node {lowest}, the lowest initial member, founds the cluster"));
     }
     if !config.bootstrap {
-        return Verdict::Wait("bootstrap is switched off on this node, the lowest initial member".to_owned());
+        return BootstrapStep::Wait(
+            "bootstrap is switched off on this node, the lowest initial member".to_owned(),
+        );
     }
     let mut members = BTreeMap::from([(me.0, member(config, me, incarnation))]);
     for (id, answer) in answers {
         match answer {
             None => {
-                return Verdict::Wait(format!("node {id} does not answer at {}", peer_address(config, *id)));
+                return BootstrapStep::Wait(format!(
+                    "node {id} does not answer at {}",
+                    peer_address(config, *id)
+                ));
             }
             Some(answer) if answer.node_id != id.0 => {
                 let (at, is) = (peer_address(config, *id), answer.node_id);
-                return Verdict::Wait(format!("{at} should be node {id}, but says that it is node {is}"));
+                return BootstrapStep::Wait(format!(
+                    "{at} should be node {id}, but says that it is node {is}"
+                ));
             }
             Some(answer) => members.insert(id.0, member(config, *id, &answer.incarnation)),
         };
     }
-    Verdict::Found(members)
+    BootstrapStep::Found(members)
 }
 
 /// The reason to wait, for a node that found an existing cluster.
@@ -184,14 +191,14 @@ mod tests {
         (NodeId(id), Some(pb::IdentifyResponse { node_id: id, incarnation, ..Default::default() }))
     }
 
-    fn waits(verdict: &Verdict, why: &str) {
-        assert!(matches!(verdict, Verdict::Wait(reason) if reason.contains(why)), "{verdict:?}");
+    fn waits(verdict: &BootstrapStep, why: &str) {
+        assert!(matches!(verdict, BootstrapStep::Wait(reason) if reason.contains(why)), "{verdict:?}");
     }
 
     #[test]
     fn only_the_lowest_founds_and_only_when_all_others_are_empty() {
         let all = BTreeMap::from([answer(2), answer(3)]);
-        let Verdict::Found(members) = judge(&config(1), "life-1", &all) else { panic!("not founded") };
+        let BootstrapStep::Found(members) = judge(&config(1), "life-1", &all) else { panic!("not founded") };
         let lives: Vec<_> = members.values().map(|member| member.incarnation.as_str()).collect();
         assert_eq!(lives, ["life-1", "life-2", "life-3"]);
 
@@ -215,7 +222,7 @@ mod tests {
         other.membership =
             Some(pb::Membership { members: BTreeMap::from([(1, member)]), ..Default::default() });
         let answers = BTreeMap::from([(NodeId(2), Some(other)), (NodeId(3), None)]);
-        let wiped = Verdict::Wiped { expected: "life-0".to_owned() };
+        let wiped = BootstrapStep::Wiped { expected: "life-0".to_owned() };
         assert_eq!(judge(&config(1), "life-1", &answers), wiped);
         waits(&judge(&config(1), "life-0", &answers), "its leader has to call this node");
     }

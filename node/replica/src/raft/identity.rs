@@ -133,7 +133,7 @@ impl Identity {
         metadata: &MetadataMap,
         members: &Membership,
     ) -> Result<(), tonic::Status> {
-        let call = Call::read(metadata);
+        let call = CallMetadata::read(metadata);
         let known = self.cluster();
         let checked = call.check(self.node, &self.incarnation, known.as_deref(), members);
         if matches!(checked, Err(Refusal::OtherNode { .. } | Refusal::Wiped { .. })) {
@@ -184,7 +184,7 @@ impl From<Refusal> for tonic::Status {
 }
 
 /// The metadata of a call.
-struct Call<'a> {
+struct CallMetadata<'a> {
     cluster: &'a str,
     from: Option<u64>,
     from_incarnation: &'a str,
@@ -192,7 +192,7 @@ struct Call<'a> {
     to_incarnation: &'a str,
 }
 
-impl<'a> Call<'a> {
+impl<'a> CallMetadata<'a> {
     fn read(metadata: &'a MetadataMap) -> Self {
         let text = |key| metadata.get(key).and_then(|value| value.to_str().ok()).unwrap_or_default();
         Self {
@@ -243,15 +243,15 @@ mod tests {
 
     use super::*;
 
-    fn check(call: Call<'_>, cluster: Option<&str>) -> Result<(), Refusal> {
+    fn check(call: CallMetadata<'_>, cluster: Option<&str>) -> Result<(), Refusal> {
         let member = Member { incarnation: "leader-1".to_owned(), ..Member::default() };
         let members = BTreeMap::from([(1, member)]);
         let membership = Membership::new(vec![BTreeSet::from([1])], members).unwrap();
         call.check(2, "mine", cluster, &membership)
     }
 
-    fn call() -> Call<'static> {
-        Call {
+    fn call() -> CallMetadata<'static> {
+        CallMetadata {
             cluster: "c",
             from: Some(1),
             from_incarnation: "leader-1",
@@ -264,18 +264,27 @@ mod tests {
     fn only_the_right_life_of_the_right_node_hears_its_own_cluster() {
         assert_eq!(check(call(), Some("c")), Ok(()));
         assert_eq!(check(call(), None), Ok(()));
-        assert_eq!(check(Call { from: Some(7), from_incarnation: "new", ..call() }, Some("c")), Ok(()));
+        assert_eq!(
+            check(CallMetadata { from: Some(7), from_incarnation: "new", ..call() }, Some("c")),
+            Ok(())
+        );
         let refused = |call, cluster| check(call, cluster).unwrap_err();
         assert!(matches!(
-            refused(Call { to: Some(3), ..call() }, None),
+            refused(CallMetadata { to: Some(3), ..call() }, None),
             Refusal::OtherNode { me: 2, asked: 3 }
         ));
         assert!(matches!(refused(call(), Some("d")), Refusal::OtherCluster { .. }));
-        assert!(matches!(refused(Call { to_incarnation: "old", ..call() }, None), Refusal::Wiped { .. }));
-        assert!(matches!(refused(Call { to_incarnation: "", ..call() }, None), Refusal::Wiped { .. }));
-        let reborn = Call { from_incarnation: "leader-2", ..call() };
+        assert!(matches!(
+            refused(CallMetadata { to_incarnation: "old", ..call() }, None),
+            Refusal::Wiped { .. }
+        ));
+        assert!(matches!(
+            refused(CallMetadata { to_incarnation: "", ..call() }, None),
+            Refusal::Wiped { .. }
+        ));
+        let reborn = CallMetadata { from_incarnation: "leader-2", ..call() };
         assert!(matches!(refused(reborn, Some("c")), Refusal::CallerWiped { caller: 1, .. }));
-        assert_eq!(refused(Call { cluster: "", ..call() }, None), Refusal::Anonymous);
-        assert_eq!(refused(Call { from: None, ..call() }, None), Refusal::Anonymous);
+        assert_eq!(refused(CallMetadata { cluster: "", ..call() }, None), Refusal::Anonymous);
+        assert_eq!(refused(CallMetadata { from: None, ..call() }, None), Refusal::Anonymous);
     }
 }

@@ -91,7 +91,7 @@ pub(super) struct Joining {
 
 /// The next step after a round of questions.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Verdict {
+enum JoinStep {
     Found(BTreeMap<u64, Member>),
     /// The nodes at these addresses belong to a cluster.
     Ask(Vec<String>),
@@ -187,17 +187,17 @@ impl Joining {
         let is_new = !self.raft.is_initialized().await.unwrap_or(true);
         let verdict = judge(&self.config, &self.identity.incarnation, is_new, answers);
         self.rivals.note_undecided(match &verdict {
-            Verdict::Undecided(reason) => Some(reason.clone()),
-            Verdict::Found(_) | Verdict::Ask(_) | Verdict::Wait(_) => None,
+            JoinStep::Undecided(reason) => Some(reason.clone()),
+            JoinStep::Found(_) | JoinStep::Ask(_) | JoinStep::Wait(_) => None,
         });
         if let Some(reason) = self.rivals.reason().borrow().clone() {
             return Err(reason);
         }
         match verdict {
-            Verdict::Found(_) if began.elapsed() < failure_detector::bound(&self.config) => {
+            JoinStep::Found(_) if began.elapsed() < failure_detector::bound(&self.config) => {
                 Err("waiting in case an existing cluster contacts this node".to_owned())
             }
-            Verdict::Found(members) => match self.identity.called_by() {
+            JoinStep::Found(members) => match self.identity.called_by() {
                 Some(cluster) => Err(format!(
                     "members of cluster {cluster} call this address, and cluster.join names none of them: add one"
                 )),
@@ -207,8 +207,8 @@ impl Joining {
                     Err("the cluster begins".to_owned())
                 }
             },
-            Verdict::Ask(addresses) => self.ask(addresses, was_added).await,
-            Verdict::Wait(reason) | Verdict::Undecided(reason) => Err(reason),
+            JoinStep::Ask(addresses) => self.ask(addresses, was_added).await,
+            JoinStep::Wait(reason) | JoinStep::Undecided(reason) => Err(reason),
         }
     }
 
@@ -275,7 +275,7 @@ fn own_address(config: &RaftConfig) -> &str {
 }
 
 /// Decides the next step from the answers (JOIN-1, JOIN-4).
-fn judge(config: &RaftConfig, incarnation: &str, is_new: bool, answers: &[Identified]) -> Verdict {
+fn judge(config: &RaftConfig, incarnation: &str, is_new: bool, answers: &[Identified]) -> JoinStep {
     // A node that belongs to a cluster may lead it. Then it asks itself.
     let founded = answers.iter().filter_map(|(address, answer)| {
         let answer = answer.as_ref().filter(|answer| answer.initialized)?;
@@ -286,11 +286,11 @@ fn judge(config: &RaftConfig, incarnation: &str, is_new: bool, answers: &[Identi
         return choose(incarnation, &founded);
     }
     if !is_new {
-        return Verdict::Wait("no member of the cluster answers".to_owned());
+        return JoinStep::Wait("no member of the cluster answers".to_owned());
     }
     let mut members = BTreeMap::new();
     for (address, answer) in answers {
-        let Some(answer) = answer else { return Verdict::Wait(format!("{address} does not answer")) };
+        let Some(answer) = answer else { return JoinStep::Wait(format!("{address} does not answer")) };
         let member = Member {
             api_address: answer.api_address.clone(),
             peer_address: answer.peer_address.clone(),
@@ -299,19 +299,19 @@ fn judge(config: &RaftConfig, incarnation: &str, is_new: bool, answers: &[Identi
         members.insert(answer.node_id, member);
     }
     if members.len() < answers.len() {
-        return Verdict::Wait(
+        return JoinStep::Wait(
             "two nodes of cluster.join have the same id: empty the data folder of one".to_owned(),
         );
     }
     let founder = answers.first().and_then(|(_, answer)| answer.as_ref());
     if founder.is_none_or(|founder| founder.incarnation != incarnation) {
         let first = config.join.first().map_or("", String::as_str);
-        return Verdict::Wait(format!("{first}, the first of cluster.join, founds the cluster"));
+        return JoinStep::Wait(format!("{first}, the first of cluster.join, founds the cluster"));
     }
     if !config.bootstrap {
-        return Verdict::Wait("cluster.bootstrap is off on this node, the first of cluster.join".to_owned());
+        return JoinStep::Wait("cluster.bootstrap is off on this node, the first of cluster.join".to_owned());
     }
-    Verdict::Found(members)
+    JoinStep::Found(members)
 }
 
 /// The reason to wait if so many voters were replaced by empty nodes that the rest can elect no leader.
@@ -341,7 +341,7 @@ fn lost_majority(answers: &[Identified]) -> Option<String> {
 }
 
 /// Chooses the cluster to ask among the nodes that belong to one (JOIN-4).
-fn choose(incarnation: &str, founded: &[(&str, &pb::IdentifyResponse)]) -> Verdict {
+fn choose(incarnation: &str, founded: &[(&str, &pb::IdentifyResponse)]) -> JoinStep {
     let lineages: Vec<_> = founded.iter().map(|(_, answer)| Lineage::of(answer)).collect();
     let mut clusters = BTreeMap::<&str, Vec<String>>::new();
     for ((address, _), lineage) in founded.iter().zip(&lineages) {
@@ -356,12 +356,12 @@ fn choose(incarnation: &str, founded: &[(&str, &pb::IdentifyResponse)]) -> Verdi
     let mut clusters: Vec<_> = clusters.into_iter().collect();
     clusters.sort_by_key(|(_, addresses)| std::cmp::Reverse(addresses.len()));
     match &clusters[..] {
-        [] => Verdict::Wait("the nodes do not agree on the origin of their clusters yet".to_owned()),
-        [(_, addresses)] => Verdict::Ask(addresses.clone()),
+        [] => JoinStep::Wait("the nodes do not agree on the origin of their clusters yet".to_owned()),
+        [(_, addresses)] => JoinStep::Ask(addresses.clone()),
         [(cluster, most), (_, fewer), ..] if is_own(cluster) && most.len() > fewer.len() => {
-            Verdict::Ask(most.clone())
+            JoinStep::Ask(most.clone())
         }
-        [(cluster, first), (its, other), ..] => Verdict::Undecided(format!(
+        [(cluster, first), (its, other), ..] => JoinStep::Undecided(format!(
             "{} belongs to cluster {cluster}, and {} to cluster {its}: empty the data folders of those that should join the other cluster",
             first[0], other[0]
         )),
@@ -454,16 +454,16 @@ mod tests {
         (10..).zip(JOIN).map(answer).collect()
     }
 
-    fn waits(verdict: &Verdict, why: &str) {
+    fn waits(verdict: &JoinStep, why: &str) {
         assert!(
-            matches!(verdict, Verdict::Wait(reason) | Verdict::Undecided(reason) if reason.contains(why)),
+            matches!(verdict, JoinStep::Wait(reason) | JoinStep::Undecided(reason) if reason.contains(why)),
             "{verdict:?}"
         );
     }
 
     #[test]
     fn join_1_only_the_first_founds_and_only_when_all_are_empty() {
-        let Verdict::Found(members) = judge(&config("a:1"), "life-a:1", true, &answers()) else {
+        let JoinStep::Found(members) = judge(&config("a:1"), "life-a:1", true, &answers()) else {
             panic!("not founded")
         };
         assert_eq!(members.keys().copied().collect::<Vec<_>>(), [10, 11, 12]);
@@ -481,7 +481,7 @@ mod tests {
         let mut one_belongs = answers();
         one_belongs[2].1.as_mut().unwrap().initialized = true;
         one_belongs[1].1 = None;
-        let ask = Verdict::Ask(vec!["c:1".to_owned()]);
+        let ask = JoinStep::Ask(vec!["c:1".to_owned()]);
         assert_eq!(judge(&config("a:1"), "life-a:1", true, &one_belongs), ask);
         waits(&judge(&config("c:1"), "life-c:1", false, &answers()), "no member of the cluster answers");
     }
@@ -498,7 +498,7 @@ mod tests {
     }
 
     /// The verdict of the node at `own`, where the nodes of `JOIN` are of these clusters.
-    fn among(own: &str, clusters: [(&str, Option<(&str, i64)>); 3]) -> Verdict {
+    fn among(own: &str, clusters: [(&str, Option<(&str, i64)>); 3]) -> JoinStep {
         let answers = JOIN.into_iter().zip(clusters).map(|(address, (cluster, restored))| {
             let answer = super::super::split_brain::tests::answer(cluster, restored);
             (address.to_owned(), Some(pb::IdentifyResponse { incarnation: address.to_owned(), ..answer }))
@@ -509,14 +509,14 @@ mod tests {
     #[test]
     fn join_4_one_stray_node_stops_only_itself() {
         let one_stray = [("stray", None), ("good", None), ("good", None)];
-        assert_eq!(among("b:1", one_stray), Verdict::Ask(vec!["b:1".into(), "c:1".into()]));
-        assert!(matches!(among("a:1", one_stray), Verdict::Undecided(_)));
+        assert_eq!(among("b:1", one_stray), JoinStep::Ask(vec!["b:1".into(), "c:1".into()]));
+        assert!(matches!(among("a:1", one_stray), JoinStep::Undecided(_)));
     }
 
     #[test]
     fn join_4_the_nodes_of_a_replaced_cluster_do_not_count() {
         let restored = ("new", Some(("old", 10)));
-        let ask = Verdict::Ask(vec!["a:1".into()]);
+        let ask = JoinStep::Ask(vec!["a:1".into()]);
         assert_eq!(among("a:1", [restored, ("old", None), ("old", None)]), ask);
         assert_eq!(among("b:1", [restored, ("", None), ("old", None)]), ask);
     }

@@ -64,19 +64,19 @@ impl Lineage {
 pub(super) struct Rivals {
     identity: Arc<Identity>,
     shared: Arc<Shared>,
-    found: Arc<Mutex<Found>>,
+    found: Arc<Mutex<PeerAnswers>>,
     reason: watch::Sender<Option<String>>,
 }
 
 #[derive(Default)]
-struct Found {
+struct PeerAnswers {
     /// The last answer from each address that was asked.
     answers: BTreeMap<String, Lineage>,
     /// The reason why a node that joins cannot choose between two clusters (JOIN-4).
     undecided: Option<String>,
 }
 
-impl Found {
+impl PeerAnswers {
     fn reason(&self, own: &Lineage) -> Option<String> {
         let replacing = self.answers.iter().find(|(_, other)| other.replaces(own));
         let replaced = replacing.map(|(address, other)| {
@@ -114,7 +114,7 @@ impl Rivals {
         self.reason.borrow().is_some()
     }
 
-    fn judge(&self, change: impl FnOnce(&mut Found)) {
+    fn judge(&self, change: impl FnOnce(&mut PeerAnswers)) {
         let own = Lineage::own(&self.identity, &self.shared);
         let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut found);
@@ -164,7 +164,7 @@ pub(super) mod tests {
 
     #[test]
     fn rival_2_only_another_answer_from_its_address_ends_the_standing_down() {
-        let (own, mut found) = (lineage("a", None), Found::default());
+        let (own, mut found) = (lineage("a", None), PeerAnswers::default());
         let mut hear = |address: &str, other| {
             found.answers.insert(address.to_owned(), other);
             found.reason(&own)

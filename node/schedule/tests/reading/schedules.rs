@@ -44,25 +44,26 @@ fn normal_2_fields_that_are_stored_already_are_not_checked_again() {
 
 #[test]
 fn targets_are_refused_with_field_and_way_out() {
-    use pb::target::Target as Kind;
-    let problem =
-        |kind: Kind| problems(pb::Schedule { target: Some(pb::Target { target: Some(kind) }), ..hourly() });
+    use pb::target::Target as TargetKind;
+    let problem = |kind: TargetKind| {
+        problems(pb::Schedule { target: Some(pb::Target { target: Some(kind) }), ..hourly() })
+    };
     assert_eq!(
-        problem(Kind::Command(Default::default())),
+        problem(TargetKind::Command(Default::default())),
         "INVALID_FIELD schedule.target.command: is empty: give argv or shell"
     );
     let both = pb::CommandTarget { argv: vec!["a".into()], shell: "b".into(), ..Default::default() };
-    assert!(problem(Kind::Command(both)).ends_with("has both argv and shell: give one of them"));
+    assert!(problem(TargetKind::Command(both)).ends_with("has both argv and shell: give one of them"));
     let variable = pb::CommandTarget {
         shell: "a\0b".into(),
         environment: BTreeMap::from([("A=B".into(), "c".into())]),
         ..Default::default()
     };
-    let refused = problem(Kind::Command(variable));
+    let refused = problem(TargetKind::Command(variable));
     assert!(refused.contains("command.shell: contains a NUL") && refused.contains("`A=B` is not the name"));
     let long = |bytes: usize| "x".repeat(bytes);
     let fits = pb::CommandTarget { shell: long(131_071), ..Default::default() };
-    let fits = pb::Target { target: Some(Kind::Command(fits)) };
+    let fits = pb::Target { target: Some(TargetKind::Command(fits)) };
     assert!(read(pb::Schedule { target: Some(fits), ..hourly() }).is_ok());
     let argument = pb::CommandTarget { argv: vec!["echo".into(), long(131_072)], ..Default::default() };
     let environment = BTreeMap::from([("BIG".into(), long(131_068)), ("FITS".into(), long(1000))]);
@@ -72,10 +73,10 @@ fn targets_are_refused_with_field_and_way_out() {
             "INVALID_FIELD schedule.target.command.{field}: has 131072 bytes, and the limit for one argument or variable is \
              131071: pass it in stdin or in a file"
         );
-        assert_eq!(problem(Kind::Command(target)), expected);
+        assert_eq!(problem(TargetKind::Command(target)), expected);
     }
     let option = pb::ContainerTarget { image: "--privileged".into(), ..Default::default() };
-    assert!(problem(Kind::Container(option)).contains("container.image: is not the name of an image"));
+    assert!(problem(TargetKind::Container(option)).contains("container.image: is not the name of an image"));
     let options = pb::ContainerTarget {
         image: "backup".into(),
         command: Some(pb::CommandTarget { working_directory: "~".into(), ..Default::default() }),
@@ -85,7 +86,7 @@ fn targets_are_refused_with_field_and_way_out() {
         cpus: "0.001".into(),
         pull: true,
     };
-    let refused = problem(Kind::Container(options));
+    let refused = problem(TargetKind::Container(options));
     let fields = refused.lines().map(|line| line.split(':').next().unwrap().rsplit('.').next().unwrap());
     assert_eq!(
         fields.collect::<Vec<_>>().join(" "),
@@ -98,12 +99,14 @@ fn targets_are_refused_with_field_and_way_out() {
         success_codes: vec![7],
         ..Default::default()
     };
-    assert_eq!(problem(Kind::Http(http)).lines().count(), 4);
+    assert_eq!(problem(TargetKind::Http(http)).lines().count(), 4);
     let stock = pb::HandlerTarget { handler: "http".into(), ..Default::default() };
-    assert!(problem(Kind::Handler(stock)).ends_with("`http` is a stock handler: use schedule.target.http"));
+    assert!(
+        problem(TargetKind::Handler(stock)).ends_with("`http` is a stock handler: use schedule.target.http")
+    );
     let large = pb::HandlerTarget { handler: "h".into(), payload: vec![0; 262_145].into() };
     assert_eq!(
-        problem(Kind::Handler(large)),
+        problem(TargetKind::Handler(large)),
         "PAYLOAD_TOO_LARGE schedule.target.handler.payload: has 262145 bytes: at most 262144 are accepted (limits.payload_bytes_max); pass a reference to larger data"
     );
     assert_eq!(

@@ -12,7 +12,7 @@ use belfry_diagnosis::now::takes_runs_of;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use futures_util::future::join_all;
-use pb::check_schedule_response::{Answer, Result as Verdict};
+use pb::check_schedule_response::{Answer, Result as CheckResult};
 use tokio::time::timeout;
 
 use super::creation::{Past, preview};
@@ -69,8 +69,8 @@ impl Api {
     }
 }
 
-async fn ask(questions: Option<&Arc<Questions>>, executor: &str, target: &Target) -> (Verdict, String) {
-    let unchecked = |why: &str| (Verdict::NotChecked, why.to_owned());
+async fn ask(questions: Option<&Arc<Questions>>, executor: &str, target: &Target) -> (CheckResult, String) {
+    let unchecked = |why: &str| (CheckResult::NotChecked, why.to_owned());
     if !matches!(target.handler.as_str(), "command" | "command+secrets") {
         return unchecked("it is connected and offers the handler; only commands are checked further");
     }
@@ -82,7 +82,7 @@ async fn ask(questions: Option<&Arc<Questions>>, executor: &str, target: &Target
     };
     match timeout(ANSWER_WITHIN, question.answer()).await {
         Ok(Some(pb::Checked { can_start, message, .. })) => (
-            if can_start { Verdict::CanStart } else { Verdict::CannotStart },
+            if can_start { CheckResult::CanStart } else { CheckResult::CannotStart },
             belfry_schedule::text::shortened(&message, MESSAGE_CHARS_MAX),
         ),
         Ok(None) | Err(_) => unchecked("it has not answered: a disk or the directory of users may hang"),

@@ -140,8 +140,10 @@ impl Api {
                 return Err(ApiError::DeadlineExceeded);
             }
             let excerpt = narrow(self.0.replica.read(|state| state.excerpt(now, actions)));
-            let timetable =
-                Leader { timings: &self.0.timings, budget: RefCell::new(Budget::new(QUESTIONS_MAX)) };
+            let timetable = LeaderTimetable {
+                timings: &self.0.timings,
+                budget: RefCell::new(Budget::new(QUESTIONS_MAX)),
+            };
             let forecast = if plays_on {
                 excerpt.forecast(now, actions, &timetable)
             } else {
@@ -169,12 +171,12 @@ pub(super) fn with_consequences(mut schedule: pb::Schedule, consequences: Told) 
 }
 
 /// The leader's own decisions, within the budget of one call.
-struct Leader<'a> {
+struct LeaderTimetable<'a> {
     timings: &'a Timings,
     budget: RefCell<Budget>,
 }
 
-impl Timetable for Leader<'_> {
+impl Timetable for LeaderTimetable<'_> {
     fn advance(&self, state: &State, backfill: &Backfill) -> Option<Action> {
         let mut budget = self.budget.borrow_mut();
         budget.pay(1).ok()?;

@@ -27,7 +27,7 @@ use crate::names;
 const READ_PER_PAGE_MAX: usize = 10_000;
 
 /// The owed periods that a caller asks for.
-struct Question {
+struct OwedQuery {
     scope: Scope,
     /// The namespaces of an account that may not view all.
     own: Option<BTreeSet<String>>,
@@ -90,7 +90,7 @@ impl Api {
         let (permit, own) = report::permit(caller, namespace)?;
         self.barrier(&permit, freshness).await?;
         self.needs(Feature::Coverage, "a list of owed periods")?;
-        let question = Question { scope: Scope::of(namespace, name), own, selector, filter, within, states };
+        let question = OwedQuery { scope: Scope::of(namespace, name), own, selector, filter, within, states };
         let (periods, next) = self.0.replica.read(|state| read_page(state, &question, cursor, size));
         let token = |(schedule, after)| pages::token(&list, &Place::Row(schedule, after, Series::Timing));
         Ok(pb::ListOwedPeriodsResponse { periods, next_page_token: next.map(token).unwrap_or_default() })
@@ -157,7 +157,7 @@ pub(super) fn read_range(
 /// Reads owed periods from a cursor on. Returns them with the cursor of the next page.
 fn read_page(
     state: &State,
-    question: &Question,
+    question: &OwedQuery,
     from: Cursor,
     size: usize,
 ) -> (Vec<pb::Period>, Option<Cursor>) {
@@ -194,7 +194,7 @@ fn read_page(
     (page, None)
 }
 
-impl Question {
+impl OwedQuery {
     fn has(&self, state: &State, schedule: &Schedule) -> bool {
         let is_in_scope = match &self.scope {
             Scope::Schedule(key) => schedule.key.is_within(state.renamed(key).as_ref().unwrap_or(key)),

@@ -40,7 +40,7 @@ use crate::transport;
 
 /// Wraps the services in the edge.
 #[derive(Clone)]
-pub(crate) struct Edge(Arc<Shared>);
+pub(crate) struct Edge(Arc<EdgeState>);
 
 impl std::fmt::Debug for Edge {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -48,7 +48,7 @@ impl std::fmt::Debug for Edge {
     }
 }
 
-struct Shared {
+struct EdgeState {
     forward: Forward,
     guard: Guard,
     loads: Loads,
@@ -75,7 +75,7 @@ impl Edge {
         let failures = Failures::default();
         let clients = RecentClients::default();
         let leader = OnceLock::new();
-        Self(Arc::new(Shared {
+        Self(Arc::new(EdgeState {
             forward,
             guard,
             loads,
@@ -112,7 +112,7 @@ impl<S> Layer<S> for Edge {
 #[derive(Clone)]
 pub(crate) struct EdgeService<S> {
     inner: S,
-    shared: Arc<Shared>,
+    shared: Arc<EdgeState>,
 }
 
 impl<S: std::fmt::Debug> std::fmt::Debug for EdgeService<S> {
@@ -229,7 +229,7 @@ struct Call {
     /// The name of the caller, once a node that answers knows it.
     caller: OnceLock<ArcStr>,
     allowance: Allowance,
-    shared: Arc<Shared>,
+    shared: Arc<EdgeState>,
 }
 
 /// A call in progress: it holds its place, and records one observation when it ends.
@@ -260,7 +260,7 @@ impl Drop for InProgress {
 }
 
 impl Call {
-    fn new(method: &'static Method, shared: Arc<Shared>, party: Party) -> Self {
+    fn new(method: &'static Method, shared: Arc<EdgeState>, party: Party) -> Self {
         let (started_at, allowance) = (Instant::now(), Allowance::new(&shared.stocks, method, party));
         Self {
             method,

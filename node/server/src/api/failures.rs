@@ -54,10 +54,10 @@ fn level(kind: Kind, code: Code) -> Level {
 
 /// The last lines about failures, by method and code. Both are from fixed tables, so there are few.
 #[derive(Debug, Default)]
-pub(super) struct Failures(Mutex<BTreeMap<(&'static str, i32), Told>>);
+pub(super) struct Failures(Mutex<BTreeMap<(&'static str, i32), LastLogged>>);
 
 #[derive(Debug)]
-struct Told {
+struct LastLogged {
     at: Instant,
     /// Failures since then.
     untold: u64,
@@ -99,7 +99,7 @@ impl Failures {
     fn count(&self, method: &'static str, code: Code, now: Instant) -> Option<u64> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(told) = known.get_mut(&(method, code.into())) else {
-            known.insert((method, code.into()), Told { at: now, untold: 0 });
+            known.insert((method, code.into()), LastLogged { at: now, untold: 0 });
             return Some(0);
         };
         if now.saturating_duration_since(told.at) < LINES_APART {

@@ -27,7 +27,7 @@ const SLICES_PER_PAGE: usize = 50;
 const RECENT_MAX: usize = 100;
 
 /// A parsed request.
-struct Question<'a> {
+struct ScheduleQuery<'a> {
     namespace: Option<&'a str>,
     filter: Filter,
     recent: usize,
@@ -71,7 +71,7 @@ impl Api {
             | None => ScheduleKey::new(namespace.unwrap_or_default(), ""),
         };
         self.barrier(&permit, freshness).await?;
-        let question = Question { namespace, filter, recent, timings: &self.0.timings };
+        let question = ScheduleQuery { namespace, filter, recent, timings: &self.0.timings };
         let now = self.0.clock.now();
         // Return the revision of the first slice: a watch from there also shows changes between the slices.
         let (mut revision, mut next, mut schedules, mut bytes) = (None, Some(from), Vec::new(), 0);
@@ -128,7 +128,7 @@ fn list_name(request: &pb::ListSchedulesRequest) -> String {
 }
 
 /// Reads schedules from `from` on, until `room` of them fit.
-fn read_slice(state: &State, question: &Question<'_>, from: &ScheduleKey, room: usize) -> Slice {
+fn read_slice(state: &State, question: &ScheduleQuery<'_>, from: &ScheduleKey, room: usize) -> Slice {
     let inside = |schedule: &&Schedule| {
         question.namespace.is_none_or(|namespace| *schedule.key.namespace == *namespace)
     };
@@ -183,7 +183,7 @@ mod tests {
         let count = LOOKED_AT_PER_SLICE + 500;
         let (state, timings) = (frozen(count as u64, 0), Timings::default());
         let filter = Filter::parse("s9").unwrap();
-        let question = Question { namespace: Some("n"), filter, recent: 0, timings: &timings };
+        let question = ScheduleQuery { namespace: Some("n"), filter, recent: 0, timings: &timings };
         let (mut next, mut slices, mut found) = (Some(ScheduleKey::new("n", "")), 0, 0);
         while let Some(from) = next {
             let slice = read_slice(&state, &question, &from, usize::MAX);

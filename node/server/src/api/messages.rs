@@ -116,11 +116,11 @@ pub(super) fn held(
     is_change: bool,
     (places, party): (&Places, &Party),
 ) -> Result<Bytes, Status> {
-    struct Held {
+    struct BytesWithPlace {
         bytes: Bytes,
         _place: Place,
     }
-    impl AsRef<[u8]> for Held {
+    impl AsRef<[u8]> for BytesWithPlace {
         fn as_ref(&self) -> &[u8] {
             &self.bytes
         }
@@ -129,5 +129,5 @@ pub(super) fn held(
         true => places.take_anyway(party, bytes.len()),
         false => places.take(party, bytes.len()).map_err(ApiError::from)?,
     };
-    Ok(Bytes::from_owner(Held { bytes, _place }))
+    Ok(Bytes::from_owner(BytesWithPlace { bytes, _place }))
 }

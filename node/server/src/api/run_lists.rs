@@ -38,7 +38,7 @@ pub(super) const CLOCKS_APART_MAX: Duration = Duration::from_secs(300);
 const WITH_PERIODS_MAX: usize = 100;
 
 /// A parsed request.
-struct Question {
+struct RunQuery {
     scope: Scope,
     /// The namespaces of an account that may not view all.
     own: Option<BTreeSet<String>>,
@@ -54,7 +54,7 @@ struct Question {
     include_ended: bool,
 }
 
-impl Question {
+impl RunQuery {
     /// The earliest instant that a wanted run can have.
     fn earliest(&self) -> UnixMillis {
         if self.include_ended { UnixMillis(i64::MIN) } else { self.from }
@@ -119,7 +119,7 @@ impl Api {
         let (scope, include_ended) = (Scope::of(namespace, name), request.include_ended);
         let with_periods = request.with_periods;
         let question =
-            Question { scope, own, selector, filter, with_periods, states, from, to, include_ended };
+            RunQuery { scope, own, selector, filter, with_periods, states, from, to, include_ended };
         self.barrier(&permit, freshness).await?;
         // A caller can make up a token. Its place must lie within the list.
         if let (Some(Place::Row(schedule, ..)), Scope::Schedule(key)) = (&place, &question.scope)
@@ -159,7 +159,7 @@ impl Api {
 }
 
 /// Reads one slice of a page, newest first. `None` if the schedule does not exist.
-fn read_slice(state: &State, question: &Question, place: Option<Place>, room: usize) -> Option<Slice> {
+fn read_slice(state: &State, question: &RunQuery, place: Option<Place>, room: usize) -> Option<Slice> {
     match &question.scope {
         Scope::Schedule(key) if !has_items(state, key) => {
             let end = question.to.map_or((UnixMillis(i64::MAX), Series::LAST), |to| (to, Series::Timing));
@@ -201,7 +201,7 @@ fn read_slice(state: &State, question: &Question, place: Option<Place>, room: us
 }
 
 /// Reads one slice of the rows of all schedules, from before a handle on.
-fn read_by_creation(state: &State, question: &Question, before: RunId, room: usize) -> Slice {
+fn read_by_creation(state: &State, question: &RunQuery, before: RunId, room: usize) -> Slice {
     let earliest = question.earliest().minus(CLOCKS_APART_MAX);
     let is_early = |run: &Run| run.created_at < earliest;
     // Begin with a row that exists: there may be many handles without one.
@@ -234,7 +234,7 @@ fn listed(state: &State, key: &ScheduleKey) -> Option<ScheduleId> {
 
 fn fill<'a>(
     state: &State,
-    question: &Question,
+    question: &RunQuery,
     rows: impl Iterator<Item = &'a Run>,
     room: usize,
     place: impl Fn(&Run) -> Place,
@@ -267,7 +267,7 @@ mod tests {
     fn read(states: StateSet, from: i64) -> (usize, usize) {
         let state = frozen(SCHEDULES, MINUTES);
         let from = UnixMillis(from * 60_000);
-        let question = Question {
+        let question = RunQuery {
             scope: Scope::Everything,
             own: None,
             selector: Selector::default(),

@@ -76,12 +76,12 @@ impl Now {
 
 /// The place of a reader: the bytes up to `position` of the output of `attempt` were sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-struct Place {
+struct OutputPosition {
     attempt: u32,
     position: u64,
 }
 
-impl Place {
+impl OutputPosition {
     /// Moves to another attempt, which has an output of its own.
     fn turn_to(&mut self, attempt: u32) {
         if self.attempt != attempt {
@@ -121,7 +121,7 @@ struct Reader {
     watching: Watching,
     run: RunId,
     name: String,
-    place: Place,
+    place: OutputPosition,
     question: Option<(FencingToken, Instant, Question<pb::Output>)>,
     /// The time since when the executor is away.
     away_since: Option<Instant>,
@@ -147,7 +147,7 @@ impl Api {
             watching,
             run,
             name: request.name,
-            place: Place { attempt: request.attempt, position: request.position },
+            place: OutputPosition { attempt: request.attempt, position: request.position },
             question: None,
             away_since: None,
             applied: self.0.replica.applied(),
@@ -279,7 +279,7 @@ impl Reader {
     }
 
     fn sign_of_life(&self) -> pb::RunOutput {
-        let Place { attempt, position } = self.place;
+        let OutputPosition { attempt, position } = self.place;
         pb::RunOutput { attempt, position, ..Default::default() }
     }
 }
@@ -293,7 +293,7 @@ mod tests {
     }
 
     fn rest(position: u64, report: &Report) -> Option<(Bytes, bool, u64)> {
-        let mut place = Place { attempt: 1, position };
+        let mut place = OutputPosition { attempt: 1, position };
         let told = place.rest(report)?;
         assert_eq!(place.rest(report), None, "TAIL-2: once");
         Some((told.data, told.gap, told.position))
@@ -317,7 +317,7 @@ mod tests {
 
     #[test]
     fn tail_3_a_reader_begins_anew_with_another_process() {
-        let mut place = Place { attempt: 1, position: 9 };
+        let mut place = OutputPosition { attempt: 1, position: 9 };
         let told = place.told(0, "one\n".into());
         assert_eq!((told.gap, told.position, place.position), (true, 0, 4));
         assert_eq!(rest(9, &report("one\n", 4)), Some(("one\n".into(), true, 0)));
@@ -326,7 +326,7 @@ mod tests {
 
     #[test]
     fn another_attempt_has_an_output_of_its_own() {
-        let mut place = Place { attempt: 1, position: 9 };
+        let mut place = OutputPosition { attempt: 1, position: 9 };
         place.turn_to(1);
         assert!(!place.told(9, "x".into()).gap);
         place.turn_to(2);

@@ -73,9 +73,11 @@ pub(super) fn check(path: &str, message: &[u8]) -> Result<(), Violations> {
         within.reverse();
         let field = if within.is_empty() { "request".to_owned() } else { within.join(".") };
         let why = match why {
-            Why::Items => format!("has more than {ITEMS_MAX} items: send fewer"),
-            Why::Weight => "has more items than one request may have: send fewer at a time".to_owned(),
-            Why::Malformed => "is not valid protobuf".to_owned(),
+            RefusalReason::Items => format!("has more than {ITEMS_MAX} items: send fewer"),
+            RefusalReason::Weight => {
+                "has more items than one request may have: send fewer at a time".to_owned()
+            }
+            RefusalReason::Malformed => "is not valid protobuf".to_owned(),
         };
         Violations::one(field, why, INVALID_FIELD)
     })
@@ -84,17 +86,17 @@ pub(super) fn check(path: &str, message: &[u8]) -> Result<(), Violations> {
 struct Refusal {
     /// The path of the field, innermost part first.
     within: Vec<&'static str>,
-    why: Why,
+    why: RefusalReason,
 }
 
-enum Why {
+enum RefusalReason {
     Items,
     Weight,
     Malformed,
 }
 
-impl From<Why> for Refusal {
-    fn from(why: Why) -> Self {
+impl From<RefusalReason> for Refusal {
+    fn from(why: RefusalReason) -> Self {
         Self { within: Vec::new(), why }
     }
 }
@@ -130,15 +132,15 @@ impl Shapes {
         left: &mut usize,
     ) -> Result<(), Refusal> {
         if depth > DEPTH_MAX {
-            return Err(Why::Malformed.into());
+            return Err(RefusalReason::Malformed.into());
         }
         let fields = &self.all[shape].0;
         // The counts of lists. Most messages have none, and need no allocation.
         let mut counts = Vec::new();
         while !rest.is_empty() {
-            let (number, content) = next_field(&mut rest).ok_or(Why::Malformed)?;
+            let (number, content) = next_field(&mut rest).ok_or(RefusalReason::Malformed)?;
             // Every field counts, so that a number that is given a million times ends, too.
-            *left = left.checked_sub(FIELD_BYTES).ok_or(Why::Weight)?;
+            *left = left.checked_sub(FIELD_BYTES).ok_or(RefusalReason::Weight)?;
             let Some(place) = fields.iter().position(|field| field.number == number) else { continue };
             let field = &fields[place];
             let mut weigh_field = || {
@@ -152,9 +154,9 @@ impl Shapes {
                     counts.resize(fields.len(), 0);
                     counts[place] += items;
                     if counts[place] > ITEMS_MAX {
-                        return Err(Why::Items.into());
+                        return Err(RefusalReason::Items.into());
                     }
-                    *left = left.checked_sub(items * item_bytes).ok_or(Why::Weight)?;
+                    *left = left.checked_sub(items * item_bytes).ok_or(RefusalReason::Weight)?;
                 }
                 match (field.holds, content) {
                     (Holds::Message(inner), Some(content)) => self.weigh(inner, content, depth + 1, left),

@@ -37,7 +37,7 @@ pub(crate) struct Issuer {
     pub(crate) configured: Configured,
     /// The copy of the keys in the data folder. `None` for keys that are in a file anyway.
     copy: Option<PathBuf>,
-    known: watch::Sender<Known>,
+    known: watch::Sender<LastAnswers>,
     /// The start of the last fetch that has ended, with or without success.
     fetched_at: watch::Sender<Option<Instant>>,
     /// Asks for a fetch.
@@ -47,7 +47,7 @@ pub(crate) struct Issuer {
 
 /// The last answers of a provider.
 #[derive(Debug)]
-struct Known {
+struct LastAnswers {
     /// `None` until they were read.
     keys: Option<Arc<[Key]>>,
     discovered: Option<(Arc<Discovered>, Documents)>,
@@ -73,7 +73,7 @@ impl Issuer {
             u128::from_be_bytes(sha_256(format!("{} {}", configured.url, configured.keys).as_bytes()));
         let copy = is_fetched.then(|| data.join(FOLDER).join(format!("{source:032x}.json")));
         let keys = copy.as_deref().and_then(|copy| keys_in(&read(copy).ok()?).ok()).map(Arc::from);
-        let known = watch::Sender::new(Known { keys, discovered: None });
+        let known = watch::Sender::new(LastAnswers { keys, discovered: None });
         let (fetched_at, wanted) = Default::default();
         Self { configured, copy, known, fetched_at, wanted, redeeming: Semaphore::new(REDEEMING_MAX) }
     }

@@ -24,7 +24,7 @@ use tokio::time::Instant;
 
 use super::dispatch::SessionId;
 use super::dispatch_loop::Event;
-use super::endings::{self, Ended, RunNames};
+use super::endings::{self, EndedAttempt, RunNames};
 use super::inbox::Inbox;
 use super::ledger::is_frozen;
 use super::session::Outbox;
@@ -258,7 +258,7 @@ async fn commit_completions(shared: &Shared, mut batch: Vec<CompletionBatch>, ha
         let acks = answers.by_ref().take(size).map(|((run, token, ended_at), answer)| {
             let accepted = match answer {
                 CompletionResult::Accepted { ended } => {
-                    ended_attempts.push(Ended { run, at: ended_at, ending: ended });
+                    ended_attempts.push(EndedAttempt { run, at: ended_at, ending: ended });
                     true
                 }
                 CompletionResult::Repeated => true,

@@ -12,7 +12,7 @@ use belfry_proto::v1 as pb;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::dispatch::{Dispatch, Executor, Rate, ReadyRun, SessionId, Told};
+use super::dispatch::{Dispatch, Executor, Rate, ReadyRun, SessionId, WaitExplanation};
 use super::frozen::Frozen;
 use super::grants::{self, Form, Offered};
 use super::ledger::{
@@ -57,7 +57,7 @@ pub(super) enum Event {
     /// An operator wants an executor to take no more runs. The answer is false if it is not connected.
     DrainAsked { executor: String, answer: oneshot::Sender<bool> },
     /// A caller asks why a run waits. The answer is `None` if it does not wait here.
-    WhyAsked { run: RunId, answer: oneshot::Sender<Option<Told>> },
+    WhyAsked { run: RunId, answer: oneshot::Sender<Option<WaitExplanation>> },
 }
 
 struct DispatchLoop {
@@ -225,7 +225,7 @@ impl DispatchLoop {
         true
     }
 
-    fn why_waiting(&mut self, run: RunId) -> Option<Told> {
+    fn why_waiting(&mut self, run: RunId) -> Option<WaitExplanation> {
         let (now, clock, timings) = (Instant::now(), self.shared.clock.now(), &self.shared.timings);
         let halt = if self.shared.marks.is_stuck(&self.shared.replica) {
             Some("waits for `belfry cluster raise-level`: the cluster went back in time")
@@ -235,7 +235,11 @@ impl DispatchLoop {
         };
         if let Some(text) = halt {
             let need = self.shared.replica.read(|state| ready_run(state, clock, run, &mut self.needs))?.need;
-            return Some(Told { text: text.to_owned(), wait: pb::fact::Wait::PausedCluster, need });
+            return Some(WaitExplanation {
+                text: text.to_owned(),
+                wait: pb::fact::Wait::PausedCluster,
+                need,
+            });
         }
         let frozen = self.shared.replica.read(|state| {
             Some((
@@ -244,12 +248,12 @@ impl DispatchLoop {
             ))
         });
         if let Some((freeze, need)) = frozen {
-            return Some(Told { text: freeze.wait(), wait: pb::fact::Wait::EndOfFreeze, need });
+            return Some(WaitExplanation { text: freeze.wait(), wait: pb::fact::Wait::EndOfFreeze, need });
         }
         if self.rolling.borrow().is_parked(run) {
             let need = self.shared.replica.read(|state| ready_run(state, clock, run, &mut self.needs))?.need;
             let text = "waits for its turn: as many items are running as --each-max allows".to_owned();
-            return Some(Told { text, wait: pb::fact::Wait::ItemSlot, need });
+            return Some(WaitExplanation { text, wait: pb::fact::Wait::ItemSlot, need });
         }
         let why = |state: &State| {
             self.dispatch.why_waiting(run, now, &Ledgered::new(state, timings, clock, &self.rolling))
@@ -260,7 +264,7 @@ impl DispatchLoop {
             let executor = self.dispatch.executor(session);
             executor.map_or("an executor".to_owned(), |executor| executor.display_name.clone())
         };
-        Some(Told {
+        Some(WaitExplanation {
             text: waiting.in_words(need, now, name),
             wait: waiting.on_the_wire(),
             need: need.clone(),

@@ -15,14 +15,14 @@ const SLICE: usize = 1024;
 
 /// An attempt that ended by a log entry.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Ended {
+pub(super) struct EndedAttempt {
     pub(super) run: RunId,
     pub(super) at: UnixMillis,
     /// The ending of the run, or `None` if it waits for its next attempt.
     pub(super) ending: Option<Ending>,
 }
 
-impl Ended {
+impl EndedAttempt {
     /// The row with the time. `None` if a later log entry has changed the row: that one tells of it.
     fn row(self, state: &State) -> Option<(&Run, UnixMillis)> {
         let run = state.run(self.run)?;
@@ -31,7 +31,7 @@ impl Ended {
 }
 
 /// Counts the runs that are over, by their state.
-pub(super) fn count(shared: &Shared, ended: &[Ended]) {
+pub(super) fn count(shared: &Shared, ended: &[EndedAttempt]) {
     for alike in ended.chunk_by(|one, next| one.ending == next.ending) {
         if let Some(ending) = alike[0].ending {
             shared.metrics.count_runs_ended(ending.name(), alike.len() as u64);
@@ -41,14 +41,14 @@ pub(super) fn count(shared: &Shared, ended: &[Ended]) {
 
 /// Tells of runs with an attempt that ended. Those that are over are counted by namespace and state, and timed by
 /// pool.
-pub(super) fn tell(shared: &Shared, ended: &[Ended]) {
+pub(super) fn tell(shared: &Shared, ended: &[EndedAttempt]) {
     for slice in ended.chunks(SLICE) {
         let (figures, spans, lines) = shared.replica.read(|state| {
             let rows: Vec<_> = slice.iter().filter_map(|ended| ended.row(state)).collect();
-            (Figures::of(state, &rows), shared.traces.spans(state, &rows), Line::all(shared, state, &rows))
+            (Figures::of(state, &rows), shared.traces.spans(state, &rows), LogLine::all(shared, state, &rows))
         });
         shared.traces.send(spans);
-        lines.iter().for_each(Line::write);
+        lines.iter().for_each(LogLine::write);
         for ((namespace, state), count) in figures.ended {
             shared.metrics.count_runs_ended_in(&namespace, state, count);
         }
@@ -91,13 +91,13 @@ impl Figures {
 }
 
 /// A log line about an attempt that ended.
-struct Line {
+struct LogLine {
     names: RunNames,
     attempt: u32,
     state: &'static str,
 }
 
-impl Line {
+impl LogLine {
     /// The lines of all rows. None at the usual level: a storm would be in the log, too.
     fn all(shared: &Shared, state: &State, rows: &[(&Run, UnixMillis)]) -> Vec<Self> {
         if !tracing::enabled!(tracing::Level::DEBUG) {

@@ -18,7 +18,7 @@ use belfry_core::{RunId, ScheduleId, State, UnixMillis};
 use tokio::time::Instant;
 
 use super::Shared;
-use super::endings::{self, Ended, RunNames};
+use super::endings::{self, EndedAttempt, RunNames};
 use crate::names::reason_name;
 
 /// Interval between two checks of leases and deadlines. It is the precision of both.
@@ -129,8 +129,8 @@ pub(super) async fn run(shared: Arc<Shared>) {
 }
 
 /// Logs lost leases. The names of runs and executors are those of `belfry why` and `belfry executor list`.
-fn say_lost(shared: &Shared, lost: &[Ended], reasons: &BTreeMap<RunId, Reason>) {
-    let name = |state: &State, lost: &Ended| {
+fn say_lost(shared: &Shared, lost: &[EndedAttempt], reasons: &BTreeMap<RunId, Reason>) {
+    let name = |state: &State, lost: &EndedAttempt| {
         let run = state.run(lost.run)?;
         let lease = run.state.lease()?;
         let has_name = !lease.executor_name.is_empty();
@@ -161,7 +161,8 @@ pub(super) async fn lose(shared: &Shared, now: UnixMillis, losses: Vec<LeaseLoss
     let reasons = losses.iter().map(|loss| (loss.run, loss.reason)).collect();
     let command = Command { now, request: None, note: None, action: Action::ExpireLeases(losses) };
     if let Some(Outcome::Lost(lost)) = shared.propose("expire", &command).await {
-        let ended: Vec<_> = lost.into_iter().map(|(run, ending)| Ended { run, at: now, ending }).collect();
+        let ended: Vec<_> =
+            lost.into_iter().map(|(run, ending)| EndedAttempt { run, at: now, ending }).collect();
         say_lost(shared, &ended, &reasons);
         endings::count(shared, &ended);
         endings::tell(shared, &ended);
@@ -169,7 +170,7 @@ pub(super) async fn lose(shared: &Shared, now: UnixMillis, losses: Vec<LeaseLoss
 }
 
 pub(super) async fn expire(shared: &Shared, now: UnixMillis, starts: Vec<RunId>) {
-    let expired = |run: &RunId| Ended { run: *run, at: now, ending: Some(Ending::Expired) };
+    let expired = |run: &RunId| EndedAttempt { run: *run, at: now, ending: Some(Ending::Expired) };
     let ended: Vec<_> = starts.iter().map(expired).collect();
     let command = Command { now, request: None, note: None, action: Action::ExpireStarts(starts) };
     if let Some(Outcome::Expired(count)) = shared.propose("expire", &command).await {

@@ -407,7 +407,7 @@ impl Leader {
     }
 
     /// Explains why a run waits. Returns `None` if this node does not lead or the run does not wait.
-    pub(crate) async fn why_waiting(&self, run: RunId) -> Option<dispatch::Told> {
+    pub(crate) async fn why_waiting(&self, run: RunId) -> Option<dispatch::WaitExplanation> {
         let (answer, answered) = oneshot::channel();
         self.current()?.events.send(dispatch_loop::Event::WhyAsked { run, answer }).await.ok()?;
         answered.await.ok()?

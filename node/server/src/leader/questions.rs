@@ -28,12 +28,12 @@ pub(crate) struct Questions(Mutex<Inner>);
 
 #[derive(Default)]
 struct Inner {
-    executors: HashMap<ArcStr, Connected>,
+    executors: HashMap<ArcStr, ExecutorStream>,
     asked: HashMap<u64, Asked>,
     last_id: u64,
 }
 
-struct Connected {
+struct ExecutorStream {
     session: SessionId,
     outbox: Outbox,
     answers: Answers,
@@ -158,7 +158,7 @@ impl Questions {
     /// Notes the connection of an executor. The latest one counts.
     pub(super) fn joined(&self, executor: &ArcStr, session: SessionId, outbox: Outbox, answers: Answers) {
         let mut inner = self.lock();
-        inner.executors.insert(executor.clone(), Connected { session, outbox, answers });
+        inner.executors.insert(executor.clone(), ExecutorStream { session, outbox, answers });
         // The executor has forgotten the questions of its former connection.
         inner.asked.retain(|_, asked| asked.executor != *executor);
     }

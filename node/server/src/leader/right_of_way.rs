@@ -137,13 +137,13 @@ impl RightOfWay {
 
 /// The instants that wait in one round of the ticker.
 #[derive(Default)]
-pub(super) struct Held<'a> {
+pub(super) struct HeldInstants<'a> {
     /// `None` if no schedule has the right of way, so that a storm takes no lock for each instant.
     rights: Option<&'a RightOfWay>,
     ends: BTreeMap<ScheduleId, Instant>,
 }
 
-impl<'a> Held<'a> {
+impl<'a> HeldInstants<'a> {
     pub(super) fn new(rights: &'a RightOfWay) -> Self {
         Self { rights: (!rights.lock().is_empty()).then_some(rights), ends: BTreeMap::new() }
     }
@@ -212,7 +212,7 @@ mod tests {
 
         /// The time for which the next instant still waits.
         fn wait(&self, rights: &RightOfWay) -> Option<Duration> {
-            let mut held = Held::new(rights);
+            let mut held = HeldInstants::new(rights);
             held.holds(&self.0, self.0.due().all().next().unwrap());
             held.first_end()
         }

@@ -22,7 +22,7 @@ use bytes::Bytes;
 
 use self::lookout::{Due, FOUND_PART, Lookout};
 use self::searches::{Handover, Search};
-use super::right_of_way::Held;
+use super::right_of_way::HeldInstants;
 use super::{Shared, Watchdog, pace};
 use crate::names;
 use crate::timings::{Calendars, CompiledTiming, TimingFault, Timings, occurrences, spread_for};
@@ -94,14 +94,14 @@ struct OutdatedSchedule {
     calendars: Calendars,
     watermark: UnixMillis,
     occurrences: Occurrences,
-    cause: Event,
+    cause: OutdatedBy,
     /// The revision of the calendars that its next instant was computed with.
     timed_with: Revision,
 }
 
 /// The event that made a schedule outdated.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Event {
+enum OutdatedBy {
     Calendar,
     /// A timing that moves has fired at the watermark.
     Row,
@@ -118,8 +118,8 @@ impl OutdatedSchedule {
         budget: &mut Budget,
     ) -> Result<Retimed, Spent> {
         let (mut occurrences, watermark) = (self.occurrences.clone(), self.watermark.0);
-        let next = if self.cause != Event::Calendar {
-            occurrences.note(timing, watermark, self.cause == Event::Row, budget)?;
+        let next = if self.cause != OutdatedBy::Calendar {
+            occurrences.note(timing, watermark, self.cause == OutdatedBy::Row, budget)?;
             occurrences.next(timing, watermark, budget)?
         } else if !self.definition.timing.moves {
             occurrences.forget_before(watermark);
@@ -182,7 +182,7 @@ pub(super) async fn run(shared: Arc<Shared>, watchdog: Arc<Watchdog>, mut handov
             }
         }
         let now = shared.clock.now();
-        let mut held = Held::new(&shared.right_of_way);
+        let mut held = HeldInstants::new(&shared.right_of_way);
         let Batch { due, is_full, next } = shared
             .replica
             .read(|state| collect(state, timings, now, (batch, lookout.as_mut()), &mut left_out, &mut held));
@@ -244,7 +244,7 @@ fn collect(
     now: UnixMillis,
     (batch_max, lookout): (usize, Option<&mut Lookout>),
     left_out: &mut LeftOut,
-    held: &mut Held<'_>,
+    held: &mut HeldInstants<'_>,
 ) -> Batch {
     let mut look = |due| if held.holds(state, due) { None } else { look_at(state, timings, due, left_out) };
     let found = lookout.map_or_else(BTreeSet::new, |lookout| lookout.take_turn(state, now, batch_max));
@@ -319,9 +319,9 @@ fn collect_outdated(
                 let has_row =
                     schedule.handed_until >= watermark && schedule.handed_until != schedule.created_at;
                 let cause = match definition.timing.moves && schedule.timed_with == Schedule::UNTIMED {
-                    true if has_row => Event::Row,
-                    true => Event::Timing,
-                    false => Event::Calendar,
+                    true if has_row => OutdatedBy::Row,
+                    true => OutdatedBy::Timing,
+                    false => OutdatedBy::Calendar,
                 };
                 let occurrences = occurrences(schedule, &definition.timing);
                 outdated.push(OutdatedSchedule {
@@ -651,7 +651,7 @@ mod tests {
             UnixMillis(5000),
             (batch_max, lookout),
             &mut LeftOut::new(),
-            &mut Held::default(),
+            &mut HeldInstants::default(),
         );
         due.iter().map(|due| (due.nominal_at.0, due.id.0)).collect()
     }
@@ -679,7 +679,7 @@ mod tests {
         };
         let mut batches = 0;
         while is_behind(&state) {
-            let (left_out, held) = (&mut LeftOut::new(), &mut Held::default());
+            let (left_out, held) = (&mut LeftOut::new(), &mut HeldInstants::default());
             let batch = collect(&state, &timings, now, (64, Some(&mut lookout)), left_out, held);
             assert!(batch.is_full);
             let (groups, _) = compute(&timings, batch.due, now, (64, Effort::Quick), left_out);
@@ -746,7 +746,7 @@ mod tests {
             UnixMillis(5000),
             (100, None),
             &mut left_out,
-            &mut Held::default(),
+            &mut HeldInstants::default(),
         );
         assert!(due.is_empty());
         assert_eq!(next, Some(UnixMillis(9000)), "the timer is set for the next one that can fire");
@@ -757,7 +757,7 @@ mod tests {
             UnixMillis(5000),
             (100, None),
             &mut left_out,
-            &mut Held::default(),
+            &mut HeldInstants::default(),
         );
         assert_eq!(due.len(), 1, "another generation is tried at once");
     }

@@ -171,13 +171,13 @@ pub(super) fn judge_slice(state: &State, timings: &Timings, from: ScheduleId, no
 /// The present problems. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Board {
-    known: Arc<Mutex<Known>>,
+    known: Arc<Mutex<BoardState>>,
     /// True once every schedule has been judged.
     is_whole: Arc<watch::Sender<bool>>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct BoardState {
     unwell: BTreeMap<ScheduleId, Condition>,
     /// Schedules whose faults have ended without a recovery, as they were last found (LIVE-4).
     unrecovered: BTreeMap<ScheduleId, Condition>,
@@ -197,7 +197,7 @@ struct Known {
     judged_at: Option<UnixMillis>,
 }
 
-impl Known {
+impl BoardState {
     fn remember(&mut self, recovered: Transition) {
         if self.recovered.len() == RECOVERED_MAX {
             self.recovered.pop_front();
@@ -368,7 +368,7 @@ impl Board {
         document
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, BoardState> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

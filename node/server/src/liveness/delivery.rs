@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::events::Event;
 use crate::metrics::Metrics;
-use crate::outbound::post::{Answer, Post, Verdict};
+use crate::outbound::post::{Acceptance, Answer, Post};
 
 /// Requests under way to one endpoint. One slow answer leaves room for others, and a
 /// small receiver is not flooded.
@@ -74,18 +74,18 @@ impl Delivery {
         }
     }
 
-    fn settle(&self, line: &mut Line, waiting: Waiting, answer: Answer) {
+    fn settle(&self, line: &mut Line, waiting: QueuedEvent, answer: Answer) {
         let event = waiting.parcel.event.clone();
         let (id, (run, schedule)) = (&event.id, event.names());
-        let Answer { verdict, words: why } = answer;
-        let is_kept = match verdict {
-            Verdict::Taken => return self.metrics.count_webhooks("delivered", 1),
-            Verdict::Refused => false,
-            Verdict::NotNow { wait } => {
+        let Answer { acceptance, words: why } = answer;
+        let is_kept = match acceptance {
+            Acceptance::Taken => return self.metrics.count_webhooks("delivered", 1),
+            Acceptance::Refused => false,
+            Acceptance::NotNow { wait } => {
                 tracing::debug!(id, run, schedule, why, "a webhook did not accept an event: retrying");
                 line.put_back(waiting, wait, Instant::now())
             }
-            Verdict::TooMany { wait } => {
+            Acceptance::TooMany { wait } => {
                 tracing::debug!(id, run, schedule, ?wait, "a webhook wants fewer requests");
                 line.rest(wait, Instant::now());
                 line.put_back(waiting, wait, Instant::now())
@@ -99,7 +99,7 @@ impl Delivery {
 }
 
 /// An event that waits for a try.
-struct Waiting {
+struct QueuedEvent {
     parcel: Parcel,
     arrived_at: Instant,
     /// The wait after the next try.
@@ -109,9 +109,9 @@ struct Waiting {
 /// The events that wait for one endpoint.
 struct Line {
     retry_for: Duration,
-    fresh: VecDeque<Waiting>,
+    fresh: VecDeque<QueuedEvent>,
     /// Events to try again, by the time of the next try.
-    again: BTreeMap<(Instant, u64), Waiting>,
+    again: BTreeMap<(Instant, u64), QueuedEvent>,
     /// Distinguishes events that are tried again at the same time.
     count: u64,
     /// The endpoint wants no requests before this time.
@@ -124,11 +124,11 @@ impl Line {
     }
 
     fn join(&mut self, parcel: Parcel, now: Instant) {
-        self.fresh.push_back(Waiting { parcel, arrived_at: now, backoff: BACKOFF_FIRST });
+        self.fresh.push_back(QueuedEvent { parcel, arrived_at: now, backoff: BACKOFF_FIRST });
     }
 
     /// The event to try now (DELIVERY-2).
-    fn next(&mut self, now: Instant) -> Option<Waiting> {
+    fn next(&mut self, now: Instant) -> Option<QueuedEvent> {
         if self.rests_until.is_some_and(|until| until > now) {
             return None;
         }
@@ -151,7 +151,7 @@ impl Line {
     /// Lets an event wait for its next try. Returns false if its time is over by then. The endpoint may ask
     /// for a longer `wait`, and gets [`BACKOFF_CAP`] at most. An event has a last try at the end of its
     /// time, whatever the endpoint asks for.
-    fn put_back(&mut self, waiting: Waiting, wait: Duration, now: Instant) -> bool {
+    fn put_back(&mut self, waiting: QueuedEvent, wait: Duration, now: Instant) -> bool {
         let left = self.retry_for.saturating_sub(now.duration_since(waiting.arrived_at));
         if waiting.backoff > left {
             return false;
@@ -159,7 +159,7 @@ impl Line {
         let wait = wait.min(BACKOFF_CAP).min(left).max(waiting.backoff);
         let backoff = (waiting.backoff * 2).min(BACKOFF_CAP);
         self.count += 1;
-        self.again.insert((now + wait, self.count), Waiting { backoff, ..waiting });
+        self.again.insert((now + wait, self.count), QueuedEvent { backoff, ..waiting });
         true
     }
 
@@ -186,7 +186,7 @@ mod tests {
     fn what_is_refused_steps_back_and_ends() {
         let (start, second) = (Instant::now(), Duration::from_secs(1));
         let mut line = Line::new(10 * second);
-        let id = |waiting: Option<Waiting>| waiting.map(|waiting| waiting.parcel.event.id.clone());
+        let id = |waiting: Option<QueuedEvent>| waiting.map(|waiting| waiting.parcel.event.id.clone());
         line.join(parcel("poison"), start);
         line.join(parcel("fine"), start);
         let poison = line.next(start).unwrap();

@@ -131,7 +131,7 @@ impl Webhooks {
             queues.push(Queue { endpoint, places, queue });
         }
         let since = parts.clock.now().minus(LOOK_BACK);
-        let mut teller = Teller { queues, told: Told::default(), since, parts };
+        let mut teller = Teller { queues, told: SentIds::default(), since, parts };
         let mut cursor = parts.replica.changes().end();
         teller.look_back().await;
         for transition in parts.board.all(parts.clock.now()) {
@@ -206,7 +206,7 @@ impl Places {
 /// Turns changes into events and puts them into the queues.
 struct Teller<'a> {
     queues: Vec<Queue<'a>>,
-    told: Told,
+    told: SentIds,
     since: UnixMillis,
     parts: &'a Parts,
 }
@@ -321,12 +321,12 @@ fn recent(state: &State, from: ScheduleId, since: UnixMillis) -> (Vec<Change>, O
 
 /// The ids of sent events. The oldest are forgotten first.
 #[derive(Default)]
-struct Told {
+struct SentIds {
     ids: HashSet<String>,
     order: VecDeque<String>,
 }
 
-impl Told {
+impl SentIds {
     fn is_new(&mut self, id: &str) -> bool {
         if !self.ids.insert(id.to_owned()) {
             return false;
@@ -347,7 +347,7 @@ mod tests {
 
     #[test]
     fn an_event_is_told_once_and_ids_are_bounded() {
-        let mut told = Told::default();
+        let mut told = SentIds::default();
         assert!(told.is_new("a") && !told.is_new("a"));
         for number in 0..TOLD_MAX {
             told.is_new(&number.to_string());

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::{Notifier, Watch, outbox, resends, runs, summary};
 use crate::channels;
 use crate::outbound::Delivery;
-use crate::outbound::post::{Answer, Verdict};
+use crate::outbound::post::{Acceptance, Answer};
 
 /// Time between two judgements.
 const JUDGE_EVERY: Duration = Duration::from_secs(2);
@@ -144,7 +144,7 @@ impl Line {
         self.settle(shown, &notice.id, &delivery.answer);
         let is_mail = matches!(shown.receiver, Some(Receiver::Mail(_)));
         let deferred = if is_mail { delivery.deferred() } else { Vec::new() };
-        if delivery.answer.verdict == Verdict::Taken && (is_repeated || !deferred.is_empty()) {
+        if delivery.answer.acceptance == Acceptance::Taken && (is_repeated || !deferred.is_empty()) {
             self.memory.dropped +=
                 resends::add(&mut self.memory.resends, notice, deferred, self.notifier.now());
             outbox::fit(&mut self.memory);
@@ -156,7 +156,7 @@ impl Line {
         // Without an open incident, no later message may come to end the failure of the channel.
         if alerts.iter().any(resends::is_open) {
             self.settle(shown, "", &answer);
-            if matches!(answer.verdict, Verdict::NotNow { .. } | Verdict::TooMany { .. }) {
+            if matches!(answer.acceptance, Acceptance::NotNow { .. } | Acceptance::TooMany { .. }) {
                 return;
             }
         }
@@ -167,7 +167,7 @@ impl Line {
     async fn mail_again(&mut self, channel: &Channel, shown: &pb::Channel, resend: Resend) {
         let delivery = self.send(channel, shown, resend.notice.as_slice(), Some(&resend.to)).await;
         let now = self.notifier.now();
-        let is_taken = delivery.answer.verdict == Verdict::Taken;
+        let is_taken = delivery.answer.acceptance == Acceptance::Taken;
         if is_taken {
             self.memory.deliveries.get_or_insert_default().delivered_unix_ms = Some(now.0);
         }
@@ -249,8 +249,8 @@ impl Line {
         let (channel, why) = (&shown.name, &answer.words);
         let was_failing = self.memory.deliveries.as_ref().is_some_and(|it| it.failing_unix_ms.is_some());
         outbox::settle(&mut self.memory, id, answer, self.notifier.now());
-        let wait = match answer.verdict {
-            Verdict::Taken | Verdict::Refused => {
+        let wait = match answer.acceptance {
+            Acceptance::Taken | Acceptance::Refused => {
                 self.backoff = BACKOFF.0;
                 // Slack takes one message a second, PagerDuty two, and Teams four.
                 let is_limited = matches!(
@@ -259,13 +259,13 @@ impl Line {
                 );
                 Duration::from_millis(if is_limited { 1000 } else { 50 })
             }
-            Verdict::NotNow { wait } | Verdict::TooMany { wait } => {
+            Acceptance::NotNow { wait } | Acceptance::TooMany { wait } => {
                 let longer = (2 * self.backoff).min(BACKOFF.1);
                 wait.min(RETRY_AFTER_MAX).max(std::mem::replace(&mut self.backoff, longer))
             }
         };
         self.send_at = Instant::now() + wait;
-        match (answer.verdict == Verdict::Taken, was_failing) {
+        match (answer.acceptance == Acceptance::Taken, was_failing) {
             (false, false) => tracing::warn!(channel, id, why, "a channel did not deliver a message"),
             (true, true) => tracing::info!(channel, "a channel delivers again"),
             (false, true) | (true, false) => {}

@@ -42,7 +42,7 @@ use crate::clock::SharedClock;
 use crate::config::Config;
 use crate::inquiry::Inquiry;
 use crate::keyring::Keyring;
-use crate::outbound::post::{Answer, Post, Verdict, without_quote};
+use crate::outbound::post::{Acceptance, Answer, Post, without_quote};
 use crate::outbound::{self, Delivery, Url, peers};
 use crate::raft::{Leadership, Replica};
 use crate::tasks::Owner;
@@ -62,7 +62,7 @@ const PAGERDUTY: &str = "https://events.pagerduty.com/v2/enqueue";
 
 /// The sender of messages. Clones share it.
 #[derive(Clone)]
-pub struct Notifier(Arc<Shared>);
+pub struct Notifier(Arc<NotifierState>);
 
 impl std::fmt::Debug for Notifier {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -70,7 +70,7 @@ impl std::fmt::Debug for Notifier {
     }
 }
 
-struct Shared {
+struct NotifierState {
     inquiry: Inquiry,
     clock: SharedClock,
     keyring: Option<Keyring>,
@@ -89,7 +89,7 @@ impl Notifier {
         keyring: Option<Keyring>,
     ) -> Self {
         let (config, client, judging) = (config.clone(), OnceLock::new(), tokio::sync::Mutex::new(()));
-        Self(Arc::new(Shared { inquiry, clock, keyring, config, client, judging }))
+        Self(Arc::new(NotifierState { inquiry, clock, keyring, config, client, judging }))
     }
 
     /// Serves the channels whenever this node leads. It may be dropped at any time.
@@ -147,7 +147,7 @@ impl Notifier {
                 format!("timed out after {TEST_TIMEOUT:?}; a slow receiver may still get the message");
             return pb::TestChannelResponse { delivered: false, answer };
         };
-        let delivered = delivery.answer.verdict == Verdict::Taken;
+        let delivered = delivery.answer.acceptance == Acceptance::Taken;
         let answer = match delivery.error() {
             Some(error) if delivered => format!("{}, but {error}", delivery.answer.words),
             Some(_) | None => delivery.answer.words,
@@ -160,7 +160,7 @@ impl Notifier {
         let config = &self.0.config;
         let mut urls = match self.addresses(opened) {
             Ok(urls) => urls,
-            Err((field, why)) => return Answer::new(Verdict::Refused, &format!("{field} {why}")).into(),
+            Err((field, why)) => return Answer::new(Acceptance::Refused, &format!("{field} {why}")).into(),
         };
         let letter = |notice| Letter {
             notice,

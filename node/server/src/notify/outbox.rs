@@ -15,7 +15,7 @@ use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Notice};
 use prost::Message as _;
 
-use crate::outbound::post::{Answer, Verdict};
+use crate::outbound::post::{Acceptance, Answer};
 
 /// Time after which a refused message is tried again, unless its channel is edited before.
 const REFUSED_FOR: Duration = Duration::from_secs(300);
@@ -36,7 +36,7 @@ pub(super) fn next(memory: &ChannelMemory, edited_at: UnixMillis, now: UnixMilli
 pub(super) fn settle(memory: &mut ChannelMemory, id: &str, answer: &Answer, now: UnixMillis) {
     let deliveries = memory.deliveries.get_or_insert_default();
     let place = memory.outbox.iter().position(|notice| notice.id == id);
-    if answer.verdict == Verdict::Taken {
+    if answer.acceptance == Acceptance::Taken {
         (deliveries.delivered_unix_ms, deliveries.failing_unix_ms) = (Some(now.0), None);
         let Some(Notice { thread, .. }) = place.map(|place| memory.outbox.remove(place)) else { return };
         for incident in &mut memory.incidents {
@@ -50,7 +50,7 @@ pub(super) fn settle(memory: &mut ChannelMemory, id: &str, answer: &Answer, now:
     if let Some(place) = place {
         memory.outbox[place].may_have_arrived |= answer.is_unclear();
     }
-    deliveries.refused = answer.verdict == Verdict::Refused;
+    deliveries.refused = answer.acceptance == Acceptance::Refused;
     if let Some(place) = place.filter(|_| deliveries.refused) {
         let refused_before = memory.outbox[place].refused_unix_ms.replace(now.0);
         if refused_before.is_some() && refused_before < deliveries.delivered_unix_ms {
@@ -138,9 +138,9 @@ mod tests {
     }
 
     /// Sends the next message, and returns its id.
-    fn send(memory: &mut ChannelMemory, verdict: Verdict, seconds: i64) -> Option<String> {
+    fn send(memory: &mut ChannelMemory, acceptance: Acceptance, seconds: i64) -> Option<String> {
         let id = next(memory, NEVER, at(seconds))?.id.clone();
-        settle(memory, &id, &Answer::new(verdict, "no"), at(seconds));
+        settle(memory, &id, &Answer::new(acceptance, "no"), at(seconds));
         Some(id)
     }
 
@@ -152,22 +152,22 @@ mod tests {
     fn outbox_2_a_refused_message_is_given_up_only_if_others_are_taken() {
         let outbox = vec![notice(Kind::Opened, "a"), notice(Kind::Resolved, "a"), notice(Kind::Opened, "b")];
         let mut memory = ChannelMemory { outbox, ..Default::default() };
-        let not_now = Verdict::NotNow { wait: Duration::ZERO };
-        for (verdict, seconds, id) in [
+        let not_now = Acceptance::NotNow { wait: Duration::ZERO };
+        for (acceptance, seconds, id) in [
             (not_now, 0, Some("a")),
-            (Verdict::Refused, 1, Some("a")),
-            (Verdict::Refused, 2, Some("b")),
-            (Verdict::Taken, 3, None),
-            (Verdict::Refused, 302, Some("a")),
+            (Acceptance::Refused, 1, Some("a")),
+            (Acceptance::Refused, 2, Some("b")),
+            (Acceptance::Taken, 3, None),
+            (Acceptance::Refused, 302, Some("a")),
         ] {
-            assert_eq!(send(&mut memory, verdict, seconds).as_deref(), id, "{seconds}");
+            assert_eq!(send(&mut memory, acceptance, seconds).as_deref(), id, "{seconds}");
         }
         assert_eq!((memory.outbox.len(), failing_since(&memory)), (3, Some(at(0).0)));
         assert_eq!(next(&memory, at(303), at(303)).unwrap().id, "a", "an edit may be the fix");
-        assert_eq!(send(&mut memory, Verdict::Taken, 303).unwrap(), "b");
-        assert_eq!(send(&mut memory, Verdict::Refused, 603).unwrap(), "a");
+        assert_eq!(send(&mut memory, Acceptance::Taken, 303).unwrap(), "b");
+        assert_eq!(send(&mut memory, Acceptance::Refused, 603).unwrap(), "a");
         assert_eq!((memory.dropped, failing_since(&memory)), (1, None));
-        assert_eq!(send(&mut memory, Verdict::Taken, 604).unwrap(), "a-1");
+        assert_eq!(send(&mut memory, Acceptance::Taken, 604).unwrap(), "a-1");
     }
 
     #[test]
@@ -190,7 +190,7 @@ mod tests {
         let pair = |number: u32| [Kind::Opened, Kind::Resolved].map(|kind| notice(kind, &number.to_string()));
         outbox.extend((0..100).flat_map(pair));
         let mut memory = ChannelMemory { outbox, ..Default::default() };
-        send(&mut memory, Verdict::NotNow { wait: Duration::ZERO }, 0);
+        send(&mut memory, Acceptance::NotNow { wait: Duration::ZERO }, 0);
         fit(&mut memory);
         let dropped = memory.dropped;
         assert!(memory.encoded_len() <= MEMORY_BYTES_MAX && dropped > 0);
@@ -200,7 +200,7 @@ mod tests {
 
         report_dropped(&mut memory, 7, at(1));
         assert_eq!(memory.dropped, dropped, "the count may still rise");
-        send(&mut memory, Verdict::Taken, 2);
+        send(&mut memory, Acceptance::Taken, 2);
         report_dropped(&mut memory, 7, at(3));
         assert!(memory.outbox.last().unwrap().text.starts_with(&format!("{dropped} messages were dropped")));
         assert_eq!(memory.dropped, 0);

@@ -14,7 +14,7 @@ use lettre::transport::smtp::{self, commands};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::Delivery;
-use super::post::{Answer, Verdict};
+use super::post::{Acceptance, Answer};
 use crate::config::{self, MailTls};
 
 /// Longest wait for the greeting, and for the answer to a command: RFC 5321, 4.5.3.2.
@@ -152,7 +152,7 @@ fn converse(
         return Err(NOT_SMTP.into());
     }
     let words = format!("{} OK: {}", end.code(), end.first_line().unwrap_or_default());
-    Ok(Delivery { answer: Answer::new(Verdict::Taken, &words), missed })
+    Ok(Delivery { answer: Answer::new(Acceptance::Taken, &words), missed })
 }
 
 fn failure(error: &(dyn std::error::Error + 'static)) -> Answer {
@@ -164,7 +164,7 @@ fn failure(error: &(dyn std::error::Error + 'static)) -> Answer {
         return Answer::not_now(TIMED_OUT);
     }
     match error.downcast_ref::<smtp::Error>() {
-        Some(error) if error.is_permanent() => Answer::new(Verdict::Refused, &error.to_string()),
+        Some(error) if error.is_permanent() => Answer::new(Acceptance::Refused, &error.to_string()),
         // The error would quote the answer (POST-2).
         Some(error) if error.is_response() => Answer::not_now(NOT_SMTP),
         Some(_) | None => Answer::not_now(&error.to_string()),

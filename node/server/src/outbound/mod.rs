@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 pub(crate) use reqwest::Url;
 use reqwest::{Certificate, Client, ClientBuilder, NoProxy, Proxy, RequestBuilder, header};
 
-use self::post::{Answer, Verdict};
+use self::post::{Acceptance, Answer};
 
 /// Longest time to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,26 +29,26 @@ pub(crate) struct Delivery {
 
 impl Delivery {
     fn of_parts(mut parts: Vec<(String, Answer)>) -> Self {
-        let best = parts.iter().map(|(_, answer)| answer).min_by_key(|answer| match answer.verdict {
-            Verdict::Taken => 0,
-            Verdict::NotNow { .. } | Verdict::TooMany { .. } => 1,
-            Verdict::Refused => 2,
+        let best = parts.iter().map(|(_, answer)| answer).min_by_key(|answer| match answer.acceptance {
+            Acceptance::Taken => 0,
+            Acceptance::NotNow { .. } | Acceptance::TooMany { .. } => 1,
+            Acceptance::Refused => 2,
         });
         let answer = best.cloned().unwrap_or_else(|| Answer::not_now("the channel has no address"));
-        parts.retain(|(_, answer)| answer.verdict != Verdict::Taken);
+        parts.retain(|(_, answer)| answer.acceptance != Acceptance::Taken);
         Self { answer, missed: parts }
     }
 
     /// The missed parts that are worth another try.
     pub(crate) fn deferred(&self) -> Vec<String> {
-        let deferred = self.missed.iter().filter(|(_, answer)| answer.verdict != Verdict::Refused);
+        let deferred = self.missed.iter().filter(|(_, answer)| answer.acceptance != Acceptance::Refused);
         deferred.map(|(part, _)| part.clone()).collect()
     }
 
     /// The failure in words, unless all parts took the message.
     pub(crate) fn error(&self) -> Option<String> {
         match self.missed.as_slice() {
-            [] if self.answer.verdict == Verdict::Taken => None,
+            [] if self.answer.acceptance == Acceptance::Taken => None,
             [] => Some(self.answer.words.clone()),
             [(part, answer)] => Some(format!("not delivered to {part}: {}", answer.words)),
             [(part, answer), others @ ..] => {

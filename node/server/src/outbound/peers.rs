@@ -7,7 +7,7 @@ use futures_util::stream::FuturesUnordered;
 use reqwest::Client;
 use serde_json::Value;
 
-use super::post::{Answer, Post, Verdict};
+use super::post::{Acceptance, Answer, Post};
 use super::{Delivery, Url};
 
 /// Time that the others have once a peer has accepted. A silent peer delays the next message by as much.
@@ -32,7 +32,7 @@ pub(crate) async fn post(client: &Client, urls: &[Url], body: &Value) -> Deliver
     let mut answers = vec![Answer::not_now("timed out"); urls.len()];
     while let Some((index, answer)) = pending.next().await {
         answers[index] = answer;
-        if answers[index].verdict == Verdict::Taken {
+        if answers[index].acceptance == Acceptance::Taken {
             break;
         }
     }

@@ -47,14 +47,14 @@ pub(crate) struct Post<'a> {
 /// The result of one try.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Answer {
-    pub(crate) verdict: Verdict,
+    pub(crate) acceptance: Acceptance,
     /// The answer for people, or the reason why there was none (POST-1).
     pub(crate) words: String,
 }
 
 /// The meaning of an answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Verdict {
+pub(crate) enum Acceptance {
     Taken,
     /// Another try of this request would be refused, too.
     Refused,
@@ -70,11 +70,11 @@ pub(crate) enum Verdict {
 
 impl Answer {
     /// An answer whose words are cut to one short line (POST-1, POST-2).
-    pub(crate) fn new(verdict: Verdict, words: &str) -> Self {
+    pub(crate) fn new(acceptance: Acceptance, words: &str) -> Self {
         let words = words.split(|each: char| each.is_whitespace() || each.is_control());
         let line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
         let line = without_quote(&line);
-        Self { verdict, words: format!("{line:.WORDS_CHARS_MAX$}") }
+        Self { acceptance, words: format!("{line:.WORDS_CHARS_MAX$}") }
     }
 
     /// Reports whether a request may have had its effect although it failed, as after a timeout or at a gateway.
@@ -82,12 +82,12 @@ impl Answer {
         let is_turned_down =
             ["3", "4", "503 ", "transient error"].iter().any(|status| self.words.starts_with(*status));
         let is_unsent = ["(Connect)", "Connection refused"].iter().any(|error| self.words.contains(*error));
-        matches!(self.verdict, Verdict::NotNow { .. }) && !is_turned_down && !is_unsent
+        matches!(self.acceptance, Acceptance::NotNow { .. }) && !is_turned_down && !is_unsent
     }
 
     /// A failure that may pass.
     pub(crate) fn not_now(words: &str) -> Self {
-        Self::new(Verdict::NotNow { wait: Duration::ZERO }, words)
+        Self::new(Acceptance::NotNow { wait: Duration::ZERO }, words)
     }
 }
 
@@ -109,14 +109,14 @@ impl Post<'_> {
         };
         let (status, mut text) = (answer.status(), Vec::new());
         let retry_after = answer.headers().get("retry-after").and_then(|value| value.to_str().ok());
-        let verdict = read(status, retry_after, SystemTime::now());
+        let acceptance = read(status, retry_after, SystemTime::now());
         while text.len() < BODY_BYTES_MAX
             && let Ok(Some(part)) = answer.chunk().await
         {
             text.extend_from_slice(&part);
         }
         Answer::new(
-            verdict,
+            acceptance,
             format!("{status}: {}", String::from_utf8_lossy(&text)).trim_end_matches([':', ' ', '\n']),
         )
     }
@@ -145,18 +145,18 @@ pub(crate) fn without_quote(text: &str) -> String {
 
 /// Reads an answer. A status about the request itself is final. Others may end with a deploy or a new token, 401 and 404
 /// too.
-fn read(status: StatusCode, retry_after: Option<&str>, now: SystemTime) -> Verdict {
+fn read(status: StatusCode, retry_after: Option<&str>, now: SystemTime) -> Acceptance {
     let wait = retry_after.and_then(|text| super::read_wait(text, now)).unwrap_or_default();
     match status {
-        _ if status.is_success() => Verdict::Taken,
-        StatusCode::TOO_MANY_REQUESTS => Verdict::TooMany { wait },
+        _ if status.is_success() => Acceptance::Taken,
+        StatusCode::TOO_MANY_REQUESTS => Acceptance::TooMany { wait },
         StatusCode::BAD_REQUEST
         | StatusCode::METHOD_NOT_ALLOWED
         | StatusCode::GONE
         | StatusCode::PAYLOAD_TOO_LARGE
         | StatusCode::UNSUPPORTED_MEDIA_TYPE
-        | StatusCode::UNPROCESSABLE_ENTITY => Verdict::Refused,
-        _ => Verdict::NotNow { wait },
+        | StatusCode::UNPROCESSABLE_ENTITY => Acceptance::Refused,
+        _ => Acceptance::NotNow { wait },
     }
 }
 
@@ -187,18 +187,18 @@ mod tests {
     fn what_speaks_of_the_request_itself_is_final() {
         let now = UNIX_EPOCH + Duration::from_secs(784_111_777 - 90);
         let read = |status, retry_after| read(StatusCode::from_u16(status).unwrap(), retry_after, now);
-        let not_now = |seconds| Verdict::NotNow { wait: Duration::from_secs(seconds) };
-        assert_eq!(read(204, None), Verdict::Taken);
+        let not_now = |seconds| Acceptance::NotNow { wait: Duration::from_secs(seconds) };
+        assert_eq!(read(204, None), Acceptance::Taken);
         for status in [302, 401, 403, 404, 408, 425, 500, 503] {
             assert_eq!(read(status, None), not_now(0), "{status}");
         }
         for status in [400, 405, 410, 413, 415, 422] {
-            assert_eq!(read(status, Some("5")), Verdict::Refused, "{status}");
+            assert_eq!(read(status, Some("5")), Acceptance::Refused, "{status}");
         }
         assert_eq!(read(503, Some("120")), not_now(120));
         assert_eq!(read(503, Some("Sun, 06 Nov 1994 08:49:37 GMT")), not_now(90));
         assert_eq!(read(503, Some("Sun, 06 Nov 1993 08:49:37 GMT")), not_now(0));
-        assert_eq!(read(429, Some("7")), Verdict::TooMany { wait: Duration::from_secs(7) });
+        assert_eq!(read(429, Some("7")), Acceptance::TooMany { wait: Duration::from_secs(7) });
         assert_eq!(read(503, Some("18446744073709551615")), not_now(u64::MAX));
     }
 

@@ -57,12 +57,12 @@ const COMMAND_BYTE: Duration = Duration::from_nanos(50);
 /// The purses of all callers. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct Purses {
-    book: Arc<Mutex<Book>>,
+    book: Arc<Mutex<BalanceSheet>>,
     processors: u32,
 }
 
 #[derive(Default, Debug)]
-struct Book {
+struct BalanceSheet {
     balances: HashMap<Party, Balance>,
     sweep_at: usize,
     /// The two callers that called last, the latest first.
@@ -146,12 +146,12 @@ impl Purses {
         Purse { of: self.clone(), party: party.clone(), line: balance.line.clone() }
     }
 
-    fn book(&self) -> MutexGuard<'_, Book> {
+    fn book(&self) -> MutexGuard<'_, BalanceSheet> {
         self.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Book {
+impl BalanceSheet {
     fn has_company(&self, party: &Party, now: Instant) -> bool {
         self.active.iter().flatten().any(|(other, at)| other != party && now < *at + ACTIVE_FOR)
     }

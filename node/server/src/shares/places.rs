@@ -68,11 +68,11 @@ impl std::error::Error for NoPlace {}
 pub(crate) struct Places {
     stock: Stock,
     max: usize,
-    book: Arc<Mutex<Book>>,
+    book: Arc<Mutex<Occupancy>>,
 }
 
 #[derive(Default, Debug)]
-struct Book {
+struct Occupancy {
     taken: usize,
     /// Only parties of at least one place have an entry.
     held: HashMap<Party, usize>,
@@ -116,12 +116,12 @@ impl Places {
         Place { of: self.clone(), party: party.clone(), count }
     }
 
-    fn book(&self) -> MutexGuard<'_, Book> {
+    fn book(&self) -> MutexGuard<'_, Occupancy> {
         self.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Book {
+impl Occupancy {
     fn add(&mut self, party: &Party, count: usize) {
         self.taken += count;
         *self.held.entry(party.clone()).or_default() += count;

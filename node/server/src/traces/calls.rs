@@ -11,8 +11,8 @@ use belfry_core::ScheduleKey;
 use http::{HeaderMap, HeaderValue};
 use tonic::Code;
 
-use super::ids::{Place, TraceId};
-use super::otlp::{KeyValue, Kind, Link, Span, Status, StatusCode, attribute};
+use super::ids::{TraceId, TraceParent};
+use super::otlp::{KeyValue, Link, Span, SpanKind, Status, StatusCode, attribute};
 use super::{Queue, Traces, of_schedule};
 use crate::random;
 
@@ -26,9 +26,9 @@ pub(crate) struct CallSpan(Arc<Open>);
 #[derive(Debug)]
 struct Open {
     queue: Arc<Queue>,
-    own: Place,
+    own: TraceParent,
     /// The span of the caller.
-    parent: Option<Place>,
+    parent: Option<TraceParent>,
     began_at: SystemTime,
     notes: Mutex<Notes>,
 }
@@ -47,10 +47,10 @@ impl Traces {
     /// The header then names this span, so that the leader goes on with the trace and with the decision.
     pub(crate) fn open_call(&self, headers: &mut HeaderMap, is_change: bool) -> Option<CallSpan> {
         let queue = self.0.as_ref()?;
-        let parent = headers.get(TRACEPARENT).and_then(|header| Place::read(header.to_str().ok()?));
+        let parent = headers.get(TRACEPARENT).and_then(|header| TraceParent::read(header.to_str().ok()?));
         let own = match &parent {
             Some(parent) if parent.is_sampled() => parent.below(random::number()),
-            None if is_change => Place::first(random::number(), random::number(), queue.sample),
+            None if is_change => TraceParent::first(random::number(), random::number(), queue.sample),
             Some(_) | None => return None,
         };
         let header = HeaderValue::try_from(own.to_string()).expect("digits and dashes are plain");
@@ -112,9 +112,9 @@ impl CallSpan {
         let mut span = Span {
             trace_id: own.trace.bytes(),
             span_id: own.span_id(),
-            parent_span_id: parent.as_ref().map_or_else(Vec::new, Place::span_id),
+            parent_span_id: parent.as_ref().map_or_else(Vec::new, TraceParent::span_id),
             name: name.to_owned(),
-            kind: Kind::Server.into(),
+            kind: SpanKind::Server.into(),
             start_time_unix_nano: nanos(*began_at),
             end_time_unix_nano: nanos(ended_at.max(*began_at)),
             attributes,

@@ -74,7 +74,7 @@ struct Collector {
 
 /// The collector's answer to one request.
 #[derive(Debug, PartialEq)]
-enum Answer {
+enum CollectorAnswer {
     Taken,
     /// It took the others.
     Rejected {
@@ -156,10 +156,10 @@ impl Collector {
         let began_at = Instant::now();
         let (failed, why) = loop {
             match self.post(client, body.clone()).await {
-                Answer::Taken => break (0, String::new()),
-                Answer::Rejected { count, why } => break (count.min(all), why),
-                Answer::Refused(why) => break (all, why),
-                Answer::TryAgain { why, after } => {
+                CollectorAnswer::Taken => break (0, String::new()),
+                CollectorAnswer::Rejected { count, why } => break (count.min(all), why),
+                CollectorAnswer::Refused(why) => break (all, why),
+                CollectorAnswer::TryAgain { why, after } => {
                     let Some(wait) = next_wait(began_at.elapsed(), after, retry_for) else {
                         break (all, why);
                     };
@@ -190,7 +190,7 @@ impl Collector {
         ExportRequest { resource_spans: vec![ResourceSpans { resource, scope_spans }] }.encode_to_vec().into()
     }
 
-    async fn post(&self, client: &Client, body: Bytes) -> Answer {
+    async fn post(&self, client: &Client, body: Bytes) -> CollectorAnswer {
         let request = client.post(&self.target.url).headers(self.target.headers.clone());
         match request.header(CONTENT_TYPE, "application/x-protobuf").body(body).send().await {
             Ok(response) => {
@@ -199,7 +199,9 @@ impl Collector {
                 let after = after.and_then(|text| outbound::read_wait(text, SystemTime::now()));
                 read(status, after.unwrap_or_default(), &head_of(response).await)
             }
-            Err(error) => Answer::TryAgain { why: error.without_url().to_string(), after: Duration::ZERO },
+            Err(error) => {
+                CollectorAnswer::TryAgain { why: error.without_url().to_string(), after: Duration::ZERO }
+            }
         }
     }
 }
@@ -222,15 +224,15 @@ async fn head_of(mut response: Response) -> Vec<u8> {
 }
 
 /// Reads an answer as OTLP defines it. Only four statuses ask for another try.
-fn read(status: StatusCode, after: Duration, body: &[u8]) -> Answer {
+fn read(status: StatusCode, after: Duration, body: &[u8]) -> CollectorAnswer {
     if status.is_success() {
         let rejected = ExportResponse::decode(body).ok().and_then(|answer| answer.partial_success);
         return match rejected.filter(|rejected| rejected.rejected_spans > 0) {
-            Some(rejected) => Answer::Rejected {
+            Some(rejected) => CollectorAnswer::Rejected {
                 count: rejected.rejected_spans.unsigned_abs(),
                 why: rejected.error_message,
             },
-            None => Answer::Taken,
+            None => CollectorAnswer::Taken,
         };
     }
     let why = format!("it answered {status}");
@@ -238,8 +240,8 @@ fn read(status: StatusCode, after: Duration, body: &[u8]) -> Answer {
         StatusCode::TOO_MANY_REQUESTS
         | StatusCode::BAD_GATEWAY
         | StatusCode::SERVICE_UNAVAILABLE
-        | StatusCode::GATEWAY_TIMEOUT => Answer::TryAgain { why, after },
-        _ => Answer::Refused(why),
+        | StatusCode::GATEWAY_TIMEOUT => CollectorAnswer::TryAgain { why, after },
+        _ => CollectorAnswer::Refused(why),
     }
 }
 
@@ -286,16 +288,16 @@ mod tests {
 
     #[test]
     fn an_answer_may_reject_a_part() {
-        assert_eq!(read(StatusCode::OK, Duration::ZERO, b""), Answer::Taken);
+        assert_eq!(read(StatusCode::OK, Duration::ZERO, b""), CollectorAnswer::Taken);
         let partial = PartialSuccess { rejected_spans: 2, error_message: "too old".to_owned() };
         let body = ExportResponse { partial_success: Some(partial) }.encode_to_vec();
         assert_eq!(
             read(StatusCode::OK, Duration::ZERO, &body),
-            Answer::Rejected { count: 2, why: "too old".to_owned() }
+            CollectorAnswer::Rejected { count: 2, why: "too old".to_owned() }
         );
         for (status, is_final) in [(400, true), (401, true), (500, true), (429, false), (503, false)] {
             let answer = read(StatusCode::from_u16(status).unwrap(), Duration::ZERO, b"");
-            assert_eq!(matches!(answer, Answer::Refused(_)), is_final, "{status}");
+            assert_eq!(matches!(answer, CollectorAnswer::Refused(_)), is_final, "{status}");
         }
     }
 }

@@ -18,7 +18,7 @@ pub struct TraceId([u8; 16]);
 
 /// A span as the header `traceparent` names it: <https://www.w3.org/TR/trace-context/>.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Place {
+pub(super) struct TraceParent {
     pub(super) trace: TraceId,
     span: u64,
     is_sampled: bool,
@@ -28,7 +28,7 @@ pub(super) struct Place {
 /// before 0.32 refuse a header that ends in `03`.
 const SAMPLED: u128 = 1;
 
-impl Place {
+impl TraceParent {
     /// Reads the header. `None` if it is not valid: the W3C asks to begin a new trace then.
     pub(super) fn read(text: &str) -> Option<Self> {
         let mut parts = text.split('-');
@@ -63,7 +63,7 @@ impl Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for TraceParent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let flags = if self.is_sampled { SAMPLED } else { 0 };
         write!(f, "00-{}-{:016x}-{flags:02x}", self.trace, self.span)
@@ -90,7 +90,8 @@ impl TraceId {
 
     /// The header `traceparent` of the code that an attempt runs.
     pub(super) fn parent(self, attempt: u32, is_sampled: bool) -> String {
-        Place { trace: self, span: u64::from_be_bytes(self.span("attempt", attempt)), is_sampled }.to_string()
+        TraceParent { trace: self, span: u64::from_be_bytes(self.span("attempt", attempt)), is_sampled }
+            .to_string()
     }
 
     /// True for this share of all traces.
@@ -126,8 +127,8 @@ mod tests {
     #[test]
     fn a_place_is_read_as_the_w3c_writes_it() {
         let text = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
-        assert_eq!(Place::read(text).unwrap().to_string(), text);
-        assert!(Place::read(&format!("cc{}-more", &text[2..])).is_some(), "a later version");
+        assert_eq!(TraceParent::read(text).unwrap().to_string(), text);
+        assert!(TraceParent::read(&format!("cc{}-more", &text[2..])).is_some(), "a later version");
         for wrong in [
             "",
             "x",
@@ -139,7 +140,7 @@ mod tests {
             "00-4bf92f3577b34da6a3ce929d0e0e4736-0000000000000000-01",
             "00-4bf92f3577b34da6a3ce929d0e0e4736-+0f067aa0ba902b7-01",
         ] {
-            assert_eq!(Place::read(wrong), None, "{wrong}");
+            assert_eq!(TraceParent::read(wrong), None, "{wrong}");
         }
     }
 
@@ -148,10 +149,10 @@ mod tests {
         let flags = |header: String| header.rsplit('-').next().unwrap().to_owned();
         let run = |is_sampled| flags(TraceId::of("key").parent(1, is_sampled));
         assert_eq!([true, false].map(run), ["01", "00"]);
-        assert_eq!([1.0, 0.0].map(|share| flags(Place::first(1, 2, share).to_string())), ["01", "00"]);
+        assert_eq!([1.0, 0.0].map(|share| flags(TraceParent::first(1, 2, share).to_string())), ["01", "00"]);
         let passed_on = |given| {
             let header = format!("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-{given}");
-            flags(Place::read(&header).unwrap().below(7).to_string())
+            flags(TraceParent::read(&header).unwrap().below(7).to_string())
         };
         assert_eq!(["03", "ff", "02"].map(passed_on), ["01", "01", "00"]);
     }

@@ -97,16 +97,16 @@ impl Traces {
     }
 
     /// Makes the spans of runs with an attempt that ended at the given time.
-    pub(crate) fn spans(&self, state: &State, ended: &[(&Run, UnixMillis)]) -> Vec<Ended> {
+    pub(crate) fn spans(&self, state: &State, ended: &[(&Run, UnixMillis)]) -> Vec<EndedSpans> {
         let Some(queue) = &self.0 else { return Vec::new() };
         let ended = ended.iter().filter_map(|(run, at)| spans::of(state, run, *at, queue.sample));
-        ended.map(Ended).collect()
+        ended.map(EndedSpans).collect()
     }
 
     /// Queues spans (TRACE-2).
-    pub(crate) fn send(&self, ended: Vec<Ended>) {
+    pub(crate) fn send(&self, ended: Vec<EndedSpans>) {
         let Some(queue) = &self.0 else { return };
-        ended.into_iter().for_each(|Ended(spans)| queue.send(spans));
+        ended.into_iter().for_each(|EndedSpans(spans)| queue.send(spans));
     }
 }
 
@@ -138,4 +138,4 @@ fn of_schedule(key: &ScheduleKey, generation: u64) -> [KeyValue; 3] {
 
 /// The spans of a run with an attempt that ended.
 #[derive(Debug)]
-pub(crate) struct Ended(Vec<Span>);
+pub(crate) struct EndedSpans(Vec<Span>);

@@ -68,7 +68,7 @@ pub(crate) struct Span {
     pub(crate) parent_span_id: Vec<u8>,
     #[prost(string, tag = "5")]
     pub(crate) name: String,
-    #[prost(enumeration = "Kind", tag = "6")]
+    #[prost(enumeration = "SpanKind", tag = "6")]
     pub(crate) kind: i32,
     #[prost(fixed64, tag = "7")]
     pub(crate) start_time_unix_nano: u64,
@@ -93,7 +93,7 @@ pub(crate) struct Link {
 
 /// The side of a request that a span is on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
-pub(crate) enum Kind {
+pub(crate) enum SpanKind {
     Unspecified = 0,
     Internal = 1,
     Server = 2,

@@ -5,7 +5,7 @@ use belfry_core::{Run, State, UnixMillis};
 
 use super::ids::TraceId;
 use super::of_schedule;
-use super::otlp::{Kind, Span, Status, StatusCode, attribute};
+use super::otlp::{Span, SpanKind, Status, StatusCode, attribute};
 use crate::names;
 
 /// The spans of a run whose attempt ended at `attempt_ended_at`: that of the attempt, and all others once the run is over.
@@ -29,7 +29,7 @@ pub(super) fn of(state: &State, run: &Run, attempt_ended_at: UnixMillis, sample:
     if let Some(lease) = lease {
         let mut attempt = span(id, ("attempt", run.attempt.0), lease.begun_at, ended_at);
         attempt.name = format!("attempt {}", run.attempt.0);
-        attempt.kind = Kind::Consumer.into();
+        attempt.kind = SpanKind::Consumer.into();
         attempt.status.clone_from(&status);
         attempt.attributes = attributes_of(lease);
         let code = report.and_then(|report| report.exit_code);
@@ -85,7 +85,7 @@ fn span(id: TraceId, (what, number): (&str, u32), from: UnixMillis, to: UnixMill
         span_id: id.span(what, number).to_vec(),
         parent_span_id: id.span("run", 0).to_vec(),
         name: what.to_owned(),
-        kind: Kind::Internal.into(),
+        kind: SpanKind::Internal.into(),
         start_time_unix_nano: nanos(from),
         // The clock of a new leader may be behind that of the former one.
         end_time_unix_nano: nanos(to.max(from)),

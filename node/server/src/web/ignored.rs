@@ -30,7 +30,7 @@ pub(super) struct Ignored {
 struct Given {
     /// The field that the warning names.
     field: String,
-    why: Why,
+    why: IgnoreReason,
     /// The place of the value in the answer, as a JSON pointer.
     pointer: String,
     /// A hash, because the value may be large and the call may wait.
@@ -38,7 +38,7 @@ struct Given {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Why {
+enum IgnoreReason {
     Name,
     /// With the way to change it, which may be empty.
     OutputOnly(&'static str),
@@ -79,9 +79,9 @@ impl Ignored {
                     "name"
                         if inner.get_field_by_name(name).is_some_and(|field| !marks(&field).output_only) =>
                     {
-                        walk.remember(name, Why::Name, name, value);
+                        walk.remember(name, IgnoreReason::Name, name, value);
                     }
-                    "etag" if is_creation => walk.remember(name, Why::OutputOnly(""), name, value),
+                    "etag" if is_creation => walk.remember(name, IgnoreReason::OutputOnly(""), name, value),
                     _ => walk.field(&inner, "", name, value),
                 }
             }
@@ -91,7 +91,7 @@ impl Ignored {
 
     /// Forgets the name: an item of a batch has no path that could name another resource.
     pub(super) fn without_name(mut self) -> Self {
-        self.values.retain(|given| given.why != Why::Name);
+        self.values.retain(|given| given.why != IgnoreReason::Name);
         self
     }
 
@@ -101,7 +101,7 @@ impl Ignored {
 
     /// One warning for each reason (IGNORED-1).
     pub(super) fn warnings(&self, answer: &Value) -> Vec<String> {
-        let mut groups: Vec<(Why, Vec<&str>)> = Vec::new();
+        let mut groups: Vec<(IgnoreReason, Vec<&str>)> = Vec::new();
         for given in self.values.iter().filter(|given| !given.is_in(answer)) {
             match groups.iter_mut().find(|(why, _)| *why == given.why) {
                 Some((_, fields)) if fields.last() == Some(&given.field.as_str()) => {}
@@ -112,21 +112,22 @@ impl Ignored {
         groups.iter().map(|(why, fields)| self.warning(*why, fields)).collect()
     }
 
-    fn warning(&self, why: Why, fields: &[&str]) -> String {
+    fn warning(&self, why: IgnoreReason, fields: &[&str]) -> String {
         let mut names =
             fields.iter().take(NAMED_MAX).map(|field| format!("`{field}`")).collect::<Vec<_>>().join(", ");
         if fields.len() > NAMED_MAX {
             names += &format!(" and {} more", fields.len() - NAMED_MAX);
         }
-        let is_used_if_new = self.may_create && matches!(why, Why::CreateOnly(_) | Why::OutsideMask);
+        let is_used_if_new =
+            self.may_create && matches!(why, IgnoreReason::CreateOnly(_) | IgnoreReason::OutsideMask);
         let unless = if is_used_if_new { ", unless this call created the schedule" } else { "" };
         let (reason, fix) = match why {
-            Why::Name => ("differs from schedule_id", "leave it out"),
-            Why::OutputOnly("") => ("output only", "leave such fields out"),
-            Why::OutputOnly(instead) => ("output only", instead),
-            Why::CreateOnly(instead) => ("used only at the creation", instead),
-            Why::OutsideMask => ("not in update_mask", "extend the mask, or leave it out"),
-            Why::UnknownNull => ("unknown, and null", "check the spelling"),
+            IgnoreReason::Name => ("differs from schedule_id", "leave it out"),
+            IgnoreReason::OutputOnly("") => ("output only", "leave such fields out"),
+            IgnoreReason::OutputOnly(instead) => ("output only", instead),
+            IgnoreReason::CreateOnly(instead) => ("used only at the creation", instead),
+            IgnoreReason::OutsideMask => ("not in update_mask", "extend the mask, or leave it out"),
+            IgnoreReason::UnknownNull => ("unknown, and null", "check the spelling"),
         };
         format!("ignored {names} ({reason}){unless}: {fix}")
     }
@@ -136,13 +137,15 @@ impl Given {
     fn is_in(&self, answer: &Value) -> bool {
         let value = answer.pointer(&self.pointer).unwrap_or(&Value::Null);
         match self.why {
-            Why::UnknownNull => false,
+            IgnoreReason::UnknownNull => false,
             // The last part of the name is as good as the whole.
-            Why::Name => value.as_str().is_none_or(|name| {
+            IgnoreReason::Name => value.as_str().is_none_or(|name| {
                 let id = name.rsplit('/').next().unwrap_or(name);
                 [name, id, ""].into_iter().any(|name| hash(&name.into()) == self.hash)
             }),
-            Why::OutputOnly(_) | Why::CreateOnly(_) | Why::OutsideMask => hash(value) == self.hash,
+            IgnoreReason::OutputOnly(_) | IgnoreReason::CreateOnly(_) | IgnoreReason::OutsideMask => {
+                hash(value) == self.hash
+            }
         }
     }
 }
@@ -153,7 +156,7 @@ impl Walk {
         let Some(field) = of.get_field_by_name(name.strip_suffix(BASE64).unwrap_or(name)) else {
             // The reader refuses an unknown field with any other value.
             if value.is_null() {
-                self.remember(&format!("{within}{name:.40}"), Why::UnknownNull, "", value);
+                self.remember(&format!("{within}{name:.40}"), IgnoreReason::UnknownNull, "", value);
             }
             return;
         };
@@ -161,11 +164,11 @@ impl Walk {
         let why = if marks.output_only && self.is_copy && marks.instead.is_empty() {
             return;
         } else if marks.output_only {
-            Why::OutputOnly(&marks.instead)
+            IgnoreReason::OutputOnly(&marks.instead)
         } else if marks.create_only && !self.is_creation {
-            Why::CreateOnly(&marks.instead)
+            IgnoreReason::CreateOnly(&marks.instead)
         } else if self.is_outside_mask(&path) {
-            Why::OutsideMask
+            IgnoreReason::OutsideMask
         } else {
             let Some(inner) = message_in(&field) else { return };
             let mut descend = |within: String, value: &Value| {
@@ -207,7 +210,7 @@ impl Walk {
             && !self.mask.iter().any(|masked| contains(masked, path) || contains(path, masked))
     }
 
-    fn remember(&mut self, field: &str, why: Why, path: &str, value: &Value) {
+    fn remember(&mut self, field: &str, why: IgnoreReason, path: &str, value: &Value) {
         if self.values.len() < VALUES_MAX {
             let pointer = format!("/{}", path.replace(['.', '['], "/").replace(']', ""));
             self.values.push(Given { field: field.to_owned(), why, pointer, hash: hash(value) });

@@ -57,19 +57,19 @@ struct Schemas {
     comments: HashMap<(String, Vec<i32>), String>,
     named: BTreeMap<String, Value>,
     /// Messages that are referred to and not described yet.
-    wanted: Vec<(MessageDescriptor, Use)>,
+    wanted: Vec<(MessageDescriptor, MessageRole)>,
 }
 
 /// The place of a message, which decides the fields that it must have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Use {
+enum MessageRole {
     Answer,
     Input,
     /// In a PATCH, or in a shortened answer.
     Partial,
 }
 
-impl Use {
+impl MessageRole {
     fn needs(self, field: &FieldDescriptor) -> bool {
         let marks = marks(field);
         match self {
@@ -123,18 +123,19 @@ impl Schemas {
         });
         match &rule.body {
             BodyOf::Request => {
-                let is_required = rest.iter().any(|field| Use::Input.needs(field));
-                operation["requestBody"] = request_body(rule, self.object(&rest, Use::Input), is_required);
+                let is_required = rest.iter().any(|field| MessageRole::Input.needs(field));
+                operation["requestBody"] =
+                    request_body(rule, self.object(&rest, MessageRole::Input), is_required);
             }
             BodyOf::Field(body) => {
                 let (body, query): (Vec<_>, Vec<_>) =
                     rest.into_iter().partition(|field| field.name() == body);
-                operation["requestBody"] = request_body(rule, self.field(&body[0], Use::Input), true);
+                operation["requestBody"] = request_body(rule, self.field(&body[0], MessageRole::Input), true);
                 parameters.extend(query.iter().filter_map(|field| self.parameter(field)));
             }
             BodyOf::Nothing => parameters.extend(rest.iter().filter_map(|field| self.parameter(field))),
         }
-        let answer = self.message(&rule.method.output(), Use::Answer);
+        let answer = self.message(&rule.method.output(), MessageRole::Answer);
         let content = if rule.method.is_server_streaming() {
             json!({ "application/x-ndjson": { "schema": answer }, "text/event-stream": { "schema": { "type": "string" } } })
         } else {
@@ -172,10 +173,10 @@ impl Schemas {
             _other => true,
         };
         is_plain.then(|| {
-            let mut schema = self.field(field, Use::Input);
+            let mut schema = self.field(field, MessageRole::Input);
             let description = schema.as_object_mut().and_then(|schema| schema.remove("description"));
             let mut parameter = json!({ "name": field.name(), "in": "query", "schema": schema });
-            if Use::Input.needs(field) {
+            if MessageRole::Input.needs(field) {
                 parameter["required"] = true.into();
             }
             if let Some(description) = description {
@@ -186,7 +187,7 @@ impl Schemas {
     }
 
     /// The schema of a field, with its comment.
-    fn field(&mut self, field: &FieldDescriptor, used: Use) -> Value {
+    fn field(&mut self, field: &FieldDescriptor, used: MessageRole) -> Value {
         let used = used.within(field);
         let mut schema = if field.is_map() {
             let Kind::Message(entry) = field.kind() else { unreachable!("the entries of maps are messages") };
@@ -206,7 +207,7 @@ impl Schemas {
         schema
     }
 
-    fn kind(&mut self, kind: &Kind, used: Use) -> Value {
+    fn kind(&mut self, kind: &Kind, used: MessageRole) -> Value {
         match kind {
             Kind::Bool => json!({ "type": "boolean" }),
             Kind::String | Kind::Bytes => json!({ "type": "string" }),
@@ -223,7 +224,7 @@ impl Schemas {
     }
 
     /// A reference to a message, or the text that it is in JSON.
-    fn message(&mut self, message: &MessageDescriptor, used: Use) -> Value {
+    fn message(&mut self, message: &MessageDescriptor, used: MessageRole) -> Value {
         if let Some(text) = text_form(message) {
             return text;
         }
@@ -277,7 +278,7 @@ impl Schemas {
         }
     }
 
-    fn object(&mut self, fields: &[FieldDescriptor], used: Use) -> Value {
+    fn object(&mut self, fields: &[FieldDescriptor], used: MessageRole) -> Value {
         let mut properties = Map::new();
         for field in fields {
             properties.insert(field.name().to_owned(), self.field(field, used));

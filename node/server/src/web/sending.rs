@@ -34,7 +34,7 @@ pub(super) struct Unsent(Arc<Mutex<Option<transport::Request>>>);
 impl Unsent {
     /// Ties a request to its answer (SENT-1).
     pub(super) fn hold(&self, request: Option<transport::Request>, answer: Response<Body>) -> Response<Body> {
-        let held = Held { request, unsent: self.clone() };
+        let held = OpenRequest { request, unsent: self.clone() };
         answer.map(|body| {
             // The closure is dropped with the body, and `held` with it.
             Body::new(body.map_err(move |error| {
@@ -54,12 +54,12 @@ impl Unsent {
 }
 
 /// A request whose answer has not ended.
-struct Held {
+struct OpenRequest {
     request: Option<transport::Request>,
     unsent: Unsent,
 }
 
-impl Drop for Held {
+impl Drop for OpenRequest {
     fn drop(&mut self) {
         self.unsent.put(self.request.take());
     }

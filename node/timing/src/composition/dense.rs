@@ -10,7 +10,7 @@ use crate::{
     civil::DAY_SECONDS,
     cron::{Expression, ValueSet},
     interval::Interval,
-    rule::{Kind, LocalTime, Rule},
+    rule::{LocalTime, Rule, RuleKind},
     wall::{Direction, DstRule, WallRule},
     zone::Span,
 };
@@ -62,10 +62,10 @@ impl Rule {
     /// The pattern of its fires around `second`.
     fn pattern_at(&self, second: i64) -> Option<Pattern> {
         match &self.kind {
-            Kind::Cron(cron) => {
+            RuleKind::Cron(cron) => {
                 of_wall_rule(&cron.rule, cron.expression.minutes, cron.expression.seconds, second)
             }
-            Kind::Calendar(calendar) => {
+            RuleKind::Calendar(calendar) => {
                 let times = calendar.written.times.iter().map(|time| time.second_of_day());
                 let (minutes, seconds) = times.fold((ValueSet::EMPTY, ValueSet::EMPTY), |sets, time| {
                     let (minute, second) = on(i64::from(time));
@@ -73,7 +73,7 @@ impl Rule {
                 });
                 of_wall_rule(&calendar.rule, minutes, seconds, second)
             }
-            Kind::Every(interval) => {
+            RuleKind::Every(interval) => {
                 let (every, phase) = whole_seconds(*interval)?;
                 Some(match every {
                     every if every % 60 == 0 => {
@@ -83,11 +83,11 @@ impl Rule {
                     every => Pattern::always(ValueSet::stepped(0, 59, 1), residues(phase, every)),
                 })
             }
-            Kind::At(at) | Kind::AtLocal(LocalTime { at, .. }) => {
+            RuleKind::At(at) | RuleKind::AtLocal(LocalTime { at, .. }) => {
                 let (minute, second) = on(*at / 1000);
                 (at % 1000 == 0).then(|| Pattern::always(minute, second))
             }
-            Kind::Composed(_) => None,
+            RuleKind::Composed(_) => None,
         }
     }
 
@@ -96,9 +96,9 @@ impl Rule {
     pub(super) fn dense_through(&self, direction: Direction, fire: i64, pattern: &Pattern) -> i64 {
         let second = fire / 1000;
         let stretch = match &self.kind {
-            Kind::Cron(cron) => dense_cron(&cron.rule, &cron.expression, direction, second, pattern),
-            Kind::Every(interval) => dense_interval(*interval, pattern),
-            Kind::Calendar(_) | Kind::At(_) | Kind::AtLocal(_) | Kind::Composed(_) => None,
+            RuleKind::Cron(cron) => dense_cron(&cron.rule, &cron.expression, direction, second, pattern),
+            RuleKind::Every(interval) => dense_interval(*interval, pattern),
+            RuleKind::Calendar(_) | RuleKind::At(_) | RuleKind::AtLocal(_) | RuleKind::Composed(_) => None,
         };
         let Some((from, until)) = stretch else { return fire };
         match direction {

@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use crate::{
     Calendar, Coverage, HORIZON_UNIX_MILLIS, OnHoliday, Timing, Workweek, format_time,
-    rule::{self, Cron, Kind, Rule},
+    rule::{self, Cron, Rule, RuleKind},
     wall::{DstRule, WallRule, Working},
     zone::TimeZone,
 };
@@ -124,7 +124,7 @@ impl Composition {
         if self.calendars.len() > COMPOSITION_CALENDARS_MAX {
             return Err(CompositionError::TooManyCalendars { found: self.calendars.len() });
         }
-        let is_composed = |timing: &Timing| matches!(timing.rule().kind, Kind::Composed(_));
+        let is_composed = |timing: &Timing| matches!(timing.rule().kind, RuleKind::Composed(_));
         if self.plain().is_none() && self.include.iter().chain(&self.exclude).any(is_composed) {
             return Err(CompositionError::Nested);
         }
@@ -273,14 +273,16 @@ fn on_working_days(rule: &Arc<Rule>, working: &Arc<Working>, on_holiday: Option<
         rule
     };
     let kind = match &rule.kind {
-        Kind::Cron(cron) => {
-            Kind::Cron(Box::new(Cron { expression: cron.expression.clone(), rule: bound(&cron.rule) }))
+        RuleKind::Cron(cron) => {
+            RuleKind::Cron(Box::new(Cron { expression: cron.expression.clone(), rule: bound(&cron.rule) }))
         }
-        Kind::Calendar(calendar) => Kind::Calendar(Box::new(rule::Calendar {
+        RuleKind::Calendar(calendar) => RuleKind::Calendar(Box::new(rule::Calendar {
             written: calendar.written.clone(),
             rule: bound(&calendar.rule),
         })),
-        Kind::Every(_) | Kind::At(_) | Kind::AtLocal(_) | Kind::Composed(_) => return rule.clone(),
+        RuleKind::Every(_) | RuleKind::At(_) | RuleKind::AtLocal(_) | RuleKind::Composed(_) => {
+            return rule.clone();
+        }
     };
     Arc::new(Rule::new(rule.canonical().to_owned(), kind))
 }

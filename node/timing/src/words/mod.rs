@@ -15,7 +15,7 @@ use crate::{
     composition::{CalendarMode, Composed},
     duration_text::format_duration,
     format_local, format_time,
-    rule::{Kind, LocalTime, Rule},
+    rule::{LocalTime, Rule, RuleKind},
     wall::{DstRule, OnHoliday, WallRule},
     zone::TimeZone,
 };
@@ -32,8 +32,12 @@ impl Rule {
     /// The rule in one or two sentences, or some more for a composition.
     pub(crate) fn describe(&self) -> String {
         let what = match &self.kind {
-            Kind::Composed(composed) => describe_composed(composed),
-            Kind::Cron(_) | Kind::Calendar(_) | Kind::Every(_) | Kind::At(_) | Kind::AtLocal(_) => {
+            RuleKind::Composed(composed) => describe_composed(composed),
+            RuleKind::Cron(_)
+            | RuleKind::Calendar(_)
+            | RuleKind::Every(_)
+            | RuleKind::At(_)
+            | RuleKind::AtLocal(_) => {
                 format!("{}.", capital(&self.clause()))
             }
         };
@@ -43,24 +47,26 @@ impl Rule {
     /// The clause without the zone, and without the origin of an interval that has no phase.
     pub(crate) fn phrase(&self) -> String {
         match &self.kind {
-            Kind::Cron(cron) => cron::words(&cron.expression),
-            Kind::Calendar(calendar) => calendar::words(&calendar.written),
-            Kind::Every(interval) if interval.parts().1.is_zero() => {
+            RuleKind::Cron(cron) => cron::words(&cron.expression),
+            RuleKind::Calendar(calendar) => calendar::words(&calendar.written),
+            RuleKind::Every(interval) if interval.parts().1.is_zero() => {
                 format!("every {}", format_duration(interval.parts().0))
             }
-            Kind::AtLocal(LocalTime { wall, .. }) => format!("once, at {}", format_wall(*wall)),
-            Kind::Every(_) | Kind::At(_) | Kind::Composed(_) => self.clause(),
+            RuleKind::AtLocal(LocalTime { wall, .. }) => format!("once, at {}", format_wall(*wall)),
+            RuleKind::Every(_) | RuleKind::At(_) | RuleKind::Composed(_) => self.clause(),
         }
     }
 
     /// The rule as a part of a sentence: `at 09:00 on Monday to Friday by the clocks of Europe/Berlin`.
     fn clause(&self) -> String {
         match &self.kind {
-            Kind::Cron(cron) => format!("{} {}", cron::words(&cron.expression), by_clocks(&cron.rule.zone)),
-            Kind::Calendar(calendar) => {
+            RuleKind::Cron(cron) => {
+                format!("{} {}", cron::words(&cron.expression), by_clocks(&cron.rule.zone))
+            }
+            RuleKind::Calendar(calendar) => {
                 format!("{} {}", calendar::words(&calendar.written), by_clocks(&calendar.rule.zone))
             }
-            Kind::Every(interval) => {
+            RuleKind::Every(interval) => {
                 let (every, phase) = interval.parts();
                 let phase = if phase.is_zero() {
                     String::new()
@@ -71,21 +77,23 @@ impl Rule {
                 let start = if is_alike_every_day { "midnight UTC" } else { "1970-01-01T00:00:00Z" };
                 format!("every {}, counted from {start}{phase}", format_duration(every))
             }
-            Kind::At(at) => format!("once, at {}", format_time(*at)),
-            Kind::AtLocal(LocalTime { wall, zone, .. }) => {
+            RuleKind::At(at) => format!("once, at {}", format_time(*at)),
+            RuleKind::AtLocal(LocalTime { wall, zone, .. }) => {
                 format!("once, at {} {}", format_wall(*wall), by_clocks(zone))
             }
-            Kind::Composed(_) => "by several rules".to_owned(),
+            RuleKind::Composed(_) => "by several rules".to_owned(),
         }
     }
 
     /// The rules that a change of the clocks concerns.
     pub(crate) fn wall_rules(&self) -> Vec<&WallRule> {
         match &self.kind {
-            Kind::Cron(cron) => vec![&cron.rule],
-            Kind::Calendar(calendar) => vec![&calendar.rule],
-            Kind::Every(_) | Kind::At(_) | Kind::AtLocal(_) => vec![],
-            Kind::Composed(composed) => composed.include.iter().flat_map(|rule| rule.wall_rules()).collect(),
+            RuleKind::Cron(cron) => vec![&cron.rule],
+            RuleKind::Calendar(calendar) => vec![&calendar.rule],
+            RuleKind::Every(_) | RuleKind::At(_) | RuleKind::AtLocal(_) => vec![],
+            RuleKind::Composed(composed) => {
+                composed.include.iter().flat_map(|rule| rule.wall_rules()).collect()
+            }
         }
     }
 }

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 
 use super::presence::{Move, Presence};
-use super::{Call, Source, sets};
+use super::{Source, VersionRequest, sets};
 use crate::access::{Caller, Purpose};
 use crate::api::{Api, weight};
 use crate::errors::{self, ApiError};
@@ -45,7 +45,7 @@ struct Running {
     bytes: Bytes,
     since: UnixMillis,
     /// Oldest first.
-    executors: Vec<Connected>,
+    executors: Vec<ConnectedExecutor>,
     /// The new processes that wait for their Welcome.
     waiting: Vec<oneshot::Sender<Result<pb::Declared, Status>>>,
     /// The last failure to put it in force, with its time.
@@ -54,7 +54,7 @@ struct Running {
     is_next: bool,
 }
 
-struct Connected {
+struct ConnectedExecutor {
     caller: Caller,
     since: Instant,
     gone: CancellationToken,
@@ -130,7 +130,7 @@ impl Api {
             is_next: false,
         };
         let running = service.sets.entry(digest).or_insert_with(new);
-        running.executors.push(Connected { caller, since: now, gone });
+        running.executors.push(ConnectedExecutor { caller, since: now, gone });
         running.waiting.extend(first);
     }
 
@@ -205,12 +205,12 @@ impl Api {
         running: &Running,
         origin: Origin,
     ) -> Result<pb::Declaration, ApiError> {
-        let permits = running.executors.iter().rev().map(|Connected { caller, .. }| {
+        let permits = running.executors.iter().rev().map(|ConnectedExecutor { caller, .. }| {
             Ok(self.0.guard.again(caller, Purpose::Call)?.may(Right::Edit, &key.namespace)?)
         });
         let permit = permits.reduce(|first: Result<_, ApiError>, next| first.or(next));
         let pb::DeclareSchedulesRequest { schedules, remove, .. } = decode(&running.bytes)?;
-        let call = Call {
+        let call = VersionRequest {
             permit: permit.unwrap_or(Err(ApiError::DialAgain))?,
             owner: key.clone(),
             source: Source::Running { schedules, remove, digest, origin },

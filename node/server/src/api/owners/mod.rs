@@ -39,7 +39,7 @@ impl OwnerService for Api {
 }
 
 /// A request to put a version in force.
-struct Call {
+struct VersionRequest {
     permit: Permit,
     owner: ScheduleKey,
     source: Source,
@@ -99,7 +99,7 @@ impl Api {
         let owner = self.owner_key(&name, found)?;
         let permit = caller.may(Right::Edit, &owner.namespace)?;
         let source = Source::Given { schedules, remove, version };
-        self.put_in_force(&Call { permit, owner, source, request, validate_only, explain }).await
+        self.put_in_force(&VersionRequest { permit, owner, source, request, validate_only, explain }).await
     }
 
     async fn use_version(
@@ -114,7 +114,7 @@ impl Api {
         let owner = self.owner_key(&name, found)?;
         let permit = caller.may(Right::Edit, &owner.namespace)?;
         let source = Source::Kept { version, reset };
-        self.put_in_force(&Call { permit, owner, source, request, validate_only, explain }).await
+        self.put_in_force(&VersionRequest { permit, owner, source, request, validate_only, explain }).await
     }
 
     async fn forget_owner(&self, caller: &Caller, mut given: pb::DeleteOwnerRequest) -> Result<(), ApiError> {
@@ -141,7 +141,7 @@ impl Api {
         found.or(key)
     }
 
-    async fn put_in_force(&self, call: &Call) -> Result<pb::Declaration, ApiError> {
+    async fn put_in_force(&self, call: &VersionRequest) -> Result<pb::Declaration, ApiError> {
         let mut patience = Patience::new(self);
         let mut races = 0;
         loop {
@@ -153,7 +153,7 @@ impl Api {
         }
     }
 
-    async fn put_in_force_once(&self, call: &Call) -> Result<pb::Declaration, ApiError> {
+    async fn put_in_force_once(&self, call: &VersionRequest) -> Result<pb::Declaration, ApiError> {
         self.barrier(&call.permit, Freshness::Linearizable).await?;
         self.needs(Feature::Owners, "declare")?;
         let owner = self.0.replica.read(|state| state.owner(&call.owner).cloned());
@@ -214,7 +214,7 @@ impl Api {
 }
 
 /// An action that cannot succeed. It asks for the first answer to a request id, which refuses an id that is reused.
-fn repetition(call: &Call, now: UnixMillis) -> Action {
+fn repetition(call: &VersionRequest, now: UnixMillis) -> Action {
     Action::Declare(Box::new(Declare {
         owner: call.owner.clone(),
         expected: Some(Revision(0)),

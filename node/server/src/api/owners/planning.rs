@@ -14,7 +14,7 @@ use belfry_schedule::{CRON_JOB, INVALID_FIELD, Violations};
 use pb::declaration::{Action, Entry};
 
 use super::sets::Pauses;
-use super::{Call, Source};
+use super::{Source, VersionRequest};
 use crate::api::Api;
 use crate::codec::definition::declared;
 use crate::errors::ApiError;
@@ -24,7 +24,7 @@ use crate::timings::Assumed;
 impl Api {
     pub(super) async fn plan_declaration(
         &self,
-        call: &Call,
+        call: &VersionRequest,
         owner: Option<&Owner>,
         now: UnixMillis,
     ) -> Result<(Declare, pb::Declaration), ApiError> {
@@ -110,7 +110,7 @@ impl Api {
     }
 
     /// The origin of a declaration, and the versions that have executors. Feature level 8 knows neither.
-    fn terms(&self, call: &Call, owner: Option<&Owner>) -> Terms {
+    fn terms(&self, call: &VersionRequest, owner: Option<&Owner>) -> Terms {
         if !self.has_running_sets() {
             return Terms::default();
         }
@@ -133,7 +133,7 @@ impl Api {
 
     fn plan_put(
         &self,
-        call: &Call,
+        call: &VersionRequest,
         pair: &Pair,
         now: UnixMillis,
         warnings: &mut Vec<String>,

@@ -8,7 +8,7 @@ use belfry_core::owner::Declare;
 use belfry_core::repair::{Plan, Request, Windows};
 use belfry_core::{Action, ScheduleId, State};
 
-use super::Call;
+use super::VersionRequest;
 use crate::api::Api;
 
 /// The withdrawn time of schedules and items.
@@ -26,7 +26,7 @@ pub(super) fn withdrawn(state: &State, declare: &Declare) -> Withdrawn {
 }
 
 impl Api {
-    pub(super) async fn run_withdrawn(&self, call: &Call, withdrawn: Withdrawn) {
+    pub(super) async fn run_withdrawn(&self, call: &VersionRequest, withdrawn: Withdrawn) {
         let Some(plan) = self.0.replica.read(|state| plan(state, &withdrawn)) else { return };
         let action = Action::Repair {
             namespace: call.owner.namespace.clone(),

@@ -13,7 +13,7 @@ use belfry_proto::v1 as pb;
 use belfry_proto::v1::repair_service_server::RepairService;
 use belfry_schedule::Violations;
 
-use self::planning::Question;
+use self::planning::RepairQuery;
 use super::consequences::Flags;
 use super::delegate::delegate;
 use super::encode::timestamp;
@@ -55,7 +55,7 @@ impl Api {
             self.check_words("", &request.reason, &request.actor, &mut found);
         }
         let given = if request.plan.is_empty() { None } else { read_plan(&request.plan, &mut found) };
-        let question = Question::read(&request, self.name_max(), &mut found);
+        let question = RepairQuery::read(&request, self.name_max(), &mut found);
         let question = found.or(question)?;
         let permit = match &question.namespace {
             Some(namespace) => caller.may(Right::Run, namespace)?,

@@ -29,7 +29,7 @@ use crate::shares::pace::breathe;
 const LISTED_MAX: usize = 1000;
 
 /// A parsed request.
-pub(super) struct Question {
+pub(super) struct RepairQuery {
     /// `None` stands for all in which the caller may run.
     pub(super) namespace: Option<String>,
     named: Vec<ScheduleKey>,
@@ -40,21 +40,21 @@ pub(super) struct Question {
     pub(super) takes_doubtful: bool,
     pub(super) takes_restored: bool,
     range: Option<Window>,
-    verdicts: Vec<Verdict>,
+    verdicts: Vec<Settlement>,
     /// The name of the list, for its tokens.
     list: String,
     /// The namespace of the former page, and its last schedule. `None` if that page ended the namespace.
     after: Option<(String, Option<Position>)>,
 }
 
-struct Verdict {
+struct Settlement {
     name: String,
     schedule: ScheduleKey,
     run: RunKey,
     resolution: Resolution,
 }
 
-impl Question {
+impl RepairQuery {
     pub(super) fn read(request: &pb::RepairRequest, name_max: usize, found: &mut Violations) -> Option<Self> {
         let namespace = found.take("parent", names::parse_namespaces(&request.parent, name_max))?;
         if namespace.is_none()
@@ -93,7 +93,7 @@ impl Question {
                 found
                     .add(format_args!("verdicts[{place}].run"), "belongs to another namespace than `parent`");
             }
-            verdicts.push(Verdict { name: verdict.run.clone(), schedule, run, resolution });
+            verdicts.push(Settlement { name: verdict.run.clone(), schedule, run, resolution });
         }
         let mode = pb::repair_request::Mode::try_from(request.mode).map_err(|_| "must be RUN, DONE or STALE");
         let mode = match found.take("mode", mode)? {
@@ -196,7 +196,7 @@ impl Api {
     pub(super) async fn plan_page(
         &self,
         caller: &Caller,
-        question: &Question,
+        question: &RepairQuery,
     ) -> Result<(Plan, pb::RepairResponse), ApiError> {
         let (mut namespace, mut after) = question.after.clone().unwrap_or_default();
         if let Some(only) = &question.namespace {
@@ -244,7 +244,7 @@ impl Api {
     /// Plans one page of a namespace. Earlier pages are planned again, because they pass their time downstream.
     async fn plan_in(
         &self,
-        question: &Question,
+        question: &RepairQuery,
         namespace: &str,
         after: Option<Position>,
     ) -> Result<(Plan, pb::RepairResponse), ApiError> {
@@ -315,7 +315,7 @@ impl Api {
     async fn select(
         &self,
         planner: &mut Planner,
-        question: &Question,
+        question: &RepairQuery,
         namespace: &str,
     ) -> Result<(), Rejection> {
         self.0.replica.read(|state| {

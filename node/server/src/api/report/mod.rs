@@ -49,7 +49,7 @@ const MISSING_MAX: usize = 12_000;
 const MISSING_QUESTIONS_MAX: u32 = 500_000;
 
 /// A parsed request.
-struct Question {
+struct ReportQuery {
     scope: Scope,
     selector: Selector,
     from: UnixMillis,
@@ -71,7 +71,7 @@ struct Question {
     own: Option<BTreeSet<String>>,
 }
 
-impl Question {
+impl ReportQuery {
     fn is_about(&self, schedule: &Schedule) -> bool {
         let is_inside = match &self.scope {
             Scope::Namespace(namespace) => *schedule.key.namespace == **namespace,
@@ -168,7 +168,7 @@ impl Api {
         let executors = self.0.leader.known_executors();
         let is_of_item = name.is_some_and(|name| name.contains(belfry_schedule::each::SEPARATOR));
         let sums = request.summarize && !is_of_item;
-        let question = Question {
+        let question = ReportQuery {
             scope,
             selector,
             from,
@@ -315,7 +315,7 @@ impl Slice {
 }
 
 /// Reads one slice from `cursor` on, and continues `draft`.
-fn read(state: &State, question: &Question, cursor: Cursor, draft: Option<Draft>, room: usize) -> Slice {
+fn read(state: &State, question: &ReportQuery, cursor: Cursor, draft: Option<Draft>, room: usize) -> Slice {
     let Some(positions) = order::positions(state, &question.scope, cursor.at, question.sums) else {
         return Slice { scope_is_missing: true, ..Slice::default() };
     };
@@ -373,7 +373,7 @@ fn read(state: &State, question: &Question, cursor: Cursor, draft: Option<Draft>
 /// The draft of a schedule, unless it has no part in the range. Adds the rows that it looks at to `steps`.
 fn begin(
     state: &State,
-    question: &Question,
+    question: &ReportQuery,
     schedule: &Schedule,
     whole: bool,
     steps: &mut usize,
@@ -432,7 +432,7 @@ fn without_counts(group: &Schedule) -> pb::ScheduleReport {
 }
 
 /// Adds the instants without a row, outside the lock, and encodes the report.
-async fn encoded(mut draft: Draft, question: &Question) -> pb::ScheduleReport {
+async fn encoded(mut draft: Draft, question: &ReportQuery) -> pb::ScheduleReport {
     if let Some(first) = draft.next_fire_at {
         let until = question.now.min(UnixMillis(question.to.0.saturating_sub(1)));
         let timing = draft.timing.take().and_then(|timing| timing.compile());
@@ -511,7 +511,7 @@ mod tests {
     fn a_slice_ends_where_many_rows_had_to_be_looked_at() {
         let (state, rows) = (frozen(100, 200), 100 * 200);
         let now = UnixMillis(201 * 60 * SECOND);
-        let question = Question {
+        let question = ReportQuery {
             scope: Scope::Everything,
             selector: Selector::default(),
             from: now.minus(Duration::from_secs(90)),
@@ -541,13 +541,13 @@ mod tests {
         assert_eq!(done, 100);
         assert!(steps > rows, "{steps} steps");
 
-        let of_another = Question { scope: Scope::of(Some("small"), None), ..question };
+        let of_another = ReportQuery { scope: Scope::of(Some("small"), None), ..question };
         assert_eq!(read(&state, &of_another, Cursor::default(), None, usize::MAX).steps, 0);
     }
 
     /// The report on the only schedule of a state, from its beginning to `now`.
     fn report_on(state: &State, now: UnixMillis) -> pb::ScheduleReport {
-        let question = Question {
+        let question = ReportQuery {
             scope: Scope::Everything,
             selector: Selector::default(),
             from: UnixMillis(0),

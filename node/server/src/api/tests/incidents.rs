@@ -6,7 +6,7 @@ use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Notice};
 use pb::concern::Cause;
 use pb::repair_service_client::RepairServiceClient;
-use pb::resolve_run_request::Outcome as Verdict;
+use pb::resolve_run_request::Outcome;
 
 use super::attention::lose;
 use super::done::{FRIDAY, Site, declared, with_items};
@@ -268,7 +268,7 @@ async fn step_4_an_unknown_run_gets_a_repair_and_its_resolution_waits_for_the_wo
     let pay = night.site.alone.schedules().get_schedule(request).await.unwrap().into_inner();
     assert_eq!(pay.status.unwrap().unknown_count, 1);
 
-    let verdict = pb::repair_request::Verdict { run: first.run, outcome: Verdict::DidNotRun.into() };
+    let verdict = pb::repair_request::Verdict { run: first.run, outcome: Outcome::DidNotRun.into() };
     night.repair("pay", pb::RepairRequest { verdicts: vec![verdict], ..Default::default() }).await;
     let rerun = night.site.begin(1).await;
     assert_eq!(night.listen().await, []);
@@ -287,7 +287,7 @@ async fn doubled_work_is_undone_before_its_dismissal_and_never_said_not_to_have_
     let lost = night.site.begin(1).await;
     lose(&night.site.alone, &lost[0]).await;
     let run = night.hear_one(Kind::Opened).await.run;
-    let verdicts = vec![pb::repair_request::Verdict { run, outcome: Verdict::DidNotRun.into() }];
+    let verdicts = vec![pb::repair_request::Verdict { run, outcome: Outcome::DidNotRun.into() }];
     night.repair("pay", pb::RepairRequest { verdicts, ..Default::default() }).await;
     night.site.work(1, 0).await;
     night.hear_one(Kind::Resolved).await;
@@ -313,7 +313,7 @@ async fn a_resolution_says_that_the_work_of_a_settled_run_is_still_owed() {
     let lost = night.site.begin(1).await;
     lose(&night.site.alone, &lost[0]).await;
     let name = night.hear_one(Kind::Opened).await.run;
-    let (outcome, reason) = (Verdict::DidNotRun.into(), "asked the bank".into());
+    let (outcome, reason) = (Outcome::DidNotRun.into(), "asked the bank".into());
     let request = pb::ResolveRunRequest { name, outcome, reason, ..Default::default() };
     night.site.at(0, 2, 0).await;
     let next = night.site.begin(1).await;

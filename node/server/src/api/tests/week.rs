@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use belfry_internal::ChannelMemory;
 use pb::repair_service_client::RepairServiceClient;
-use pb::resolve_run_request::Outcome as Verdict;
+use pb::resolve_run_request::Outcome;
 
 use super::attention::lose;
 use super::done::{FRIDAY, Site, declared};
@@ -54,8 +54,8 @@ async fn a_week_has_these_messages_and_no_other() {
             }
             week.site.at(number, hour, 0).await;
             if (day, hour) == ("Mon", 9) {
-                week.settle("20270116T100000Z", Verdict::Succeeded).await;
-                week.settle("20270117T100000Z", Verdict::DidNotRun).await;
+                week.settle("20270116T100000Z", Outcome::Succeeded).await;
+                week.settle("20270117T100000Z", Outcome::DidNotRun).await;
                 week.repair("payout").await;
             } else if (day, hour) == ("Tue", 8) {
                 week.repair("extract").await;
@@ -113,7 +113,7 @@ impl Week {
         }
     }
 
-    async fn settle(&self, run: &str, verdict: Verdict) {
+    async fn settle(&self, run: &str, verdict: Outcome) {
         let request = pb::ResolveRunRequest {
             name: format!("namespaces/team/schedules/payout/runs/{run}"),
             outcome: verdict.into(),

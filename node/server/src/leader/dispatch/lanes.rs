@@ -58,14 +58,14 @@ pub(super) struct Lane {
     pub(super) namespace: Id<NamespaceGate>,
     share: Id<Share>,
     pub(super) queue: Queue,
-    place: Place,
+    place: LanePlace,
     /// Runs that refer to this lane: queued, in a back-off, offered or beginning.
     pub(super) runs: usize,
     resting: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Place {
+enum LanePlace {
     /// The lane is empty.
     Out,
     /// In the ring of its demand, under this pass.
@@ -164,7 +164,7 @@ impl Lanes {
             namespace,
             share,
             queue: Queue::default(),
-            place: Place::Out,
+            place: LanePlace::Out,
             runs: 0,
             resting: false,
         };
@@ -227,7 +227,7 @@ impl Lanes {
         let entry = &mut self.lanes[lane];
         entry.queue.push(id, priority, since);
         self.demands[entry.demand].queued += 1;
-        if entry.place == Place::Out {
+        if entry.place == LanePlace::Out {
             self.enter(lane);
         }
     }
@@ -240,10 +240,10 @@ impl Lanes {
             return;
         }
         match entry.place {
-            Place::Out => {}
-            Place::Ring(_) => self.leave(lane, Place::Out),
-            Place::Parked => {
-                entry.place = Place::Out;
+            LanePlace::Out => {}
+            LanePlace::Ring(_) => self.leave(lane, LanePlace::Out),
+            LanePlace::Parked => {
+                entry.place = LanePlace::Out;
                 let namespace = entry.namespace;
                 let parked = &mut self.namespaces[namespace].parked;
                 parked.retain(|parked| *parked != lane);
@@ -282,7 +282,7 @@ impl Lanes {
             }
             ring.remove(&(pass, lane));
             ring.insert((current, lane));
-            entry.place = Place::Ring(current);
+            entry.place = LanePlace::Ring(current);
         }
     }
 
@@ -294,7 +294,7 @@ impl Lanes {
     fn enter(&mut self, lane: Id<Lane>) {
         let entry = &mut self.lanes[lane];
         let pass = self.shares[entry.share].pass;
-        entry.place = Place::Ring(pass);
+        entry.place = LanePlace::Ring(pass);
         let (id, class) = (entry.demand, entry.class as usize);
         let demand = &mut self.demands[id];
         demand.rings[class].insert((pass, lane));
@@ -304,9 +304,9 @@ impl Lanes {
         }
     }
 
-    fn leave(&mut self, lane: Id<Lane>, to: Place) {
+    fn leave(&mut self, lane: Id<Lane>, to: LanePlace) {
         let entry = &mut self.lanes[lane];
-        if let Place::Ring(pass) = entry.place {
+        if let LanePlace::Ring(pass) = entry.place {
             let (id, pool, class) = (entry.demand, entry.pool, entry.class as usize);
             entry.place = to;
             let ring = &mut self.demands[id].rings[class];
@@ -326,7 +326,7 @@ impl Lanes {
 
     /// Sets a lane aside, because its namespace is full.
     pub(super) fn park(&mut self, lane: Id<Lane>) {
-        self.leave(lane, Place::Parked);
+        self.leave(lane, LanePlace::Parked);
         let namespace = self.lanes[lane].namespace;
         self.namespaces[namespace].parked.push(lane);
         self.full.insert(namespace);
@@ -404,8 +404,8 @@ impl Lanes {
     /// Moves a lane from a shared demand to that of its namespace. It stays there until it is removed.
     fn set_apart(&mut self, key: &LaneKey) {
         let Some(id) = self.lanes.find(key) else { return };
-        let was_in_ring = matches!(self.lanes[id].place, Place::Ring(_));
-        self.leave(id, Place::Out);
+        let was_in_ring = matches!(self.lanes[id].place, LanePlace::Ring(_));
+        self.leave(id, LanePlace::Out);
         let own = self.join_demand(self.lanes[id].pool, key);
         let lane = &mut self.lanes[id];
         let shared = std::mem::replace(&mut lane.demand, own);

@@ -65,7 +65,7 @@ pub(crate) use allowance::Rate;
 pub(crate) use executor::{Executor, SessionId};
 pub(crate) use limits::{NamespaceLimits, PoolLimits};
 pub(crate) use ready::{Class, Extras, Need, Priority, ReadyRun};
-pub(crate) use why::Told;
+pub(crate) use why::WaitExplanation;
 
 /// Runs offered in one message: enough to make a message cheap, few enough to spread runs over executors.
 pub(super) const GRANTS_PER_MESSAGE: usize = 1024;
@@ -107,7 +107,7 @@ pub(crate) trait Ledger {
 
 /// A run that the dispatcher knows.
 #[derive(Debug)]
-struct Known {
+struct KnownRun {
     lane: Id<Lane>,
     priority: Priority,
     /// The number of times that the run came back without having begun.
@@ -137,7 +137,7 @@ enum Stage {
 pub(crate) struct Dispatch {
     executors: BTreeMap<SessionId, Executor>,
     lanes: Lanes,
-    runs: ByRun<Known>,
+    runs: ByRun<KnownRun>,
     /// Runs that are queued or delayed.
     waiting: usize,
     offers: Offers,
@@ -234,7 +234,7 @@ impl Dispatch {
         };
         let lane_id = self.lanes.lane(LaneKey { need, namespace, class });
         let stage = until.map_or(Stage::Queued, |until| Stage::Delayed { until });
-        entry.insert(Known { lane: lane_id, priority, returns, since, stage, promoted_from: None });
+        entry.insert(KnownRun { lane: lane_id, priority, returns, since, stage, promoted_from: None });
         let lane = &mut self.lanes.lanes[lane_id];
         lane.runs += 1;
         self.lanes.pools[lane.pool].waiting[class as usize] += 1;
@@ -367,7 +367,7 @@ impl Dispatch {
         let mut expired = 0;
         for (message, id) in self.offers.late(now, timeout) {
             // The run may have been offered again since.
-            let is_open = |known: &Known| matches!(known.stage, Stage::Offered(of) if of == message);
+            let is_open = |known: &KnownRun| matches!(known.stage, Stage::Offered(of) if of == message);
             let session = self.offers.session(message);
             if self.runs.get(&id).is_some_and(is_open)
                 && session.is_some_and(|session| self.take_from(session, id))
@@ -448,7 +448,7 @@ impl Dispatch {
             return Vec::new();
         }
         self.looked_at = Some(now);
-        let waits = |known: &Known| matches!(known.stage, Stage::Queued | Stage::Delayed { .. });
+        let waits = |known: &KnownRun| matches!(known.stage, Stage::Queued | Stage::Delayed { .. });
         self.runs.iter().filter(|(_, known)| waits(known)).map(|(id, _)| *id).collect()
     }
 
@@ -456,7 +456,7 @@ impl Dispatch {
     pub(crate) fn forget(&mut self, dead: &BTreeSet<RunId>) {
         let mut lanes = BTreeMap::<_, usize>::new();
         for id in dead {
-            let Some(Known { lane, stage, .. }) = self.runs.get(id) else { continue };
+            let Some(KnownRun { lane, stage, .. }) = self.runs.get(id) else { continue };
             match stage {
                 Stage::Queued => {}
                 Stage::Delayed { until } => {
@@ -486,7 +486,7 @@ impl Dispatch {
             if self.need_of(run.id).is_none_or(|need| *need == run.need) {
                 continue;
             }
-            if let Some(Known { stage: Stage::Offered(message), .. }) = self.runs.get(&run.id)
+            if let Some(KnownRun { stage: Stage::Offered(message), .. }) = self.runs.get(&run.id)
                 && let Some(session) = self.offers.session(*message)
             {
                 self.take_from(session, run.id);
@@ -561,7 +561,7 @@ fn back_off_after(returns: u8) -> Duration {
     BACKOFF_FIRST.saturating_mul(1 << returns.min(6)).min(BACKOFF_LAST)
 }
 
-impl Known {
+impl KnownRun {
     /// The message that offered the run to `session`, if that offer has no answer yet.
     fn offered_to(&self, session: SessionId, offers: &Offers) -> Option<MessageNo> {
         match self.stage {

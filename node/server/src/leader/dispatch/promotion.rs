@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::allowance::Allowance;
 use super::lanes::LaneKey;
-use super::{Class, Dispatch, Known, ReadyRun, Stage};
+use super::{Class, Dispatch, KnownRun, ReadyRun, Stage};
 
 /// A start is kept free for this long after a promoted run was seen: a round through a million ready runs.
 const RESERVED_FOR: Duration = Duration::from_secs(70);
@@ -56,7 +56,7 @@ impl Dispatch {
     }
 }
 
-impl Known {
+impl KnownRun {
     /// The run as it came, in its own class.
     pub(super) fn as_ready(&self, id: RunId, lane: &LaneKey) -> ReadyRun {
         let LaneKey { need, namespace, class } = lane.clone();

@@ -1,4 +1,4 @@
-//! The dispatcher keeps its invariants under random events in any order. The [`Book`] of the test records
+//! The dispatcher keeps its invariants under random events in any order. The [`Model`] of the test records
 //! only requests, grants and limits: it does not know how the dispatcher decides.
 
 use std::sync::Arc;
@@ -110,7 +110,7 @@ fn happening() -> impl Strategy<Value = Happening> {
 
 /// The place of a run, as the world outside the dispatcher knows it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Place {
+enum RunPlace {
     Ready,
     /// An executor asked to begin it. It is still ready for the ledger.
     Beginning(SessionId),
@@ -119,9 +119,9 @@ enum Place {
 }
 
 /// The state of the world outside the dispatcher.
-struct Book {
+struct Model {
     now: Instant,
-    runs: BTreeMap<RunId, (ReadyRun, Place)>,
+    runs: BTreeMap<RunId, (ReadyRun, RunPlace)>,
     offers: BTreeMap<RunId, (SessionId, Instant)>,
     /// The number of times that each executor has left. A new stream is a new session.
     streams: [u64; SESSIONS as usize],
@@ -135,11 +135,11 @@ struct Book {
     starts: BTreeMap<ArcStr, Vec<Instant>>,
 }
 
-impl Ledger for Book {
+impl Ledger for Model {
     type Grant = RunId;
 
     fn may_begin(&self, run: RunId) -> bool {
-        matches!(self.runs[&run].1, Place::Ready | Place::Beginning(_))
+        matches!(self.runs[&run].1, RunPlace::Ready | RunPlace::Beginning(_))
     }
 
     fn grant(&self, run: RunId) -> Option<(RunId, usize)> {
@@ -147,43 +147,43 @@ impl Ledger for Book {
     }
 
     fn running_in_pool(&self, pool: &str) -> u32 {
-        self.count(|run, place| *run.need.pool == *pool && matches!(place, Place::Running(_)))
+        self.count(|run, place| *run.need.pool == *pool && matches!(place, RunPlace::Running(_)))
     }
 
     fn running_in_namespace(&self, namespace: &str) -> u32 {
-        self.count(|run, place| *run.namespace == *namespace && matches!(place, Place::Running(_)))
+        self.count(|run, place| *run.namespace == *namespace && matches!(place, RunPlace::Running(_)))
     }
 }
 
-impl Book {
+impl Model {
     fn session(&self, number: u64) -> SessionId {
         SessionId(number + SESSIONS * self.streams[number as usize])
     }
 
-    fn count(&self, which: impl Fn(&ReadyRun, Place) -> bool) -> u32 {
+    fn count(&self, which: impl Fn(&ReadyRun, RunPlace) -> bool) -> u32 {
         self.runs.values().filter(|(run, place)| which(run, *place)).count() as u32
     }
 
     /// The number of runs that are offered, beginning or running.
     fn under_way(&self, which: impl Fn(&ReadyRun) -> bool) -> u32 {
         self.count(|run, place| {
-            let is_out = matches!(place, Place::Beginning(_) | Place::Running(_));
-            which(run) && (is_out || (place == Place::Ready && self.offers.contains_key(&run.id)))
+            let is_out = matches!(place, RunPlace::Beginning(_) | RunPlace::Running(_));
+            which(run) && (is_out || (place == RunPlace::Ready && self.offers.contains_key(&run.id)))
         })
     }
 
     fn at_handler(&self, session: SessionId, handler: &str) -> u32 {
         self.count(|run, place| {
             let held = match place {
-                Place::Ready => self.offers.get(&run.id).is_some_and(|(holder, _)| *holder == session),
-                Place::Beginning(holder) | Place::Running(holder) => holder == session,
-                Place::Over => false,
+                RunPlace::Ready => self.offers.get(&run.id).is_some_and(|(holder, _)| *holder == session),
+                RunPlace::Beginning(holder) | RunPlace::Running(holder) => holder == session,
+                RunPlace::Over => false,
             };
             held && *run.need.handler == *handler
         })
     }
 
-    fn nth(&self, nth: usize, which: impl Fn(RunId, Place) -> bool) -> Option<RunId> {
+    fn nth(&self, nth: usize, which: impl Fn(RunId, RunPlace) -> bool) -> Option<RunId> {
         let found: Vec<_> = self.runs.iter().filter(|(id, (_, place))| which(**id, *place)).collect();
         (!found.is_empty()).then(|| *found[nth % found.len()].0)
     }
@@ -238,7 +238,7 @@ impl Book {
                     since: UnixMillis((id.0 % 7).cast_signed()),
                     not_before: later.then(|| now + Duration::from_millis(400)),
                 };
-                self.runs.insert(id, (run.clone(), Place::Ready));
+                self.runs.insert(id, (run.clone(), RunPlace::Ready));
                 dispatch.offer(run, now);
             }
             Happening::Joined { session, pool, both, label, handler_slots, named } => {
@@ -289,37 +289,37 @@ impl Book {
                     && let Some((session, _)) = self.offers.remove(&id)
                 {
                     let entry = self.runs.get_mut(&id).unwrap();
-                    if entry.1 == Place::Ready {
-                        entry.1 = Place::Beginning(session);
+                    if entry.1 == RunPlace::Ready {
+                        entry.1 = RunPlace::Beginning(session);
                     }
                     dispatch.settle(session, [id]);
                 }
             }
             Happening::Begun { nth } => {
-                if let Some(id) = self.nth(nth, |_, place| matches!(place, Place::Beginning(_))) {
+                if let Some(id) = self.nth(nth, |_, place| matches!(place, RunPlace::Beginning(_))) {
                     let place = &mut self.runs.get_mut(&id).unwrap().1;
-                    if let Place::Beginning(session) = *place {
-                        *place = Place::Running(session);
+                    if let RunPlace::Beginning(session) = *place {
+                        *place = RunPlace::Running(session);
                     }
                 }
             }
             Happening::Refused { nth } => {
-                if let Some(id) = self.nth(nth, |_, place| matches!(place, Place::Beginning(_))) {
+                if let Some(id) = self.nth(nth, |_, place| matches!(place, RunPlace::Beginning(_))) {
                     let (run, place) = self.runs.get_mut(&id).unwrap();
-                    if let Place::Beginning(session) = *place {
+                    if let RunPlace::Beginning(session) = *place {
                         dispatch.ended(session, &[id]);
                     }
-                    *place = Place::Ready;
+                    *place = RunPlace::Ready;
                     dispatch.put_off(run.clone(), now);
                 }
             }
             Happening::Ends { nth } => {
-                if let Some(id) = self.nth(nth, |_, place| matches!(place, Place::Running(_))) {
+                if let Some(id) = self.nth(nth, |_, place| matches!(place, RunPlace::Running(_))) {
                     let place = &mut self.runs.get_mut(&id).unwrap().1;
-                    if let Place::Running(session) = *place {
+                    if let RunPlace::Running(session) = *place {
                         dispatch.ended(session, &[id]);
                     }
-                    *place = Place::Over;
+                    *place = RunPlace::Over;
                 }
             }
             Happening::Declines { nth } => {
@@ -331,9 +331,9 @@ impl Book {
                 }
             }
             Happening::Cancelled { nth } => {
-                let waits = |id, place| place == Place::Ready && !self.offers.contains_key(&id);
+                let waits = |id, place| place == RunPlace::Ready && !self.offers.contains_key(&id);
                 if let Some(id) = self.nth(nth, waits) {
-                    self.runs.get_mut(&id).unwrap().1 = Place::Over;
+                    self.runs.get_mut(&id).unwrap().1 = RunPlace::Over;
                     if nth % 2 == 0 {
                         dispatch.forget(&BTreeSet::from([id]));
                     }
@@ -371,8 +371,8 @@ impl Book {
     /// Answers all begins. A new limit does not see begins that were not counted before.
     fn answer_begins(&mut self) {
         for (_, place) in self.runs.values_mut() {
-            if let Place::Beginning(session) = *place {
-                *place = Place::Running(session);
+            if let RunPlace::Beginning(session) = *place {
+                *place = RunPlace::Running(session);
             }
         }
     }
@@ -382,7 +382,7 @@ impl Book {
         for (session, runs) in dispatch.assign(self.now, usize::MAX, self, |_| usize::MAX) {
             for id in runs {
                 let (run, place) = self.runs[&id].clone();
-                assert_eq!(place, Place::Ready, "{id} may not begin");
+                assert_eq!(place, RunPlace::Ready, "{id} may not begin");
                 assert!(!self.offers.contains_key(&id), "DISPATCH-1: {id} is offered already");
                 assert!(self.takes(session, &run), "DISPATCH-2: {session:?} does not take {run:?}");
                 *self.credits.get_mut(&session).unwrap() -= 1;
@@ -433,7 +433,7 @@ impl Book {
             }
             let (run, place) = &self.runs[id];
             let max = self.namespaces.get(&run.namespace).and_then(|limits| limits.max_running);
-            let may_go = *place == Place::Ready
+            let may_go = *place == RunPlace::Ready
                 && (!run.class.is_recovery() || self.has_budget(run))
                 && self.pool_has_room(&run.need.pool, dispatch)
                 && max.is_none_or(|max| self.under_way(|other| other.namespace == run.namespace) < max)
@@ -445,7 +445,7 @@ impl Book {
             assert!(dispatch.why_waiting(id, self.now, self).is_some(), "run {id} waits for nothing");
         }
         for (id, (run, place)) in &self.runs {
-            assert!(*place != Place::Ready || dispatch.knows(*id), "{run:?} was lost");
+            assert!(*place != RunPlace::Ready || dispatch.knows(*id), "{run:?} was lost");
         }
         assert_eq!(
             dispatch.backlog(),
@@ -461,7 +461,7 @@ proptest! {
         what in proptest::collection::vec(happening(), 1..150)
     ) {
         let mut dispatch = Dispatch::new(BUDGET);
-        let mut book = Book {
+        let mut model = Model {
             now: Instant::now(),
             runs: BTreeMap::new(),
             offers: BTreeMap::new(),
@@ -474,9 +474,9 @@ proptest! {
             starts: BTreeMap::new(),
         };
         for happening in what {
-            book.happens(happening, &mut dispatch);
-            book.assign(&mut dispatch);
-            book.check_due_1(&mut dispatch);
+            model.happens(happening, &mut dispatch);
+            model.assign(&mut dispatch);
+            model.check_due_1(&mut dispatch);
         }
     }
 }

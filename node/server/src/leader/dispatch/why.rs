@@ -13,7 +13,7 @@ use super::{Dispatch, Extras, Ledger, Need, Stage};
 
 /// The reason of a wait. "It" followed by `text` makes a sentence.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Told {
+pub(crate) struct WaitExplanation {
     pub(crate) text: String,
     pub(crate) wait: Wait,
     pub(crate) need: Need,
