@@ -37,7 +37,7 @@ fn the_items_owe_one_window_before_the_next_is_queued() {
     let mut world = World::default();
     world.step("0 create up next=10 paused=upkeep");
     world.step("0 create down after=up each=a,b,c");
-    // Periods of different lengths are stored apart, so one run serves several windows.
+    // Periods of different lengths are stored apart, so one run covers several windows.
     for [now, next] in [10, 11, 13, 17, 25, 41, 100].array_windows() {
         world.fire_due(*now, *next);
     }
@@ -54,8 +54,8 @@ fn the_items_owe_one_window_before_the_next_is_queued() {
     }
     assert!(seen.len() > 1 && world.state.chores().is_empty());
     for item in ["a", "b", "c"] {
-        let account = world.step(&format!("account down@{item}"));
-        assert!(account.contains("owed=6 "), "{account}");
+        let coverage = world.step(&format!("coverage down@{item}"));
+        assert!(coverage.contains("owed=6 "), "{coverage}");
     }
 }
 

@@ -1,8 +1,8 @@
-//! The account of one schedule against a witness that knows which seconds were worked, in lives drawn by dice.
+//! The coverage of one schedule against a witness that knows which seconds were worked, in lives drawn by dice.
 //!
 //! - No second is worked twice unless a person says so, and one run at most holds it (COVER-1, COVER-3).
-//! - SERVED is true, and worked time is never owed or excused.
-//! - A second that is not worked is a debt, unless a person has excused it.
+//! - Time that counts as done was worked, and worked time is never owed or excused.
+//! - A second that is not worked is owed, unless a person has excused it.
 //! - The remedies end clean.
 //!
 //! Some lives begin at feature level 6, and some are restored from a snapshot while the witness goes on.
@@ -319,8 +319,8 @@ impl Life {
 
     fn dismiss(&mut self, within: Window) {
         let periods = self.periods();
-        let debts = periods.ending_in(within).filter(|span| span.kind.is_owed());
-        self.excused.extend(debts.flat_map(|span| seconds(span.window())));
+        let owed = periods.ending_in(within).filter(|span| span.kind.is_owed());
+        self.excused.extend(owed.flat_map(|span| seconds(span.window())));
         self.apply(Action::Dismiss { key: key(), within, actor: "ops".into(), reason: "why".into() });
     }
 
@@ -395,7 +395,7 @@ impl Life {
             let is_silent = kind.is_excused() || kind == PeriodKind::PossiblyDone;
             let fault = match worked {
                 _ if worked > 1 + allowed.unwrap_or(&0) => "it is worked twice",
-                0 if kind == PeriodKind::Done => "it is served and not worked",
+                0 if kind == PeriodKind::Done => "it counts as done, but was not worked",
                 0 if is_silent && !self.excused.contains(&second) => "it is lost while clean",
                 1.. if allowed.is_none() && (kind.is_failed_or_missed() || kind.is_excused()) => {
                     "it is worked and missing"
@@ -473,7 +473,7 @@ fn level_of(seed: u64) -> u32 {
 }
 
 #[test]
-fn no_second_is_worked_twice_or_lost_while_the_account_is_clean() {
+fn no_second_is_worked_twice_or_lost_while_the_coverage_is_clean() {
     for seed in 0..lives() {
         let mut life = Life::new(seed, level_of(seed));
         for _ in 0..90 {
@@ -486,7 +486,7 @@ fn no_second_is_worked_twice_or_lost_while_the_account_is_clean() {
 }
 
 #[test]
-fn first_1_the_first_account_raises_no_false_alarm_and_doubles_nothing() {
+fn first_1_the_first_coverage_raises_no_false_alarm_and_doubles_nothing() {
     for seed in 0..lives() {
         let mut life = Life::new(seed, 6);
         for _ in 0..life.roll(70) {
@@ -522,7 +522,7 @@ fn every_second(runs: usize, how: impl Fn(usize) -> usize) -> Life {
 }
 
 #[test]
-fn cover_4_an_account_is_bounded() {
+fn cover_4_the_coverage_is_bounded() {
     let stored = |life: &Life| life.schedule().coverage().map(|coverage| coverage.stretches.len());
     assert_eq!(stored(&every_second(50, |_| 0)), None, "a healthy schedule stores nothing");
     assert_eq!(stored(&every_second(50, |_| 1)), Some(1), "steady failure is one stretch");
@@ -533,7 +533,7 @@ fn cover_4_an_account_is_bounded() {
 }
 
 #[test]
-fn unknown_rows_stay_up_to_a_limit_and_leave_blurred_debts() {
+fn unknown_rows_stay_up_to_a_limit_and_leave_time_possibly_done_and_owed() {
     let life = every_second(UNKNOWN_KEPT_MAX + 2, |_| 4);
     assert_eq!(life.state.unknown().len(), UNKNOWN_KEPT_MAX);
     let kinds = [2, 3].map(|second| life.periods().state_at(at(CREATED + second)));

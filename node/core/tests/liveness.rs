@@ -243,7 +243,7 @@ fn a_pause_keeps_what_it_holds_from_being_overdue() {
 }
 
 #[test]
-fn a_missed_success_goes_by_the_account_and_not_by_rows() {
+fn a_missed_success_goes_by_the_coverage_and_not_by_rows() {
     let mut world = World::new(Liveness::default());
     (1..=3).for_each(|run| world.fail(10 * run, run.unsigned_abs()));
     assert_eq!(world.missed(31), Some(25));

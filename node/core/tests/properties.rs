@@ -439,9 +439,9 @@ fn proposed(state: &State, action: Action, now: UnixMillis) -> Action {
         }
         Action::UpdateSchedule { key, expected, definition, retime, .. } => {
             let timing = state.schedule_named(&key).map(|schedule| &schedule.definition.timing);
-            let was_led =
+            let was_timed_upstream =
                 state.schedule_named(&key).is_some_and(|it| it.definition.timing_upstream().is_some());
-            let is_kept = retime == Retime::Keep && timing == Some(&definition.timing) && !was_led;
+            let is_kept = retime == Retime::Keep && timing == Some(&definition.timing) && !was_timed_upstream;
             let retime = if is_kept { Retime::Keep } else { Retime::From(Some(next)) };
             let calendars = calendars_of(state, &definition);
             Action::UpdateSchedule { key, expected, definition, calendars, retime }
@@ -544,7 +544,7 @@ fn check_ledger(state: &State, pruned: bool, were_over: &mut BTreeSet<ScheduleId
     }
     for id in state.schedule_ids_from(ScheduleId(0)) {
         let schedule = state.schedule(id).unwrap();
-        // A follower has the holes of its leader.
+        // A schedule that takes its instants from another has the same holes.
         if schedule.is_exhausted() || schedule.definition.timing_upstream().is_some() {
             were_over.insert(id);
         }
@@ -624,7 +624,7 @@ fn restarted(state: &State) -> State {
     State::restore(records).unwrap()
 }
 
-/// The creations of a head, its follower, and a third schedule that names the follower or both.
+/// The creations of a head, a second schedule that it times, and a third that names the second or both.
 fn linked() -> impl Strategy<Value = Vec<Action>> {
     let when = prop::sample::select(vec![When::Succeeded, When::Succeeded, When::Ended, When::Failed]);
     let drawn = (prop::array::uniform3((definition(), when)), 0..4usize, any::<(bool, bool)>());

@@ -81,7 +81,7 @@ pub struct BackfillScope {
 }
 
 impl BackfillScope {
-    /// Reports whether periods of the account that have this kind get a run.
+    /// Reports whether periods of the coverage that have this kind get a run.
     pub fn takes(self, kind: PeriodKind) -> bool {
         kind == PeriodKind::Missed
             || (kind == PeriodKind::Failed && self.failed)

@@ -1,12 +1,13 @@
 //! Chains: the runs of a schedule wait for the work of other schedules.
 //!
-//! A chain has no events. Its guard reads the accounts of the named schedules, so a change of the leader loses nothing,
+//! A chain has no events. Its guard reads the coverage of the named schedules, so a change of the leader loses nothing,
 //! and a repair releases the runs that wait.
 //!
-//! - AFTER-1: no attempt begins before what it waits for is served. Only a trigger passes the guard.
+//! - AFTER-1: no attempt begins before what it waits for is done. Only a trigger passes the guard.
 //! - AFTER-2: no waiting run is forgotten. A command that changes a schedule also judges the runs that wait for it,
 //!   or leaves that as a [chore](crate::chores).
-//! - AFTER-3: a follower has a row for each row of its leader's timing, made by the same command or by its chores.
+//! - AFTER-3: a schedule without a timing has a row for each instant of the upstream schedule that times it. The command that
+//!   fires the instant makes that row, or its chores do.
 //! - AFTER-4: every named schedule exists, and no schedule waits for itself.
 
 use thiserror::Error;
@@ -22,7 +23,7 @@ pub const DEPENDENTS_MAX: usize = 1000;
 pub struct Chain {
     /// At least one.
     pub links: Vec<Link>,
-    /// The schedule has no timing of its own. It follows the first link, which is its leader.
+    /// The schedule has no timing of its own. It takes its instants from the schedule of the first link.
     pub follows: bool,
 }
 
@@ -38,7 +39,7 @@ pub struct Link {
 /// The result that releases a run.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum When {
-    /// The work is served.
+    /// The work is done.
     Succeeded,
     /// The run is over, whatever its result.
     Ended,
@@ -82,7 +83,7 @@ pub enum Obstacle {
     Owed {
         /// A later success ends the wait, too.
         is_lenient: bool,
-        /// The debt needs a person by the rules of its own schedule.
+        /// The owed period needs a person by the rules of its own schedule.
         presses: bool,
     },
 }
@@ -91,7 +92,7 @@ pub enum Obstacle {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Ruling {
     Go,
-    /// This part of the account is in the way.
+    /// This part of the coverage is in the way.
     Wait(Stretch),
     /// All that the run awaits is excused.
     Excused,
@@ -110,16 +111,16 @@ impl When {
         if is_lenient {
             spans.drain(..spans.len().saturating_sub(1));
         }
-        let is_superseded = |debt: &Stretch| {
-            let mut later = periods.spans(Window::new(debt.end, Window::ALL.end));
-            is_lenient && (!debt.is_latest || later.any(|span| span.kind == PeriodKind::Done))
+        let is_superseded = |owed: &Stretch| {
+            let mut later = periods.spans(Window::new(owed.end, Window::ALL.end));
+            is_lenient && (!owed.is_latest || later.any(|span| span.kind == PeriodKind::Done))
         };
         let is_in_the_way = |span: &&Stretch| match span.kind {
             PeriodKind::Open | PeriodKind::Unknown => true,
             kind if kind.is_failed_or_missed() => self == When::Succeeded && !is_superseded(span),
             kind => kind.is_owed() && !is_superseded(span),
         };
-        // A debt goes first, because time alone does not end it.
+        // Owed time goes first, because time alone does not end it.
         if let Some(span) =
             spans.iter().filter(is_in_the_way).min_by_key(|span| span.kind == PeriodKind::Open)
         {
@@ -143,7 +144,7 @@ pub enum ChainProblem {
     /// The path from the schedule back to itself.
     #[error("`after` forms a cycle ({}): remove one of these links", path_in_words(.0))]
     Circle(Vec<String>),
-    /// The leader has no instant left.
+    /// The upstream schedule that would time it has no instant left.
     #[error("it cannot follow {0}, which is COMPLETED: give one of them a timing with future instants")]
     Completed(String),
     /// The named schedule has as many dependents as it may.

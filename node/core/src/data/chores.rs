@@ -1,14 +1,14 @@
 //! Chores: the work that a change leaves for the chains behind it.
 //!
-//! One instant can give rows to 100 000 followers, and one result can release as many. A command does only a batch of
+//! One instant can give rows to 100 000 downstream schedules, and one result can release as many. A command does only a batch of
 //! that work. The rest waits in the replicated state, and the leader proposes [`DoChores`](crate::Action::DoChores) until
 //! none is left. A small chain is done by the command that changes it.
 //!
 //! - CHORE-1: a command begins no further chore once it has done its batch.
 //! - CHORE-2: each namespace has its own queue, and an equal part of each `DoChores`.
-//! - CHORE-3: while followers lack the row of an instant, the schedule that times them fires no further one, and none of
-//!   them gets another leader. That instant is their next one, so their edits wait for it (LEDGER-2).
-//! - CHORE-4: while debts are on their way downstream, no chained schedule of that namespace loses a link or an item.
+//! - CHORE-3: while downstream schedules lack the row of an instant, the schedule that times them fires no further one, and none of
+//!   them changes the source of its instants. That instant is their next one, so their edits wait for it (LEDGER-2).
+//! - CHORE-4: while owed time is on its way downstream, no chained schedule of that namespace loses a link or an item.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -32,7 +32,7 @@ pub struct Chore {
 /// The kinds of chores.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Duty {
-    /// Make the row of an instant, and pass the instant on to items and followers.
+    /// Make the row of an instant, and pass the instant on to the items and the schedules that this one times.
     Fire {
         /// The schedule that has fired. It has its row already.
         head: ScheduleId,
@@ -43,9 +43,9 @@ pub enum Duty {
     Judge(RunId),
     /// Have the schedules judged that name this one.
     Wake,
-    /// Do the same for its followers and theirs, because its next instant has changed.
+    /// Do `Wake` for it and for all schedules that it times, directly or through others, because its next instant has changed.
     WakeAll,
-    /// Tell the schedules that name this one that it has served excused time after all, or owes it.
+    /// Tell the schedules that name this one that it has done the work of excused time after all, or owes it.
     Done(Window),
     /// Owe the periods of this time that were skipped because of another schedule.
     Owe(Window),
@@ -90,7 +90,7 @@ pub struct Chores {
     queued: BTreeSet<Chore>,
     /// The instant and the number of the waiting [`Duty::Fire`] of each head.
     firing: BTreeMap<ScheduleId, (UnixMillis, usize)>,
-    /// Number of the chores of each namespace that pass debts on. None is 0.
+    /// Number of the chores of each namespace that pass owed time downstream. None is 0.
     passing: BTreeMap<ArcStr, usize>,
 }
 
@@ -141,7 +141,7 @@ impl Chores {
         Some(chore)
     }
 
-    /// Reports whether debts are on their way downstream in a namespace.
+    /// Reports whether owed time is on its way downstream in a namespace.
     pub(crate) fn passes_owed_time_in(&self, namespace: &str) -> bool {
         self.passing.contains_key(namespace)
     }
@@ -153,7 +153,7 @@ impl Chores {
         *left == 0 && self.firing.remove(&head).is_some()
     }
 
-    /// The instant of a schedule whose row some of its followers may still lack.
+    /// The instant that a schedule has fired, while the downstream schedules that it times may still lack their rows.
     #[inline]
     pub(crate) fn firing_at(&self, head: ScheduleId) -> Option<UnixMillis> {
         self.firing.get(&head).map(|(at, _)| *at)

@@ -107,7 +107,7 @@ impl Definition {
         self.chain.as_ref().map_or(&[], |chain| &chain.links)
     }
 
-    /// The name of the schedule whose instants it has, if it is a follower.
+    /// The name of the upstream schedule that it takes its instants from, if it has no timing of its own.
     pub fn timing_upstream(&self) -> Option<&str> {
         Some(&self.chain.as_ref().filter(|chain| chain.follows)?.links.first()?.schedule)
     }
@@ -317,17 +317,17 @@ pub struct Liveness {
     pub warn_after: Option<Duration>,
     /// Time from an instant to the latest end of its run. `None`: there is no limit.
     pub done_within: Option<Duration>,
-    /// The debts that need a person.
+    /// Decides which owed periods need a person.
     pub owes: Owes,
 }
 
-/// The debts of a schedule that need a person. The account is the same under both.
+/// The rule for which owed periods need a person. It does not affect the coverage.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub enum Owes {
-    /// A debt needs a person until a later run succeeds.
+    /// An owed period needs a person until a later run succeeds.
     #[default]
     Latest,
-    /// A debt needs a person until it is served or dismissed.
+    /// An owed period needs a person until it is done or dismissed.
     Each,
 }
 

@@ -1,7 +1,7 @@
 //! Items: one run for each shard, tenant or host.
 //!
 //! A schedule with items is a *group*. Each item is a schedule of its own, named `GROUP@ITEM`, and all items share one
-//! definition. So the rules for overlap, retries and accounts do not know items.
+//! definition. So the rules for overlap, retries and coverage do not know items.
 //!
 //! The group keeps its timing, and passes each command on to its items. A roster is nothing but these schedules.
 //!

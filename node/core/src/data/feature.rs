@@ -71,8 +71,8 @@ features! {
     /// The state keeps the changes that callers made.
     Audit = 6,
 
-    /// Each schedule stores which periods are served, owed or excused. Windows, merges, resumes, repeats and
-    /// backfills go by that, not by the rows. Debts can be listed, made up for and dismissed.
+    /// Each schedule stores which periods are done, owed or excused. Windows, merges, resumes, repeats and
+    /// backfills go by that, not by the rows. Owed periods can be listed, made up for and dismissed.
     Coverage = 7,
     /// A pause consists of holds, each with its own actor and reason.
     Holds = 7,
@@ -125,13 +125,13 @@ features! {
     HeldRowsLimit = 8,
     /// The late success of a chained run hides no failure of a newer one.
     OrderedSuccesses = 8,
-    /// The guard judges retries, and repeats of unserved time. A remedy that it skips ends its debt.
+    /// The guard judges retries, and repeats of time that is not done. If it skips a remedy, that time is no longer owed.
     GuardedAttempts = 8,
     /// The time of Belfry's own pause is owed. So is that of a begun run that is cancelled, in a chain or under `each`.
     ExcusesByPeople = 8,
     /// Excused time that becomes owed is owed by all downstream schedules that have skipped it.
     OwedTimeGoesDownstream = 8,
-    /// A debt that a strict link will wait for needs a person, even after a later success.
+    /// An owed period that a strict link will wait for needs a person, even after a later success.
     AwaitedOwedTime = 8,
     /// A run is marked as stale when upstream work for its time succeeds after it began.
     StaleRuns = 8,
@@ -153,7 +153,7 @@ features! {
     /// Late work makes downstream runs stale whatever the schedules owe, and only their reruns clear the marks.
     StaleByPeriod = 9,
     /// Coverage remembers attempts that may have done their work. A remedy has the keys of the work that it takes over,
-    /// and one that does not succeed leaves served time served.
+    /// and one that does not succeed leaves done periods done.
     Doubts = 9,
     /// The result of an executor corrects a verdict that it contradicts.
     CorrectedVerdicts = 9,

@@ -205,7 +205,7 @@ pub struct Terms {
     pub running: Vec<u64>,
     /// Former names that lead to no schedule from now on.
     pub freed: Vec<ArcStr>,
-    /// The leaving schedules that no executor can serve.
+    /// The leaving schedules that no executor can run.
     pub withdrawn: Vec<ScheduleId>,
 }
 

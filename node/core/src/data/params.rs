@@ -1,7 +1,7 @@
 //! Parameters: the values that a trigger may give to a run.
 //!
 //! - PARAMS-1: a run has a value for each parameter of its definition, and for no other name. Retries and repeats keep them.
-//! - PARAMS-2: a run with other values than the defaults has an empty window, takes in no other row and ends no debt.
+//! - PARAMS-2: a run with other values than the defaults has an empty window, takes in no other row and repairs no period.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -90,7 +90,7 @@ impl Values {
         Ok(if differs { Self(lines.into()) } else { Self::default() })
     }
 
-    /// Marks the values as those of a run that serves no period, even if all of them are defaults.
+    /// Marks the values as those of a run that covers no period, even if all of them are defaults.
     pub(crate) fn as_own(&self, declared: &[Param]) -> Self {
         let lines: Vec<_> =
             self.by_name(declared).iter().map(|(name, value)| format!("{name}={value}")).collect();

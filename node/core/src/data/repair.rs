@@ -7,10 +7,10 @@
 //!
 //! Such a backfill has a list of [`Windows`] in the place of a timing. The guard puts its runs into the order of their chain.
 //!
-//! - REPAIR-1: no repair runs time that is UNKNOWN, blurred, excused or held by another run. It runs served time only in
-//!   the mode [`Mode::Stale`]. Restored periods that a person vouches for are not blurred any more.
-//! - REPAIR-2: a plan is a ceiling. Time that is served meanwhile drops out, so a plan that is given twice doubles nothing.
-//! - REPAIR-3: once faults are fixed, pauses lifted and UNKNOWN runs settled, one repair leaves no debt that needs attention.
+//! - REPAIR-1: no repair runs time that is UNKNOWN, possibly done, excused or held by another run. It runs done time only in
+//!   the mode [`Mode::Stale`]. Restored periods that a person vouches for no longer count as possibly done.
+//! - REPAIR-2: a plan is a ceiling. Time that is done meanwhile drops out, so a plan that is given twice doubles nothing.
+//! - REPAIR-3: once faults are fixed, pauses lifted and UNKNOWN runs settled, one repair leaves nothing owed that needs attention.
 //! - REPAIR-4: adjoining periods share one run, unless the schedule asks for each of them, or one is in doubt. The repair of a schedule
 //!   stops at its first unsuccessful run.
 
@@ -34,7 +34,7 @@ pub(crate) const WINDOWS_MAX: usize = crate::data::coverage::STRETCHES_MAX;
 pub struct Request {
     /// The fate of the work.
     pub mode: Mode,
-    /// Takes every debt with a nominal time in here. `None` takes those that need attention.
+    /// Takes every owed period whose nominal time is in this range. `None` takes those that need attention.
     pub range: Option<Window>,
     /// The true outcomes of UNKNOWN runs.
     pub verdicts: BTreeMap<RunId, Resolution>,

@@ -61,7 +61,7 @@ pub struct Rare {
     pub retired: BTreeMap<Generation, Arc<Definition>>,
     /// The occurrences that have passed, if its timing [moves](crate::definition::Timing::moves). Proposers alone read them.
     pub occurrences: Vec<u8>,
-    /// The account, if it has anything stored.
+    /// The coverage, if it has anything stored.
     pub coverage: Option<Arc<Coverage>>,
     /// The decisions about the rows of a chain, in order of row.
     pub judgements: Vec<(RunId, Judgement)>,
@@ -191,7 +191,7 @@ impl Schedule {
         })
     }
 
-    /// The stored part of its account. A healthy schedule has none.
+    /// The stored part of its coverage. A healthy schedule has none.
     #[inline]
     pub fn coverage(&self) -> Option<&Coverage> {
         self.rare.as_ref()?.coverage.as_deref()

@@ -75,11 +75,11 @@ impl State {
                 )
             }
             (Action::Downstream(action), Some(head)) => {
-                let followers = self.taken_along(head.id, action);
-                let all = followers.iter().map(|id| &self.slots[id].schedule).chain([head]);
+                let downstream = self.taken_along(head.id, action);
+                let all = downstream.iter().map(|id| &self.slots[id].schedule).chain([head]);
                 (
                     all.map(|schedule| verb_bytes(action, schedule)).sum(),
-                    followers.len() + self.reach_of(head),
+                    downstream.len() + self.reach_of(head),
                 )
             }
             (Action::RepeatRun { run, .. }, Some(schedule)) => {

@@ -382,10 +382,10 @@ impl<'a> Choice<'a> {
         let repaired = state.open_repair(schedule.id).and_then(|id| Some(state.backfill(id)?.from_at));
         for at in named.into_iter().chain(repaired).chain(open.map(|backfill| backfill.cursor)) {
             // The period of a nominal time begins before it.
-            let unserved = schedule
+            let not_done = schedule
                 .coverage()
                 .and_then(|coverage| coverage.stretch_at(at.next()).or(coverage.stretch_at(at)));
-            moments.push(unserved.map_or(at, |stretch| stretch.start));
+            moments.push(not_done.map_or(at, |stretch| stretch.start));
         }
         moments.extend(schedule.pause.as_ref().map(|pause| pause.paused_at));
         moments.extend(state.active_runs(schedule.id).map(|run| run.window_start_at));

@@ -220,7 +220,7 @@ impl State {
         }
     }
 
-    /// Checks the form of an account, and the indexes that follow from it.
+    /// Checks the form of a schedule's coverage, and the indexes that follow from it.
     fn check_coverage(&self, id: ScheduleId, slot: &Slot, say: &mut impl FnMut(&'static str, String)) {
         let coverage = slot.schedule.coverage();
         if coverage.is_some_and(|coverage| !coverage.is_valid() || coverage.stretches.len() > STRETCHES_MAX) {

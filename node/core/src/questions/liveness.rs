@@ -2,7 +2,7 @@
 //!
 //! - *Overdue*: a run has not begun by the end of its start grace, or an instant has no row by then. A run
 //!   that others were merged into counts from the first instant that it stands for.
-//! - *Success missed*: two periods since the last success are neither served nor excused, within the start grace and
+//! - *Success missed*: two periods since the last success are neither done nor excused, within the start grace and
 //!   the time that the last success took. Periods count, not a clock, so that a schedule of weekdays is not missed on a
 //!   Sunday. One period is enough if no further one comes. If the schedule sets a longest time between successes, that
 //!   time and one period must have passed, or its calendars must have run out.
@@ -32,7 +32,7 @@ const AHEAD_MAX: Duration = Duration::from_secs(60);
 /// ones.
 const LOOKED_AT_MAX: usize = 256;
 
-/// Stretches of an account that take as long to read as one row.
+/// Number of stored stretches that take as long to read as one row.
 const STRETCHES_PER_ROW: usize = 8;
 
 /// A fault that a schedule can have. Metrics, events and documents know all of them by this list.
@@ -148,8 +148,8 @@ pub fn judge(
     ])
 }
 
-/// The debts for which a schedule raises an alert: those that need a person. A person who pauses a schedule does not
-/// expect its latest period to be served before the resume.
+/// The owed periods for which a schedule raises an alert: those that need a person. A person who pauses a schedule does not
+/// expect its latest period to be done before the resume.
 pub fn owing(state: &State, schedule: &Schedule, now: UnixMillis, looked_at: &mut usize) -> Option<Owed> {
     let liveness = &schedule.definition.liveness;
     let coverage = schedule.coverage().filter(|_| !liveness.disabled && !schedule.is_deleted())?;
@@ -237,7 +237,7 @@ fn success_missed(
     let within = definition.liveness.success_within.map(|within| since.plus(within));
     // The instant of a one-off may lie before the creation.
     let after = if last.is_some() { since } else { since.min(UnixMillis(schedule.watermark.0 - 1)) };
-    let unserved = first_not_done(state, schedule, after, looked_at);
+    let not_done = first_not_done(state, schedule, after, looked_at);
     // Look at the row of the last success now at the earliest: older rows cost more.
     let deadline = |(scheduled_at, made_at): (UnixMillis, UnixMillis)| {
         let took = last.and_then(|(run, at)| Some(at.since(state.run(run)?.state.lease()?.begun_at)));
@@ -245,7 +245,7 @@ fn success_missed(
         scheduled_at.plus(took.unwrap_or_default()).max(made_at).plus(grace)
     };
     let is_stopped = is_over || schedule.pause.as_ref().is_some_and(|pause| pause.is_automatic());
-    let missed_at = match (within, unserved.as_slice()) {
+    let missed_at = match (within, not_done.as_slice()) {
         (Some(within), [first, ..]) => deadline(*first).max(within),
         (Some(within), []) if is_over && has_run_out(schedule, now) => within,
         (None, [_, second, ..]) => deadline(*second),
@@ -266,7 +266,7 @@ fn has_run_out(schedule: &Schedule, now: UnixMillis) -> bool {
         && timing.end_at.is_none_or(|end| now < end)
 }
 
-/// The first two periods after `after` that are neither served nor excused, oldest first. Each has its scheduled time,
+/// The first two periods after `after` that are neither done nor excused, oldest first. Each has its scheduled time,
 /// and the time at which its row was made.
 fn first_not_done(
     state: &State,
@@ -277,7 +277,7 @@ fn first_not_done(
     if schedule.watermark <= after {
         return Vec::new();
     }
-    // Below feature level 7 the account is made from the rows.
+    // Below feature level 7 the coverage is made from the rows.
     *looked_at += if state.has(Feature::Coverage) {
         schedule.coverage().map_or(0, |coverage| coverage.stretches.len().div_ceil(STRETCHES_PER_ROW))
     } else {
@@ -290,7 +290,7 @@ fn first_not_done(
         let row = state.run_at(schedule.id, period.end, Series::Timing);
         row.map_or((period.end, period.end), |run| (run.scheduled_at, run.created_at))
     });
-    let mut unserved: Vec<_> = ended.collect();
+    let mut not_done: Vec<_> = ended.collect();
     let open = state.active_runs(schedule.id).take(LOOKED_AT_MAX);
     for run in open.filter(|run| !run.window().is_empty() && run.nominal_at > after) {
         if !state.waits_of(run).is_empty() {
@@ -302,10 +302,10 @@ fn first_not_done(
         let gap = run.scheduled_at.since(first) / run.merged_count.max(1);
         let made_at = if run.trigger == Trigger::Timer { first } else { run.created_at };
         let made_at = state.released_at(run, made_at);
-        unserved.push((first, made_at));
-        unserved.extend((run.merged_count > 0).then_some((first.plus(gap), made_at)));
+        not_done.push((first, made_at));
+        not_done.extend((run.merged_count > 0).then_some((first.plus(gap), made_at)));
     }
-    unserved.sort_unstable();
-    unserved.truncate(2);
-    unserved
+    not_done.sort_unstable();
+    not_done.truncate(2);
+    not_done
 }

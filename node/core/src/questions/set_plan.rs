@@ -181,7 +181,7 @@ impl Plan {
 
     /// Refuses removals that look like mistakes, unless `remove` names them. A roll-back needs no such check.
     ///
-    /// `pay` has run on 1 June, and is replaced by `payments` on 15 June. Without `formerly`, the debts and the pause
+    /// `pay` has run on 1 June, and is replaced by `payments` on 15 June. Without `formerly`, the owed periods and the pause
     /// of `pay` would stay behind, and the run of 1 July would not cover the first half of June.
     pub fn check_removals(&self, remove: &[String]) -> Result<(), Refusal> {
         if self.pairs.is_empty() && remove.is_empty() {

@@ -116,7 +116,7 @@ impl World {
             "rows" => return self.rows(words.words[1]),
             "tally" => return self.tally(words.words[1]),
             "windows" => return self.windows(words.words[1]),
-            "account" => return self.account(words.words[1]),
+            "coverage" => return self.coverage(words.words[1]),
             "restore" => {
                 let (now, at) = (at(words.words[1]), LogPosition { term: 2, index: self.index });
                 let former_cluster = "former".into();

@@ -1,7 +1,7 @@
 //! Reads `declare OWNER VERSION remove=a | NAME OPTIONS | …`, and plans it as a node does.
 //!
 //! A member has the options of `update`, and `formerly`. No edit survives. A version that the owner keeps is a roll-back.
-//! With `origin=executor` or `origin=switch` executors declare the set, and none serves a schedule that a switch retires.
+//! With `origin=executor` or `origin=switch` executors declare the set, and none can run a schedule that a switch retires.
 
 use std::sync::Arc;
 

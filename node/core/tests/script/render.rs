@@ -28,8 +28,8 @@ impl World {
         rows.map(|run| format!("  {}{}{}\n", render_run(run), said(run), blocked(run))).collect()
     }
 
-    /// The time since the first window by state, and the debts.
-    pub(super) fn account(&self, name: &str) -> String {
+    /// The time since the first window by state, and the counts of owed periods.
+    pub(super) fn coverage(&self, name: &str) -> String {
         let periods = self.state.periods(self.schedules[name]);
         let mut out = String::new();
         for span in periods.spans(Window::ALL).skip(1) {
@@ -47,8 +47,8 @@ impl World {
                 writeln!(out, "  {} may be done twice", show(*at)).unwrap();
             }
         }
-        let debts = periods.owed();
-        let [all, pressing] = [debts.all, debts.pressing].map(|owed| owed.map_or(0, |owed| owed.count));
+        let owed = periods.owed();
+        let [all, pressing] = [owed.all, owed.pressing].map(|owed| owed.map_or(0, |owed| owed.count));
         out + &format!("  owed={all} pressing={pressing}\n")
     }
 

@@ -58,7 +58,7 @@ pub enum Action {
         key: ScheduleKey,
         /// Refuse unless this is its revision.
         expected: Option<Revision>,
-        /// Its debts go with it, even if it owes each period.
+        /// Its owed periods go with it, even if it owes each period.
         dismiss: bool,
     },
     /// Stops a schedule from starting anything by itself.
@@ -102,7 +102,7 @@ pub enum Action {
         /// The choice if a run of the schedule is running already.
         overlap: TriggerOverlap,
     },
-    /// Carries out a trigger or a backfill for the followers of its schedule, too. Feature level 7.
+    /// Carries out a trigger or a backfill for its schedule, and for the downstream ones that it times. Feature level 7.
     Downstream(Box<Action>),
     /// Ends a run, or has its executor end it.
     CancelRun {
@@ -146,7 +146,7 @@ pub enum Action {
         /// Reason, in the caller's words.
         reason: ArcStr,
     },
-    /// Ends debts without a run. Feature level 7.
+    /// Gives up owed periods without a run. Feature level 7.
     Dismiss {
         /// The schedule.
         key: ScheduleKey,

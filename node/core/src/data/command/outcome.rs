@@ -20,7 +20,7 @@ pub enum Outcome {
         /// Number of its runs that waited, and were CANCELLED.
         cancelled: u32,
     },
-    /// Debts were dismissed.
+    /// Owed periods were dismissed.
     Dismissed {
         /// The schedule as it is now.
         schedule: Box<Schedule>,

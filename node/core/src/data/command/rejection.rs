@@ -104,7 +104,7 @@ pub enum Rejection {
         /// State of the period.
         state: Option<PeriodKind>,
     },
-    /// A schedule that owes each period has debts.
+    /// A schedule that owes each period still has owed time.
     #[error(
         "{key} owes {count} period(s): make up for them, dismiss them, or delete it with `dismiss` (--dismiss)"
     )]
@@ -260,7 +260,7 @@ pub enum Rejection {
         /// Its open backfill.
         backfill: BackfillId,
     },
-    /// Time of the range is blurred, or its rows were dropped. So the missing instants are unknown.
+    /// A part of the range is possibly done, or its rows were dropped. So the missing instants are unknown.
     #[error("the ledger of {key} has dropped rows up to {}: what is missing before is not known", pruned_until.0)]
     LedgerTooShort {
         /// The schedule.

@@ -1,20 +1,20 @@
-//! The account of a schedule: the windows that are not served, exactly as they were handed out.
+//! The coverage of a schedule: the windows that are not done, exactly as they were handed out.
 //!
 //! ```text
-//!   before the creation │ served │ failed │ served │ paused · paused · paused │ open │
+//!   before the creation │  done  │ failed │  done  │ paused · paused · paused │ open │
 //!   ────────────────────┴────────┴────────┴────────┴──────────────────────────┴──────┴──► handed_until
 //!          implied                 stretch                  stretch             a row
 //! ```
 //!
-//! Rows tell the story of a schedule, and the account decides. A healthy schedule stores nothing.
+//! Rows record what happened, but the rules decide by the coverage. A healthy schedule stores nothing.
 //!
-//! A forgotten booking would read as served. The witness of the simulation guards against that.
+//! A forgotten booking would read as done. The witness of the simulation guards against that.
 //!
 //! - COVER-1: one run at most holds a moment.
 //! - COVER-2: a remedy gets windows with their old nominal times. Edits and retention change nothing here.
-//! - COVER-3: a debt ends only by a success or a dismissal, or when the guard of a chain skips its remedy.
-//!   Served time runs again only if a person says so.
-//! - COVER-4: an account is bounded. Its oldest stretches fold into one that is blurred, and never called served.
+//! - COVER-3: a period stays owed until a success or a dismissal, or until the guard of a chain skips its remedy.
+//!   Time that is done runs again only if a person says so.
+//! - COVER-4: the coverage is bounded. Its oldest stretches fold into one that counts as possibly done, never as done.
 
 mod doubts;
 mod periods;
@@ -32,13 +32,13 @@ pub use stretch::{PeriodKind, Stretch, Window};
 
 use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
 
-/// Number of stretches in one account: 40 KiB.
+/// Limit on the stretches in the coverage of one schedule: 40 KiB.
 pub const STRETCHES_MAX: usize = 1024;
 
-/// The stored part of an account.
+/// The stored part of a schedule's coverage.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Coverage {
-    /// Time that is not served, in order. The time before the creation is implied, unless the first stretch has no start.
+    /// Time that is not done, in order. The time before the creation is implied, unless the first stretch has no start.
     pub stretches: Vec<Stretch>,
     /// Runs under way whose windows may not grow any more, each with the start of the part that it answers for.
     pub own_starts: BTreeMap<RunId, UnixMillis>,
@@ -52,7 +52,7 @@ pub struct Coverage {
     pub doubts: BTreeMap<Window, Doubt>,
     /// The nominal times of runs whose success came after their rerun had begun, until a person dismisses them.
     pub doubled: BTreeSet<UnixMillis>,
-    /// The periods of the time that a restore has blurred, in order. Feature level 9.
+    /// The periods of the time that a restore has marked as possibly done, in order. Feature level 9.
     pub restored: Vec<Stretch>,
 }
 
@@ -91,7 +91,7 @@ impl Coverage {
         to: impl Fn(PeriodKind) -> Option<PeriodKind>,
     ) {
         let rebooked = |former: Stretch| match to(former.kind) {
-            // A debt that becomes blurred keeps its age, so it raises no second alert.
+            // Owed time that becomes possibly done keeps its age, so it raises no second alert.
             Some(kind @ PeriodKind::PossiblyDoneAndOwed) if former.kind.is_owed() => {
                 Stretch { is_latest: former.is_latest, ..former.as_kind(kind, former.booked_at) }
             }
@@ -101,7 +101,7 @@ impl Coverage {
         stretch::replace(&mut self.stretches, window, |inside| inside.into_iter().map(rebooked).collect());
     }
 
-    /// Notes a success that comes after the debts up to a nominal time.
+    /// Notes a success that comes after the owed periods up to a nominal time.
     pub(crate) fn supersede(&mut self, until: UnixMillis) {
         let older = self.stretches.iter_mut().take_while(|stretch| stretch.end <= until);
         older.for_each(|stretch| stretch.is_latest = false);
@@ -114,16 +114,16 @@ impl Coverage {
         };
         let first = usize::from(self.has_before());
         let folded = &self.stretches[first..=first + surplus];
-        let debts = || folded.iter().filter(|stretch| stretch.kind.is_owed());
+        let owed = || folded.iter().filter(|stretch| stretch.kind.is_owed());
         let window = Window::new(folded[0].start, folded[surplus].end);
-        let blurred = match debts().map(|debt| debt.booked_at).max() {
+        let possibly_done = match owed().map(|stretch| stretch.booked_at).max() {
             Some(booked_at) => Stretch {
-                is_latest: debts().any(|debt| debt.is_latest),
+                is_latest: owed().any(|stretch| stretch.is_latest),
                 ..Stretch::one(window, PeriodKind::PossiblyDoneAndOwed, booked_at)
             },
             None => Stretch::one(window, PeriodKind::PossiblyDone, UnixMillis::default()),
         };
-        self.stretches.splice(first..=first + surplus, [blurred]);
+        self.stretches.splice(first..=first + surplus, [possibly_done]);
         if self.stretches.capacity() > 2 * max {
             self.stretches.shrink_to(max + 2);
         }
@@ -140,7 +140,7 @@ impl Coverage {
         excused.map(|stretch| stretch.window().within(window)).filter(|part| !part.is_empty()).collect()
     }
 
-    /// Reports whether any stored time is a debt. A run may hold that time.
+    /// Reports whether any stored time is owed. A run may hold that time.
     pub(crate) fn has_owed_time(&self) -> bool {
         self.stretches.iter().any(|stretch| stretch.kind.is_owed())
     }

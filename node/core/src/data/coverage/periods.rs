@@ -1,4 +1,4 @@
-//! An account as its readers see it: all time up to the last window, each moment in one state.
+//! The coverage as its readers see it: all time up to the last window, each moment in one state.
 
 use std::collections::BTreeSet;
 
@@ -21,19 +21,19 @@ pub struct Periods {
     awaited: Vec<Window>,
 }
 
-/// The debts of a schedule. Time that a run holds, or that is UNKNOWN, is not among them.
+/// The owed periods of a schedule. Time that a run holds, or that is UNKNOWN, is not among them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct OwedPeriods {
-    /// All debts.
+    /// All owed periods.
     pub all: Option<Owed>,
-    /// The debts that need a person, by [`Owes`] or because a link waits for them.
+    /// The owed periods that need a person, by [`Owes`] or because a link waits for them.
     pub pressing: Option<Owed>,
 }
 
 /// Some owed periods.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Owed {
-    /// Number of periods. Blurred time counts as one.
+    /// Number of periods. A possibly done stretch counts as one.
     pub count: u64,
     /// The oldest period.
     pub oldest: Window,
@@ -46,7 +46,7 @@ pub struct Owed {
 }
 
 impl Periods {
-    /// Reads an account beside the runs that are not over, and the UNKNOWN ones.
+    /// Reads the stored coverage together with the runs that are not over, and the UNKNOWN ones.
     pub(crate) fn of<'a>(
         schedule: &Schedule,
         (coverage, handed_until): (&Coverage, UnixMillis),
@@ -59,8 +59,8 @@ impl Periods {
         let stored = before.iter().chain(&coverage.stretches).flat_map(|stretch| stretch.cut(handed));
         let (mut spans, mut reached) = (Vec::with_capacity(2 * coverage.stretches.len() + 2), handed.start);
         for next in stored.map(Some).chain([None]) {
-            let served = Window::new(reached, next.map_or(handed.end, |next| next.start));
-            spans.extend((!served.is_empty()).then(|| Stretch::one(served, PeriodKind::Done, never)));
+            let done = Window::new(reached, next.map_or(handed.end, |next| next.start));
+            spans.extend((!done.is_empty()).then(|| Stretch::one(done, PeriodKind::Done, never)));
             spans.extend(next);
             reached = next.map_or(reached, |next| next.end);
         }
@@ -69,7 +69,7 @@ impl Periods {
                 // A rerun of done work may still be rewriting its result.
                 PeriodKind::Done if !run.redoes_work() => span,
                 PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed => span,
-                _unserved => span.as_kind(PeriodKind::Unknown, never),
+                _not_done => span.as_kind(PeriodKind::Unknown, never),
             };
             stretch::replace(&mut spans, run.window(), |inside| inside.into_iter().map(doubted).collect());
         }
@@ -77,13 +77,13 @@ impl Periods {
         for run in active {
             let held = run.window().within(handed);
             stretch::replace(&mut spans, held, |_| vec![Stretch::one(held, PeriodKind::Open, never)]);
-            let may_serve = matches!(run.series(), Series::Timing | Series::Manual) && !run.has_own_values();
-            is_running |= run.attempt.0 > 0 && may_serve;
+            let may_cover = matches!(run.series(), Series::Timing | Series::Manual) && !run.has_own_values();
+            is_running |= run.attempt.0 > 0 && may_cover;
         }
         Self { spans, owes: schedule.definition.liveness.owes, is_running, awaited: Vec::new() }
     }
 
-    /// Makes the debts inside some windows press.
+    /// Marks some windows as awaited, so that the owed periods inside them need a person.
     pub(crate) fn set_awaited(&mut self, windows: BTreeSet<Window>) {
         for window in windows {
             match self.awaited.last_mut() {
@@ -93,7 +93,7 @@ impl Periods {
         }
     }
 
-    /// Reports whether it has a debt that needs no person.
+    /// Reports whether there is an owed period that needs no person.
     pub(crate) fn owes_without_pressing(&self) -> bool {
         self.spans.iter().any(|span| span.kind.is_owed() && !self.presses(span))
     }
@@ -108,7 +108,7 @@ impl Periods {
         stretch::find(&self.spans, at).map(|span| span.kind)
     }
 
-    /// The period that a moment lies in, if the account knows the periods of that time.
+    /// The period that a moment lies in, if the coverage knows the periods of that time.
     pub fn period_at(&self, at: UnixMillis) -> Option<(Window, PeriodKind)> {
         let span = stretch::find(&self.spans, at).filter(|span| span.kind.has_periods())?;
         let rest = span.ending_in(Window::of_range(at, Window::ALL.end))?;
@@ -137,18 +137,18 @@ impl Periods {
         parts
     }
 
-    /// Reports whether all of a window is served, and no run holds any of it.
+    /// Reports whether all of a window is done, and no run holds any of it.
     pub(crate) fn is_done(&self, window: Window) -> bool {
         self.parts(window, |kind| kind == PeriodKind::Done) == [window]
     }
 
-    /// The debts.
+    /// Sums up the owed periods.
     pub fn owed(&self) -> OwedPeriods {
-        let debts = || self.spans.iter().filter(|span| span.kind.is_owed());
-        OwedPeriods { all: Owed::of(debts()), pressing: Owed::of(debts().filter(|debt| self.presses(debt))) }
+        let owed = || self.spans.iter().filter(|span| span.kind.is_owed());
+        OwedPeriods { all: Owed::of(owed()), pressing: Owed::of(owed().filter(|span| self.presses(span))) }
     }
 
-    /// Reports whether a stretch is a debt that needs a person.
+    /// Reports whether a stretch is owed and needs a person.
     pub fn presses(&self, span: &Stretch) -> bool {
         let has_no_successor = match self.owes {
             Owes::Each => true,
@@ -168,13 +168,13 @@ impl Periods {
 }
 
 impl Owed {
-    fn of<'a>(debts: impl Iterator<Item = &'a Stretch>) -> Option<Self> {
-        let each = debts.map(|debt| Owed {
-            count: debt.count.into(),
-            oldest: Window::new(debt.start, debt.first),
-            newest: debt.periods().next_back().unwrap_or(debt.window()),
-            kind: debt.kind,
-            booked_at: debt.booked_at,
+    fn of<'a>(owed: impl Iterator<Item = &'a Stretch>) -> Option<Self> {
+        let each = owed.map(|span| Owed {
+            count: span.count.into(),
+            oldest: Window::new(span.start, span.first),
+            newest: span.periods().next_back().unwrap_or(span.window()),
+            kind: span.kind,
+            booked_at: span.booked_at,
         });
         each.reduce(|older, newer| Owed {
             count: older.count + newer.count,

@@ -1,9 +1,9 @@
-//! Restored periods: the periods inside time that a restore has blurred.
+//! Restored periods: the periods inside time that a restore has marked as possibly done.
 //!
-//! An hourly payout is restored at 11:00 from a snapshot of 02:00. Its coverage has one blurred stretch, which no rule runs.
+//! An hourly payout is restored at 11:00 from a snapshot of 02:00. Its coverage has one possibly done stretch, which no rule runs.
 //! The list here keeps the nine periods, so that a person can vouch for those after 09:00.
 //!
-//! - RESTORED-1: a restored period lies in blurred time that is owed. It leaves the list when its time gets another kind.
+//! - RESTORED-1: a restored period lies in time that is possibly done and owed. It leaves the list when its time gets another kind.
 
 use super::Coverage;
 use super::stretch::{self, PeriodKind, Stretch, Window};
@@ -15,7 +15,7 @@ impl Coverage {
         self.restored.iter().filter_map(move |periods| periods.ending_in(window))
     }
 
-    /// Keeps some periods that are blurred from now on. All but failed ones count as missed.
+    /// Keeps some periods that are possibly done from now on. All but failed ones count as missed.
     pub(crate) fn note_restored(&mut self, periods: Stretch) {
         let kind = if periods.kind == PeriodKind::Failed { PeriodKind::Failed } else { PeriodKind::Missed };
         let periods = Stretch { kind, is_latest: false, booked_at: UnixMillis::default(), ..periods };
@@ -29,13 +29,13 @@ impl Coverage {
         }
     }
 
-    /// Turns the restored periods inside a window into plain debts, by the word of a person.
+    /// Turns the restored periods inside a window into failed or missed ones, because a person vouches for them.
     pub(crate) fn owe_restored(&mut self, window: Window) {
         for periods in self.restored.iter().flat_map(|periods| periods.cut(window)).collect::<Vec<_>>() {
-            stretch::replace(&mut self.stretches, periods.window(), |blurred| {
+            stretch::replace(&mut self.stretches, periods.window(), |possibly_done| {
                 let owed =
                     |it: &Stretch| Stretch { is_latest: it.is_latest, booked_at: it.booked_at, ..periods };
-                blurred.last().map(owed).into_iter().collect()
+                possibly_done.last().map(owed).into_iter().collect()
             });
         }
     }
@@ -46,11 +46,10 @@ impl Coverage {
             return;
         }
         let mut kept = Vec::new();
-        for blurred in self.stretches.iter().filter(|stretch| stretch.kind == PeriodKind::PossiblyDoneAndOwed)
-        {
-            let from = self.restored.partition_point(|periods| periods.end <= blurred.start);
-            let inside = self.restored[from..].iter().take_while(|periods| periods.start < blurred.end);
-            kept.extend(inside.flat_map(|periods| periods.cut(blurred.window())));
+        for owed in self.stretches.iter().filter(|stretch| stretch.kind == PeriodKind::PossiblyDoneAndOwed) {
+            let from = self.restored.partition_point(|periods| periods.end <= owed.start);
+            let inside = self.restored[from..].iter().take_while(|periods| periods.start < owed.end);
+            kept.extend(inside.flat_map(|periods| periods.cut(owed.window())));
         }
         kept.drain(..kept.len().saturating_sub(max));
         self.restored = kept;
@@ -70,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn restored_1_a_period_leaves_the_list_with_its_blur() {
+    fn restored_1_a_period_leaves_the_list_when_its_time_gets_another_kind() {
         let (mut coverage, never) = (Coverage::default(), UnixMillis::default());
         coverage.book(never, window(0, 45), PeriodKind::PossiblyDoneAndOwed, never);
         coverage.note_restored(Stretch::one(window(0, 45), PeriodKind::Missed, never));

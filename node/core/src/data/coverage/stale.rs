@@ -1,6 +1,6 @@
-//! Stale windows: served time whose run began before its upstream work was done, or whose rerun broke off.
+//! Stale windows: time that is done, but whose run began before its upstream work was done, or whose rerun broke off.
 //!
-//! They are a list beside the stretches, because served time stores no borders.
+//! They are a list beside the stretches, because the borders of done periods are not stored.
 
 use super::{Coverage, Window};
 
@@ -8,16 +8,16 @@ use super::{Coverage, Window};
 pub const STALE_MAX: usize = 256;
 
 impl Coverage {
-    /// Marks the served parts of a window as stale.
+    /// Marks the done parts of a window as stale.
     pub(crate) fn mark_stale(&mut self, window: Window) {
-        let mut served = Vec::from_iter((!window.is_empty()).then_some(window));
+        let mut done = Vec::from_iter((!window.is_empty()).then_some(window));
         let from = self.stretches.partition_point(|stretch| stretch.end <= window.start);
         for stretch in self.stretches[from..].iter().take_while(|stretch| stretch.start < window.end) {
-            cut_out(&mut served, stretch.window());
+            cut_out(&mut done, stretch.window());
         }
         cut_out(&mut self.stale, window);
         let place = self.stale.partition_point(|older| older.end <= window.start);
-        self.stale.splice(place..place, served);
+        self.stale.splice(place..place, done);
     }
 
     /// Takes the marks from the time of a window.
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn only_served_time_is_stale() {
+    fn only_done_time_is_stale() {
         let mut coverage = Coverage::default();
         coverage.book(UnixMillis(0), window(10, 20), PeriodKind::Failed, UnixMillis(21));
         coverage.mark_stale(window(0, 50));

@@ -48,7 +48,7 @@ impl Window {
     }
 }
 
-/// The state of a moment in an account. The numbers are stored.
+/// The state of a moment in a schedule's coverage. The numbers are stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PeriodKind {
     /// Owed: a run began, and did not succeed.
@@ -67,15 +67,15 @@ pub enum PeriodKind {
     Upstream = 40,
     /// Excused, because it was never handed to a run.
     Before = 7,
-    /// The details were given up, and no debt was among them.
+    /// The details were given up, and none of the time was owed.
     PossiblyDone = 8,
-    /// The details were given up, and a debt may be among them.
+    /// The details were given up, and some of the time may be owed.
     PossiblyDoneAndOwed = 9,
     /// A run has succeeded. It is never stored.
     Done = 10,
     /// A run that is not over holds it. It is never stored.
     Open = 11,
-    /// It is not served, and an UNKNOWN run covers it. It is never stored.
+    /// It is not done, and an UNKNOWN run covers it. It is never stored.
     Unknown = 12,
 }
 
@@ -95,7 +95,7 @@ impl PeriodKind {
         self.is_failed_or_missed() || self == PeriodKind::PossiblyDoneAndOwed
     }
 
-    /// Reports whether it is a debt whose periods are known.
+    /// Reports whether the time is owed and its periods are known.
     pub fn is_failed_or_missed(self) -> bool {
         matches!(self, PeriodKind::Failed | PeriodKind::Missed)
     }
@@ -146,9 +146,9 @@ pub struct Stretch {
     pub count: u32,
     /// State.
     pub kind: PeriodKind,
-    /// For a debt: no later run has succeeded since it was booked.
+    /// For owed time: no later run has succeeded since it was booked.
     pub is_latest: bool,
-    /// For a debt: the time at which its newest part was booked.
+    /// For owed time: the time at which its newest part was booked.
     pub booked_at: UnixMillis,
 }
 

@@ -122,7 +122,7 @@ impl Run {
         }
     }
 
-    /// Reports whether it waits for the accounts of the schedules that its own names. A trigger does not, nor its repeat.
+    /// Reports whether it waits for the work of its upstream schedules. A trigger does not, nor its repeat.
     pub fn is_guarded(&self) -> bool {
         self.trigger != Trigger::Manual && !self.window().is_empty()
     }

@@ -29,12 +29,12 @@ const SMALL: usize = 64;
 pub(crate) struct Answers {
     by_sequence: Table<u64, Answer>,
     /// Tables of hashes. They are never iterated, because their order differs between nodes.
-    by_id: Vec<HashTable<Entry>>,
+    by_id: Vec<HashTable<AnswerPlace>>,
 }
 
 /// The place of an answer, found by the hash of its id.
 #[derive(Clone, Copy)]
-struct Entry {
+struct AnswerPlace {
     /// The lower half of a hash of the id.
     hash: u32,
     /// The lower half of its sequence (ANSWERS-2).
@@ -72,7 +72,7 @@ impl Answers {
 
     /// Looks for an id at its place. `is_id` is asked only about ids with the same hash.
     fn find_at(&self, (table, hash): (usize, u32), is_id: impl Fn(&DrawnId) -> bool) -> Option<u64> {
-        let is_its = |entry: &Entry| {
+        let is_its = |entry: &AnswerPlace| {
             let answer = || self.by_sequence.get(&self.whole(entry.sequence)?);
             entry.hash == hash && answer().is_some_and(|answer| is_id(&answer.id))
         };
@@ -99,7 +99,7 @@ impl Answers {
     }
 
     fn put_at(&mut self, (table, hash): (usize, u32), sequence: u64) {
-        let entry = Entry { hash, sequence: lower_half(sequence) };
+        let entry = AnswerPlace { hash, sequence: lower_half(sequence) };
         self.by_id[table].insert_unique(spread(hash), entry, |entry| spread(entry.hash));
     }
 

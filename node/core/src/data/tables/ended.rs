@@ -66,7 +66,7 @@ struct PackedLease {
 
 /// The numbers of the row before, from which a [`PackedRun`] differs.
 #[derive(Clone, Copy, Default)]
-struct Former {
+struct PreviousRow {
     schedule: i64,
     nominal: i64,
     token: i64,
@@ -76,7 +76,7 @@ impl EndedPage {
     /// Packs rows of one page, in order; `None` if one of them is not over.
     pub(crate) fn pack(rows: &[Run]) -> Option<Self> {
         let (mut packed, mut executors, mut former) =
-            (Vec::with_capacity(512), Vec::new(), Former::default());
+            (Vec::with_capacity(512), Vec::new(), PreviousRow::default());
         let (mut present, mut endings) = (0, Endings::default());
         for run in rows {
             present |= bit_of(run.id);
@@ -120,7 +120,7 @@ impl EndedPage {
 
     /// Unpacks all rows, in order.
     fn unpack(&self, number: u64) -> Box<[Run]> {
-        let (mut packed, mut former) = (&*self.packed, Former::default());
+        let (mut packed, mut former) = (&*self.packed, PreviousRow::default());
         let rows = ids_of(number, self.packed_places).map(|id| {
             let (row, rest) = postcard::take_from_bytes::<PackedRun>(packed).expect("it was packed here");
             packed = rest;
@@ -173,7 +173,7 @@ fn ids_of(number: u64, places: u8) -> impl Iterator<Item = RunId> {
 }
 
 impl PackedRun {
-    fn of(run: &Run, former: &mut Former, executors: &mut Vec<Holder>) -> Option<Self> {
+    fn of(run: &Run, former: &mut PreviousRow, executors: &mut Vec<Holder>) -> Option<Self> {
         let RunState::Ended { ending, at, lease } = &run.state else { return None };
         let nominal = run.nominal_at.0;
         let after = |at: UnixMillis| at.0.wrapping_sub(nominal);
@@ -201,7 +201,7 @@ impl PackedRun {
         })
     }
 
-    fn run(self, id: RunId, former: &mut Former, executors: &[Holder]) -> Run {
+    fn run(self, id: RunId, former: &mut PreviousRow, executors: &[Holder]) -> Run {
         let then = |former: &mut i64, more: i64| {
             *former = former.wrapping_add(more);
             *former

@@ -34,7 +34,7 @@ pub(crate) use counts::Counts;
 pub(crate) use definitions::{ByDefinition, Definitions};
 pub(crate) use item_definitions::ItemDefinitions;
 pub(crate) use names::{NameIndex, NameList};
-pub(crate) use noted::{Noted, Part};
+pub(crate) use noted::{CallerChanges, Noted};
 pub(crate) use object_names::ObjectNames;
 pub(crate) use outputs::{Outputs, Reports};
 pub(crate) use row_counts::RowCounts;

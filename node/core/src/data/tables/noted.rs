@@ -31,12 +31,12 @@ pub(crate) struct Noted {
 pub(crate) struct Budget {
     pub(crate) bytes: u64,
     /// Parts by namespace and caller. Changes of the cluster have the empty namespace. No part and no map is empty.
-    pub(crate) parts: BTreeMap<ArcStr, BTreeMap<ArcStr, Part>>,
+    pub(crate) parts: BTreeMap<ArcStr, BTreeMap<ArcStr, CallerChanges>>,
 }
 
 /// The changes of one caller in one namespace.
 #[derive(Clone, Default)]
-pub(crate) struct Part {
+pub(crate) struct CallerChanges {
     pub(crate) bytes: u64,
     pub(crate) sequences: BTreeSet<u64>,
     /// The bytes of the former definitions, which `bytes` includes.

@@ -24,11 +24,11 @@ pub(crate) fn identity_of(run: &Run) -> Identity {
 /// Rows by schedule and identity. A look-up goes to the schedule and searches among its rows alone. In a
 /// storm the schedules are neighbours, and each row is the newest of its schedule.
 #[derive(Clone, Default)]
-pub(crate) struct RowIndex(Table<ScheduleId, Rows>);
+pub(crate) struct RowIndex(Table<ScheduleId, RowsByIdentity>);
 
 /// The rows of one schedule. There is at least one.
 #[derive(Clone)]
-enum Rows {
+enum RowsByIdentity {
     /// A sorted list of [`FEW`] at most.
     Few(SmallVec<[(Identity, RunId); 1]>),
     Many(BTreeMap<Identity, RunId>),
@@ -37,8 +37,8 @@ enum Rows {
 impl RowIndex {
     pub(crate) fn get(&self, schedule: ScheduleId, identity: Identity) -> Option<RunId> {
         match self.0.get(&schedule)? {
-            Rows::Few(rows) => place_of(rows, identity).ok().map(|place| rows[place].1),
-            Rows::Many(rows) => rows.get(&identity).copied(),
+            RowsByIdentity::Few(rows) => place_of(rows, identity).ok().map(|place| rows[place].1),
+            RowsByIdentity::Many(rows) => rows.get(&identity).copied(),
         }
     }
 
@@ -46,32 +46,32 @@ impl RowIndex {
     #[must_use]
     pub(crate) fn insert(&mut self, schedule: ScheduleId, identity: Identity, id: RunId) -> bool {
         let Some(rows) = self.0.get_mut(&schedule) else {
-            self.0.insert(schedule, Rows::Few(SmallVec::from_buf([(identity, id)])));
+            self.0.insert(schedule, RowsByIdentity::Few(SmallVec::from_buf([(identity, id)])));
             return true;
         };
         match rows {
-            Rows::Few(few) => {
+            RowsByIdentity::Few(few) => {
                 let Err(place) = place_of(few, identity) else { return false };
                 few.insert(place, (identity, id));
                 if few.len() > FEW {
-                    *rows = Rows::Many(few.drain(..).collect());
+                    *rows = RowsByIdentity::Many(few.drain(..).collect());
                 }
                 true
             }
-            Rows::Many(rows) => rows.insert(identity, id).is_none(),
+            RowsByIdentity::Many(rows) => rows.insert(identity, id).is_none(),
         }
     }
 
     pub(crate) fn remove(&mut self, schedule: ScheduleId, identity: Identity) {
         let is_empty = match self.0.get_mut(&schedule) {
             None => return,
-            Some(Rows::Few(rows)) => {
+            Some(RowsByIdentity::Few(rows)) => {
                 if let Ok(place) = place_of(rows, identity) {
                     rows.remove(place);
                 }
                 rows.is_empty()
             }
-            Some(Rows::Many(rows)) => {
+            Some(RowsByIdentity::Many(rows)) => {
                 rows.remove(&identity);
                 rows.is_empty()
             }
@@ -97,8 +97,8 @@ impl RowIndex {
         within: impl RangeBounds<Identity>,
     ) -> impl DoubleEndedIterator<Item = (Identity, RunId)> {
         let (few, many) = match self.0.get(&schedule) {
-            Some(Rows::Few(rows)) => (&rows[..], None),
-            Some(Rows::Many(rows)) => (&[][..], Some(rows)),
+            Some(RowsByIdentity::Few(rows)) => (&rows[..], None),
+            Some(RowsByIdentity::Many(rows)) => (&[][..], Some(rows)),
             None => (&[][..], None),
         };
         // Number of rows before a bound, or up to it.

@@ -189,10 +189,10 @@ impl<T> Page<T> {
     }
 
     /// The items of the places from `first` to `last`.
-    fn range(&self, first: u32, last: u32) -> Items<'_, T> {
+    fn range(&self, first: u32, last: u32) -> PageItems<'_, T> {
         let present = self.present & places(first, last);
         let (from, count) = (self.index(first), present.count_ones() as usize);
-        Items { present, items: self.items[from..from + count].iter() }
+        PageItems { present, items: self.items[from..from + count].iter() }
     }
 }
 
@@ -202,13 +202,13 @@ fn places(first: u32, last: u32) -> u64 {
 }
 
 /// Items of a page with their places.
-struct Items<'a, T> {
+struct PageItems<'a, T> {
     /// Places of the items that are left.
     present: u64,
     items: std::slice::Iter<'a, T>,
 }
 
-impl<'a, T> Iterator for Items<'a, T> {
+impl<'a, T> Iterator for PageItems<'a, T> {
     type Item = (u32, &'a T);
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -219,7 +219,7 @@ impl<'a, T> Iterator for Items<'a, T> {
     }
 }
 
-impl<T> DoubleEndedIterator for Items<'_, T> {
+impl<T> DoubleEndedIterator for PageItems<'_, T> {
     fn next_back(&mut self) -> Option<Self::Item> {
         let item = self.items.next_back()?;
         let place = LAST - self.present.leading_zeros();

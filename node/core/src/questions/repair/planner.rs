@@ -81,7 +81,7 @@ pub enum Hindrance {
     Open(RunId),
     /// A person has paused the earlier repair, which this one extends.
     PausedRepair(BackfillId),
-    /// Some of this time may be served.
+    /// Some of this time may be done.
     PossiblyDone(Window),
     /// The pause of a person holds the runs.
     Paused,
@@ -316,7 +316,7 @@ impl Look<'_> {
         }
     }
 
-    /// Reports whether the person vouches that restored work was done. That says nothing of other debts.
+    /// Reports whether the person vouches that restored work was done. That says nothing of other owed periods.
     fn takes_only_restored(&self) -> bool {
         self.request.takes_restored && self.request.mode == Mode::Done
     }
@@ -326,12 +326,12 @@ impl Look<'_> {
         self.schedule.coverage().into_iter().flat_map(move |coverage| coverage.restored_in(window))
     }
 
-    /// Names blurred time. Gives its restored periods, which another request can take.
-    fn add_possibly_done(&self, entry: &mut Entry, blurred: Window) -> Vec<Tally> {
-        let mut rest = vec![blurred];
+    /// Adds possibly done time to the hindrances. Returns its restored periods, which another request can take.
+    fn add_possibly_done(&self, entry: &mut Entry, possibly_done: Window) -> Vec<Tally> {
+        let mut rest = vec![possibly_done];
         self.restored_in(Window::ALL).for_each(|periods| cut_out(&mut rest, periods.window()));
         entry.hindrances.extend(rest.into_iter().map(Hindrance::PossiblyDone));
-        self.restored_in(blurred).map(Tally::of).collect()
+        self.restored_in(possibly_done).map(Tally::of).collect()
     }
 
     /// Reports whether a verdict says that a run has not done its work.
@@ -339,7 +339,7 @@ impl Look<'_> {
         self.request.verdicts.get(&run.id).is_some_and(|verdict| *verdict != Resolution::Succeeded)
     }
 
-    /// The time in which the nominal times of the wanted debts lie.
+    /// The windows whose owed periods the repair is asked for. A period counts by its nominal time.
     ///
     /// If `hourly` runs the hour to 03:00, then `daily` is asked for the day that has this hour, and ends at 24:00.
     fn wanted(&self) -> Vec<Window> {
@@ -356,15 +356,15 @@ impl Look<'_> {
                 let pressing =
                     spans.filter(|span| self.periods.presses(span) || span.kind == PeriodKind::Unknown);
                 wanted.extend(pressing.map(|span| span.window()));
-                // The verdict "failed" on 02:00 makes a new debt. An older one of 03:00 joins its stretch, and presses with it.
+                // The verdict "failed" on 02:00 makes it owed. If 03:00 is owed already, both form one stretch and need a person.
                 let undone =
                     self.state.unknown_runs(self.schedule.id).filter(|run| self.is_called_undone(run));
                 let undone = joined(undone.map(Run::window));
                 if !undone.is_empty() {
-                    let unserved = self
+                    let not_done = self
                         .periods
                         .parts(Window::ALL, |kind| kind.is_failed_or_missed() || kind == PeriodKind::Unknown);
-                    wanted.extend(unserved.into_iter().filter(|part| touches(&undone, *part)));
+                    wanted.extend(not_done.into_iter().filter(|part| touches(&undone, *part)));
                 }
             }
         }
@@ -378,7 +378,7 @@ impl Look<'_> {
             && self.schedule.has_open_doubt(window)
     }
 
-    /// Names the debts and the excused time that the request is about, and does not ask for.
+    /// Names the owed and the excused time that the request concerns, but does not ask for.
     fn add_unwanted(&self, entry: &mut Entry, periods: &Periods, wanted: &[Window]) {
         if !self.is_selected || self.schedule.is_group() || self.request.mode == Mode::Done {
             return;
@@ -420,19 +420,19 @@ impl Look<'_> {
                 joined(wanted.iter().flat_map(|it| self.restored_in(*it)).map(|periods| periods.window()));
         }
         let (mut owed, mut doubted, mut restored) = (Vec::new(), Vec::new(), Vec::new());
-        for debt in wanted.iter().flat_map(|window| periods.ending_in(*window)).filter(|it| it.kind.is_owed())
+        for span in wanted.iter().flat_map(|window| periods.ending_in(*window)).filter(|it| it.kind.is_owed())
         {
-            if debt.kind.is_possibly_done() {
-                restored.extend(self.add_possibly_done(entry, debt.window()));
+            if span.kind.is_possibly_done() {
+                restored.extend(self.add_possibly_done(entry, span.window()));
             } else if self.schedule.is_group() {
                 entry.hindrances.insert(Hindrance::NoItems);
-            } else if let Some(run) = self.undoing(debt.window()) {
+            } else if let Some(run) = self.undoing(span.window()) {
                 entry.hindrances.insert(Hindrance::Undoing(run.id));
             } else if self.request.mode != Mode::Done && !self.has_defaults() {
                 entry.hindrances.insert(Hindrance::Params);
-            } else if self.is_doubted(debt.window()) {
-                for part in self.schedule.cut_at_doubts(debt.window()) {
-                    let tally = debt.cut(part).map(Tally::of).reduce(Tally::and);
+            } else if self.is_doubted(span.window()) {
+                for part in self.schedule.cut_at_doubts(span.window()) {
+                    let tally = span.cut(part).map(Tally::of).reduce(Tally::and);
                     if self.is_doubted(part) && !answered.iter().any(|window| window.shares_work(part)) {
                         doubted.extend(tally);
                     } else {
@@ -441,11 +441,11 @@ impl Look<'_> {
                     }
                 }
             } else {
-                entry.periods += u64::from(debt.count);
-                owed.push(debt.window());
+                entry.periods += u64::from(span.count);
+                owed.push(span.window());
             }
-            entry.reach(debt.first);
-            entry.reach(debt.end);
+            entry.reach(span.first);
+            entry.reach(span.end);
         }
         entry.leave_out(Omission::Restored, restored);
         entry.target.windows.owed = joined(owed);
@@ -520,8 +520,8 @@ impl Look<'_> {
         let marked = self.schedule.stale_windows().iter().copied().filter(|window| self.concerns(*window));
         let overtaken =
             self.reruns.iter().flat_map(|rerun| self.state.overtaken_by_rerun(self.schedule, *rerun));
-        let served = |window| self.periods.parts(window, |kind| kind == PeriodKind::Done);
-        let mut stale: BTreeSet<_> = marked.chain(overtaken).flat_map(served).collect();
+        let done = |window| self.periods.parts(window, |kind| kind == PeriodKind::Done);
+        let mut stale: BTreeSet<_> = marked.chain(overtaken).flat_map(done).collect();
         let has_failed = |run: &&Run| self.request.verdicts.get(&run.id) == Some(&Resolution::Failed);
         let broken =
             self.state.unknown_runs(self.schedule.id).filter(|run| run.redoes_work()).filter(has_failed);

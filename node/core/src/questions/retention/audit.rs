@@ -6,7 +6,7 @@ use super::{PRUNED_PER_COMMAND, Retention, give_way};
 use crate::data::command::Prune;
 use crate::data::feature::Feature;
 use crate::data::ids::UnixMillis;
-use crate::data::tables::Part;
+use crate::data::tables::CallerChanges;
 use crate::rules::State;
 
 /// Changes that wait for an archive may take their share this many times. With the default limit, that is five minutes of
@@ -21,7 +21,7 @@ pub(super) fn select(state: &State, keep: &Retention, now: UnixMillis, prune: &m
     }
     select_oldest(state, old, u64::MAX, prune);
     for budget in state.noted().budgets() {
-        let bytes_of = |parts: &BTreeMap<_, Part>| parts.values().map(|part| part.bytes).sum();
+        let bytes_of = |parts: &BTreeMap<_, CallerChanges>| parts.values().map(|part| part.bytes).sum();
         let namespaces = budget.parts.values().map(|parts| (bytes_of(parts), parts));
         give_way(budget.bytes, namespaces, keep.changes_bytes_max, |parts, share| {
             let callers = parts.values().map(|part| (part.bytes, part));
@@ -52,7 +52,7 @@ fn select_oldest(state: &State, old: UnixMillis, bytes_max: u64, prune: &mut Pru
 ///
 /// Former definitions go first, but only down to half of the share. Otherwise a namespace that is full of entries could
 /// not take back its latest edit. A change that waits for an archive goes whole or not at all, so that its gap says so.
-fn select_of_part(state: &State, part: &Part, share: u64, prune: &mut Prune) -> u64 {
+fn select_of_part(state: &State, part: &CallerChanges, share: u64, prune: &mut Prune) -> u64 {
     let changes = state.noted().all();
     let is_awaited = |sequence: &u64| state.is_change_awaited(*sequence, &changes[sequence]);
     let is_full = |prune: &Prune| prune.formers.len() + prune.changes.len() >= PRUNED_PER_COMMAND;

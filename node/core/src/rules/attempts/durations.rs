@@ -1,6 +1,6 @@
 //! The usual duration of the runs of a schedule. No decision of the state machine depends on it.
 //!
-//! Retention keeps too few rows of a monthly schedule, so the durations are stored beside the account. Only schedules
+//! Retention keeps too few rows of a monthly schedule, so the durations are stored beside the coverage. Only schedules
 //! whose end is watched, and those that others run after, have them.
 
 use std::time::Duration;
@@ -65,7 +65,7 @@ impl State {
     }
 }
 
-/// The duration of the last attempt of a run that served a period. A verdict says nothing of it.
+/// The duration of the last attempt of a run that did the work of a period. A verdict says nothing of it.
 fn took_ms(run: &Run) -> Option<u32> {
     let RunState::Ended { ending: Ending::Succeeded, at, lease: Some(lease) } = &run.state else {
         return None;

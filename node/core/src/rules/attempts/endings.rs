@@ -179,7 +179,7 @@ impl Step<'_> {
 impl State {
     /// Reports whether a run makes up for the past. It says nothing of how the timing is doing.
     fn is_past(&self, run: &Run) -> bool {
-        // The repair of a trigger leaves no debt, so only the count of failures remembers it.
+        // The repair of a trigger leaves no owed period, so only the count of failures remembers it.
         let repairs_trigger =
             run.window().is_empty() && run.rare.repeats.as_ref().is_some_and(|it| it.is_guarded);
         matches!(run.trigger, Trigger::Backfill(_) | Trigger::Repeat)
@@ -187,7 +187,7 @@ impl State {
             && !repairs_trigger
     }
 
-    /// Reports whether a trigger has failed by a cancel. It leaves no debt, so only the count of failures remembers it.
+    /// Reports whether a trigger has failed by a cancel. It leaves no owed period, so only the count of failures remembers it.
     ///
     /// `extract` is triggered at 09:00 and cancelled at 09:10, so `load` is skipped. A repair runs both. It must not run
     /// a trigger whose last attempt may have done the work.

@@ -29,7 +29,7 @@ impl Step<'_> {
         let schedule = &self.state.slots[&run.schedule].schedule;
         let Some(within) = schedule.done_within() else { return };
         let RunState::Ended { ending: Ending::Succeeded, at: ended_at, .. } = run.state else { return };
-        // A verdict does not say when the work ended, and a run with its own values serves no period.
+        // A verdict does not say when the work ended, and a run with its own values covers no period.
         if run.rare.resolution.is_some() || run.has_own_values() {
             return;
         }
@@ -63,8 +63,8 @@ impl State {
             return None;
         }
         let stretches = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-        let mut debts = stretches.filter(|stretch| stretch.kind.is_failed_or_missed());
-        let owed = debts.find_map(|debt| Some(debt.ending_in(run.window())?.periods().next()?.end));
+        let mut not_done = stretches.filter(|stretch| stretch.kind.is_failed_or_missed());
+        let owed = not_done.find_map(|stretch| Some(stretch.ending_in(run.window())?.periods().next()?.end));
         let own = if run.is_remedy() { None } else { first_instant(self, run, &mut 0) };
         owed.into_iter().chain(own).min()
     }

@@ -1,4 +1,4 @@
-//! The time of a schedule that downstream schedules wait for. A debt in that time needs a person.
+//! The time of a schedule that downstream schedules wait for. An owed period in that time needs a person.
 //!
 //! All items of a schedule have the same downstream schedules. A report or a plan asks for each item, so the answer is
 //! cached until the next command.
@@ -18,11 +18,11 @@ use crate::rules::State;
 use crate::rules::chains::guard::lacks_doubted_input;
 use crate::rules::chains::links::linked_to;
 
-/// Number of downstream schedules whose backfills make a debt press. The backfill of a further one is reported once
+/// Number of downstream schedules whose backfills make an owed period need a person. The backfill of a further one is reported once
 /// its run is overdue.
 const BACKFILLS_ASKED_MAX: usize = 16;
 
-/// Number of the held runs of followers that make a debt press. A further one is reported once it is overdue.
+/// Number of held downstream runs that make an owed period need a person. A further one is reported once it is overdue.
 const HELD_MAX: usize = 256;
 /// Number of schedules in the cache: enough for a few readers, each at an item that names 16 schedules.
 const CACHED_MAX: usize = 64;
@@ -31,9 +31,9 @@ const CACHED_MAX: usize = 64;
 #[derive(Clone, Default)]
 struct Needs {
     awaited: BTreeSet<Window>,
-    /// The first instant of each of their debts.
+    /// The first instant of each of their failed or missed stretches.
     owed_instants: BTreeSet<UnixMillis>,
-    /// The runs of followers that their guards hold.
+    /// The runs that a guard holds, in the schedules that take their instants from this one.
     held: BTreeSet<RunId>,
 }
 
@@ -61,7 +61,7 @@ impl State {
     /// The time of a schedule that downstream runs wait for in full, or will: their next ones, and their repairs.
     ///
     /// The daily `rates` fails on 1 June and succeeds on 2 June. The monthly `close --owes each` will wait for 1 June on
-    /// 30 June, so that debt needs a person from the start.
+    /// 30 June, so that owed day needs a person from the start.
     pub(crate) fn awaited_time(&self, upstream: &Schedule) -> BTreeSet<Window> {
         let named = self.declared(upstream.id);
         if !self.is_named(named) {
@@ -114,17 +114,17 @@ impl State {
                     awaited.insert(Window::new(self.own_start(run).min(just_before(newest)), newest));
                 }
                 let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-                for debt in stored.filter(|stretch| stretch.kind.is_failed_or_missed()) {
-                    awaited.insert(Stretch::window(debt));
-                    owed_instants.insert(debt.first);
+                for owed in stored.filter(|stretch| stretch.kind.is_failed_or_missed()) {
+                    awaited.insert(Stretch::window(owed));
+                    owed_instants.insert(owed.first);
                 }
                 awaited.extend(schedule.stale_windows());
             }
         }
-        let followers = self
+        let timed = self
             .links_to(named)
             .filter(|(it, when)| *when == When::Succeeded && it.follows(&self.slots[&named].schedule));
-        let runs = followers.flat_map(|(it, _)| self.with_items(it)).flat_map(|it| self.active_runs(it.id));
+        let runs = timed.flat_map(|(it, _)| self.with_items(it)).flat_map(|it| self.active_runs(it.id));
         let is_held = |run: &&Run| matches!(run.state, RunState::Due { held: Some(Reason::After), .. });
         let held =
             runs.filter(is_held).filter(|run| run.is_guarded()).map(|run| run.id).take(HELD_MAX).collect();

@@ -136,12 +136,12 @@ impl Step<'_> {
 
     /// Carries out a trigger or a backfill for a schedule and all that is downstream of it, or for none of them.
     pub(crate) fn act_downstream(&mut self, action: Action) -> Result<Outcome, Rejection> {
-        let followers = self.state.downstream_of(&action)?;
+        let downstream = self.state.downstream_of(&action)?;
         let mut at = self.now;
         if let Action::TriggerSchedule { key, .. } = &action {
             // All runs get one nominal time, by which they find each other.
             let head = self.state.find(key)?;
-            while followers
+            while downstream
                 .keys()
                 .chain([&head])
                 .any(|id| self.state.run_at(*id, at, Series::Manual).is_some())
@@ -149,14 +149,14 @@ impl Step<'_> {
                 at = at.next();
             }
         }
-        self.act_with_downstream(action, followers, at)
+        self.act_with_downstream(action, downstream, at)
     }
 
-    /// Carries out an action as if it were given at a time, and then for the followers of its schedule.
+    /// Carries out an action as if it were given at a time, and then for the given downstream schedules.
     pub(crate) fn act_with_downstream(
         &mut self,
         action: Action,
-        followers: BTreeMap<ScheduleId, Values>,
+        downstream: BTreeMap<ScheduleId, Values>,
         at: UnixMillis,
     ) -> Result<Outcome, Rejection> {
         let request = match &action {
@@ -168,24 +168,24 @@ impl Step<'_> {
         self.now = now;
         let outcome = outcome?;
         if let Outcome::Run(first) = &outcome {
-            self.trigger_downstream(first, &followers);
+            self.trigger_downstream(first, &downstream);
         } else if let Some(request) = request {
-            followers.into_keys().for_each(|id| drop(self.add_backfill(id, request.clone())));
+            downstream.into_keys().for_each(|id| drop(self.add_backfill(id, request.clone())));
         }
         Ok(outcome)
     }
 
-    fn trigger_downstream(&mut self, first: &Run, followers: &BTreeMap<ScheduleId, Values>) {
+    fn trigger_downstream(&mut self, first: &Run, downstream: &BTreeMap<ScheduleId, Values>) {
         let mut runs = BTreeMap::from([(first.schedule, first.id)]);
-        for (id, values) in followers {
-            // PARAMS-2: work that follows a dry run serves no period either.
+        for (id, values) in downstream {
+            // PARAMS-2: work that follows a dry run covers no period either.
             let declared = &self.state.slots[id].schedule.definition.params;
             let values = if first.has_own_values() { values.as_own(declared) } else { values.clone() };
             let run =
                 self.add_manual(first.nominal_at, *id, Trigger::Manual, first.rare.actor.clone(), values);
             runs.insert(*id, run);
         }
-        for id in followers.keys() {
+        for id in downstream.keys() {
             let (state, run) = (&*self.state, runs[id]);
             let schedule = &state.slots[id].schedule;
             let awaited = state.named_by(schedule).filter_map(|(other, _)| runs.get(&other.id));
@@ -396,13 +396,13 @@ impl State {
         head.definition.timing.allows_never && head.next_fire_at.is_none() && !head.is_exhausted()
     }
 
-    /// The followers that a trigger or a backfill takes along, each with those of the given values that it declares.
+    /// The downstream schedules that a trigger or a backfill takes along, each with the given values that it declares.
     /// An error if one of them cannot take part.
     pub fn downstream_of(&self, action: &Action) -> Result<BTreeMap<ScheduleId, Values>, Rejection> {
         let (Action::TriggerSchedule { key, .. } | Action::CreateBackfill { key, .. }) = action else {
             return Err(Rejection::Malformed { why: "only triggers and backfills go downstream" });
         };
-        let (head, mut followers) = (self.find(key)?, BTreeMap::new());
+        let (head, mut downstream) = (self.find(key)?, BTreeMap::new());
         self.goes_downstream(head)?;
         for id in self.taken_along(head, action) {
             self.goes_downstream(id)?;
@@ -416,9 +416,9 @@ impl State {
                 given.retain(|name, _| definition.params.iter().any(|param| param.name == *name));
             }
             let values = Values::resolve(&definition.params, &given);
-            followers.insert(id, values.map_err(|error| Rejection::Params { key: key.clone(), error })?);
+            downstream.insert(id, values.map_err(|error| Rejection::Params { key: key.clone(), error })?);
         }
-        Ok(followers)
+        Ok(downstream)
     }
 }
 

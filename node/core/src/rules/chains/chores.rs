@@ -101,7 +101,7 @@ impl Step<'_> {
             if let Duty::Fire { head, .. } = chore.duty {
                 further.into_iter().for_each(|chore| chores.push_front(namespace, chore));
                 if chores.end_fire(head) {
-                    // Runs may wait for the row of a follower that took none.
+                    // Runs may wait for the row of a downstream schedule that took none.
                     self.cause(head, Duty::WakeAll);
                 }
             } else if matches!(
@@ -139,7 +139,7 @@ impl Step<'_> {
             }
             Duty::Wake => self.state.dependent_ids(id).map(to(Duty::JUDGE)).collect(),
             Duty::WakeAll => {
-                let named = self.state.timed_downstream(id).filter(|follower| self.state.is_named(*follower));
+                let named = self.state.timed_downstream(id).filter(|it| self.state.is_named(*it));
                 self.state.dependent_ids(id).map(to(Duty::JUDGE)).chain(named.map(to(duty))).collect()
             }
             Duty::Done(window) => {
@@ -182,8 +182,8 @@ impl State {
         &self.totals.chores
     }
 
-    /// Reports whether the next instant of a schedule has to wait for chores: its followers lack the former one, or its
-    /// own rows have piled up without a judgement.
+    /// Reports whether the next instant of a schedule has to wait for chores: schedules that it times lack the former one,
+    /// or its own rows have piled up without a judgement.
     #[inline]
     pub fn awaits_chores(&self, schedule: &Schedule) -> bool {
         if self.chores().count_in(&schedule.key.namespace) == 0 {
@@ -194,12 +194,12 @@ impl State {
         self.is_firing(schedule.id) || (schedule.definition.chain.is_some() && is_piling())
     }
 
-    /// Reports whether followers of a schedule lack the row of its last instant (CHORE-3).
+    /// Reports whether the last instant of a schedule still lacks rows in the schedules that it times (CHORE-3).
     pub(crate) fn is_firing(&self, head: ScheduleId) -> bool {
         self.chores().firing_at(head).is_some()
     }
 
-    /// Refuses to change the links or items of a schedule that chores may still bring debts to (CHORE-4).
+    /// Refuses to change the links or items of a schedule that chores may still bring owed time to (CHORE-4).
     ///
     /// A resume of `extract` at 08:00 makes up for 02:00, so `load` owes that time. If an edit took its link away before
     /// the chore arrives, the period would stay excused.

@@ -16,7 +16,7 @@ use crate::rules::chains::links::{both_owe_latest, needs_each_period};
 /// Number of rows among which to look for one near an instant. The others are triggers and remedies.
 pub(crate) const NEAR_MAX: usize = 256;
 
-/// The schedules that one schedule names, with their accounts.
+/// The schedules that one schedule names, with their coverage.
 pub(crate) struct Guard<'a> {
     state: &'a State,
     schedule: &'a Schedule,
@@ -34,7 +34,8 @@ struct Named<'a> {
     /// The schedule that the link names. For an item, that is its group.
     id: ScheduleId,
     when: When,
-    is_leader: bool,
+    /// The waiting schedule takes its instants from this one.
+    gives_instants: bool,
     periods: Periods,
 }
 
@@ -83,18 +84,17 @@ impl Guard<'_> {
     /// One item in the way is enough. Items begin in order, so the search starts with the last one.
     fn by_items(&self, named: &Named<'_>, run: &Run) -> Result<Option<Wait>, Reason> {
         let (group, own) = (named.schedule, self.by_link(named, run));
-        let noted = self.schedule.awaited(run.id, group.id).or(named.is_leader.then_some(run.nominal_at));
+        let noted =
+            self.schedule.awaited(run.id, group.id).or(named.gives_instants.then_some(run.nominal_at));
         let Some(newest) = noted.filter(|_| group.is_group() && run.is_guarded()) else { return own };
         let by_item = |item: &Schedule| {
             self.items_read.update(|count| count + 1);
             if item.watermark < newest.min(group.watermark) && !item.is_deleted() && !item.is_retired() {
                 return Ok(Some(Wait { schedule: item.id, at: newest, obstacle: Obstacle::NoRow }));
             }
-            let (id, when, is_leader) = (group.id, named.when, named.is_leader);
-            self.by_link(
-                &Named { schedule: item, id, when, is_leader, periods: self.state.periods_alone(item.id) },
-                run,
-            )
+            let (id, when, gives_instants) = (group.id, named.when, named.gives_instants);
+            let periods = self.state.periods_alone(item.id);
+            self.by_link(&Named { schedule: item, id, when, gives_instants, periods }, run)
         };
         let behind = self.schedule.judgements_of(run.id).find_map(|judgement| match judgement {
             Judgement::Behind(id) => self.state.schedule(id).filter(|item| item.key.is_within(&group.key)),
@@ -142,7 +142,7 @@ impl Guard<'_> {
         {
             return Ok(None);
         }
-        // No run will ever serve an instant that has no item.
+        // No run will ever cover an instant that has no item.
         let is_asked_for =
             run.is_forced() || (matches!(run.trigger, Trigger::Backfill(_)) && !self.state.is_repair(run));
         let is_awaited = newest > group.created_at.max(self.state.own_start(run)) && !is_asked_for;
@@ -169,7 +169,7 @@ impl Guard<'_> {
             let obstacle = self.state.obstacle_in_chain(run, (other.id, named.when), at)?;
             return obstacle.map_or(Ok(None), |obstacle| wait(at, obstacle));
         }
-        let Some(newest) = noted.or(named.is_leader.then_some(run.nominal_at)) else {
+        let Some(newest) = noted.or(named.gives_instants.then_some(run.nominal_at)) else {
             return wait(run.nominal_at, Obstacle::NoRow);
         };
         let own = Window::new(self.state.own_start(run), run.nominal_at);
@@ -193,7 +193,7 @@ impl Guard<'_> {
             return wait(newest, Obstacle::Backfill);
         }
         let is_lenient = !is_backfill && both_owe_latest(self.schedule, other);
-        // The row may come from a former leader, whose instants this one does not have.
+        // The row may come from a former upstream schedule, whose instants this one does not have.
         let newest = newest.min(other.handed_until);
         let is_missed = || {
             let stored = self.schedule.coverage().and_then(|coverage| coverage.stretch_at(run.nominal_at));
@@ -219,7 +219,9 @@ impl Guard<'_> {
                 cause.map_or(Ok(None), |cause| wait(newest, Obstacle::Open(cause.id)))
             }
             Ruling::Go
-                if named.is_leader && named.when == When::Succeeded && lacks_doubted_input(run, other) =>
+                if named.gives_instants
+                    && named.when == When::Succeeded
+                    && lacks_doubted_input(run, other) =>
             {
                 wait(newest, Obstacle::Owed { is_lenient, presses: true })
             }
@@ -239,7 +241,7 @@ impl Guard<'_> {
                             .map_or(Obstacle::NoRow, |holder| Obstacle::Open(holder.id))
                     }
                     PeriodKind::Unknown => Obstacle::Unknown,
-                    _debt => {
+                    _owed => {
                         let is_awaited = needs_each_period(self.schedule, named.when);
                         Obstacle::Owed { is_lenient, presses: is_awaited || named.periods.presses(&span) }
                     }
@@ -255,13 +257,13 @@ pub(crate) fn input_of(own: Window, newest: UnixMillis) -> Window {
     Window::new(own.start.min(UnixMillis(newest.0.saturating_sub(1))), newest)
 }
 
-/// Reports whether the leader of a follower's row owes that very instant, and was in doubt about it.
+/// Reports whether the upstream schedule that timed a run owes that very instant, and was in doubt about it.
 ///
 /// The payout of Monday is UNKNOWN, and that of Tuesday succeeds. "It did not run" must not send Monday's remittance.
-pub(super) fn lacks_doubted_input(run: &Run, leader: &Schedule) -> bool {
+pub(super) fn lacks_doubted_input(run: &Run, upstream: &Schedule) -> bool {
     let at = run.nominal_at;
     let is_owed = |it: &Coverage| it.stretch_at(at).is_some_and(|stretch| stretch.kind.is_failed_or_missed());
-    !run.is_remedy() && leader.coverage().is_some_and(|it| it.doubts_at(at) && is_owed(it))
+    !run.is_remedy() && upstream.coverage().is_some_and(|it| it.doubts_at(at) && is_owed(it))
 }
 
 /// An item that is retired on 15 June has no run for 30 June, so the closing of June does not wait for it.
@@ -286,7 +288,7 @@ impl State {
             schedule: other,
             id: other.id,
             when,
-            is_leader: follows && place == 0,
+            gives_instants: follows && place == 0,
             periods: self.periods_alone(other.id),
         });
         Some(Guard {

@@ -1,4 +1,4 @@
-//! The rows of followers: schedules that take their instants from a leader.
+//! The rows of schedules that take their instants from an upstream schedule.
 //!
 //! - Upholds AFTER-3.
 
@@ -10,7 +10,7 @@ use crate::data::tables::Slot;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Makes the row of a follower for a row of its leader (AFTER-3). Returns false if it takes no such row.
+    /// Makes the row of a downstream schedule for an upstream instant (AFTER-3). Returns false if it takes no such row.
     pub(super) fn fire_downstream(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
         let is_backfilled = self.state.open_backfill(id).is_some();
         let Some(Slot { schedule, .. }) = self.state.slots.get_mut(&id) else { return false };
@@ -20,7 +20,7 @@ impl Step<'_> {
         if schedule.is_retired() {
             return false;
         }
-        // The first window is that of the leader, too.
+        // The first window is that of the upstream schedule, too.
         if schedule.handed_until == schedule.created_at && schedule.coverage().is_none() && !is_backfilled {
             // A schedule from 09:00 has had no instant when it is put behind an hourly one at 11:30. It still covers 09:00 to 11:00.
             schedule.handed_until = window.start.min(schedule.created_at);
@@ -30,7 +30,7 @@ impl Step<'_> {
         true
     }
 
-    /// Passes an instant on to the followers of a schedule (AFTER-3). They get their rows now if the batch has room, so
+    /// Passes an instant on to the schedules that `head` times (AFTER-3). They get their rows now if the batch has room, so
     /// that this command can fire the next instant, too.
     pub(crate) fn fire_all_downstream(&mut self, head: ScheduleId, window: Window, tally: &mut FireTally) {
         if self.state.timed_downstream(head).next().is_some() {
@@ -44,7 +44,7 @@ impl Step<'_> {
 }
 
 impl State {
-    /// The schedules that get an instant from a follower, the first one last.
+    /// The downstream schedules and the items that a schedule passes an instant on to, the first one last.
     pub(crate) fn fired_after(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
         self.timed_downstream(id).chain(self.items_under(&self.slots[&id].schedule).rev().map(|item| item.id))
     }

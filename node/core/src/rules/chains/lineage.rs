@@ -1,16 +1,17 @@
-//! The facts that a follower takes from its leader, that one's leader, and so on.
+//! The facts that a schedule without a timing inherits from its lineage: the upstream schedule that times it, the one
+//! that times that one, and so on.
 //!
-//! Each follower has them in an index, so a question costs the same at any depth of a chain.
+//! An index has them for each such schedule, so a question costs the same at any depth of a chain.
 //!
-//! - LINEAGE-1: the index follows from the records. A rule that changes a leader, a zone or the end of `max_runs` calls
-//!   [`Step::renew_lineage`].
+//! - LINEAGE-1: the index follows from the records. A rule that changes the source of a schedule's instants, a zone or
+//!   the end of `max_runs` calls [`Step::renew_lineage`].
 
 use crate::data::chores::Duty;
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
 
-/// The facts about a schedule and its leaders.
+/// The facts about a schedule and the upstream schedules that it takes its instants from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Lineage {
     /// The one with a timing.
@@ -32,9 +33,9 @@ impl Lineage {
         }
     }
 
-    fn after(self, leader: Lineage) -> Self {
-        let is_exhausted = self.is_exhausted || leader.is_exhausted;
-        Self { head: leader.head, zoned: self.zoned.or(leader.zoned), is_exhausted }
+    fn after(self, upstream: Lineage) -> Self {
+        let is_exhausted = self.is_exhausted || upstream.is_exhausted;
+        Self { head: upstream.head, zoned: self.zoned.or(upstream.zoned), is_exhausted }
     }
 }
 
@@ -48,19 +49,20 @@ impl Step<'_> {
 }
 
 impl State {
-    /// The schedule whose timing gives a schedule its instants: itself, unless it is a follower.
+    /// The schedule whose timing gives a schedule its instants: itself, unless it takes them from upstream.
     pub fn timed_by<'a>(&'a self, schedule: &'a Schedule) -> &'a Schedule {
         self.in_lineage(schedule, self.lineage(schedule).head)
     }
 
-    /// The zone in which the times of a schedule are read and shown. A follower in UTC, the default, has its leader's.
+    /// The zone in which the times of a schedule are read and shown. A schedule in UTC, the default, that takes its instants
+    /// from an upstream schedule takes that one's zone, too.
     pub fn zone_of<'a>(&'a self, schedule: &'a Schedule) -> &'a str {
         self.lineage(schedule)
             .zoned
             .map_or("UTC", |id| &self.in_lineage(schedule, id).definition.timing.time_zone)
     }
 
-    /// The first instant of a schedule that has no row yet. A follower has that of its leader.
+    /// The first instant of a schedule that has no row yet. It comes from upstream if the schedule is timed there.
     pub fn next_instant(&self, schedule: &Schedule) -> Option<UnixMillis> {
         if schedule.definition.timing_upstream().is_none() {
             return schedule.next_fire_at;
@@ -81,18 +83,18 @@ impl State {
         (has_more && !lineage.is_exhausted) || self.lacked_instant(schedule, lineage).is_some()
     }
 
-    /// The instant that its head has fired, if the row of a follower is still a chore (CHORE-3).
+    /// The instant that the head of a lineage has fired, if this schedule's row for it is still a chore (CHORE-3).
     fn lacked_instant(&self, schedule: &Schedule, lineage: Lineage) -> Option<UnixMillis> {
         self.chores().firing_at(lineage.head).filter(|at| schedule.watermark < *at)
     }
 
-    /// The schedules whose leader a schedule is.
+    /// The schedules that take their instants directly from a schedule.
     pub(crate) fn timed_downstream(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
         let follows = move |it: &&Schedule| it.follows(&self.slots[&id].schedule);
-        self.dependents(id).filter(follows).map(|follower| follower.id)
+        self.dependents(id).filter(follows).map(|downstream| downstream.id)
     }
 
-    /// Brings the index up to date for a schedule and its followers. Returns true if that of a follower has changed.
+    /// Updates the index for a schedule and all that take their instants from it. Returns true if a downstream entry has changed.
     pub(super) fn pass_lineage_on(&mut self, id: ScheduleId) -> bool {
         let schedule = &self.slots[&id].schedule;
         if self.chains.dependents.is_empty() || schedule.item().is_some() {
@@ -102,13 +104,13 @@ impl State {
         if own.head != id {
             self.chains.lineages.insert(id, own);
         }
-        let mut next: Vec<_> = self.timed_downstream(id).map(|follower| (follower, own)).collect();
+        let mut next: Vec<_> = self.timed_downstream(id).map(|downstream| (downstream, own)).collect();
         let mut has_changed = false;
-        while let Some((id, of_leader)) = next.pop() {
-            let lineage = Lineage::own(&self.slots[&id].schedule).after(of_leader);
+        while let Some((id, of_upstream)) = next.pop() {
+            let lineage = Lineage::own(&self.slots[&id].schedule).after(of_upstream);
             if self.chains.lineages.insert(id, lineage) != Some(lineage) {
                 has_changed = true;
-                next.extend(self.timed_downstream(id).map(|follower| (follower, lineage)));
+                next.extend(self.timed_downstream(id).map(|downstream| (downstream, lineage)));
             }
         }
         has_changed
@@ -125,8 +127,9 @@ impl State {
     fn lineage(&self, schedule: &Schedule) -> Lineage {
         let own = Lineage::own(schedule);
         match schedule.definition.timing_upstream().and_then(|name| self.beside(&schedule.key, name)) {
-            Some(leader) if !schedule.is_deleted() => own
-                .after(self.chains.lineages.get(&leader.id).copied().unwrap_or_else(|| Lineage::own(leader))),
+            Some(upstream) if !schedule.is_deleted() => own.after(
+                self.chains.lineages.get(&upstream.id).copied().unwrap_or_else(|| Lineage::own(upstream)),
+            ),
             Some(_) | None => own,
         }
     }

@@ -88,10 +88,10 @@ impl State {
         for name in chain.links.iter().map(|link| &link.schedule).filter(|name| !assumed.contains(name)) {
             let other = self.beside(key, name).ok_or_else(|| refusal(ChainProblem::Missing(name.clone())))?;
             Self::may_wait_for(key, definition, other)?;
-            let can_lead = self.goes_on(other) || self.runs_by_hand(other);
+            let can_give_instants = self.goes_on(other) || self.runs_by_hand(other);
             if definition.timing_upstream() == Some(name)
                 && !own.is_some_and(|own| own.follows(other))
-                && !can_lead
+                && !can_give_instants
             {
                 return Err(refusal(ChainProblem::Completed(name.clone())));
             }

@@ -40,6 +40,6 @@ pub(crate) struct Chains {
     strict_links: BTreeSet<(ScheduleId, ScheduleId)>,
     /// Absent while a command is applied.
     needs: Option<NeedsCache>,
-    /// The facts that each follower takes from its leaders.
+    /// The facts that each schedule without a timing inherits from upstream.
     lineages: BTreeMap<ScheduleId, Lineage>,
 }

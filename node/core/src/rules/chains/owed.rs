@@ -1,4 +1,4 @@
-//! Debts go downstream: a period that was skipped for an excuse upstream is owed once that excuse is gone.
+//! Owed time goes downstream: a period that was skipped for an excuse upstream is owed once that excuse is gone.
 
 use std::cell::OnceCell;
 use std::iter::empty;
@@ -13,19 +13,19 @@ use crate::rules::chains::chores::READS_PER_ROW;
 use crate::rules::chains::guard::input_of;
 use crate::rules::{State, Step};
 
-/// Number of upstream coverages that one chore reads for excuses. Further periods become debts, and the guard skips their runs.
+/// Number of upstream coverages that one chore reads for excuses. Further periods become owed, and the guard skips their runs.
 const EXCUSES_READ_MAX: usize = 1024;
 
 impl Step<'_> {
-    /// Turns periods that were skipped because of a schedule into debts, when that schedule serves their time after all.
+    /// Marks periods as owed that were skipped because of a schedule, when that schedule does the work of their time after all.
     /// It is called before the window is booked.
-    pub(crate) fn owe_skipped(&mut self, id: ScheduleId, served: Window) {
+    pub(crate) fn owe_skipped(&mut self, id: ScheduleId, done: Window) {
         let schedule = &self.state.slots[&id].schedule;
         let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-        let mut made_up: Vec<_> = stored.map(|stretch| stretch.window().within(served)).collect();
+        let mut made_up: Vec<_> = stored.map(|stretch| stretch.window().within(done)).collect();
         if schedule.item().is_some() {
             // `close` is skipped on 31 May, when all items are paused. An item of 15 June may still backfill May.
-            made_up.push(Window::new(served.start, schedule.created_at).within(served));
+            made_up.push(Window::new(done.start, schedule.created_at).within(done));
         } else if schedule.coverage().is_none() {
             return;
         }
@@ -37,11 +37,11 @@ impl Step<'_> {
         }
     }
 
-    /// Makes debts of the periods that a schedule has skipped because another one was excused for these windows.
+    /// Marks the periods as owed that a schedule has skipped because another one was excused for these windows.
     pub(super) fn owe(&mut self, id: ScheduleId, made_up: &[Window]) {
         let schedule = &self.state.slots[&id].schedule;
         let periods = match schedule.coverage() {
-            // A run may hold a skipped period now, and end without serving it.
+            // A run may hold a skipped period now, and end without doing its work.
             Some(stored) => Periods::of(schedule, (stored, schedule.handed_until), empty(), empty()),
             None => self.state.periods_alone(id),
         };

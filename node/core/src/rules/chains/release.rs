@@ -251,7 +251,7 @@ impl Step<'_> {
 }
 
 /// Reports whether one run may stand for two rows. Both may begin, or the older one would not begin before the newer one
-/// anyway. So a leader that takes longer than its period does not starve its follower.
+/// anyway. So an upstream schedule that takes longer than its period does not starve the schedules that it times.
 fn may_merge(older: &[Wait], newer: &[Wait]) -> bool {
     let is_shared = |wait: &Wait| match wait.obstacle {
         Obstacle::Owed { is_lenient, .. } => is_lenient,
@@ -323,9 +323,9 @@ impl State {
         // The row of 15:00 may stand for 13:00 and 14:00, whose rows are dropped. Then 12:00 is not the instant before it.
         let hides_instants = |older: &Run, newer: &Run| {
             let between = Window::new(older.nominal_at, until);
-            let unserved = schedule.coverage().and_then(|coverage| coverage.stretch_at(between.start.next()));
-            // A failed repair joins its periods, so a debt in a widened window may have had any instants.
-            let is_widened = unserved.is_some_and(|stretch| {
+            let not_done = schedule.coverage().and_then(|coverage| coverage.stretch_at(between.start.next()));
+            // A failed repair joins its periods, so owed time in a widened window may have had any instants.
+            let is_widened = not_done.is_some_and(|stretch| {
                 between.has(stretch.first)
                     || (stretch.kind == PeriodKind::Failed && self.covers_since_success(newer))
             });

@@ -16,7 +16,7 @@ impl Step<'_> {
         self.book_run(id, Window::ALL.end);
     }
 
-    /// Books the window of a run. Its success comes after the debts up to `follows_until`.
+    /// Books the window of a run. Its success comes after the owed periods up to `follows_until`.
     fn book_run(&mut self, id: RunId, follows_until: UnixMillis) {
         if !self.state.has(Feature::ExcusesByPeople) {
             return self.book_until_7(id, follows_until);
@@ -25,7 +25,7 @@ impl Step<'_> {
         let Some(ending) = run.state.ending() else { return };
         let schedule = &self.state.slots[&run.schedule].schedule;
         if run.has_own_values() {
-            // PARAMS-2: it serves no period.
+            // PARAMS-2: the run covers no period.
             if schedule.coverage().is_some() {
                 let done = (ending == Ending::Succeeded).then_some((run.schedule, run.window()));
                 self.state.await_only(id, &[]);
@@ -57,11 +57,11 @@ impl Step<'_> {
             && run.reason() == Some(Reason::Restored);
         let restored = (is_restored && !own.is_empty()).then(|| Stretch::one(own, PeriodKind::Missed, now));
         let kept = if matches!(booking, Booking::Period(_)) { self.state.kept_by(run) } else { Vec::new() };
-        // An UNKNOWN rerun holds its window until its verdict, unless only a part of that was served.
+        // An UNKNOWN rerun holds its window until its verdict, unless only a part of that was done.
         let has_broken_off = self.state.has_broken_off(run) || (run.state.is_unknown() && !run.redoes_work());
         match booking {
             Booking::Done { .. } if !window.is_empty() => {
-                // The trigger of a one-off has served time beyond its instant.
+                // The trigger of a one-off has covered time beyond its instant.
                 self.state.hand_out(schedule, window.end);
                 self.owe_skipped(schedule, window);
             }
@@ -82,10 +82,10 @@ impl Step<'_> {
             if let Booking::Period(kind) | Booking::PeriodAndOwed(kind) = booking {
                 coverage.book(created_at, own, kind, now);
             }
-            for served in &kept {
-                coverage.book(created_at, *served, PeriodKind::Done, now);
+            for done in &kept {
+                coverage.book(created_at, *done, PeriodKind::Done, now);
                 if has_broken_off {
-                    coverage.mark_stale(*served);
+                    coverage.mark_stale(*done);
                 }
             }
             if let Booking::Owed(kind) | Booking::PeriodAndOwed(kind) = booking {
@@ -96,7 +96,7 @@ impl Step<'_> {
         self.update_stale_marks(id, (booking != Booking::Nothing && kept.is_empty()).then_some(own));
     }
 
-    /// Books the true ending of a run that was UNKNOWN. Without a success, its debt appears now.
+    /// Books the true ending of a run that was UNKNOWN. Without a success, its period becomes owed now.
     pub(crate) fn book_settled(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
         let Some(ending) = run.state.ending() else { return };
@@ -115,9 +115,9 @@ impl Step<'_> {
             self.state.mark_windows_stale(schedule, [window]);
         }
         let Some((own, _)) = self.state.periods_alone(schedule).period_at(window.end) else { return };
-        let debt = if never_began { PeriodKind::Missed } else { PeriodKind::Failed };
+        let owed = if never_began { PeriodKind::Missed } else { PeriodKind::Failed };
         self.state.change_coverage(schedule, |coverage| {
-            coverage.rebook(own.within(window), now, |kind| (kind == PeriodKind::Failed).then_some(debt));
+            coverage.rebook(own.within(window), now, |kind| (kind == PeriodKind::Failed).then_some(owed));
         });
     }
 }
@@ -131,7 +131,7 @@ impl State {
         fails_by_cancel(run, &self.slots[&run.schedule].schedule, self.is_named(self.declared(run.schedule)))
     }
 
-    /// The time in the window of a remedy that was served before it, and stays so (COVER-3).
+    /// The time in the window of a remedy that was done before it, and stays so (COVER-3).
     fn kept_by(&self, run: &Run) -> Vec<Window> {
         // Only the remedies of feature level 9 have keys.
         if run.rare.keys.is_none() {
@@ -152,7 +152,7 @@ impl State {
     }
 }
 
-/// Reports whether the coverage of a schedule calls a window served without a booking. A healthy schedule stores none.
+/// Reports whether the coverage of a schedule calls a window done without a booking. A healthy schedule stores none.
 fn is_done_by_default(schedule: &Schedule, window: Window) -> bool {
     schedule.coverage().is_none()
         && window.start >= schedule.created_at

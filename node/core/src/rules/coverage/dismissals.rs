@@ -1,4 +1,4 @@
-//! Time that is given up: a person dismisses it, or its details are lost and it is blurred.
+//! Time that is given up: a person dismisses it, or its details are lost and it counts as possibly done.
 
 use crate::data::command::{Outcome, Rejection};
 use crate::data::coverage::{PeriodKind, Window};
@@ -8,12 +8,12 @@ use crate::data::run::Run;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Ends the debts and stale marks whose nominal times lie in a window, by the word of a person.
+    /// Dismisses the owed periods and stale marks whose nominal times lie in a window, at a person's request.
     pub(crate) fn dismiss(&mut self, key: &ScheduleKey, within: Window) -> Result<Outcome, Rejection> {
         let id = self.state.find(key)?;
-        let debts: Vec<_> =
+        let owed: Vec<_> =
             self.state.periods_alone(id).ending_in(within).filter(|span| span.kind.is_owed()).collect();
-        let windows: Vec<_> = debts.iter().map(|debt| debt.window()).collect();
+        let windows: Vec<_> = owed.iter().map(|span| span.window()).collect();
         self.rebook(id, &windows, PeriodKind::dismissed);
         self.state.end_doubts(id, &windows);
         self.take_up_periods(id, windows);
@@ -27,17 +27,17 @@ impl Step<'_> {
             self.state.clear_failures(id);
         }
         let stale = self.dismiss_marks(id, within);
-        if !debts.is_empty() || stale > 0 {
+        if !owed.is_empty() || stale > 0 {
             self.schedule_mut(id);
         }
         self.reconcile(id);
-        let count = stale + debts.iter().map(|debt| u64::from(debt.count)).sum::<u64>();
+        let count = stale + owed.iter().map(|span| u64::from(span.count)).sum::<u64>();
         Ok(Outcome::Dismissed { schedule: Box::new(self.state.slots[&id].schedule.clone()), count })
     }
 
-    /// Blurs the time of a deleted schedule for the new one of its name, so that no backfill does it again.
+    /// Marks the time of a deleted schedule as possibly done in the new one of its name, so that no backfill runs it again.
     ///
-    /// Blurred time releases downstream runs, so for an item it ends with the last time that is not excused. `lyon` is
+    /// Possibly done time releases downstream runs, so for an item it ends with the last time that is not excused. `lyon` is
     /// paused all Monday, and is removed and added again at 12:00. The closing of Monday still has no input.
     pub(crate) fn book_predecessor(&mut self, id: ScheduleId) {
         if !self.state.has(Feature::KeptItems) {
@@ -60,15 +60,14 @@ impl Step<'_> {
 }
 
 impl State {
-    /// Blurs the unserved time of an UNKNOWN run whose row is dropped.
+    /// Marks the time of an UNKNOWN run as possibly done when its row is dropped. Done and dismissed time stays as it is.
     pub(crate) fn book_dropped_unknown(&mut self, run: &Run) {
         let is_deleted = self.slots[&run.schedule].schedule.is_deleted();
-        let blurred = if is_deleted { PeriodKind::PossiblyDone } else { PeriodKind::PossiblyDoneAndOwed };
+        let booked = if is_deleted { PeriodKind::PossiblyDone } else { PeriodKind::PossiblyDoneAndOwed };
         let ended_at = run.state.ended_at().unwrap_or(run.created_at);
         self.change_coverage(run.schedule, |coverage| {
             coverage.stale_attempts.remove(&run.id);
-            coverage
-                .rebook(run.window(), ended_at, |kind| (kind != PeriodKind::Dismissed).then_some(blurred));
+            coverage.rebook(run.window(), ended_at, |kind| (kind != PeriodKind::Dismissed).then_some(booked));
         });
     }
 }

@@ -21,14 +21,14 @@ pub(super) struct Circumstances {
     pub(super) has_dependents: bool,
     /// An earlier attempt may have done the work.
     pub(super) is_in_doubt: bool,
-    /// A success comes after the debts up to this time. Runs may have failed since a success that was UNKNOWN.
+    /// A success comes after the owed periods up to this time. Runs may have failed since a success that was UNKNOWN.
     pub(super) follows_until: UnixMillis,
 }
 
 /// The change that an ended run makes to the coverage of its schedule.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Booking {
-    /// Its whole window is done. The debts up to a time are not the latest ones any more.
+    /// Its whole window is done. The owed periods up to a time are not the latest ones any more.
     Done { overtakes_until: Option<UnixMillis> },
     /// Its own period gets a kind. That leaves out the time over which it has widened (WINDOW-2).
     Period(PeriodKind),
@@ -53,7 +53,7 @@ pub(super) fn booking_of(run: &Run, ending: Ending, schedule: &Schedule, facts: 
             PeriodKind::PossiblyDoneAndOwed
         }
 
-        // The guard has refused a remedy, so its former attempts leave no debt either.
+        // The guard has refused a remedy, so its former attempts leave nothing owed either.
         Ending::Skipped(Reason::NotNeeded) | Ending::Cancelled(Reason::NotNeeded) if run.is_remedy() => {
             return Booking::Owed(PeriodKind::Cancelled);
         }
@@ -90,7 +90,7 @@ pub(super) fn booking_of(run: &Run, ending: Ending, schedule: &Schedule, facts: 
         // A deleted schedule has no remedy any more.
         Booking::Period(kind.dismissed().unwrap_or(kind))
     } else if ending == Ending::Cancelled(Reason::NotNeeded) {
-        // The `:failed` run of 03:00 has widened over the debt of 02:00. The guard has judged both hours.
+        // The `:failed` run of 03:00 has widened over the owed period of 02:00. The guard has judged both hours.
         Booking::PeriodAndOwed(kind)
     } else {
         Booking::Period(kind)
@@ -107,13 +107,14 @@ pub(super) fn fails_by_cancel(run: &Run, schedule: &Schedule, has_dependents: bo
         && (definition.liveness.owes == Owes::Each || definition.chain.is_some() || has_dependents)
 }
 
-/// The time up to which a success comes after the debts of its schedule. That of a remedy for older time comes after none.
+/// The time up to which a success comes after the owed periods of its schedule.
+/// The success of a remedy for older time comes after none.
 fn overtakes_until(run: &Run, schedule: &Schedule, facts: Circumstances) -> Option<UnixMillis> {
     let window = run.window();
     let stretches = || schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
     if run.is_remedy() && !window.is_empty() {
-        let newest_debt = stretches().rfind(|stretch| stretch.kind.is_owed())?;
-        return (newest_debt.end <= window.end).then_some(facts.follows_until);
+        let newest_owed = stretches().rfind(|stretch| stretch.kind.is_owed())?;
+        return (newest_owed.end <= window.end).then_some(facts.follows_until);
     }
     // The rows of a chain can be released out of order. Monday's late success must not hide Tuesday's failure.
     let is_out_of_order = schedule.definition.chain.is_some()

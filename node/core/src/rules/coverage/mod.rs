@@ -21,7 +21,7 @@ use crate::data::tables::Counts;
 /// The schedules whose coverage needs attention, and the size of all coverage.
 #[derive(Clone, Default)]
 pub(crate) struct CoverageIndex {
-    /// Schedules with a debt in their coverage.
+    /// Schedules with owed time in their coverage.
     owing: BTreeSet<ScheduleId>,
     /// Schedules with [marks](crate::Schedule::has_marks).
     with_stale_runs: BTreeSet<ScheduleId>,

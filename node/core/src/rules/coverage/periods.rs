@@ -9,13 +9,13 @@ use crate::data::run::{Ending, Run};
 use crate::data::schedule::Schedule;
 use crate::rules::State;
 
-/// Number of rows among which to look for the run that served a period. More than a schedule keeps by default.
+/// Number of rows among which to look for the run that did the work of a period. More than a schedule keeps by default.
 const LOOKED_AT_MAX: usize = 2048;
 
 impl State {
     /// The time of a schedule, by state. Below feature level 7 it is computed from the rows.
     ///
-    /// It reads downstream schedules to learn which debts press. [`State::periods_alone`] is cheaper for other questions.
+    /// It reads downstream schedules to learn which owed periods need a person. [`State::periods_alone`] is cheaper.
     ///
     /// # Panics
     /// If the schedule does not exist.
@@ -30,7 +30,7 @@ impl State {
         periods
     }
 
-    /// The time of a schedule, with debts that press by its own rules alone. It reads no downstream schedule.
+    /// The periods of a schedule, without reading downstream ones. Only its own rules decide which owed periods need a person.
     pub fn periods_alone(&self, id: ScheduleId) -> Periods {
         self.periods_beside(&self.slots[&id].schedule, self.unknown_runs(id))
     }
@@ -68,8 +68,8 @@ impl State {
         if run.window().is_empty() {
             let unknown =
                 || self.runs_for(run).any(|other| other.state.is_unknown()).then_some(PeriodKind::Unknown);
-            let served = || self.done_by(run).map(|_| PeriodKind::Done);
-            return self.held_by(run).map(|_| PeriodKind::Open).or_else(served).or_else(unknown);
+            let done = || self.done_by(run).map(|_| PeriodKind::Done);
+            return self.held_by(run).map(|_| PeriodKind::Open).or_else(done).or_else(unknown);
         }
         let rank = |kind: &PeriodKind| match kind {
             PeriodKind::Failed | PeriodKind::Missed => 5,

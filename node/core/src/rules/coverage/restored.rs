@@ -8,7 +8,7 @@ use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Blurs the stored periods inside some windows that `is_owed` picks. They stay owed.
+    /// Marks the stored periods inside some windows as possibly done and owed, if `is_owed` picks them.
     pub(crate) fn book_as_restored(
         &mut self,
         id: ScheduleId,
@@ -26,7 +26,7 @@ impl Step<'_> {
 }
 
 impl State {
-    /// Keeps the periods of time that a restore has just blurred.
+    /// Keeps the periods of time that a restore has just marked as possibly done.
     pub(crate) fn note_restored(&mut self, id: ScheduleId, periods: &[Stretch]) {
         if self.has(Feature::Recovery) && !periods.is_empty() {
             self.change_coverage(id, |coverage| periods.iter().for_each(|it| coverage.note_restored(*it)));
@@ -40,7 +40,7 @@ impl State {
         }
     }
 
-    /// Turns the restored periods inside some windows into plain debts.
+    /// Turns the restored periods inside some windows into failed or missed ones.
     pub(crate) fn owe_restored(&mut self, id: ScheduleId, windows: &[Window]) {
         if self.has_restored(id) {
             self.change_coverage(id, |coverage| windows.iter().for_each(|it| coverage.owe_restored(*it)));

@@ -49,7 +49,7 @@ impl Step<'_> {
         rest
     }
 
-    /// Brings the marks up to date after the booking of a run. `booked` is time that it has left not served.
+    /// Brings the marks up to date after the booking of a run. `booked` is time that the run has left undone.
     pub(super) fn update_stale_marks(&mut self, id: RunId, booked: Option<Window>) {
         let run = &self.state.runs[&id];
         let schedule = &self.state.slots[&run.schedule].schedule;
@@ -152,10 +152,10 @@ impl State {
         (found, rest, read)
     }
 
-    /// The marks for the time of some work that a schedule has served by runs whose rows are dropped.
+    /// The stale marks that late upstream work causes in done periods whose rows are dropped.
     ///
-    /// `close` went ahead without Lyon on 1 June, and its row is gone when Lyon makes up for that day on 1 August. Served
-    /// time stores no borders, so the mark gets those of Lyon's run.
+    /// `close` went ahead without Lyon on 1 June, and its row is gone when Lyon makes up for that day on 1 August. The borders
+    /// of done periods are not stored, so the mark gets those of Lyon's run.
     fn overtaken_without_rows(&self, id: ScheduleId, work: LateWork, read: &mut usize) -> Coverage {
         let schedule = &self.slots[&id].schedule;
         let mut found = Coverage::default();
@@ -209,7 +209,7 @@ impl State {
         Some(self.work_of(schedule, window, made_up))
     }
 
-    /// The work of a window. `made_up` is the first of its instants that was not served before.
+    /// The work of a window. `made_up` is the first of its instants that was not done before.
     fn work_of(&self, schedule: &Schedule, window: Window, made_up: Option<UnixMillis>) -> LateWork {
         let row_after = |at: UnixMillis| {
             self.rows_from(schedule.id, at.next()).take(NEAR_MAX).find(|row| !row.window().is_empty())
@@ -230,7 +230,7 @@ impl State {
         }
     }
 
-    /// Marks the served time of some windows as stale.
+    /// Marks the done time of some windows as stale.
     pub(crate) fn mark_windows_stale(&mut self, id: ScheduleId, windows: impl IntoIterator<Item = Window>) {
         self.change_coverage(id, |coverage| {
             windows.into_iter().for_each(|window| coverage.mark_stale(window))

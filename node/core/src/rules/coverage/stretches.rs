@@ -80,19 +80,20 @@ impl State {
         }
     }
 
-    /// Schedules that may have debts, in order of creation. No other schedule has any.
+    /// Schedules that may have owed periods, in order of creation. No other schedule has any.
     pub fn unwell(&self) -> impl Iterator<Item = ScheduleId> + '_ {
-        let without_account = (!self.has(Feature::Coverage)).then(|| self.slots.iter()).into_iter().flatten();
-        let troubled = without_account.filter(|(_, slot)| slot.schedule.counters.has_trouble());
+        let without_coverage =
+            (!self.has(Feature::Coverage)).then(|| self.slots.iter()).into_iter().flatten();
+        let troubled = without_coverage.filter(|(_, slot)| slot.schedule.counters.has_trouble());
         troubled.map(|(id, _)| id).chain(self.coverage.owing.iter().copied())
     }
 
-    /// Reports whether the stored coverage of a schedule has a debt. A run may hold that time.
+    /// Reports whether the stored coverage of a schedule has owed time. A run may hold that time.
     pub fn has_owed_time(&self, id: ScheduleId) -> bool {
         self.coverage.owing.contains(&id)
     }
 
-    /// Counts the stretches of a coverage, and notes whether it has a debt.
+    /// Counts the stretches of a coverage, and notes whether it has owed time.
     pub(crate) fn watch_coverage(&mut self, id: ScheduleId) {
         let schedule = &self.slots[&id].schedule;
         let coverage = schedule.coverage();
@@ -116,7 +117,7 @@ impl State {
         self.change_coverage(id, |coverage| *coverage = new);
     }
 
-    /// Notes that newer work has come after all debts of a schedule.
+    /// Notes that newer work has come after all owed periods of a schedule.
     pub(crate) fn supersede_owed(&mut self, id: ScheduleId) {
         self.change_coverage(id, |coverage| coverage.supersede(Window::ALL.end));
     }
@@ -154,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_stretches_of_one_namespace_fold_no_account_of_another() {
+    fn the_stretches_of_one_namespace_fold_no_coverage_of_another() {
         let mut state = State::default();
         state.coverage.stretch_count = 1001;
         state.coverage.stretches_by_namespace.add("busy", 960);

@@ -2,10 +2,10 @@
 //!
 //! Such a window is decided when its run may first begin, because only then are the results of earlier runs known.
 //!
-//! - WINDOW-1: when such a run may begin for the first time, it widens its window back over the time that is not served. It stops at time
-//!   that is served, held by another run, blurred or dismissed. Remedies, and triggers that run beside others, keep
+//! - WINDOW-1: when such a run may begin for the first time, it widens its window back over the time that is not done. It stops at
+//!   time that is done, held by another run, possibly done or dismissed. Remedies, and triggers that run beside others, keep
 //!   their windows. A run of a chain also stops at time that its guard would not release.
-//! - WINDOW-2: a success serves the whole window. Any other ending books only the window that the run had before.
+//! - WINDOW-2: a success books the whole window as done. Any other ending books only the window that the run had before.
 //! - WINDOW-3: the window of a run does not grow after its first offer, because executors work by the offer.
 
 use crate::data::coverage::{PeriodKind, Stretch, Window};
@@ -35,7 +35,7 @@ impl Step<'_> {
         }
     }
 
-    /// Widens the window of a run back over the time that is not served (WINDOW-1).
+    /// Widens the window of a run back over the time that is not done (WINDOW-1).
     pub(crate) fn widen(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
         let own = match run.trigger == Trigger::Manual {
@@ -55,7 +55,7 @@ impl Step<'_> {
         }
     }
 
-    /// Gives a new trigger the only period of a schedule that is over, if that is not served. So a trigger sends a
+    /// Gives a new trigger the only period of a schedule that is over, if that is not done. So a trigger sends a
     /// reminder that failed.
     pub(crate) fn take_unsent_period(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
@@ -86,18 +86,18 @@ impl Step<'_> {
         }
     }
 
-    /// Takes time that turned out to be served out of the widened windows of runs that wait.
-    pub(super) fn narrow_waiting(&mut self, schedule: ScheduleId, served: Window) {
+    /// Takes time that turned out to be done out of the widened windows of runs that wait.
+    pub(super) fn narrow_waiting(&mut self, schedule: ScheduleId, done: Window) {
         let waiting =
             self.state.active_runs(schedule).filter(|run| matches!(run.state, RunState::Due { .. }));
         let widened =
             waiting.map(|run| (run.id, Window::new(run.window_start_at, self.state.own_start(run))));
-        for (id, wider) in widened.filter(|(_, wider)| !wider.within(served).is_empty()).collect::<Vec<_>>() {
-            self.set_window(id, served.end.min(wider.end), wider.end);
+        for (id, wider) in widened.filter(|(_, wider)| !wider.within(done).is_empty()).collect::<Vec<_>>() {
+            self.set_window(id, done.end.min(wider.end), wider.end);
         }
     }
 
-    /// Takes time out of a widened window that turned out to be served during an attempt.
+    /// Takes time out of a widened window that turned out to be done during an attempt.
     ///
     /// The run of 03:00 covers the UNKNOWN hour of 02:00, too. A person settles that as done at 03:05, and the attempt
     /// fails at 03:10. The next one covers only its own hour.
@@ -128,7 +128,7 @@ impl Step<'_> {
         self.state.change_coverage(schedule, |coverage| _ = coverage.own_starts.insert(id, own));
     }
 
-    /// The start of the unserved time that ends at `start` (WINDOW-1). A trigger takes in the rows that wait there.
+    /// The start of the time that is not done and ends at `start` (WINDOW-1). A trigger takes in the rows that wait there.
     fn reach_back(&mut self, id: RunId, mut start: UnixMillis) -> UnixMillis {
         let run = &self.state.runs[&id];
         let (schedule, is_trigger) = (run.schedule, run.trigger == Trigger::Manual);

@@ -113,7 +113,7 @@ pub(crate) fn decide(
     row: impl Fn(RunId) -> Row,
     occasion: Occasion,
 ) -> Fates {
-    let rows = Rows { schedule, room, lanes, row };
+    let rows = ActiveRows { schedule, room, lanes, row };
     match occasion {
         Occasion::Instant { row, window, lateness } => match rows.skips_instant(lateness) {
             Some(reason) => Fates { skips_instant: Some(reason), ..Fates::default() },
@@ -122,7 +122,7 @@ pub(crate) fn decide(
         Occasion::HandedBack(id) => Fates { merges: rows.merge_of_handed_back(id), ..Fates::default() },
         Occasion::WasOpen(id, open) => Fates { skips: rows.overlapped_by(id, open), ..Fates::default() },
         Occasion::Turn if schedule.definition.chain.is_some() => {
-            Rows { lanes: &lanes.only(|id| schedule.released_since(*id).is_some()), ..rows }.turn()
+            ActiveRows { lanes: &lanes.only(|id| schedule.released_since(*id).is_some()), ..rows }.turn()
         }
         Occasion::Turn => rows.turn(),
     }
@@ -146,14 +146,14 @@ pub(crate) fn adjoin(older: Window, newer: Window) -> bool {
     older.end == newer.start || older.is_empty()
 }
 
-struct Rows<'a, F> {
+struct ActiveRows<'a, F> {
     schedule: &'a Schedule,
     room: Room,
     lanes: &'a Lanes,
     row: F,
 }
 
-impl<F: Fn(RunId) -> Row> Rows<'_, F> {
+impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
     fn skips_instant(&self, lateness: Duration) -> Option<Reason> {
         let (policies, is_late) = (&self.schedule.definition.policies, lateness > LATE_AFTER);
         if let MisfirePolicy::Skip { window } | MisfirePolicy::FireAll { window, .. } = policies.misfire
@@ -333,7 +333,7 @@ impl<F: Fn(RunId) -> Row> Rows<'_, F> {
     }
 
     /// Reports whether SKIP drops the instants that come while a run is open. They wait for a repair, which would cause
-    /// new debts otherwise.
+    /// new owed periods otherwise.
     fn skips_others(&self, id: RunId) -> bool {
         !matches!(self.kind(id), RowKind::Beside | RowKind::Repair)
     }

@@ -55,8 +55,8 @@ impl Step<'_> {
     fn act_without_level_8(&mut self, action: Action) -> Result<Outcome, Rejection> {
         match action {
             Action::Downstream(action) => {
-                let followers = self.state.downstream_of(&action)?;
-                self.act_with_downstream(*action, followers, self.now)
+                let downstream = self.state.downstream_of(&action)?;
+                self.act_with_downstream(*action, downstream, self.now)
             }
             Action::Repair { .. } => Err(Rejection::Malformed { why: "repairs need feature level 8" }),
             Action::DoChores { .. } => {

@@ -1,6 +1,6 @@
-//! The first account of a schedule, from the rows that feature levels 5 and 6 have left.
+//! The first coverage of a schedule, from the rows that feature levels 5 and 6 have left.
 //!
-//! - FIRST-1: time that may have been served is never called owed, and time is called served only by a kept row or by
+//! - FIRST-1: time that may have been done is never called owed, and time is called done only by a kept row or by
 //!   counters without any failure.
 
 use crate::data::coverage::{Coverage, PeriodKind, STRETCHES_MAX, Window};
@@ -11,8 +11,8 @@ use crate::data::stored::BlockId;
 use crate::rules::State;
 use crate::rules::former::level_7::kind_until_7;
 
-/// One window to book. Served time goes before owed time, and that before excused time.
-pub(crate) struct Entry {
+/// One window to book. Done time goes before owed time, and that before excused time.
+pub(crate) struct RowBooking {
     window: Window,
     kind: PeriodKind,
     ended_at: UnixMillis,
@@ -20,7 +20,7 @@ pub(crate) struct Entry {
 }
 
 impl State {
-    /// Gives every schedule its account. Once in the life of a cluster, and linear.
+    /// Gives every schedule its coverage. This happens once in the life of a cluster, and takes linear time.
     pub(super) fn open_coverage(&mut self) {
         for id in self.slots.keys().collect::<Vec<_>>() {
             self.fix_windows(id);
@@ -53,7 +53,7 @@ impl State {
         }
     }
 
-    /// The account that follows from the rows of a schedule, and the end of its last window.
+    /// The coverage that follows from the rows of a schedule, and the end of its last window.
     pub(super) fn first_coverage(&self, schedule: &Schedule) -> (Coverage, UnixMillis) {
         let (id, created_at, counters) = (schedule.id, schedule.created_at, &schedule.counters);
         let covered_until = schedule.rare().covered_until;
@@ -96,7 +96,8 @@ impl State {
         let (succeeded_at, failed_at) = (end_of(counters.last_success), end_of(counters.last_failure));
         if let Some(starts_at) = starts_at {
             let first = self.rows_from(id, starts_at).find(|run| run.series() == Series::Timing);
-            let blurred = Window::new(created_at, first.map_or(handed_until, |run| run.window_start_at));
+            let possibly_done =
+                Window::new(created_at, first.map_or(handed_until, |run| run.window_start_at));
             let has_succeeded =
                 self.rows_from(id, starts_at).any(|run| run.state.ending() == Some(Ending::Succeeded));
             // The failures in a row reach back into the dropped time.
@@ -105,9 +106,9 @@ impl State {
             } else {
                 PeriodKind::PossiblyDone
             };
-            book(&mut coverage, blurred, kind, failed_at.unwrap_or(created_at));
+            book(&mut coverage, possibly_done, kind, failed_at.unwrap_or(created_at));
         }
-        for Entry { window, kind, ended_at, is_resume } in self.entries(schedule, starts_at) {
+        for RowBooking { window, kind, ended_at, is_resume } in self.entries(schedule, starts_at) {
             // Feature level 5 began the window of a resume at the pause, and not at the instant before it.
             let paused = coverage.stretch_at(window.start.next()).filter(|_| is_resume);
             let paused = paused.filter(|stretch| stretch.kind == PeriodKind::Paused);
@@ -121,8 +122,8 @@ impl State {
         if let Some(since) = covered_until.filter(|_| !schedule.is_deleted()) {
             // The next run was to cover this time, whatever became of its rows.
             let kept_from = self.totals.restored_until.map_or(since, |until| until.max(since));
-            let unserved = Window::new(kept_from, handed_until);
-            coverage.rebook(unserved, failed_at.unwrap_or(created_at), |kind| match kind {
+            let not_done = Window::new(kept_from, handed_until);
+            coverage.rebook(not_done, failed_at.unwrap_or(created_at), |kind| match kind {
                 PeriodKind::Before | PeriodKind::PossiblyDone => Some(PeriodKind::Cancelled),
                 PeriodKind::PossiblyDoneAndOwed => Some(PeriodKind::Failed),
                 _known => None,
@@ -140,15 +141,15 @@ impl State {
                 coverage.own_starts.insert(run.id, start.max(run.window_start_at));
             }
         }
-        for debt in coverage.stretches.iter_mut().filter(|stretch| stretch.kind.is_owed()) {
-            debt.is_latest = Some(debt.booked_at) > succeeded_at;
+        for owed in coverage.stretches.iter_mut().filter(|stretch| stretch.kind.is_owed()) {
+            owed.is_latest = Some(owed.booked_at) > succeeded_at;
         }
         coverage.fold(STRETCHES_MAX);
         (coverage, handed_until)
     }
 
     /// The bookings of the kept rows of a schedule, the strongest last.
-    fn entries(&self, schedule: &Schedule, starts_at: Option<UnixMillis>) -> Vec<Entry> {
+    fn entries(&self, schedule: &Schedule, starts_at: Option<UnixMillis>) -> Vec<RowBooking> {
         let (mut entries, mut former) = (Vec::new(), Window::ALL.start);
         for run in self.rows(schedule.id) {
             let (Some(ending), Some(ended_at)) = (run.state.ending(), run.state.ended_at()) else { continue };
@@ -164,7 +165,8 @@ impl State {
                 run.series() == Series::Timing && starts_at.is_some_and(|at| run.nominal_at < at);
             let is_last = schedule.counters.last_success.get().is_none_or(|(_, at)| at < ended_at);
             if !is_doubtful || is_last || matches!(ending, Ending::Succeeded | Ending::Unknown(_)) {
-                entries.push(Entry { window, kind, ended_at, is_resume: run.trigger == Trigger::Resume });
+                let is_resume = run.trigger == Trigger::Resume;
+                entries.push(RowBooking { window, kind, ended_at, is_resume });
             }
         }
         entries.sort_by_key(|entry| (entry.kind == PeriodKind::Done, entry.kind.is_owed()));

@@ -119,7 +119,7 @@ impl Step<'_> {
         if kept.iter().any(|id| self.state.open_backfill(*id).is_some()) {
             have_defaults(&key, &definition)?;
         }
-        if former.leader() != definition.timing_upstream() {
+        if former.timing_upstream() != definition.timing_upstream() {
             kept.iter().try_for_each(|id| self.caught_up(*id))?;
         }
         if !removed.is_empty() {
@@ -144,7 +144,7 @@ impl Step<'_> {
         Ok(outcome)
     }
 
-    /// Deletes, pauses, resumes or triggers a group, or dismisses its debts.
+    /// Deletes, pauses, resumes or triggers a group, or dismisses its owed periods.
     fn act_on_items(&mut self, group: ScheduleId, action: Action) -> Result<Outcome, Rejection> {
         let key = self.state.slots[&group].schedule.key.clone();
         let mut items: Vec<_> = self.state.items_of(&key).map(|item| item.id).collect();
@@ -254,7 +254,7 @@ impl Step<'_> {
         let (key, occurrences) = (group.key.with_item(item), group.rare().occurrences.clone());
         let departed_at = group.rare().departed.get(item).copied();
         let is_retired = group.is_retired();
-        // The clock may be behind the last instant of the group, and followers would wait for the item's row of it.
+        // The clock may be behind the last instant of the group, and downstream runs would wait for the item's row of it.
         let now = self.now;
         self.now = now.max(watermark);
         let made = self.create_schedule(key.clone(), uid, definition, next_fire_at, timed_with, pause);

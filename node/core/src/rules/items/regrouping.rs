@@ -1,6 +1,6 @@
 //! A declared schedule gains or loses its list of items.
 //!
-//! - OWNER-4: the coverage goes along. If `pay` has run on 1 June and gets items on 15 June, each item has served May, and
+//! - OWNER-4: the coverage goes along. If `pay` has run on 1 June and gets items on 15 June, May is done for each item, and
 //!   its run of 1 July covers all of June. Runs cannot go along, so the schedule must have no unfinished work.
 
 use std::collections::BTreeMap;
@@ -64,7 +64,7 @@ impl Step<'_> {
 
     /// Deletes the items of a group, which takes over their coverage.
     ///
-    /// If only `lyon` was paused on Monday, that day becomes blurred: a run for all would double the work of `berlin`.
+    /// If only `lyon` was paused on Monday, that day becomes possibly done: a run for all would double the work of `berlin`.
     fn join_items(&mut self, id: ScheduleId) {
         let key = self.state.slots[&id].schedule.key.clone();
         let listed: Vec<_> = self.state.listed_items_of(&key).collect();
@@ -101,7 +101,7 @@ impl Rejection {
 impl State {
     /// Refuses to regroup a schedule if work or a pause would be lost.
     pub(crate) fn may_regroup(&self, schedule: &Schedule, new: &Definition) -> Result<(), Rejection> {
-        // No item would inherit the served time and the open window. Downstream runs would be skipped, and the window lost.
+        // No item would inherit the done periods and the open window. Downstream runs would be skipped, and the window lost.
         let needs_heir = schedule.handed_until > schedule.created_at || self.is_named(schedule.id);
         if new.each.as_ref().is_some_and(|each| each.items.is_empty()) && needs_heir {
             return Err(Rejection::Items { key: schedule.key.clone(), why: NO_HEIR });

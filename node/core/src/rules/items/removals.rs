@@ -44,15 +44,15 @@ impl Step<'_> {
             // The guard may have ended this row after the former one was cancelled.
             let is_owed = row.state.ending().is_none() && !row.is_remedy();
             let own = Window::new(self.state.own_start(row), row.nominal_at);
-            let debt = if row.attempt.0 > 0 { PeriodKind::Failed } else { PeriodKind::Missed };
+            let owed = if row.attempt.0 > 0 { PeriodKind::Failed } else { PeriodKind::Missed };
             self.cancel_because(run, reason);
             if is_owed {
-                self.rebook(id, &[own], |kind| (kind == PeriodKind::Cancelled).then_some(debt));
+                self.rebook(id, &[own], |kind| (kind == PeriodKind::Cancelled).then_some(owed));
             }
         }
     }
 
-    /// Deletes an item and dismisses its debts. Its waiting rows get the reason.
+    /// Deletes an item and dismisses its owed periods. Its waiting rows get the reason.
     pub(super) fn delete_item(&mut self, id: ScheduleId, reason: &str) -> Outcome {
         for run in self.rows_to_cancel(id) {
             self.cancel_because(run, reason);

@@ -16,7 +16,7 @@ use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Retires an owned schedule with its items, or one item. Their runs and debts stay.
+    /// Retires an owned schedule with its items, or one item. Their runs and owed periods stay.
     pub(crate) fn begin_retirement(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
         let Some(ownership) = self.state.ownership(schedule) else { return };
@@ -62,7 +62,7 @@ impl Step<'_> {
     /// Passes over the time in which another schedule may have done the work of a retired one.
     ///
     /// Daily `pay` is replaced by `payments` on Monday, and a roll-back restores it on Thursday noon. It goes on with Friday.
-    /// Only a person knows whether both do the same work, so the days between become a blurred debt. An item that
+    /// Only a person knows whether both do the same work, so the days between become possibly done and owed. An item that
     /// `payments` lacks catches up.
     pub(super) fn pass_over_replaced(&mut self, id: ScheduleId, stand_in: ScheduleId) {
         let stand_in = &self.state.slots[&stand_in].schedule;

@@ -1,6 +1,6 @@
 //! Backfills: periods of the past, run one at a time.
 //!
-//! The account has the periods that were handed out and not served. Time that was never handed out is cut by the
+//! The coverage has the periods that were handed out and are not done. Time that was never handed out is cut by the
 //! timing: the leader evaluates it and proposes instants. When a row ends, its backfill asks for the next instants.
 
 use crate::data::backfill::{
@@ -141,7 +141,7 @@ impl Step<'_> {
             }
             return Outcome::Advanced(0);
         };
-        // The periods of the account may be more than the instants of the timing.
+        // The coverage may have more periods than the timing has instants.
         backfill.expected = backfill.expected.max(backfill.counts.created + backfill.counts.present + 1);
         // After an edit, the timing has instants beyond the last window. The next window must not have that time again.
         let start = self.state.hand_out(schedule, window.end);
@@ -260,7 +260,7 @@ impl Step<'_> {
 }
 
 impl State {
-    /// Refuses a second backfill, and one of missing instants whose range has time that may have been served.
+    /// Refuses a second backfill, and one of missing instants whose range has time that may have been done.
     pub fn backfill_possible(
         &self,
         schedule: ScheduleId,
@@ -282,7 +282,7 @@ impl State {
         }
     }
 
-    /// The end of the newest time that may have been served, if a range has some of it.
+    /// The end of the newest time that may have been done, if a range has some of it.
     fn possibly_done_until(
         &self,
         schedule: &Schedule,
@@ -292,9 +292,9 @@ impl State {
         if !self.has(Feature::Coverage) {
             return pruned_from(schedule, from_at);
         }
-        let blurred = self.periods_alone(schedule.id).parts(Window::ALL, PeriodKind::is_possibly_done);
+        let possibly_done = self.periods_alone(schedule.id).parts(Window::ALL, PeriodKind::is_possibly_done);
         let range = Window::of_range(from_at, until_at);
-        blurred.iter().rfind(|part| !part.within(range).is_empty()).map(|part| part.end)
+        possibly_done.iter().rfind(|part| !part.within(range).is_empty()).map(|part| part.end)
     }
 
     pub(crate) fn no_backfill_is_open(&self, schedule: ScheduleId) -> Result<(), Rejection> {
@@ -332,7 +332,7 @@ impl State {
             held.extend(self.held_by_former_items(&schedule.key));
             return timed.find(|window| held.iter().all(|part| part.within(*window).is_empty()));
         }
-        let unserved = periods.ending_in(ahead).find(|span| backfill.scope.takes(span.kind));
+        let not_done = periods.ending_in(ahead).find(|span| backfill.scope.takes(span.kind));
         let untouched =
             timed.find(|window| periods.spans(*window).all(|span| span.kind == PeriodKind::Before));
         let before = if backfill.scope.partial {
@@ -349,8 +349,8 @@ impl State {
             let start = borders().rfind(|at| *at < end)?.max(part.start);
             Some(Window::new(start, end)).filter(|rest| ahead.has(rest.end) && is_free(rest))
         });
-        let unserved = unserved.and_then(|span| span.periods().next());
-        unserved.into_iter().chain(untouched).chain(rests).min_by_key(|window| window.end)
+        let not_done = not_done.and_then(|span| span.periods().next());
+        not_done.into_iter().chain(untouched).chain(rests).min_by_key(|window| window.end)
     }
 
     /// The windows that deleted items of a name are still running.

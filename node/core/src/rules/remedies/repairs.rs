@@ -500,7 +500,8 @@ impl State {
             && !self.is_refused_by_guard(run)
     }
 
-    /// Reports whether the guard has skipped the last repeat of a failed trigger. That answers the failure, as it ends a debt.
+    /// Reports whether the guard has skipped the last repeat of a failed trigger.
+    /// Such a skip answers the failure, just as it excuses an owed period.
     fn is_refused_by_guard(&self, run: &Run) -> bool {
         self.repeats_at(run.schedule, run.nominal_at).rfind(|repeat| repeat.window().is_empty()).is_some_and(
             |repeat| {

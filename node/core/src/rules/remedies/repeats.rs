@@ -30,7 +30,7 @@ const ORDERED_WITHIN: Duration = Duration::from_secs(3600);
 pub struct Repeats {
     /// The row with the last nominal time.
     pub last: Run,
-    /// The windows of further rows, if served time divides the window.
+    /// The windows of further rows, if done periods divide the window.
     pub earlier: Vec<Window>,
     /// The definition of all of them.
     pub definition: Arc<Definition>,
@@ -119,7 +119,7 @@ impl State {
         })
     }
 
-    /// The row that makes up for an owed period. It has the definition of the run that left the debt, while that is known.
+    /// The row that makes up for an owed period. It has the definition of the run that left it owed, while that is known.
     pub fn make_up_of(
         &self,
         key: &ScheduleKey,
@@ -147,12 +147,12 @@ impl State {
         Ok(Repeats { last, earlier: Vec::new(), definition })
     }
 
-    /// The newest run that has left the period of a nominal time unserved, if the ledger has it.
+    /// The newest run that has left the period of a nominal time undone, if the ledger has it.
     pub fn left_owed_by(&self, schedule: ScheduleId, nominal_at: UnixMillis) -> Option<&Run> {
         let rows = self.rows_from(schedule, nominal_at).take_while(|run| run.nominal_at == nominal_at);
         let has_booked = |run: &&Run| !run.window().is_empty() && (run.attempt.0 > 0 || !run.is_remedy());
-        let is_unserved = |run: &&Run| run.state.ending().is_some_and(|ending| ending != Ending::Succeeded);
-        rows.filter(has_booked).filter(is_unserved).max_by_key(|run| run.id)
+        let is_not_done = |run: &&Run| run.state.ending().is_some_and(|ending| ending != Ending::Succeeded);
+        rows.filter(has_booked).filter(is_not_done).max_by_key(|run| run.id)
     }
 
     /// The parts of a run's window whose work is left. None stands for the whole window.

@@ -2,7 +2,7 @@
 
 use arcstr::ArcStr;
 
-use super::subjects::Subject;
+use super::subjects::AuditSubject;
 use crate::data::change::{Change, Former, Note};
 use crate::data::command::{Action, Outcome, RequestKey};
 use crate::data::feature::Feature;
@@ -22,7 +22,7 @@ pub(super) struct Draft {
     before: Option<Box<Object>>,
     /// The schedules of a declaration, each with its former definition.
     members: Vec<(ScheduleKey, Option<Former>)>,
-    subject: Subject,
+    subject: AuditSubject,
 }
 
 impl Step<'_> {

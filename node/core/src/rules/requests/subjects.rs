@@ -17,14 +17,14 @@ use crate::rules::{State, Step};
 
 /// The part of a subject that only the action knows.
 #[derive(Default)]
-pub(super) struct Subject {
+pub(super) struct AuditSubject {
     mode: Option<Mode>,
     release: Option<Release>,
     /// A person judges work, which is no routine even for a one-off.
     is_judgement: bool,
 }
 
-impl Subject {
+impl AuditSubject {
     /// The subject of a declaration, for one of its schedules.
     pub(super) fn of_member(&self, name: &ArcStr) -> Self {
         let release = self.release.as_ref().map(|release| Release {
@@ -38,19 +38,19 @@ impl Subject {
 }
 
 impl State {
-    pub(super) fn subject_of(&self, action: &Action) -> Subject {
+    pub(super) fn subject_of(&self, action: &Action) -> AuditSubject {
         match action {
             Action::Repair { plan, .. } => {
-                Subject { mode: Some(plan.request.mode), release: None, is_judgement: true }
+                AuditSubject { mode: Some(plan.request.mode), release: None, is_judgement: true }
             }
             Action::Declare(declare) => {
-                Subject { release: Some(self.release_of(declare)), ..Subject::default() }
+                AuditSubject { release: Some(self.release_of(declare)), ..AuditSubject::default() }
             }
             Action::ResolveRun { .. }
             | Action::RepeatRun { .. }
             | Action::MakeUp { .. }
-            | Action::Dismiss { .. } => Subject { is_judgement: true, ..Subject::default() },
-            _other => Subject::default(),
+            | Action::Dismiss { .. } => AuditSubject { is_judgement: true, ..AuditSubject::default() },
+            _other => AuditSubject::default(),
         }
     }
 
@@ -91,7 +91,7 @@ impl Step<'_> {
     /// Says whether a change is a routine one of a one-off (NOTED-2), and gives its details.
     pub(super) fn describe(
         &mut self,
-        subject: Subject,
+        subject: AuditSubject,
         former: Option<&Former>,
         outcome: &Outcome,
     ) -> (bool, Option<Box<Details>>) {

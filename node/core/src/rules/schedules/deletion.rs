@@ -41,7 +41,7 @@ impl Step<'_> {
         if self.is_behind_in_pause(id) { self.move_next(id, None) } else { self.retime(id, None) }
     }
 
-    /// Reports whether items or a follower are far behind, but only with instants that their pause would skip.
+    /// Reports whether items or a schedule timed from upstream are far behind, but only with instants that their pause would skip.
     ///
     /// They can ask for more rows a second than a cluster makes, and then never catch up. A deletion is the way out.
     fn is_behind_in_pause(&self, id: ScheduleId) -> bool {
@@ -93,7 +93,7 @@ impl Step<'_> {
 }
 
 impl State {
-    /// Refuses to delete a schedule that owes each period, unless its debts are dismissed with it.
+    /// Refuses to delete a schedule that owes each period, unless its owed periods are dismissed with it.
     pub fn may_delete(&self, id: ScheduleId, dismiss: bool) -> Result<(), Rejection> {
         self.may_delete_items(&self.slots[&id].schedule, dismiss)?;
         self.may_delete_alone(id, dismiss)

@@ -91,14 +91,14 @@ impl Step<'_> {
         if definition.chain != self.state.slots[&id].schedule.definition.chain {
             self.state.check_owed_time_arrived(id)?;
         }
-        let is_led_anew =
+        let is_relinked =
             definition.timing_upstream() != self.state.slots[&id].schedule.definition.timing_upstream();
-        if is_led_anew && self.state.is_firing(self.state.timed_by(&self.state.slots[&id].schedule).id) {
+        if is_relinked && self.state.is_firing(self.state.timed_by(&self.state.slots[&id].schedule).id) {
             // CHORE-3.
             return Err(Rejection::NotCaughtUp { key });
         }
         let retime = match definition.timing_upstream() {
-            Some(_) if is_led_anew => Retime::From(None),
+            Some(_) if is_relinked => Retime::From(None),
             Some(_) => Retime::Keep,
             None => retime_of(&self.state.slots[&id].schedule, retime),
         };

@@ -1,6 +1,6 @@
 //! Hand-overs: the time in which another scheduler has done the work of a paused schedule.
 //!
-//! - THEIRS-1: the periods that another scheduler has had are blurred, so only a person's word runs them again.
+//! - THEIRS-1: the periods that another scheduler has had are possibly done, so they run again only if a person says so.
 //! - TRIED-1: a trigger during the pause of an import is a trial. Its failure leaves nothing to repair, also after the resume.
 
 use crate::data::coverage::{PeriodKind, Window};
@@ -11,7 +11,7 @@ use crate::data::schedule::Pause;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Blurs the paused periods whose nominal times lie in a window (THEIRS-1).
+    /// Marks paused periods as possibly done if their nominal times lie in a window (THEIRS-1).
     pub(super) fn leave_to_other_scheduler(&mut self, id: ScheduleId, window: Window) {
         if window.is_empty() {
             return;

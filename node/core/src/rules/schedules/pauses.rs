@@ -101,7 +101,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Ends a pause. To make up for it, its periods become debts. So those that get no run stay owed.
+    /// Ends a pause. To make up for it, its periods become owed. So those that get no run stay owed.
     fn resume(
         &mut self,
         id: ScheduleId,
@@ -113,7 +113,7 @@ impl Step<'_> {
             return self.resume_until_7(id, pause, missed, actor);
         }
         let inside = Window::new(pause.paused_at, Window::ALL.end);
-        // The instants that Belfry's own hold has skipped are debts already.
+        // The instants that Belfry's own hold has skipped are owed already.
         let is_skipped = |kind: PeriodKind| matches!(kind, PeriodKind::Paused | PeriodKind::Missed);
         let is_wanted = |kind: PeriodKind| {
             (is_skipped(kind) || kind == PeriodKind::PossiblyDone) && missed != ResumeMissed::Skip
@@ -143,7 +143,7 @@ impl Step<'_> {
             );
         }
         self.set_pause(id, None);
-        // Periods that another run holds are wanted, too: that run may end without serving them.
+        // Periods that another run holds are wanted, too: that run may end without doing their work.
         let stored = self.state.slots[&id].schedule.coverage().into_iter().flat_map(|all| &all.stretches);
         let stored = stored.filter(|span| is_wanted(span.kind)).filter_map(|span| span.ending_in(inside));
         let windows: Vec<_> = stored.map(|span| span.window()).collect();

@@ -4,8 +4,8 @@
 //! begun counts as begun:
 //!
 //! - RESTORE-1: rows that waited in the snapshot end as RESTORED, and instants up to `skip_until` get a row
-//!   that says so. None of them begins, and each counts for `max_runs`. Their time is blurred, and so is all time
-//!   that a remedy of the former cluster may have served. An operator who knows better reprocesses it.
+//!   that says so. None of them begins, and each counts for `max_runs`. Their time is possibly done, and so is all time
+//!   that a remedy of the former cluster may have covered. An operator who knows better reprocesses it.
 //! - RESTORE-2: rows that were RUNNING stay so, because their executors may still report. If none does within
 //!   the lease, the policy for unknown outcomes decides, except that it gives no retry.
 //! - RESTORE-3: tokens, and the handles of runs, schedules, objects and changes, jump to the time of the restore. So no
@@ -151,7 +151,7 @@ impl Step<'_> {
         let running =
             self.state.runs.values().filter(|run| matches!(run.state, RunState::Running(_))).count();
         let mut tally = RestoreTally { running: running as u64, ..RestoreTally::default() };
-        // The former cluster has done them since, so their rows and debts fall under the rules below.
+        // The former cluster has done them since, so their rows and owed periods fall under the rules below.
         self.take_all_chores();
         self.follow_chains(&mut FireTally::default());
         self.drop_all_sessions();
@@ -187,7 +187,7 @@ impl Step<'_> {
         running.len() as u64
     }
 
-    /// RESTORE-1. A debt stays a debt, and no remedy runs it unasked.
+    /// RESTORE-1. Owed time stays owed, and no remedy runs it unasked.
     fn book_as_possibly_done(&mut self) {
         for id in self.state.slots.keys().collect::<Vec<_>>() {
             // A person has asked for the periods that an open backfill has ahead.

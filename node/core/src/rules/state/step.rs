@@ -36,7 +36,7 @@ pub(crate) struct Step<'a> {
     pub(crate) tended: BTreeSet<ArcStr>,
     /// Number of rows of chains that it may still make or judge (CHORE-1).
     pub(crate) budget: usize,
-    /// Only for feature level 7: the instant for which followers are getting their rows. Some of them may still lack it.
+    /// Only for feature level 7: the instant for which downstream schedules are getting their rows. Some may still lack it.
     pub(crate) firing_at: Option<UnixMillis>,
     /// Schedules that deleted themselves. They are forgotten at the end, because the rules may still read
     /// them.

@@ -210,7 +210,7 @@ mod tests {
     use crate::data::definition::{Declaration, OverlapPolicy, Target, Timing};
     use crate::{Action, Command, Definition, FEATURE_LEVEL, LogPosition, Revision, ScheduleKey, UnixMillis};
 
-    /// The waiting rows and the debts of a schedule after ten instants whose upstream runs never begin. The count of
+    /// The waiting rows and the owed periods of a schedule after ten instants whose upstream runs never begin. The count of
     /// `namespace` starts at `held`, which saves making that many rows.
     fn waiting_and_owed(level: u32, namespace: &str, held: u64) -> (usize, u64) {
         let mut state = State::default();

@@ -72,10 +72,10 @@ impl State {
         match wait.obstacle {
             Obstacle::Open(run) => other.pause.is_none() || self.is_running(run),
             Obstacle::Owed { is_lenient, .. } => {
-                let debt = other.coverage().and_then(|coverage| coverage.stretch_at(wait.at));
+                let stretch = other.coverage().and_then(|coverage| coverage.stretch_at(wait.at));
                 is_lenient
                     && other.pause.is_none()
-                    && debt.is_some_and(|debt| debt.kind == PeriodKind::Missed)
+                    && stretch.is_some_and(|stretch| stretch.kind == PeriodKind::Missed)
             }
             Obstacle::NoRow | Obstacle::Backfill | Obstacle::Unknown => false,
         }

@@ -57,7 +57,7 @@ fn doubt_is_kept() {
 }
 
 #[test]
-fn a_remedy_ends_a_debt_only_by_success_or_by_its_guard() {
+fn a_remedy_clears_owed_time_only_by_success_or_by_its_guard() {
     check(&[
         (Cancelled(Reason::CancelRequested), "remedy", Nothing),
         (Cancelled(Reason::CancelRequested), "remedy begun", Period(PeriodKind::Failed)),
@@ -68,7 +68,7 @@ fn a_remedy_ends_a_debt_only_by_success_or_by_its_guard() {
 }
 
 #[test]
-fn a_success_overtakes_only_older_debts() {
+fn a_success_overtakes_only_older_owed_periods() {
     let (all, own) = (Some(Window::ALL.end), Some(UnixMillis(20)));
     check(&[
         (Succeeded, "begun", Done { overtakes_until: all }),

@@ -33,7 +33,7 @@ impl Step<'_> {
             let changed: BTreeSet<_> =
                 self.changes.schedules.iter().map(|(id, _)| state.declared(*id)).collect();
             for id in changed {
-                // The next instant of a leader is that of its followers.
+                // The next instant of a schedule is also that of the schedules that it times.
                 named.extend(state.downstream(id).into_iter().chain([id]));
             }
             woken.extend(named.into_iter().flat_map(|id| state.dependent_ids(id)));

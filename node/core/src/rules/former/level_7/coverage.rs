@@ -14,7 +14,7 @@ use crate::rules::remedies::Repeats;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Books the window of a run. Its success comes after the debts up to `after`. No rule of level 6 books.
+    /// Books the window of a run. Its success comes after the owed periods up to `after`. No rule of level 6 books.
     pub(crate) fn book_until_7(&mut self, id: RunId, after: UnixMillis) {
         let run = &self.state.runs[&id];
         let Some(ending) = run.state.ending() else { return };
@@ -48,7 +48,7 @@ impl Step<'_> {
         match (booking, ending) {
             (Some(PeriodKind::Done), _) => {
                 let newest = coverage.stretches.iter().rev().find(|stretch| stretch.kind.is_owed());
-                let is_later = !is_remedy || newest.is_some_and(|debt| debt.end <= window.end);
+                let is_later = !is_remedy || newest.is_some_and(|owed| owed.end <= window.end);
                 coverage.book(created_at, window, PeriodKind::Done, now);
                 if is_later {
                     coverage.supersede(after);
@@ -72,10 +72,10 @@ impl Step<'_> {
         self.state.set_coverage(schedule, coverage);
     }
 
-    /// Makes debts of the periods that were skipped because of a schedule, when that serves their time after all.
-    fn owe_skipped_at_once(&mut self, id: ScheduleId, served: Window) {
+    /// Marks periods as owed that were skipped because of a schedule, when that schedule does the work of their time after all.
+    fn owe_skipped_at_once(&mut self, id: ScheduleId, done: Window) {
         let Some(coverage) = self.state.slots[&id].schedule.coverage() else { return };
-        let made_up = coverage.stretches.iter().map(|stretch| stretch.window().within(served));
+        let made_up = coverage.stretches.iter().map(|stretch| stretch.window().within(done));
         let made_up: Vec<_> = made_up.filter(|window| !window.is_empty()).collect();
         let dependents =
             self.state.needing_work_of(self.state.declared(id)).flat_map(|it| self.state.with_items(it));
@@ -107,7 +107,7 @@ impl Step<'_> {
         }
     }
 
-    /// Blurs the time of a deleted schedule for the new one of its name, so that no backfill does it again.
+    /// Marks the time of a deleted schedule as possibly done in the new one of its name, so that no backfill runs it again.
     pub(crate) fn book_predecessor_until_7(&mut self, id: ScheduleId) {
         if !self.state.has(Feature::Coverage) {
             return;
@@ -123,7 +123,7 @@ impl Step<'_> {
         self.book(id, Window::new(first.start, end), PeriodKind::PossiblyDone);
     }
 
-    /// Ends a pause. To make up for it, its periods become debts. So those that get no run stay owed.
+    /// Ends a pause. To make up for it, its periods become owed. So those that get no run stay owed.
     pub(crate) fn resume_until_7(
         &mut self,
         id: ScheduleId,
@@ -165,7 +165,7 @@ impl Step<'_> {
             );
         }
         self.set_pause(id, None);
-        // Periods that another run holds are wanted, too: that run may end without serving them.
+        // Periods that another run holds are wanted, too: that run may end without doing their work.
         let stored = self.state.slots[&id].schedule.coverage().into_iter().flat_map(|all| &all.stretches);
         let stored = stored.filter(|span| is_wanted(span.kind)).filter_map(|span| span.ending_in(inside));
         let windows: Vec<_> = stored.map(|span| span.window()).collect();

@@ -1,4 +1,4 @@
-//! Instants of schedules and their followers. A schedule without a listed item makes its own row.
+//! Instants of schedules and of the downstream ones that they time. A schedule without a listed item makes its own row.
 
 use crate::data::command::{Fire, FireGroup, FireTally, Outcome};
 use crate::data::coverage::Window;
@@ -25,9 +25,9 @@ impl Step<'_> {
         window
     }
 
-    /// Makes the rows of the followers of a schedule that has fired, and of theirs (AFTER-3).
-    fn fire_all_downstream_at_once(&mut self, leader: ScheduleId, window: Window, tally: &mut FireTally) {
-        let mut next: Vec<_> = self.state.timed_downstream(leader).collect();
+    /// Makes the rows of all schedules that take their instants from one that has fired, directly or through others (AFTER-3).
+    fn fire_all_downstream_at_once(&mut self, upstream: ScheduleId, window: Window, tally: &mut FireTally) {
+        let mut next: Vec<_> = self.state.timed_downstream(upstream).collect();
         self.firing_at = Some(window.end);
         while let Some(id) = next.pop() {
             if self.fire_downstream_until_7(id, window, tally) {
@@ -37,7 +37,7 @@ impl Step<'_> {
         self.firing_at = None;
     }
 
-    /// Makes the row of a follower for a row of its leader (AFTER-3). Returns false if it takes no such row.
+    /// Makes the row of a downstream schedule for an upstream instant (AFTER-3). Returns false if it takes no such row.
     fn fire_downstream_until_7(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
         let is_backfilled = self.state.open_backfill(id).is_some();
         let Some(Slot { schedule, .. }) = self.state.slots.get_mut(&id) else { return false };
@@ -45,7 +45,7 @@ impl Step<'_> {
             return false;
         }
 
-        // The first window is that of the leader, too.
+        // The first window is that of the upstream schedule, too.
         if schedule.handed_until == schedule.created_at && schedule.coverage().is_none() && !is_backfilled {
             schedule.handed_until = window.start;
         }

@@ -24,7 +24,7 @@ struct Upstream<'a> {
     /// The schedule that the link names. For an item, that is its group.
     id: ScheduleId,
     when: When,
-    is_leader: bool,
+    gives_instants: bool,
     periods: Periods,
 }
 
@@ -47,7 +47,8 @@ impl FormerGuard<'_> {
     /// The wait of a run for one schedule and all of its items, or the reason to skip it.
     fn by_items(&self, named: &Upstream<'_>, run: &Run) -> Result<Option<Wait>, Reason> {
         let (group, own) = (named.schedule, self.by_link(named, run));
-        let noted = self.schedule.awaited(run.id, group.id).or(named.is_leader.then_some(run.nominal_at));
+        let noted =
+            self.schedule.awaited(run.id, group.id).or(named.gives_instants.then_some(run.nominal_at));
         let Some(newest) = noted.filter(|_| group.is_group() && run.is_guarded()) else { return own };
         let by_item = |item: &Schedule| {
             if item.watermark < newest.min(group.watermark) && !item.is_deleted() {
@@ -78,7 +79,7 @@ impl FormerGuard<'_> {
         if let Some(wait) = waits.find(|wait| matches!(wait.obstacle, Obstacle::Open(_))) {
             return Ok(Some(wait));
         }
-        // No run will ever serve an instant that has no item.
+        // No run will ever cover an instant that has no item.
         let is_asked_for = run.is_forced() || matches!(run.trigger, Trigger::Backfill(_));
         let is_excused = newest > group.created_at.max(self.state.own_start(run)) && !is_asked_for;
         decided.unwrap_or(own.and(if is_excused { Err(Reason::AfterExcused) } else { Ok(None) }))
@@ -95,7 +96,7 @@ impl FormerGuard<'_> {
 
             return obstacle.map_or(Ok(None), |obstacle| wait(at, obstacle));
         }
-        let Some(newest) = noted.or(named.is_leader.then_some(run.nominal_at)) else {
+        let Some(newest) = noted.or(named.gives_instants.then_some(run.nominal_at)) else {
             return wait(run.nominal_at, Obstacle::NoRow);
         };
         let own = Window::new(self.state.own_start(run), run.nominal_at);
@@ -108,7 +109,7 @@ impl FormerGuard<'_> {
             return wait(newest, Obstacle::Backfill);
         }
         let is_lenient = !is_backfill && both_owe_latest(self.schedule, other);
-        // The row may come from a former leader, whose instants this one does not have.
+        // The row may come from a former upstream schedule, whose instants this one does not have.
         let newest = newest.min(other.handed_until);
         let is_missed = || {
             let stored = self.schedule.coverage().and_then(|coverage| coverage.stretch_at(run.nominal_at));
@@ -140,7 +141,7 @@ impl FormerGuard<'_> {
                             .map_or(Obstacle::NoRow, |holder| Obstacle::Open(holder.id))
                     }
                     PeriodKind::Unknown => Obstacle::Unknown,
-                    _debt => Obstacle::Owed { is_lenient, presses: named.periods.presses(&span) },
+                    _owed => Obstacle::Owed { is_lenient, presses: named.periods.presses(&span) },
                 };
                 wait(span.end, obstacle)
             }
@@ -156,7 +157,7 @@ impl State {
             schedule: other,
             id: other.id,
             when,
-            is_leader: follows && place == 0,
+            gives_instants: follows && place == 0,
             periods: self.periods_alone(other.id),
         });
         Some(FormerGuard { state: self, schedule, named: named.collect(), last_item: Cell::default() })
