@@ -12,7 +12,7 @@ import { casual, inZone, retimed } from "./zone.js";
 
 /** Causes under which work waits or is late, and nothing has failed. */
 const WAITING = ["NO_SLOT", "POOL_PAUSED", "CLUSTER_PAUSED", "OVERDUE", "SLOW", "AT_RISK", "STALE_RUNS", "MERGED_PERIODS", "FROZEN_PERIODS", "AHEAD"];
-/** Causes that leave a debt, for which other schedules may wait. */
+/** Causes that leave owed periods, for which other schedules may wait. */
 const OWING = ["FAILING", "NOT_SERVED", "UNKNOWN_OUTCOME"];
 
 /**

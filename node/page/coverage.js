@@ -1,4 +1,4 @@
-// The account of a schedule: a bar over its time or a calendar of days, and the stretches that are not served as a list.
+// The coverage of a schedule: a bar over its time or a calendar of days, and the stretches that are not done as a list.
 
 import { h } from "./dom.js";
 import { panel } from "./parts.js";
@@ -26,7 +26,7 @@ const MONTH = new Intl.DateTimeFormat("en", { month: "long", year: "numeric", ti
 const DAILY = DAY * 0.9;
 
 /** @param {string} name - The schedule. @param {Coverage} coverage @param {Run[]} runs - Newest first. @param {Fire[]} fires - Its next instants. */
-export function account(name, { periods: all = [], owed_count: owed = 0 }, runs, fires) {
+export function coveragePanel(name, { periods: all = [], owed_count: owed = 0 }, runs, fires) {
   const isRare = fires.length > 1 && fires.slice(1).every(({ time }, index) => Date.parse(time) - Date.parse(fires[index].time) >= DAILY);
   // In a calendar, the time before the creation would hide the run of that day.
   const periods = all.flatMap(({ start_time, ...rest }) => (start_time && rest.state in FORMS && !(isRare && rest.cause === "BEFORE") ? { start_time, ...rest } : []));

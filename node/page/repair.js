@@ -62,7 +62,7 @@ export function repairOne({ action, subject = "", first_time: first, time = "" }
  * Repairs many schedules.
  *
  * @param {string} parent - As in ListRuns.
- * @param {{ filter?: string, from_time?: string, to_time?: string }} [query] - Without a time: the debts that need attention.
+ * @param {{ filter?: string, from_time?: string, to_time?: string }} [query] - Without a time: the owed periods that need attention.
  */
 export function repairAll(parent, { filter, ...range } = {}) {
   const selection = { ...selecting(parent), ...range };

@@ -26,7 +26,7 @@ export async function trigger(schedule) {
   const repair = concerns.flatMap(({ steps = [] }) => steps).find(({ action }) => action === "REPAIR");
   const before = runs.find((run) => run.trigger === "MANUAL");
   /** @type {Field[]} */
-  const followers = status.dependents ? [{ name: "downstream", label: "Downstream schedules", choices: [["", "get no extra run"], ["yes", "run after it"]] }] : [];
+  const chainFields = status.dependents ? [{ name: "downstream", label: "Downstream schedules", choices: [["", "get no extra run"], ["yes", "run after it"]] }] : [];
   /** @param {Values} values */
   const bodyOf = ({ actor, downstream, ...given }) => ({
     actor, downstream: downstream ? true : undefined,
@@ -34,7 +34,7 @@ export async function trigger(schedule) {
   });
   ask({
     title: `Run ${short(name)} now`,
-    fields: followers.concat(params.map(({ name: label, default_value: value = "", required = false, choices = [] }) => ({
+    fields: chainFields.concat(params.map(({ name: label, default_value: value = "", required = false, choices = [] }) => ({
       name: `params.${label}`, label, value, isOpen: required, attributes: { required, maxlength: 4096 },
       choices: choices.length ? choices.map((choice) => [choice, choice]) : undefined,
     }))),
@@ -137,7 +137,7 @@ export const cancel = (run) => ask({
 const whoRan = ({ name, actor, create_time: time, state }) =>
   [`${actor || "Belfry"} started `, h("a", { href: link(name) }, "a run"), time && ` ${away(time)}`, ` (${plain(state)}).`];
 
-/** The node's words name the run that served a period, or holds it. @param {Period} period @returns {Child[]} */
+/** The node's words name the run that did the work of a period, or holds it. @param {Period} period @returns {Child[]} */
 const periodInWords = ({ text, run, run_time: time }) =>
   ["Its period: ", run ? h("a", { href: link(run) }, text) : text, time && ` (${away(time)})`];
 

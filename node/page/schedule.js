@@ -5,7 +5,7 @@ import { backfill, backfillNotice } from "./backfills.js";
 import { chainPanel, membersOf } from "./chain.js";
 import { changesOf } from "./changes.js";
 import { card, doubts, withCards } from "./concerns.js";
-import { account } from "./coverage.js";
+import { coveragePanel } from "./coverage.js";
 import { about, deferred } from "./dialogs.js";
 import { h, withLinks } from "./dom.js";
 import { durations } from "./durations.js";
@@ -110,7 +110,7 @@ export function schedulePage(shell) {
     if (!schedule.status?.items) {
       const fires = firesOf(schedule, preview);
       const [recent, chart] = history(fires);
-      return [recent, h("div.stack.charts", { "data-key": "charts" }, chart, account(name, coverage, runs, preview.fires ?? fires))];
+      return [recent, h("div.stack.charts", { "data-key": "charts" }, chart, coveragePanel(name, coverage, runs, preview.fires ?? fires))];
     }
     const recent = overview.answer?.recent;
     const rows = recent ? rowsOfInstants(recent) : rowsOfRuns(runs);
@@ -130,7 +130,7 @@ export function schedulePage(shell) {
         readLatest(`v1/${name}:attention`).catch(unlessDeleted),
       ]);
       if (!one && !rows.runs) throw new Refused({ code: 404, message: `There is no schedule ${short(name)}.` });
-      // The account reaches back as far as the bars do, and to the oldest debt.
+      // The coverage reaches back as far as the bars do, and to the oldest owed period.
       const starts = [rows.runs?.at(-1)?.window_start_time, one?.status?.oldest_owed_time].flatMap((time) => (time ? Date.parse(time) : []));
       const from = rows.next_page_token && new Date(Math.min(now(), ...starts) - 1).toISOString();
       // An older node behind the same address does not know this call.

@@ -40,9 +40,9 @@ pub fn text(after: &pb::After) -> String {
 
 /// The zone in which the times of a stored schedule are read and shown.
 pub fn zone(schedule: &pb::Schedule) -> &str {
-    let of_leader = schedule.status.as_ref().map(|status| status.leader_time_zone.as_str());
+    let of_upstream = schedule.status.as_ref().map(|status| status.leader_time_zone.as_str());
     let own = schedule.timing.as_ref().map(|timing| timing.time_zone.as_str());
-    [of_leader, own].into_iter().flatten().find(|zone| !zone.is_empty()).unwrap_or("UTC")
+    [of_upstream, own].into_iter().flatten().find(|zone| !zone.is_empty()).unwrap_or("UTC")
 }
 
 /// The schedule whose instants this one has, if it has no rules of its own.
@@ -141,7 +141,7 @@ impl Reader<'_> {
     }
 }
 
-/// Reads the timing of a follower. It has only a zone, in which its times are read and shown.
+/// Reads the timing of a schedule that takes its instants from upstream. It has only a zone, for reading and showing times.
 pub(crate) fn timing_from_upstream(given: Option<pb::Timing>, found: &mut Violations) -> pb::Timing {
     let given = given.unwrap_or_default();
     let time_zone = compile::zone(&given, found).map_or_else(String::new, |zone| zone.name().to_owned());
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_has_a_zone_and_nothing_else_of_a_timing() {
+    fn a_downstream_schedule_without_rules_has_a_zone_and_nothing_else_of_a_timing() {
         let stored = pb::Schedule::default();
         let seed = belfry_timing::HashSeed::new("n", "s");
         let reader = Reader { limits: crate::Limits::DEFAULT, seed, now: None, stored: &stored };

@@ -47,7 +47,7 @@ pub struct Subject<'a> {
     pub labels: &'a BTreeMap<String, String>,
     /// Its state.
     pub state: pb::schedule::State,
-    /// Its last run did not succeed, or it has a debt that needs a person.
+    /// Its last run did not succeed, or it has an owed period that needs a person.
     pub is_failing: bool,
 }
 

@@ -1,7 +1,7 @@
 //! Gathers the facts for the judge, for `GetAttention` and for channels.
 //!
 //! It looks only at schedules that may have a fault: those that the last round of [`liveness`](crate::liveness)
-//! noted, those with debts, and those with runs that wait. It reads them anew, so that a mended one is gone at once.
+//! noted, those that owe work, and those with runs that wait. It reads them anew, so that a mended one is gone at once.
 //! Its cost does not depend on the number of schedules that sleep.
 //!
 //! All namespaces share the indexes that it reads. Where one is too long, a question about some namespaces reads their
@@ -505,7 +505,7 @@ impl Inquiry {
     }
 }
 
-/// Schedules with debts that count, or stale runs. Beyond the limit, a new debt is found by the next round of liveness.
+/// Schedules with owed periods that count, or stale runs. Beyond the limit, the next round of liveness finds new ones.
 fn owing(state: &State, question: &Question<'_>) -> Vec<ScheduleId> {
     let ids = state.unwell().take(LOOKED_AT_MAX).chain(state.stale_schedules().take(LOOKED_AT_MAX));
     let schedules = ids.filter_map(|id| state.schedule(id));

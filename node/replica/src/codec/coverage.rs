@@ -1,4 +1,4 @@
-//! Accounts of schedules, in their records.
+//! The coverage of schedules, in their records.
 
 use std::sync::Arc;
 

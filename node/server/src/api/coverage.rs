@@ -1,4 +1,4 @@
-//! The account of a schedule: reads it, lists its debts, and dismisses them.
+//! The coverage of a schedule: reads it, lists its owed periods, and dismisses them.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ use crate::codec::normal::instant;
 use crate::errors::ApiError;
 use crate::names;
 
-/// Accounts and periods that are read for one page. It keeps the time short for which log entries wait.
+/// Coverage records and periods that are read for one page. It keeps the time short for which log entries wait.
 const READ_PER_PAGE_MAX: usize = 10_000;
 
 /// The owed periods that a caller asks for.
@@ -171,9 +171,9 @@ fn read_page(
         if !question.has(state, schedule) {
             continue;
         }
-        let account = state.periods_alone(schedule.id);
+        let coverage = state.periods_alone(schedule.id);
         read += schedule.coverage().map_or(0, |coverage| coverage.stretches.len());
-        for span in account
+        for span in coverage
             .ending_in(Window::new(after, question.within.end))
             .filter(|span| span.kind.is_failed_or_missed())
         {

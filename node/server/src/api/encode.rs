@@ -40,8 +40,8 @@ pub(super) struct ScheduleView {
     pub(super) unknown: usize,
     pub(super) owed: Option<Owed>,
     pub(super) dependents: Vec<String>,
-    /// The zone of its leader, if that stands in for its own.
-    pub(super) leader_zone: String,
+    /// The zone of the schedule that it takes its instants from, if that stands in for its own.
+    pub(super) upstream_zone: String,
     pub(super) by_hand: bool,
     pub(super) ownership: Option<Box<pb::Ownership>>,
     pub(super) items: Option<Box<pb::ItemCounts>>,
@@ -71,9 +71,9 @@ impl ScheduleView {
         schedule.next_fire_at = state.next_instant(&schedule);
         let dependents =
             state.dependents(schedule.id).take(DEPENDENTS_SHOWN).map(|it| it.key.name.to_string()).collect();
-        let leader_zone = Some(state.zone_of(&schedule))
+        let upstream_zone = Some(state.zone_of(&schedule))
             .filter(|zone| *zone != "UTC" && *zone != schedule.definition.timing.time_zone);
-        let leader_zone = leader_zone.unwrap_or_default().to_owned();
+        let upstream_zone = upstream_zone.unwrap_or_default().to_owned();
         let (due, running) = state.active_counts(schedule.id);
         let timing = Uncompiled::assuming(state, timings, &schedule, assumed);
         let has_coverage = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
@@ -92,7 +92,7 @@ impl ScheduleView {
             running,
             owed,
             dependents,
-            leader_zone,
+            upstream_zone,
             items: None,
             recent: String::new(),
             failing: false,
@@ -133,7 +133,7 @@ impl ScheduleView {
 #[derive(Clone, Debug)]
 pub(super) struct Uncompiled {
     timings: Timings,
-    /// The definition that has the timing. For a follower it is that of the head of its chain.
+    /// The definition that has the timing. A schedule that takes its instants from upstream uses that of the head of its chain.
     pub(super) definition: Arc<Definition>,
     calendars: Option<Calendars>,
     occurrences: Occurrences,
@@ -367,7 +367,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         unknown,
         owed,
         dependents,
-        leader_zone,
+        upstream_zone,
         by_hand,
         ownership,
         items,
@@ -438,7 +438,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         dependents: dependents.clone(),
         by_hand: *by_hand,
         ownership: ownership.clone(),
-        leader_time_zone: leader_zone.clone(),
+        leader_time_zone: upstream_zone.clone(),
         freeze: freeze.and_then(|(timing, next)| Freeze::around(timing, next)).map(Freeze::encoded),
         items: items.clone(),
         recent: recent.clone(),

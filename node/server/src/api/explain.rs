@@ -89,7 +89,7 @@ impl Api {
                     if let Some(run) = runs::find(state, &key, run) {
                         return read(state, &self.0.timings, run.schedule, run.nominal_at, Some(run), now);
                     }
-                    // The account still knows the instant of a dropped row.
+                    // The coverage still knows the instant of a dropped row.
                     let id = state.schedule_named(&key).filter(|_| run.series == Series::Timing)?.id;
                     let reading = read(state, &self.0.timings, id, run.nominal_at, None, now)?;
                     (finding(&reading, false, now) == Finding::Dropped).then_some(reading)

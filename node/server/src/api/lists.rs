@@ -152,7 +152,7 @@ pub(super) fn fits(filter: &Filter, state: &State, schedule: &Schedule) -> bool 
     filter.fits(subject(state, schedule, filter.wants_failing() && is_failing(state, schedule)))
 }
 
-/// A resume resets the count of failures, and an expired run is not counted. So the account is asked, too.
+/// A resume resets the count of failures, and an expired run is not counted. So the coverage is read, too.
 fn is_failing(state: &State, schedule: &Schedule) -> bool {
     let counters = &schedule.counters;
     let [failure, success] =

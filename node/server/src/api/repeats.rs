@@ -43,7 +43,7 @@ impl Api {
             }
             (state.repeats_of(run, request.unless_served, &asked).map_err(ApiError::from), period)
         });
-        // Below level 7 only this node can refuse what is served.
+        // Below level 7 only this node can refuse to repeat a period that is done.
         let unless_done = request.unless_served && self.0.replica.read(|state| state.has(Feature::Coverage));
         let action = Action::RepeatRun { run, actor: asked.actor, reason: asked.reason, unless_done };
         let repeat =

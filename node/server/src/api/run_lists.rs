@@ -34,7 +34,7 @@ pub(super) const HANDLES_PER_SLICE: u64 = 100_000;
 const SLICES_PER_PAGE: usize = 10;
 /// The clocks of two leaders differ by less. So rows that were made this long before a range have no instant in it.
 pub(super) const CLOCKS_APART_MAX: Duration = Duration::from_secs(300);
-/// Runs of a page with periods. Each reads the account of its schedule, under the lock of its slice.
+/// Runs of a page with periods. Each reads the coverage of its schedule, under the lock of its slice.
 const WITH_PERIODS_MAX: usize = 100;
 
 /// A parsed request.

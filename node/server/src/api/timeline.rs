@@ -22,7 +22,7 @@ use crate::inquiry::{OWN_SCHEDULES_MAX, own_schedules};
 use crate::names;
 use crate::shares::pace::breathe;
 
-/// Slices for each of: debts, troubled runs, other runs. A slice takes some milliseconds.
+/// Slices for each of: owed periods, troubled runs, other runs. A slice takes some milliseconds.
 const SLICES_MAX: usize = 50;
 /// Changes of the namespaces in question that are read, the newest first, as for one page of the audit.
 const CHANGES_MAX: usize = 10_000;
@@ -58,7 +58,7 @@ impl Api {
         };
         let own = self.0.replica.read(|state| own_schedules(state, namespaces.as_ref(), OWN_SCHEDULES_MAX));
         let own = own.as_deref();
-        let has_all_debts = self.add_owed(&mut timeline, &is_about, own).await;
+        let has_all_owed = self.add_owed(&mut timeline, &is_about, own).await;
         let troubles_from = self.add_runs(&mut timeline, &is_about, own, TROUBLED_STATES).await;
         let usual_from = self.add_runs(&mut timeline, &is_about, own, USUAL_STATES).await;
         self.0.leader.with_elections(|elections| timeline.add_elections(elections));
@@ -89,7 +89,7 @@ impl Api {
         }
         Ok(pb::Timeline {
             whole_from_time: usual_from.max(changes_from).map(encode::timestamp),
-            ..timeline.answer(has_all_debts && troubles_from.is_none())
+            ..timeline.answer(has_all_owed && troubles_from.is_none())
         })
     }
 

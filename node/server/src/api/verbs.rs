@@ -27,8 +27,8 @@ use crate::errors::{ApiError, NoRoom};
 use crate::names;
 use crate::timings::Assumed;
 
-/// Followers that a trigger or a backfill takes along. One log entry makes the rows of all or none, and must take less than
-/// the timeout of an election.
+/// Downstream schedules that a trigger or a backfill takes along. One log entry makes the rows of all or none, and must
+/// take less than the timeout of an election.
 const DOWNSTREAM_MAX: usize = 50_000;
 
 impl Api {
@@ -256,7 +256,7 @@ impl Api {
         if names.iter().map(String::len).sum::<usize>() > PAGE_BYTES_MAX { Vec::new() } else { names }
     }
 
-    /// Extends a trigger or a backfill to the followers of its schedule, if that is wanted.
+    /// Extends a trigger or a backfill to the downstream schedules, if that is wanted.
     pub(super) fn downstream(&self, action: Action, is_wanted: bool) -> Result<Action, ApiError> {
         if !is_wanted {
             return Ok(action);
@@ -269,7 +269,7 @@ impl Api {
                 .read(|state| Some(state.taken_along(state.schedule_named(key)?.id, &action).len()))
             && count > DOWNSTREAM_MAX
         {
-            return Err(NoRoom::Followers { count, max: DOWNSTREAM_MAX }.into());
+            return Err(NoRoom::Downstream { count, max: DOWNSTREAM_MAX }.into());
         }
         Ok(Action::Downstream(Box::new(action)))
     }
@@ -362,14 +362,14 @@ impl Api {
     }
 }
 
-/// The names of the runs that the trigger of a run has made for its followers. Their handles follow its own.
+/// The names of the runs that the trigger of a run has made for downstream schedules. Their handles follow its own.
 fn triggered_with(state: &State, first: &Run) -> Vec<String> {
-    let (followers, rows) = (state.downstream(first.schedule), state.runs_from(first.id.next()));
+    let (downstream, rows) = (state.downstream(first.schedule), state.runs_from(first.id.next()));
     // A later trigger may have made the next rows, for a schedule that this one has left out.
     let is_later = |run: &Run| state.has(Feature::ManualChains) && run.nominal_at != first.nominal_at;
     let made = rows
-        .take(followers.len())
+        .take(downstream.len())
         .take_while(|run| !is_later(run))
-        .filter(|run| run.trigger == Trigger::Manual && followers.contains(&run.schedule));
+        .filter(|run| run.trigger == Trigger::Manual && downstream.contains(&run.schedule));
     made.filter_map(|run| Some(names::run_name(&state.schedule(run.schedule)?.key, run))).collect()
 }

@@ -198,12 +198,12 @@ pub enum NoRoom {
         /// The memory of this node.
         memory_mib: u64,
     },
-    /// A trigger or a backfill would take too many followers along.
+    /// A trigger or a backfill would take too many downstream schedules along.
     #[error(
         "downstream: the schedule has {count} followers, and the limit is {max}: start further down the chain"
     )]
-    Followers {
-        /// The followers, direct or not.
+    Downstream {
+        /// The downstream schedules, direct or not.
         count: usize,
         /// The limit.
         max: usize,
@@ -223,7 +223,7 @@ impl NoRoom {
     pub(crate) fn reason(&self) -> &'static str {
         match self {
             Self::Namespace { .. } | Self::Memory { .. } => "NAMESPACE_TOO_LARGE",
-            Self::Followers { .. } => "TOO_MANY_FOLLOWERS",
+            Self::Downstream { .. } => "TOO_MANY_FOLLOWERS",
             Self::RequestIds { .. } => "TOO_MANY_REQUEST_IDS",
         }
     }

@@ -209,7 +209,7 @@ struct Overload {
     every: u32,
     overlap: pb::OverlapPolicy,
     deadline: Option<u32>,
-    are_followers: bool,
+    are_downstream: bool,
 }
 
 fn overload() -> impl Strategy<Value = Overload> {
@@ -224,8 +224,8 @@ fn overload() -> impl Strategy<Value = Overload> {
     let overlap = prop::sample::select(&[HoldOne, Skip, BufferAll, Allow, CancelRunning]);
     (limit, 1..3u32, 3..8usize, 1..5u32, overlap, prop::option::weighted(0.3, 2..5u32), any::<bool>())
         .prop_map(|(limit, slots, count, every, overlap, deadline, follows)| {
-            let are_followers = follows && limit != Limit::SharedPool && overlap != CancelRunning;
-            Overload { limit, slots, count, every, overlap, deadline, are_followers }
+            let are_downstream = follows && limit != Limit::SharedPool && overlap != CancelRunning;
+            Overload { limit, slots, count, every, overlap, deadline, are_downstream }
         })
 }
 
@@ -254,7 +254,7 @@ impl Overload {
         if let Some(declared) = declared {
             world.apply(Action::PutObject { declared, expected: None });
         }
-        if self.are_followers {
+        if self.are_downstream {
             world.create("default", "upstream", |it| it.pool = "upstream".into());
         }
         let names: Vec<_> = (0..self.count).map(|number| format!("s{number}")).collect();
@@ -289,7 +289,7 @@ impl Overload {
         policies.overlap_policy = self.overlap.into();
         policies.overlap_limit = OVERLAP_LIMIT;
         policies.start_deadline = self.deadline.map(|seconds| duration(seconds * SECOND));
-        if self.are_followers {
+        if self.are_downstream {
             follow(schedule);
         }
     }
@@ -327,7 +327,7 @@ fn expired_runs_of_items_do_not_pile_up() {
     {
         let (overlap, deadline) = (pb::OverlapPolicy::Allow, Some(deadline));
         let overload =
-            Overload { limit: Limit::Items, slots: 1, count, every, overlap, deadline, are_followers: true };
+            Overload { limit: Limit::Items, slots: 1, count, every, overlap, deadline, are_downstream: true };
         let (mut world, _) = overload.set_up();
         for _ in 0..100 {
             world.pass(1, lasts);
@@ -409,11 +409,11 @@ fn place_1_a_wait_behind_its_own_run_does_not_count() {
 fn place_1_a_wait_for_the_chain_does_not_count() {
     let mut world = World::new(100, 1);
     world.create("default", "upstream", |_| ());
-    world.create("default", "follower", follow);
+    world.create("default", "downstream", follow);
     world.pass(5, 10);
     world.create("default", "new", |_| ());
     world.pass(16, 10);
-    assert_eq!(world.starts, ["upstream", "new", "follower"]);
+    assert_eq!(world.starts, ["upstream", "new", "downstream"]);
 }
 
 #[test]
@@ -434,14 +434,14 @@ fn place_2_a_run_that_is_handed_back_goes_next() {
 }
 
 #[test]
-fn place_3_a_follower_of_runs_that_take_turns_starts_in_each_round() {
+fn place_3_a_schedule_downstream_of_runs_that_take_turns_starts_in_each_round() {
     for limit in [Limit::Items, Limit::Pool] {
         let overlap = pb::OverlapPolicy::HoldOne;
         let overload =
-            Overload { limit, slots: 1, count: 4, every: 1, overlap, deadline: None, are_followers: false };
+            Overload { limit, slots: 1, count: 4, every: 1, overlap, deadline: None, are_downstream: false };
         let (mut world, names) = overload.set_up();
         let named = if limit == Limit::Items { vec!["all".to_owned()] } else { names };
-        world.create("default", "follower", |it| {
+        world.create("default", "downstream", |it| {
             follow(it);
             it.after =
                 named.into_iter().map(|schedule| pb::After { schedule, when: it.after[0].when }).collect();
@@ -450,7 +450,7 @@ fn place_3_a_follower_of_runs_that_take_turns_starts_in_each_round() {
         world.pass(60, 2);
         assert!(world.starts.len() >= 30);
         for rounds in world.starts.windows(8) {
-            assert!(rounds.iter().any(|name| name == "follower"), "{:?}", world.starts);
+            assert!(rounds.iter().any(|name| name == "downstream"), "{:?}", world.starts);
         }
     }
 }

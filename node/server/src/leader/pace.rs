@@ -154,19 +154,19 @@ mod tests {
         assert_eq!(haste_of_completions(&state, due_at, &[run; OWN_WRITE_FROM]), Haste::AtOnce);
 
         let mut chained = running().0;
-        let leader = chained.schedule(chained.run(run).unwrap().schedule).unwrap().clone();
-        let links = vec![Link { schedule: leader.key.name.to_string(), when: When::Succeeded }];
-        let mut definition = (*leader.definition).clone();
+        let upstream = chained.schedule(chained.run(run).unwrap().schedule).unwrap().clone();
+        let links = vec![Link { schedule: upstream.key.name.to_string(), when: When::Succeeded }];
+        let mut definition = (*upstream.definition).clone();
         definition.chain = Some(Box::new(Chain { links, follows: true }));
-        let follower = Action::CreateSchedule {
-            key: belfry_core::ScheduleKey::new(leader.key.namespace, "follower"),
-            uid: leader.uid,
+        let downstream = Action::CreateSchedule {
+            key: belfry_core::ScheduleKey::new(upstream.key.namespace, "downstream"),
+            uid: upstream.uid,
             definition: definition.into(),
             next_fire_at: None,
             calendars: belfry_core::Revision::default(),
             pause: None,
         };
-        for (index, action) in (98..).zip([Action::RaiseFeatureLevel(7), follower]) {
+        for (index, action) in (98..).zip([Action::RaiseFeatureLevel(7), downstream]) {
             let command = Command { now: NOW, request: None, note: None, action };
             chained.apply(LogPosition { term: 1, index }, command).outcome.unwrap();
         }

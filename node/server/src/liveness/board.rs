@@ -92,7 +92,7 @@ pub(super) enum TransitionKind {
     Raised(Fault),
     /// The schedule had a fault and has none now, and a success or a dismissal has followed (LIVE-4).
     Recovered,
-    /// A schedule that owes each period has a new debt.
+    /// A schedule that owes each period has a newly owed one.
     Owes(Owed),
 }
 
@@ -181,7 +181,7 @@ struct BoardState {
     unwell: BTreeMap<ScheduleId, Condition>,
     /// Schedules whose faults have ended without a recovery, as they were last found (LIVE-4).
     unrecovered: BTreeMap<ScheduleId, Condition>,
-    /// Schedules with debts that need a person.
+    /// Schedules with owed periods that need a person.
     owing: BTreeMap<ScheduleId, (Condition, Owed)>,
     /// Other schedules that may need a person, with their namespaces.
     noted: BTreeMap<ScheduleId, ArcStr>,
@@ -207,7 +207,7 @@ impl BoardState {
 }
 
 impl Board {
-    /// Takes in a slice, and returns the new faults and debts.
+    /// Takes in a slice, and returns the new faults and newly owed periods.
     pub(super) fn take(&self, slice: &Slice, now: UnixMillis) -> Vec<Transition> {
         let mut known = self.known();
         let mut transitions = Vec::new();
@@ -323,11 +323,11 @@ impl Board {
         let known = self.known();
         let wrong = known.unwell.values();
         let wrong = wrong.flat_map(|condition| raised(condition, None, now));
-        let debts = known.owing.values().filter_map(|(condition, owed)| owes(condition, *owed, now));
-        known.recovered.iter().cloned().chain(wrong).chain(debts).collect()
+        let owing = known.owing.values().filter_map(|(condition, owed)| owes(condition, *owed, now));
+        known.recovered.iter().cloned().chain(wrong).chain(owing).collect()
     }
 
-    /// The numbers of schedules with debts that need a person, bounded like [`Board::namespaces`].
+    /// The numbers of schedules with owed periods that need a person, bounded like [`Board::namespaces`].
     pub fn owing(&self) -> BTreeMap<String, u64> {
         let mut all = BTreeMap::new();
         self.known().owing.values().for_each(|(condition, _)| *line_of(&mut all, condition) += 1);
@@ -380,7 +380,7 @@ fn line_of<'a, T: Default>(all: &'a mut BTreeMap<String, T>, condition: &Conditi
     all.entry(if full { OTHER_NAMESPACES } else { namespace }.to_owned()).or_default()
 }
 
-/// The transition of a new debt, if the schedule owes each period.
+/// The transition for newly owed work, if the schedule owes each period.
 fn owes(condition: &Condition, owed: Owed, now: UnixMillis) -> Option<Transition> {
     (condition.definition.liveness.owes == Owes::Each).then(|| Transition {
         kind: TransitionKind::Owes(owed),

@@ -32,8 +32,8 @@ impl Mark {
         Self::of(schedule, UnixMillis(i64::MAX))
     }
 
-    /// Reports whether a run has succeeded since this mark, or a person has dismissed the debts. A deletion dismisses
-    /// them.
+    /// Reports whether a run has succeeded since this mark, or a person has dismissed the owed periods. A deletion
+    /// dismisses them.
     pub(super) fn is_passed(self, state: &State, id: ScheduleId) -> bool {
         let Some(schedule) = state.schedule(id).filter(|schedule| !schedule.is_deleted()) else {
             return true;

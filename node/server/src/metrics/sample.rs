@@ -50,7 +50,7 @@ pub struct Sample {
     pub schedules_by_state: Vec<(&'static str, u64)>,
     /// By namespace, the schedules that have each fault.
     pub liveness: BTreeMap<String, [u64; Fault::ALL.len()]>,
-    /// By namespace, the schedules with debts that need a person.
+    /// By namespace, the schedules with owed periods that need a person.
     pub owing: BTreeMap<String, u64>,
     /// The counts of causes. Empty unless this node leads.
     pub attention: BTreeMap<Counted, u64>,

@@ -3,7 +3,7 @@
 //! - METRIC-3: at most `metrics.schedules_max` schedules have lines. Namespaces share these places equally, and each
 //!   fills its part with the oldest that the selector fits. So all nodes choose alike, and a namespace within its share
 //!   loses no line to another.
-//! - METRIC-4: the values come from the schedule, its account, and the rows that retention keeps. A node counts nothing
+//! - METRIC-4: the values come from the schedule, its coverage, and the rows that retention keeps. A node counts nothing
 //!   itself, so they are equal on all nodes and after a restart.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -58,8 +58,9 @@ impl Api {
         match &call.source {
             Source::Running { origin: Origin::Switch, .. } => {
                 let executors = self.0.leader.executors();
-                let unserved = plan.leaving.iter().filter(|it| !executors.iter().any(serves(it, true)));
-                terms.withdrawn = unserved.map(|it| it.id).collect();
+                let without_executor =
+                    plan.leaving.iter().filter(|it| !executors.iter().any(serves(it, true)));
+                terms.withdrawn = without_executor.map(|it| it.id).collect();
             }
             Source::Running { remove, .. } => {
                 plan.check_removals(remove)?;

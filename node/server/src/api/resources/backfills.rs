@@ -216,25 +216,26 @@ impl Api {
             state.backfill_possible(schedule.id, mode, from_at, until_at)?;
             let definition = state.timed_by(schedule).definition.clone();
             let calendars = self.0.timings.calendars(state, &key.namespace, &definition.timing)?;
-            let account = (state.has(Feature::Coverage) && mode == BackfillMode::Missing)
+            let coverage = (state.has(Feature::Coverage) && mode == BackfillMode::Missing)
                 .then(|| state.periods_alone(schedule.id));
-            Ok::<_, ApiError>((definition, calendars, account))
+            Ok::<_, ApiError>((definition, calendars, coverage))
         });
         let mut left_out = Vec::new();
         // Count outside the lock: a range can have many instants.
         let counted = async {
-            let (definition, calendars, account) = found?;
+            let (definition, calendars, coverage) = found?;
             let timing = Some(&definition.timing).filter(|timing| timing.fixed_delay.is_none());
             let timing = timing.map(|timing| self.0.timings.compile(timing, &calendars)).transpose()?;
             let (mut timed, within) = (0, Window::of_range(from_at, until_at));
             if let Some(timing) = &timing {
                 timed = count_instants(timing, range).await?;
-                left_out = account.as_ref().map(|account| rests(account, timing, within)).unwrap_or_default();
+                left_out =
+                    coverage.as_ref().map(|coverage| rests(coverage, timing, within)).unwrap_or_default();
             }
-            let Some(account) = account else { return Ok(timed) };
+            let Some(coverage) = coverage else { return Ok(timed) };
             let rests = if scope.partial { std::mem::take(&mut left_out).len() } else { 0 };
-            let unserved = account.ending_in(within).filter(|span| scope.takes(span.kind));
-            Ok(timed.max(unserved.map(|span| span.count as usize).sum()).max(rests))
+            let not_done = coverage.ending_in(within).filter(|span| scope.takes(span.kind));
+            Ok(timed.max(not_done.map(|span| span.count as usize).sum()).max(rests))
         };
         match counted.await {
             Err(ApiError::Rejected(Rejection::LedgerTooShort { pruned_until, .. })) => Err(Violations::one(
@@ -339,14 +340,14 @@ async fn count_instants(
 }
 
 /// The rests of windows that are partly handed out, and end in a range: time at the borders of time that is not.
-fn rests(account: &Periods, timing: &CompiledTiming, within: Window) -> Vec<pb::Period> {
+fn rests(coverage: &Periods, timing: &CompiledTiming, within: Window) -> Vec<pb::Period> {
     let of_part = |part: Window| {
         let first = (part.start > Window::ALL.start).then(|| timing.next(part.start.0 - 1)).flatten();
         let head = first.map(|at| Window::new(part.start, part.end.min(UnixMillis(at))));
         let last = timing.previous(part.end.0 + 1).filter(|at| *at >= part.start.0);
         head.into_iter().chain(last.map(|at| Window::new(UnixMillis(at), part.end)))
     };
-    let rests = account.parts(Window::ALL, |kind| kind == PeriodKind::Before).into_iter().flat_map(of_part);
+    let rests = coverage.parts(Window::ALL, |kind| kind == PeriodKind::Before).into_iter().flat_map(of_part);
     let rests = rests.filter(|rest| !rest.is_empty() && within.has(rest.end)).take(RESTS_MAX);
     rests.map(|rest| periods::period(rest, PeriodKind::Before)).collect()
 }

@@ -137,7 +137,7 @@ async fn the_check_of_a_trigger_names_the_group_even_if_its_roster_is_empty() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_trigger_that_leaves_debts_points_to_repair() {
+async fn a_trigger_that_leaves_owed_periods_points_to_repair() {
     let (alone, _) = after_a_failure().await;
     let notes = async || {
         let request = pb::TriggerScheduleRequest {

@@ -1,4 +1,4 @@
-//! The calls of the account: owed periods in pages, remedies given twice, holds, and the seam around a creation.
+//! The calls about coverage: owed periods in pages, remedies given twice, holds, and the seam around a creation.
 
 use std::time::Duration;
 

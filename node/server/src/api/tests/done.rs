@@ -265,7 +265,7 @@ async fn the_queue_of_a_rolling_schedule_counts() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_follower_of_items_is_warned_of_the_one_that_failed() {
+async fn a_schedule_downstream_of_items_is_warned_of_the_one_that_failed() {
     let mut site =
         Site::with(vec![with_items(0, None), declared("publish", "", &["vacuum"], Some(240))]).await;
     site.at(0, 2, 0).await;

@@ -93,7 +93,7 @@ async fn a_resolution_says_how_and_by_whom_and_only_a_recovery_waits() {
 }
 
 #[belfry_limit::test(paused)]
-async fn only_a_repair_of_its_own_debt_ends_the_rest_of_an_incident() {
+async fn only_a_repair_of_its_own_owed_period_ends_the_rest_of_an_incident() {
     let mut site = Site::with(vec![declared("pay", "30 * * * *", &[], None)]).await;
     let memory = &mut ChannelMemory::default();
     fail_at(&mut site, memory, 0).await;

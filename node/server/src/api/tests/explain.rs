@@ -252,7 +252,7 @@ async fn a_completed_schedule_has_no_instant_that_is_missing() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_new_follower_is_explained_by_its_first_instant_in_the_zone_of_its_leader() {
+async fn a_new_downstream_schedule_is_explained_by_its_first_instant_in_the_upstream_zone() {
     let alone = start().await;
     let in_zone = |zone: &str, timing| Some(pb::Timing { time_zone: zone.into(), ..timing });
     let mut made = Vec::new();

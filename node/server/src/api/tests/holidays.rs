@@ -1,4 +1,4 @@
-//! Instants that holidays move, with followers and items, over edits of the calendar.
+//! Instants that holidays move, with downstream schedules and items, over edits of the calendar.
 
 use belfry_proto::v1::calendar_service_client::CalendarServiceClient;
 use belfry_timing::{TimeZone, format_time, parse_time};
@@ -32,7 +32,7 @@ fn payday() -> pb::Schedule {
     paying("days=22 times=09:00", pb::OnHoliday::Previous)
 }
 
-fn follower() -> pb::Schedule {
+fn downstream() -> pb::Schedule {
     let after = vec![belfry_schedule::after::parse("pay").unwrap()];
     pb::Schedule { name: name("book"), timing: None, after, ..schedule() }
 }
@@ -135,10 +135,10 @@ impl Office {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_follower_has_the_moved_instants_of_its_leader() {
+async fn a_downstream_schedule_takes_the_moved_instants_from_upstream() {
     let office = Office::open(&["01-22"]).await;
     office.put(payday()).await;
-    office.put(follower()).await;
+    office.put(downstream()).await;
     assert_eq!(office.outlook("book").await, "01-21T09:00");
     office.go_to("01-21T12:00").await;
     let facts = office.why("book", "01-21T09:00").await.facts;
@@ -166,7 +166,7 @@ async fn each_item_has_one_row_for_each_occurrence() {
     };
     let office = Office::open(&["01-22"]).await;
     office.put(with("a")).await;
-    office.put(follower()).await;
+    office.put(downstream()).await;
     office.go_to("01-21T12:00").await;
     office.put(with("a b")).await;
     office.holidays(&[]).await;
@@ -297,7 +297,7 @@ async fn a_payday_that_an_edit_or_a_holiday_drops_is_named() {
 }
 
 #[belfry_limit::test(paused)]
-async fn the_time_before_the_first_items_and_the_debt_of_a_removed_one_are_named() {
+async fn the_time_before_the_first_items_and_the_owed_work_of_a_removed_one_are_named() {
     let with = |item: &str| {
         let each = pb::Each { items: vec![item.to_owned()], ..Default::default() };
         pb::Schedule { each: Some(Box::new(each)), ..payday() }
@@ -321,11 +321,11 @@ async fn the_time_before_the_first_items_and_the_debt_of_a_removed_one_are_named
 async fn links_that_can_never_all_hold_get_a_warning() {
     let alert = |links: [&str; 2]| {
         let after = links.map(|link| belfry_schedule::after::parse(link).unwrap()).into();
-        pb::Schedule { name: name("alert"), after, ..follower() }
+        pb::Schedule { name: name("alert"), after, ..downstream() }
     };
     let office = Office::open(&[]).await;
     office.put(payday()).await;
-    office.put(follower()).await;
+    office.put(downstream()).await;
     assert_eq!(office.notes(alert(["pay", "book:failed"])).await, "");
     let notes = office.notes(alert(["pay:failed", "book:failed"])).await;
     assert!(notes.contains("book runs only after pay has succeeded"), "{notes}");
@@ -353,11 +353,11 @@ async fn the_status_shows_the_end_of_a_schedule_and_of_its_upstream() {
     let office = Office::open(&[]).await;
     let mut pay = pb::Schedule { max_runs: 2, ..payday() };
     office.put(pay.clone()).await;
-    office.put(follower()).await;
+    office.put(downstream()).await;
     for id in ["pay", "book"] {
         assert_eq!(office.0.get(&name(id)).await.status.unwrap().next_times.len(), 2, "{id}");
     }
-    office.put(pb::Schedule { timing: payday().timing, ..follower() }).await;
+    office.put(pb::Schedule { timing: payday().timing, ..downstream() }).await;
     pay.timing.as_mut().unwrap().end_time = Some(crate::codec::normal::timestamp(at("01-23T00:00")));
     office.put(pay).await;
     assert_eq!(office.outlook("book").await, "01-22T09:00");

@@ -190,17 +190,17 @@ async fn a_trigger_names_its_own_runs_of_all_items() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_follower_waits_for_all_items_and_goes_on_after_the_repair_of_one() {
+async fn a_downstream_schedule_waits_for_all_items_and_goes_on_after_the_repair_of_one() {
     let alone = still().await;
     put(&alone, hourly(listing(&["a", "b", "c"]))).await.unwrap();
-    let follower = |name: &str| pb::Schedule {
+    let downstream = |name: &str| pb::Schedule {
         name: format!("namespaces/ops/schedules/{name}"),
         timing: None,
         after: vec![pb::After { schedule: "vacuum".into(), ..Default::default() }],
         ..schedule()
     };
-    let report = put(&alone, follower("report")).await.unwrap().name;
-    let both = pb::Schedule { each: Some(listing(&["a"]).into()), ..follower("both") };
+    let report = put(&alone, downstream("report")).await.unwrap().name;
+    let both = pb::Schedule { each: Some(listing(&["a"]).into()), ..downstream("both") };
     let refusal = put(&alone, both).await.unwrap_err();
     assert!(refusal.message().contains("put a schedule without items between them"), "{refusal}");
     let mut hand = dial(&alone, hello("host")).await;

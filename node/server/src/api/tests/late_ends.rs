@@ -66,7 +66,7 @@ async fn a_late_end_outlasts_an_edit_and_a_restart() {
 }
 
 #[belfry_limit::test(threads = 2)]
-async fn a_repair_and_its_chain_are_late_but_a_repeat_of_served_work_is_not() {
+async fn a_repair_and_its_chain_are_late_but_a_repeat_of_done_work_is_not() {
     let chain =
         vec![declared("load", "0 2 * * *", &[], Some(60)), declared("publish", "", &["load"], Some(90))];
     let mut site = Site::with(chain).await;

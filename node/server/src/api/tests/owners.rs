@@ -246,7 +246,7 @@ async fn mistakes_are_refused_as_a_whole() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_retired_schedule_keeps_its_debt_and_covers_the_gap_when_it_returns() {
+async fn a_retired_schedule_keeps_its_owed_period_and_covers_the_gap_when_it_returns() {
     let mut service = Service::start(&[daily("pay")]).await;
     service.site.at(0, 2, 0).await;
     assert_eq!(actions(&service.declare(removing("pay", set(2, &[]))).await), [Retired]);
@@ -426,7 +426,7 @@ async fn why_names_the_way_out_when_a_handler_is_missing() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_retired_schedule_needs_attention_only_for_its_debts() {
+async fn a_retired_schedule_needs_attention_only_for_its_owed_periods() {
     let watched = with("pay", |it| {
         let hours = |count| Some(belfry_schedule::duration(std::time::Duration::from_hours(count)));
         it.liveness =
@@ -477,7 +477,7 @@ async fn a_roll_back_does_not_repeat_the_days_of_a_replacement() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_return_with_a_new_timing_adds_no_instant_to_a_served_day() {
+async fn a_return_with_a_new_timing_adds_no_instant_to_a_day_that_is_done() {
     let retimed = |mut schedule: pb::DeclaredSchedule| {
         schedule.schedule.as_mut().unwrap().timing = declared("pay", "0 5,9 * * *", &[], None).timing;
         schedule
@@ -567,12 +567,15 @@ async fn a_replacement_with_another_handler_has_a_related_name_and_is_no_sibling
         let first: Vec<_> = [daily("pay")].into_iter().chain(is_sibling.then(|| other.clone())).collect();
         let mut service = Service::start(&first).await;
         service.site.at(0, 2, 0).await;
-        let served = service.work().await.nominal_time.unwrap();
+        let done_until = service.work().await.nominal_time.unwrap();
         service.declare(set(2, std::slice::from_ref(&other))).await;
         service.site.at(1, 3, 0).await;
         service.declare(set(3, &[daily("pay")])).await;
         service.site.at(2, 2, 0).await;
-        assert_eq!(service.work().await.window_start_time.unwrap().seconds - served.seconds, hours * 3600);
+        assert_eq!(
+            service.work().await.window_start_time.unwrap().seconds - done_until.seconds,
+            hours * 3600
+        );
         service.stop().await;
     }
 }

@@ -95,7 +95,11 @@ async fn the_examples_work_and_the_answers_fit_their_schemas() {
     );
 
     let schemas = &document["components"]["schemas"];
-    assert_eq!(schemas["ScheduleInput"]["required"], json!(["target"]), "a follower has no timing");
+    assert_eq!(
+        schemas["ScheduleInput"]["required"],
+        json!(["target"]),
+        "a downstream schedule needs no timing"
+    );
     assert!(required(&schemas["Schedule"]).any(|name| name == "state"));
     assert_eq!(schemas["Schedule"]["properties"]["state"]["readOnly"], true);
     assert_eq!(schemas["Target"]["oneOf"].as_array().unwrap().len(), 4);

@@ -373,7 +373,7 @@ async fn a_declaration_has_consequences_and_names_the_runs_that_keep_their_targe
 }
 
 #[belfry_limit::test(paused)]
-async fn the_unserved_run_of_a_retired_schedule_is_named_with_its_cancel() {
+async fn the_run_of_a_retired_schedule_without_an_executor_is_named_with_its_cancel() {
     let service = Service::start(&[daily("pay")]).await;
     service.declare(set(2, &[daily("pay"), paying("score", "")])).await;
     service.site.at(0, 2, 0).await;

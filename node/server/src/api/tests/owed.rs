@@ -1,4 +1,4 @@
-//! The judge reads the account: attention, the report and explanations agree on what is served and what is owed.
+//! The judge reads the coverage: attention, the report and explanations agree on what is done and what is owed.
 
 use std::time::Duration;
 
