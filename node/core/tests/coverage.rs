@@ -123,9 +123,9 @@ impl Life {
         let outcome = self.state.apply(LogPosition { term: 1, index: self.index }, command).outcome.ok();
         for run in self.state.ready().iter().filter_map(|id| self.state.run(id)) {
             let start = self.state.window_start_of(run);
-            let offered = self.offered.insert(run.id, start).filter(|_| self.state.has(Feature::Coverage));
+            let offered = self.offered.insert(run.id, start);
             assert!(
-                offered.is_none_or(|offered| offered <= start),
+                !self.state.has(Feature::Coverage) || offered.is_none_or(|offered| offered <= start),
                 "WINDOW-3: {}\n{}",
                 self.told.join("\n"),
                 brief(run)
@@ -187,7 +187,9 @@ impl Life {
             }
             20 => {
                 if let Some(run) = self.some_run(|run| matches!(run.state, RunState::Due { .. })) {
-                    self.excused.extend(seconds(run.window()).filter(|_| !run.is_remedy()));
+                    if !run.is_remedy() {
+                        self.excused.extend(seconds(run.window()));
+                    }
                     self.apply(Action::CancelRun { run: run.id, actor, reason });
                 }
             }
@@ -255,7 +257,10 @@ impl Life {
         }]));
         // since-success does the work of an UNKNOWN run again, as the manual says.
         let begun = self.state.run(run).unwrap();
-        for lost in self.did_work.iter().filter_map(|id| self.state.run(*id)).filter(|_| !begun.is_remedy()) {
+        if begun.is_remedy() {
+            return;
+        }
+        for lost in self.did_work.iter().filter_map(|id| self.state.run(*id)) {
             seconds(lost.window().within(begun.window()))
                 .for_each(|it| *self.allowed.entry(it).or_default() += 1);
         }

@@ -412,7 +412,7 @@ fn passed() -> impl Strategy<Value = i64> {
 fn calendars_of(state: &State, definition: &Definition) -> Revision {
     let name = ObjectName::Calendar(ScheduleKey::new("default", "c"));
     let calendar = state.object(&name).map(|calendar| calendar.revision);
-    calendar.filter(|_| !definition.timing.calendars.is_empty()).unwrap_or_default()
+    if definition.timing.calendars.is_empty() { Revision::default() } else { calendar.unwrap_or_default() }
 }
 
 /// Fills in the fields that a proposer computes: the first instant after now, or after the watermark.

@@ -101,8 +101,8 @@ impl ScheduleKey {
 
     /// Reports whether this is the key of a schedule, or of one of its items.
     pub fn is_within(&self, other: &ScheduleKey) -> bool {
-        let rest = self.name.strip_prefix(&*other.name).filter(|_| self.namespace == other.namespace);
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(SEPARATOR))
+        let Some(rest) = self.name.strip_prefix(&*other.name) else { return false };
+        self.namespace == other.namespace && (rest.is_empty() || rest.starts_with(SEPARATOR))
     }
 }
 
@@ -140,7 +140,7 @@ impl Schedule {
     /// The item that it works on.
     #[inline]
     pub fn item(&self) -> Option<&str> {
-        self.definition.each.as_ref().and_then(|_| self.key.item())
+        if self.definition.each.is_some() { self.key.item() } else { None }
     }
 
     /// Reports whether it is a removed item that is kept for its unfinished periods (EACH-7).

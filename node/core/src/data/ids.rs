@@ -120,9 +120,9 @@ impl From<&str> for DrawnId {
         // The parser also accepts lower case and more than 128 bits, which the canonical form does not have.
         // Lower-case letters sort after digits and capitals, and finding the greatest byte needs no branch.
         let is_written = || !text.starts_with(|first| first > '7') && text.bytes().fold(0, u8::max) < b'a';
-        match Ulid::from_string(text).ok().filter(|_| is_written()) {
-            Some(ulid) => Self(Drawn::Ulid(ulid.to_bytes())),
-            None => Self(Drawn::Text(text.into())),
+        match Ulid::from_string(text) {
+            Ok(ulid) if is_written() => Self(Drawn::Ulid(ulid.to_bytes())),
+            Ok(_) | Err(_) => Self(Drawn::Text(text.into())),
         }
     }
 }

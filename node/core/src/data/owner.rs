@@ -249,7 +249,7 @@ impl Declare {
         });
         sets.push(self.set.clone());
         sets.sort_by_key(|set| set.version);
-        let replaced = former.filter(|_| self.terms.origin == Origin::Switch);
+        let replaced = if self.terms.origin == Origin::Switch { former } else { None };
         let standing = Standing {
             is_held: self.terms.origin == Origin::Person,
             switched_from: replaced.map(|owner| (owner.version, now)),

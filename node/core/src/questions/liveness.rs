@@ -132,13 +132,13 @@ pub fn judge(
     // Most schedules sleep and have no row. Each is judged again and again, so that case must be cheap.
     let is_expected = state.row_count(id) > 0 && freeze == Freeze::Open;
     let waiting =
-        (is_expected && pause.is_none()).then(|| waiting_longest(state, id, grace, looked_at)).flatten();
+        if is_expected && pause.is_none() { waiting_longest(state, id, grace, looked_at) } else { None };
     // A pause after failures is no wish of a person: a success is still expected.
     let expects_success = is_expected && pause.is_none_or(|pause| pause.is_automatic());
     let success_missed_at =
-        expects_success.then(|| success_missed(state, schedule, grace, now, looked_at)).flatten();
+        if expects_success { success_missed(state, schedule, grace, now, looked_at) } else { None };
     let overdue = no_row.into_iter().chain(waiting).filter(|overdue| overdue.at < now);
-    let slow = liveness.warn_after.and_then(|_| running_longest(state, schedule, looked_at));
+    let slow = if liveness.warn_after.is_some() { running_longest(state, schedule, looked_at) } else { None };
     let of_schedule = |at| Finding { at, run: None };
     Judgement([
         overdue.min_by_key(|overdue| overdue.at),
@@ -152,11 +152,14 @@ pub fn judge(
 /// expect its latest period to be done before the resume.
 pub fn owing(state: &State, schedule: &Schedule, now: UnixMillis, looked_at: &mut usize) -> Option<Owed> {
     let liveness = &schedule.definition.liveness;
-    let coverage = schedule.coverage().filter(|_| !liveness.disabled && !schedule.is_deleted())?;
+    let coverage = schedule.coverage()?;
+    if liveness.disabled || schedule.is_deleted() {
+        return None;
+    }
     *looked_at += coverage.stretches.len().div_ceil(STRETCHES_PER_ROW);
     let is_held = schedule.pause.as_ref().is_some_and(|pause| pause.holds(now) && !pause.is_automatic());
     let may_owe = coverage.has_owed_time() && (liveness.owes == Owes::Each || !is_held);
-    may_owe.then(|| state.periods(schedule.id).owed().pressing).flatten()
+    if may_owe { state.periods(schedule.id).owed().pressing } else { None }
 }
 
 /// The time since which a schedule has had work that no run has ended for.
@@ -207,7 +210,7 @@ pub fn slow_at(schedule: &Schedule, run: &Run) -> Option<UnixMillis> {
     let (RunState::Running(lease), liveness) = (&run.state, &schedule.definition.liveness) else {
         return None;
     };
-    liveness.warn_after.filter(|_| !liveness.disabled).map(|after| lease.begun_at.plus(after))
+    if liveness.disabled { None } else { liveness.warn_after.map(|after| lease.begun_at.plus(after)) }
 }
 
 /// The attempt that has been running for longest.

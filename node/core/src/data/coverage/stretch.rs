@@ -221,7 +221,8 @@ impl Stretch {
         }
         let step = next.first.0 - next.start.0;
         let is_even = [self, next].iter().all(|stretch| stretch.count == 1 || stretch.step() == step);
-        self.count.checked_add(next.count).filter(|_| is_even).map(|count| Stretch { count, ..joined })
+        let count = self.count.checked_add(next.count)?;
+        is_even.then_some(Stretch { count, ..joined })
     }
 
     fn step(&self) -> i64 {

@@ -22,7 +22,7 @@ impl RunState {
         match (self, event) {
             (RunState::Due { held, retry }, RunEvent::Hold(reason)) => {
                 // The guard of a chain outlasts other obstacles, so its reason goes first.
-                let held = held.filter(|_| *reason != Reason::After);
+                let held = if *reason == Reason::After { None } else { *held };
                 Ok(RunState::Due { held: held.or(Some(*reason)), retry: retry.clone() })
             }
             (RunState::Due { .. }, RunEvent::Begin(lease)) => Ok(RunState::Running(lease.clone())),

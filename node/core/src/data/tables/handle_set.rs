@@ -148,8 +148,8 @@ mod tests {
                 prop_assert_eq!(handles.is_empty(), set.is_empty());
             }
             prop_assert!(handles.iter().eq(set.iter().copied()));
-            for id in set.iter().filter(|_| rest) {
-                prop_assert!(handles.remove(id));
+            if rest {
+                prop_assert!(set.iter().all(|id| handles.remove(id)));
             }
             prop_assert_eq!(handles.is_empty(), rest || set.is_empty());
             prop_assert_eq!(handles.iter().count(), if rest { 0 } else { set.len() });

@@ -51,7 +51,8 @@ impl State {
     /// Reports whether an expected end may depend on the durations of a schedule.
     fn is_timed(&self, schedule: &Schedule) -> bool {
         let is_named = |schedule: &Schedule| self.dependents(schedule.id).next().is_some();
-        let group = || schedule.item().and_then(|_| self.schedule_named(&schedule.key.declared()));
+        let group =
+            || if schedule.item().is_some() { self.schedule_named(&schedule.key.declared()) } else { None };
         schedule.definition.liveness.done_within.is_some()
             || self.link_count() > 0 && (is_named(schedule) || group().is_some_and(is_named))
     }
@@ -71,5 +72,5 @@ fn took_ms(run: &Run) -> Option<u32> {
         return None;
     };
     let counts = run.rare.resolution.is_none() && !run.window().is_empty();
-    u32::try_from(at.since(lease.begun_at).as_millis()).ok().filter(|_| counts)
+    if counts { u32::try_from(at.since(lease.begun_at).as_millis()).ok() } else { None }
 }

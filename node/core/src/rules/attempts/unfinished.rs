@@ -96,12 +96,12 @@ impl Step<'_> {
         let may_repeat =
             completion.result == AttemptResult::Unanswered || policy == UnknownOutcomePolicy::Retry;
         let is_wanted = may_repeat && completion.retryable == Retryable::Perhaps;
-        match self.next_attempt_at(ended_at, run, None).filter(|_| is_wanted) {
-            Some(at) => RunEvent::Retry(completion.token, at, Reason::RetryBackoff),
-            None if policy == UnknownOutcomePolicy::Fail => {
+        match self.next_attempt_at(ended_at, run, None) {
+            Some(at) if is_wanted => RunEvent::Retry(completion.token, at, Reason::RetryBackoff),
+            _no_retry if policy == UnknownOutcomePolicy::Fail => {
                 RunEvent::Complete(completion.token, AttemptResult::Failed)
             }
-            None => RunEvent::Complete(completion.token, completion.result),
+            _no_retry => RunEvent::Complete(completion.token, completion.result),
         }
     }
 

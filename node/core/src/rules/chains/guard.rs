@@ -86,7 +86,10 @@ impl Guard<'_> {
         let (group, own) = (named.schedule, self.by_link(named, run));
         let noted =
             self.schedule.awaited(run.id, group.id).or(named.gives_instants.then_some(run.nominal_at));
-        let Some(newest) = noted.filter(|_| group.is_group() && run.is_guarded()) else { return own };
+        let Some(newest) = noted else { return own };
+        if !group.is_group() || !run.is_guarded() {
+            return own;
+        }
         let by_item = |item: &Schedule| {
             self.items_read.update(|count| count + 1);
             if item.watermark < newest.min(group.watermark) && !item.is_deleted() && !item.is_retired() {

@@ -63,8 +63,8 @@ impl State {
         definition: &Definition,
         assumed: &[String],
     ) -> Result<(), Rejection> {
-        let Some(chain) = definition.chain.as_ref().filter(|_| key.item().is_none()) else { return Ok(()) };
-        self.check_chain(key, definition, chain, assumed)
+        let Some(chain) = &definition.chain else { return Ok(()) };
+        if key.item().is_some() { Ok(()) } else { self.check_chain(key, definition, chain, assumed) }
     }
 
     fn check_chain(
@@ -156,8 +156,8 @@ impl State {
 
     /// The schedules that a schedule names, in its order.
     pub fn named_by<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = (&'a Schedule, When)> {
-        let links = schedule.definition.links().iter().filter(|_| !schedule.is_deleted());
-        links.filter_map(|link| Some((self.beside(&schedule.key, &link.schedule)?, link.when)))
+        let links = if schedule.is_deleted() { &[] } else { schedule.definition.links() };
+        links.iter().filter_map(|link| Some((self.beside(&schedule.key, &link.schedule)?, link.when)))
     }
 
     /// The schedules that name a schedule, each with the result that it waits for.

@@ -59,7 +59,8 @@ impl Step<'_> {
     /// reminder that failed.
     pub(crate) fn take_unsent_period(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
-        if let Some(period) = self.state.unsent_period(run).filter(|_| !self.state.covers_since_success(run))
+        if let Some(period) = self.state.unsent_period(run)
+            && !self.state.covers_since_success(run)
         {
             self.set_window(id, period.start, run.nominal_at);
         }
@@ -142,7 +143,10 @@ impl Step<'_> {
         loop {
             let held = others.iter().rev().find(|(window, _)| window.start < start).copied();
             if let Some((window, waiting)) = held.filter(|(window, _)| window.end >= start) {
-                let Some(older) = waiting.filter(|_| window.end == start) else { return start };
+                let Some(older) = waiting else { return start };
+                if window.end != start {
+                    return start;
+                }
                 self.merge(older, id);
                 self.book(schedule, window, PeriodKind::Missed);
                 start = window.start;

@@ -24,7 +24,7 @@ impl Step<'_> {
     ) -> Result<Option<UnixMillis>, Rejection> {
         self.caught_up(id)?;
         let passed = self.passed(&self.state.slots[&id].schedule.key, next)?;
-        self.state.after_watermark(id, next.filter(|_| passed.is_none()))?;
+        self.state.after_watermark(id, if passed.is_none() { next } else { None })?;
         Ok(passed)
     }
 
@@ -141,7 +141,7 @@ impl Step<'_> {
                 continue;
             }
             // A schedule that has begun as many runs as it may stays over.
-            let next = retimed.next_fire_at.filter(|_| !schedule.is_exhausted());
+            let next = if schedule.is_exhausted() { None } else { retimed.next_fire_at };
             moved += u32::from(schedule.next_fire_at != next);
             self.move_next(id, next);
             let schedule = &mut self.state.slot_mut(id).schedule;

@@ -110,7 +110,7 @@ impl State {
         }
         for RowBooking { window, kind, ended_at, is_resume } in self.entries(schedule, starts_at) {
             // Feature level 5 began the window of a resume at the pause, and not at the instant before it.
-            let paused = coverage.stretch_at(window.start.next()).filter(|_| is_resume);
+            let paused = if is_resume { coverage.stretch_at(window.start.next()) } else { None };
             let paused = paused.filter(|stretch| stretch.kind == PeriodKind::Paused);
             let start =
                 paused.and_then(|stretch| stretch.ending_in(window)).map_or(window.start, |it| it.start);
@@ -119,7 +119,9 @@ impl State {
             book(&mut coverage, Window::new(start.min(window.start), window.start), before, ended_at);
             book(&mut coverage, window, kind, ended_at);
         }
-        if let Some(since) = covered_until.filter(|_| !schedule.is_deleted()) {
+        if let Some(since) = covered_until
+            && !schedule.is_deleted()
+        {
             // The next run was to cover this time, whatever became of its rows.
             let kept_from = self.totals.restored_until.map_or(since, |until| until.max(since));
             let not_done = Window::new(kept_from, handed_until);
@@ -131,7 +133,9 @@ impl State {
         }
         for run in self.active_runs(id) {
             let mut start = run.nominal_at;
-            while let Some(stretch) = coverage.stretch_at(start).filter(|_| start > run.window_start_at) {
+            while let Some(stretch) = coverage.stretch_at(start)
+                && start > run.window_start_at
+            {
                 start = stretch.start;
             }
             let was_offered =
@@ -176,7 +180,7 @@ impl State {
     /// The window of a row. Feature level 5 gave none to the rows of a backfill.
     fn former_window(&self, run: &Run) -> Window {
         let has_none = run.is_remedy() && run.window_start_at.next() == run.nominal_at;
-        let timed = self.run_at(run.schedule, run.nominal_at, Series::Timing).filter(|_| has_none);
-        timed.unwrap_or(run).window()
+        let timed = self.run_at(run.schedule, run.nominal_at, Series::Timing);
+        if has_none { timed.unwrap_or(run).window() } else { run.window() }
     }
 }

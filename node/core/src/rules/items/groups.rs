@@ -292,10 +292,10 @@ impl Step<'_> {
 
     /// Lets executors join and leave a roster. The leader tries again if the group or an item is behind.
     pub(crate) fn change_roster(&mut self, change: RosterChange) -> Outcome {
-        let group =
-            self.state.schedule(change.group).filter(|_| self.state.items.groups.contains(&change.group));
+        let group = self.state.schedule(change.group);
         let is_current = |group: &&Schedule| {
-            group.definition.has_roster()
+            self.state.items.groups.contains(&group.id)
+                && group.definition.has_roster()
                 && group.revision == change.revision
                 && self.caught_up(group.id).is_ok()
                 && (change.left.is_empty() || self.state.check_owed_time_arrived(group.id).is_ok())

@@ -83,9 +83,10 @@ impl Step<'_> {
         };
         let concerned: Vec<_> =
             self.state.with_items(schedule).filter(has_former_runs).map(|it| it.id).collect();
-        let Some(ownership) = self.state.ownership(schedule).filter(|_| !concerned.is_empty()) else {
+        if concerned.is_empty() {
             return;
-        };
+        }
+        let Some(ownership) = self.state.ownership(schedule) else { return };
         let ownership = Ownership { redefined_at: Some(self.now), ..ownership.clone() };
         self.set_ownership(id, Some(Arc::new(ownership)));
         if !is_changed {

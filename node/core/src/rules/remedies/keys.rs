@@ -27,9 +27,11 @@ impl State {
         let schedule = &self.slots[&run.schedule].schedule;
         let handler = &schedule.definition_of(run.generation).target.handler;
         let doubt = schedule.coverage().and_then(|it| it.doubts.get(&run.window()));
-        let doubt = doubt.filter(|_| !NAMED_BY_KEY.contains(&handler.as_str()));
-        let keys =
-            Keys { period: self.period_series(run), idempotency: doubt.map_or(run.series(), |it| it.key) };
+        let idempotency = match doubt {
+            Some(doubt) if !NAMED_BY_KEY.contains(&handler.as_str()) => doubt.key,
+            Some(_) | None => run.series(),
+        };
+        let keys = Keys { period: self.period_series(run), idempotency };
         self.annotate(id, |run| run.rare.change(|rare| rare.keys = Some(Box::new(keys))));
     }
 

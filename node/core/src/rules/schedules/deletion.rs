@@ -102,7 +102,8 @@ impl State {
     pub(crate) fn may_delete_alone(&self, id: ScheduleId, dismiss: bool) -> Result<(), Rejection> {
         let schedule = &self.slots[&id].schedule;
         let asks = schedule.definition.liveness.owes == Owes::Each && !dismiss;
-        match asks.then(|| self.periods_alone(id).owed().all).flatten() {
+        let owed = if asks { self.periods_alone(id).owed().all } else { None };
+        match owed {
             Some(owed) => Err(Rejection::Owing { key: schedule.key.clone(), count: owed.count }),
             None => Ok(()),
         }

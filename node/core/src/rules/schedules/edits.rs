@@ -28,7 +28,7 @@ impl Step<'_> {
         self.state.name_is_free(&key)?;
         self.state.check_calendars(&key, &definition)?;
         self.check_own_links(&key, &definition)?;
-        let next_fire_at = next_fire_at.filter(|_| definition.timing_upstream().is_none());
+        let next_fire_at = if definition.timing_upstream().is_none() { next_fire_at } else { None };
         let passed = self.passed(&key, next_fire_at)?;
         let (key, definition) =
             (self.state.schedules.names.sharing(key), self.state.schedules.definitions.share(definition));
@@ -108,8 +108,8 @@ impl Step<'_> {
             if let Some(rows) = self.state.slots[&id].schedule.unmoved_rows(&definition.timing) {
                 self.state.slot_mut(id).schedule.change_rare(|rare| rare.occurrences = rows);
             }
-            self.retime(id, next.filter(|_| !waits));
-            if let Some(at) = passed.filter(|_| !waits) {
+            self.retime(id, if waits { None } else { next });
+            if !waits && let Some(at) = passed {
                 self.state.go_back_before(id, at);
             }
         }

@@ -195,8 +195,8 @@ impl State {
         let named = self.namespace(namespace).map(|it| &it.pools).filter(|pools| !pools.is_empty());
         let is_free = self.usage.given.get(namespace) == 0 || self.usage.in_own_pool.get(namespace) > 0;
         let own = (is_free && namespace != DEFAULT_POOL).then_some(namespace);
-        let usual = [DEFAULT_POOL].into_iter().chain(own).filter(move |_| named.is_none());
-        named.into_iter().flatten().map(ArcStr::as_str).chain(usual)
+        let usual = if named.is_none() { [Some(DEFAULT_POOL), own] } else { [None, None] };
+        named.into_iter().flatten().map(ArcStr::as_str).chain(usual.into_iter().flatten())
     }
 }
 

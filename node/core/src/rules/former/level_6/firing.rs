@@ -94,7 +94,8 @@ impl Step<'_> {
         let newest = slot.lanes().waiting.last().copied();
         let older = match policies.overlap {
             OverlapPolicy::HoldOne | OverlapPolicy::Skip | OverlapPolicy::CancelRunning => newest,
-            OverlapPolicy::BufferAll { .. } => newest.filter(|_| self.state.coalesces_until_6(slot, late)),
+            OverlapPolicy::BufferAll { .. } if self.state.coalesces_until_6(slot, late) => newest,
+            OverlapPolicy::BufferAll { .. } => None,
             // Rows that are ready have places of their own. Behind them, one row waits.
             OverlapPolicy::Allow { .. } => newest.filter(|newest| {
                 self.state.coalesces_until_6(slot, late) || !self.state.ready().contains(newest)
@@ -116,8 +117,10 @@ impl Step<'_> {
     /// Merges a row that was handed back into the next one, unless that has a place of its own.
     pub(super) fn make_way_until_6(&mut self, id: RunId) {
         let slot = &self.state.slots[&self.state.runs[&id].schedule];
-        let newer = slot.lanes().waiting.range(id.next()..).next().copied();
-        let Some(newer) = newer.filter(|_| slot.lanes().waiting.contains(&id)) else { return };
+        let Some(newer) = slot.lanes().waiting.range(id.next()..).next().copied() else { return };
+        if !slot.lanes().waiting.contains(&id) {
+            return;
+        }
         let stays = match slot.schedule.definition.policies.overlap {
             OverlapPolicy::BufferAll { .. } => true,
             OverlapPolicy::Allow { .. } => self.state.ready().contains(&newer),

@@ -42,7 +42,7 @@ impl State {
         let begin = if held.is_none() { free.min(lanes.waiting.len()) } else { 0 };
         lanes.waiting.iter().take(begin).for_each(|id| ready.push(*id));
         if begin < free && lanes.recovering.is_none() && turn.is_none() {
-            let backlog = lanes.backlog.first().filter(|_| held.is_none());
+            let backlog = if held.is_none() { lanes.backlog.first() } else { None };
             backlog.or(backfill.as_ref()).into_iter().for_each(|id| ready.push(*id));
         }
         let mut behind = lanes.waiting.iter().skip(begin);
