@@ -112,8 +112,10 @@ impl Reader {
                 }
                 continue;
             };
-            let is_given = self.is_read(named.field) && !self.is_left_out(value, &named.field.form);
-            let Some(descriptor) = named.field.descriptor.as_ref().filter(|_| is_given) else { continue };
+            if !self.is_read(named.field) || self.is_left_out(value, &named.field.form) {
+                continue;
+            }
+            let Some(descriptor) = &named.field.descriptor else { continue };
             let read = self.at(name, |this| {
                 this.check_rivals(descriptor, &given)?;
                 if name == named.field.name {
@@ -229,7 +231,10 @@ impl Reader {
             let (kind, mut entries) = (kind.as_message()?.map_entry_value_field().kind(), HashMap::new());
             for (key, value) in self.mapping(value)? {
                 let is_left_out = !value.is_null() && self.is_left_out(value, form);
-                let Some(key) = self.key(key).filter(|_| !is_left_out) else { continue };
+                let Some(key) = self.key(key) else { continue };
+                if is_left_out {
+                    continue;
+                }
                 let value = self.at(key, |this| this.single(value, form, &kind, zone));
                 entries.extend(value.map(|value| (MapKey::String(key.to_owned()), value)));
             }
@@ -349,7 +354,7 @@ impl Reader {
         let text = seconds.as_deref().or(value.as_str());
         let text = text.or_else(|| self.refuse("must be a duration such as 1h30m or 5400s"))?;
         // Only the JSON of protobuf has fractions.
-        let fraction = text.contains('.').then(|| text.parse::<prost_types::Duration>().ok()).flatten();
+        let fraction = if text.contains('.') { text.parse::<prost_types::Duration>().ok() } else { None };
         let fraction = fraction.and_then(|duration| Duration::try_from(duration).ok());
         self.take(fraction.map_or_else(|| parse_duration(text), Ok)).map(belfry_schedule::duration)
     }

@@ -40,7 +40,8 @@ impl Shape {
             // The parser of JSON would blame a separator.
             let is_json = begins_as_json(text) && !text.lines().any(|line| line == "---");
             let mut values = serde_json::Deserializer::from_str(text).into_iter::<Value>();
-            match is_json.then(|| values.find_map(Result::err)).flatten() {
+            let json_error = if is_json { values.find_map(Result::err) } else { None };
+            match json_error {
                 Some(error) => {
                     Unreadable::Json(blemish(text, Syntax::Json).unwrap_or_else(|| error.to_string()))
                 }

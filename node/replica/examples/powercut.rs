@@ -73,7 +73,10 @@ fn write(path: &Path, with_log: bool) -> Result<(), Box<dyn Error>> {
                 say(&format!("state {number}"));
             }
         });
-        for index in (1..).take_while(|_| with_log) {
+        if !with_log {
+            return;
+        }
+        for index in 1.. {
             log.append(
                 vec![entry(index)],
                 Box::new(move |outcome| {

@@ -48,7 +48,7 @@ pub fn zone(schedule: &pb::Schedule) -> &str {
 /// The schedule whose instants this one has, if it has no rules of its own.
 pub fn timing_upstream(schedule: &pb::Schedule) -> Option<&str> {
     let has_rules = schedule.timing.as_ref().is_some_and(|timing| !timing.include.is_empty());
-    schedule.after.first().filter(|_| !has_rules).map(|first| first.schedule.as_str())
+    if has_rules { None } else { schedule.after.first().map(|first| first.schedule.as_str()) }
 }
 
 /// The resource names of the schedules that a schedule names.

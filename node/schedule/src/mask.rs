@@ -100,9 +100,13 @@ impl Mask {
 /// Unsets the policies that had their defaults before a change of `owes`, so that they get the new ones.
 fn unset_defaults(before: &pb::Schedule, after: &mut pb::Schedule, mask: &Mask) {
     let [former, owes] = [before, after].map(|it| it.liveness.unwrap_or_default().owes() == pb::Owes::Each);
-    let Some(policies) = after.policies.as_mut().filter(|_| former != owes) else { return };
+    if former == owes {
+        return;
+    }
+    let Some(policies) = &mut after.policies else { return };
     let former = if former { pb::Owes::Each } else { pb::Owes::Latest };
     let (overlap, misfire) = defaults::waiting(former, policies.window_policy());
+    let window = if misfire == pb::MisfirePolicy::FireAll { defaults::EACH_MISFIRE_WINDOW } else { None };
     let is_default = |limit: u32, count: Option<defaults::Count>| limit == count.map_or(0, |it| it.default);
     if !mask.overlap
         && policies.overlap_policy() == overlap
@@ -113,8 +117,7 @@ fn unset_defaults(before: &pb::Schedule, after: &mut pb::Schedule, mask: &Mask) 
     if !mask.misfire
         && policies.misfire_policy() == misfire
         && is_default(policies.misfire_limit, defaults::misfire_limit(misfire))
-        && policies.misfire_window
-            == defaults::EACH_MISFIRE_WINDOW.filter(|_| misfire == pb::MisfirePolicy::FireAll)
+        && policies.misfire_window == window
     {
         (policies.misfire_policy, policies.misfire_limit, policies.misfire_window) = (0, 0, None);
     }

@@ -156,7 +156,7 @@ impl Reader<'_> {
     /// Reads a schedule for a request with `allow_past`: the instant of a one-off may have passed.
     pub fn schedule_allowing_past(&self, given: pb::Schedule, found: &mut Violations) -> pb::Schedule {
         let may_have_passed = given.timing.as_ref().is_some_and(is_one_off);
-        Reader { now: self.now.filter(|_| !may_have_passed), ..*self }.schedule(given, found)
+        Reader { now: if may_have_passed { None } else { self.now }, ..*self }.schedule(given, found)
     }
 
     fn check_labels(&self, field: &str, labels: &BTreeMap<String, String>, found: &mut Violations) {

@@ -130,8 +130,8 @@ pub fn is_mail_address(text: &str) -> bool {
         let fits = |it: char| it.is_ascii_alphanumeric() || signs.contains(it);
         part.split('.').all(|atom| !atom.is_empty() && atom.chars().all(fits))
     };
-    let parts = text.split_once('@').filter(|_| text.len() <= MAIL_ADDRESS_BYTES_MAX);
-    parts.is_some_and(|(user, domain)| has_only(user, "!#$%&'*+-/=?^_`{|}~") && has_only(domain, "-"))
+    let Some((user, domain)) = text.split_once('@') else { return false };
+    text.len() <= MAIL_ADDRESS_BYTES_MAX && has_only(user, "!#$%&'*+-/=?^_`{|}~") && has_only(domain, "-")
 }
 
 /// Reads a pool.

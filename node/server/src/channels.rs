@@ -50,7 +50,9 @@ pub(crate) fn opened(channel: &Channel, keys: Option<&ClusterKeys>) -> Result<pb
     let (mut opened, secrets) = (shown(channel), unseal(channel, keys)?);
     let SecretFields { url, key, .. } = SecretFields::of(&mut opened.receiver);
     for (field, secret) in [(url, secrets.url), (key, secrets.key)] {
-        if let Some(field) = field.filter(|_| !secret.is_empty()) {
+        if let Some(field) = field
+            && !secret.is_empty()
+        {
             *field = secret;
         }
     }

@@ -210,8 +210,10 @@ impl Inquiry {
         sees: impl Fn(&str) -> bool,
     ) -> Vec<FailingChannel> {
         let failing = |(_, channel): (&Object, &Arc<Channel>)| {
-            let memory = Some(&*channel.memory).filter(|_| sees(&channel.key.namespace))?;
-            let deliveries = ChannelMemoryHead::decode(memory).ok()?.deliveries?;
+            if !sees(&channel.key.namespace) {
+                return None;
+            }
+            let deliveries = ChannelMemoryHead::decode(&*channel.memory).ok()?.deliveries?;
             Some(FailingChannel {
                 since: UnixMillis(deliveries.failing_unix_ms?),
                 name: names::channel_name(&channel.key),
@@ -478,7 +480,10 @@ impl Inquiry {
         let (clocks, bound) = (guarded.comparison(), guarded.bound());
         let status = self.replica.status();
         let ahead = |id: u64, is_away: bool| {
-            let clocks = clocks.as_ref().filter(|_| !is_away)?;
+            if is_away {
+                return None;
+            }
+            let clocks = clocks.as_ref()?;
             if id == status.node_id.0 {
                 return clocks.is_out(bound).then_some(clocks.own_ahead_ms);
             }

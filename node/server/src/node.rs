@@ -261,7 +261,9 @@ impl Node {
         Box::pin(async move {
             let (keyring, key_file) = Keyring::open(config)?.unzip();
             let open_at = config.open_address();
-            if let Some(address) = open_at.clone().filter(|_| is_new(config)) {
+            if let Some(address) = open_at.clone()
+                && is_new(config)
+            {
                 return Err(NodeError::Open { address });
             }
             let (stores, id) = open(config)?;

@@ -70,8 +70,8 @@ fn of_clocks(rule: &WallRule, from: i64) -> Vec<Warning> {
         (Times::Product { hours, .. }, DstRule::Wildcard) => hours.len() == 24,
         (Times::List(_), DstRule::Wildcard) | (_, DstRule::Fixed) => false,
     };
-    let repeated = repeated.filter(|_| rule.dst == DstRule::Wildcard);
-    jumped.into_iter().chain(repeated).filter(|_| !is_rhythm).collect()
+    let repeated = if rule.dst == DstRule::Wildcard { repeated } else { None };
+    if is_rhythm { Vec::new() } else { jumped.into_iter().chain(repeated).collect() }
 }
 
 /// A change of a zone's offset, in seconds.

@@ -246,13 +246,13 @@ fn advice(name: &str) -> String {
     }
     // Suggest nothing for names with digits: `UTC2` and `EST5` look like `UTC` and `EST`.
     let has_digits = name.bytes().any(|byte| byte.is_ascii_digit());
-    match suggestion(name).filter(|_| !has_digits) {
-        Some(suggestion) => format!("did you mean `{suggestion}`?"),
-        None if is_abbreviation(name) => {
+    match suggestion(name) {
+        Some(suggestion) if !has_digits => format!("did you mean `{suggestion}`?"),
+        _ if is_abbreviation(name) => {
             "it is not an IANA name, and abbreviations can mean several zones: use a place, such as `Europe/Berlin`"
                 .to_owned()
         }
-        None => "use an IANA name such as `Europe/Berlin` or `UTC`".to_owned(),
+        _ => "use an IANA name such as `Europe/Berlin` or `UTC`".to_owned(),
     }
 }
 
@@ -271,7 +271,7 @@ fn offset(name: &str) -> Option<i32> {
         None if digits.len() > 2 => digits.split_at_checked(digits.len() - 2)?,
         None => (digits, "0"),
     };
-    let number = |text: &str| text.parse::<u8>().ok().filter(|_| text.len() <= 2).map(i32::from);
+    let number = |text: &str| if text.len() <= 2 { text.parse::<u8>().ok().map(i32::from) } else { None };
     Some(sign * (60 * number(hours)? + number(minutes)?))
 }
 

@@ -399,7 +399,10 @@ impl Replica {
     async fn let_in(&self, request: pb::JoinRequest) -> Result<Step, MembershipError> {
         let (node, peer_address) = (NodeId(request.node_id), request.peer_address);
         let is_member = self.status().members.iter().any(|member| member.id == node);
-        if let Some(cluster) = self.cluster_id().filter(|_| node != self.node_id() && !self.leads()) {
+        if let Some(cluster) = self.cluster_id()
+            && node != self.node_id()
+            && !self.leads()
+        {
             // The election may need the vote of the asking node.
             let inner = &self.inner;
             inner.config.moves.notice(&inner.network, &inner.raft, &cluster, (node.0, &peer_address)).await;

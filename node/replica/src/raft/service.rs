@@ -105,9 +105,10 @@ impl Peer {
         // The state is empty while it is loaded (CKPT-5), and the sender may have hung up.
         let applied = self.parts.shared.watch_applied().borrow().index;
         let applied = if applied == 0 { self.parts.checkpoints.index() } else { applied };
-        let Some(last) = acknowledged.lost_after(&log, applied).filter(|_| !is_installing) else {
+        if is_installing {
             return Ok(());
-        };
+        }
+        let Some(last) = acknowledged.lost_after(&log, applied) else { return Ok(()) };
         let fault =
             Fault::Reverted { node: self.parts.identity.node, acknowledged: acknowledged.index, last };
         self.parts.faults.raise(fault.clone());

@@ -115,7 +115,7 @@ pub(super) fn read(
     let voters: Vec<u64> = membership.voter_ids().collect();
     let last_log_index = metrics.last_log_index.unwrap_or(0);
     let members = membership.nodes().map(|(id, member)| {
-        let own = (*id == metrics.id).then_some(last_log_index).filter(|_| metrics.replication.is_some());
+        let own = (*id == metrics.id && metrics.replication.is_some()).then_some(last_log_index);
         let matched = metrics.replication.as_ref().and_then(|all| all.get(id)).map(|id| index(id.as_ref()));
         let acked = metrics.heartbeat.as_ref().and_then(|all| all.get(id).cloned()).flatten();
         MemberStatus {
@@ -123,7 +123,7 @@ pub(super) fn read(
             member: config.with_known_addresses(*id, member),
             voter: voters.contains(id),
             matched_index: own.or(matched),
-            silent_for: silent_for(acked).filter(|_| *id != metrics.id),
+            silent_for: if *id == metrics.id { None } else { silent_for(acked) },
             answers: answers.answers(*id),
             round_trip: answers.round_trip(*id),
             api_port: ports.of(*id),

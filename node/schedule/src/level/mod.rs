@@ -113,7 +113,7 @@ impl Entry {
             return self.level;
         }
         let numbers =
-            std::iter::from_fn(|| (!value.is_empty()).then(|| decode_varint(&mut value).ok()).flatten());
+            std::iter::from_fn(|| if value.is_empty() { None } else { decode_varint(&mut value).ok() });
         let level =
             |number| self.values.iter().find(|(marked, _)| *marked == number).map_or(self.level, |it| it.1);
         numbers.map(level).max().unwrap_or(self.level)

@@ -93,8 +93,9 @@ pub fn failure(policies: &pb::Policies) -> String {
         count => format!("paused after {count} failures in a row"),
     };
     let more = attempts(policies) - 1;
-    let Some(retry) = policies.retry.as_ref().filter(|_| more > 0) else {
-        return format!("no retries{MARK}; {pause}");
+    let retry = match &policies.retry {
+        Some(retry) if more > 0 => retry,
+        _ => return format!("no retries{MARK}; {pause}"),
     };
     let mut text = format!(
         "{more} more {}, after {} and then twice as long each time, up to {}",

@@ -115,8 +115,8 @@ impl Caller {
 
     /// This caller as one that came without a token just now. `None` if it has shown something.
     pub(super) fn as_stranger(&self, now: UnixMillis) -> Option<Stranger> {
-        let address = self.address.filter(|_| self.is_anybody())?;
-        Some(Stranger { address, method: self.method, at: now })
+        let address = self.address?;
+        self.is_anybody().then_some(Stranger { address, method: self.method, at: now })
     }
 
     /// The credentials that the caller has shown.

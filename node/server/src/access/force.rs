@@ -116,7 +116,10 @@ fn check_end(
 ) -> Result<(), UnknownCaller> {
     let has_grace = purpose == Purpose::Session && token.session.is_none();
     let is_over = if has_grace { token.is_spent(now) } else { token.is_expired(now) };
-    let Some(at) = token.expires_at.filter(|_| is_over) else { return Ok(()) };
+    if !is_over {
+        return Ok(());
+    }
+    let Some(at) = token.expires_at else { return Ok(()) };
     Err(match (&token.session, person) {
         (Some(_), _) => UnknownCaller::SessionExpired,
         (None, Some(person)) => UnknownCaller::LoginExpired { issuer: person.issuer.clone(), at },

@@ -356,7 +356,8 @@ fn read_page(
 
 pub(super) fn encode(id: u64, change: &Change, with_former: bool, work_max: usize) -> pb::Change {
     let Change { at, request, note, former, .. } = change;
-    let former = former.as_ref().filter(|_| with_former).map(|former| pb::Schedule {
+    let former = if with_former { former.as_ref() } else { None };
+    let former = former.map(|former| pb::Schedule {
         name: note.resource.to_string(),
         generation: former.generation.0,
         ..declared(&former.definition)
@@ -387,8 +388,8 @@ pub(super) fn encode(id: u64, change: &Change, with_former: bool, work_max: usiz
 
 /// The request id as the caller chose it: the ids of a caller with a token have their owner before them.
 fn own_part(note: &Note, id: &DrawnId) -> String {
-    id.with_text(|id| {
-        let own = id.split_once('/').filter(|_| !note.token.is_empty());
-        own.map_or(id, |(_, own)| own).to_owned()
+    id.with_text(|id| match id.split_once('/') {
+        Some((_, own)) if !note.token.is_empty() => own.to_owned(),
+        _ => id.to_owned(),
     })
 }

@@ -221,12 +221,13 @@ impl Api {
                 .members
                 .iter()
                 .map(|member| pb::NodeStatus {
-                    clock_ahead_ms: clocks
-                        .as_ref()
-                        // The last reading is kept for a while. It says nothing about a node that does not
-                        // answer.
-                        .filter(|_| member.answers != Some(false))
-                        .and_then(|clocks| clock_ahead(clocks, member.id, raft.node_id)),
+                    clock_ahead_ms: match &clocks {
+                        // The last reading is kept for a while. It says nothing about a node that does not answer.
+                        Some(clocks) if member.answers != Some(false) => {
+                            clock_ahead(clocks, member.id, raft.node_id)
+                        }
+                        _ => None,
+                    },
                     ..node_status(member, replica.release(member.id), leader)
                 })
                 .collect(),

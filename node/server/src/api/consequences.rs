@@ -83,8 +83,10 @@ impl Api {
             consequences.notes.extend(state.schedule_named(key).and_then(|paused| of_pause(state, paused)));
         }
         if let Action::Repair { plan, .. } = action
-            && let Some(note) =
-                self.0.replica.read(|state| of_repair(state, plan).filter(|_| state.has(Feature::Doubts)))
+            && let Some(note) = self
+                .0
+                .replica
+                .read(|state| if state.has(Feature::Doubts) { of_repair(state, plan) } else { None })
         {
             consequences.notes.push(note);
         }

@@ -190,7 +190,7 @@ where
         // This only chooses the share. The node that answers judges the caller.
         let purpose = if method.kind == Kind::Executor { Purpose::Session } else { Purpose::Probe };
         let is_taken = guard.check_connection(request.extensions().get()).is_ok();
-        let caller = is_taken.then(|| guard.identify(request.headers(), purpose).ok()).flatten();
+        let caller = if is_taken { guard.identify(request.headers(), purpose).ok() } else { None };
         let party = caller.as_ref().map_or(Party::Strangers, Caller::party);
         if let Some(caller) = &caller
             && method.is_of_callers()
@@ -205,13 +205,13 @@ where
         // Mark the connection now: the next request on it depends on the mark. A probe that only watches the
         // health of the node, or a tool that reads the contract, keeps no other caller out (CONN-3).
         let connection = request.extensions().get::<transport::ConnectInfo>();
-        let connection = connection.filter(|_| !UNIMPORTANT.contains(&request.uri().path()));
+        let connection = if UNIMPORTANT.contains(&request.uri().path()) { None } else { connection };
         connection.iter().for_each(|connection| connection.belongs_to(&party));
         let on_connection = connection.and_then(|it| it.begin(is_executor));
         // The deadline counts from here, not from the first poll. Tonic's own timeout starts later, and would
         // answer CANCELLED.
         let call = Call::new(method, self.shared.clone(), party);
-        let traces = Some(&self.shared.traces).filter(|_| method.is_of_callers());
+        let traces = method.is_of_callers().then_some(&self.shared.traces);
         let of_trace = traces.and_then(|it| it.open_call(request.headers_mut(), method.is_change));
         of_trace.iter().for_each(|span| _ = request.extensions_mut().insert(span.clone()));
         let call = Call { is_executor, of_trace, ..call };
@@ -357,7 +357,8 @@ impl Call {
         let reading = (self.method.needs != Needs::Nothing).then(|| self.shared.loads.begin_read());
         let reading = match reading.transpose() {
             // A change may be done by its end, and then keeps its answer.
-            Ok(reading) => reading.filter(|_| !self.method.is_change),
+            Ok(_) if self.method.is_change => None,
+            Ok(reading) => reading,
             Err(loading) => return refuse(loading),
         };
         let response = self.answer_here(inner, request).await?;

@@ -77,7 +77,7 @@ impl ScheduleView {
         let (due, running) = state.active_counts(schedule.id);
         let timing = Uncompiled::assuming(state, timings, &schedule, assumed);
         let has_coverage = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
-        let owed = has_coverage.then(|| state.periods_alone(schedule.id).owed().all).flatten();
+        let owed = if has_coverage { state.periods_alone(schedule.id).owed().all } else { None };
         let mut view = Self {
             unknown: state.unknown_run_ids(schedule.id).count(),
             by_hand: state.runs_by_hand(&schedule),
@@ -97,7 +97,8 @@ impl ScheduleView {
             recent: String::new(),
             failing: false,
         };
-        if let Some(group) = view.schedule.is_group().then(|| state.schedule(view.schedule.id)).flatten()
+        if view.schedule.is_group()
+            && let Some(group) = state.schedule(view.schedule.id)
             && group.uid == view.schedule.uid
         {
             view.items = belfry_diagnosis::items::counts(state, group).map(Box::new);
@@ -383,7 +384,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
     // paused schedule shows its next times, too: they become SKIPPED rows unless it is resumed before.
     let mut next = Vec::with_capacity(next_times);
     let occurrences = &timing.occurrences;
-    let mut candidate = schedule.next_fire_at.filter(|_| next_times > 0);
+    let mut candidate = if next_times > 0 { schedule.next_fire_at } else { None };
     while let Some(at) = candidate {
         let Some(timing) = &compiled else {
             next.push(at);
@@ -392,13 +393,17 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         let Some(open) = freeze::first_open(timing, at, &mut budget) else { break };
         next.push(open);
         let has_more = next.len() < next_times && runs_left.is_none_or(|left| next.len() < left);
-        let following = has_more.then(|| occurrences.next(timing, open.0, &mut budget).ok().flatten());
-        candidate = following.flatten().map(UnixMillis);
+        let following =
+            if has_more { occurrences.next(timing, open.0, &mut budget).ok().flatten() } else { None };
+        candidate = following.map(UnixMillis);
     }
     let freeze = compiled.as_ref().zip(schedule.next_fire_at);
     let warnings = compiled.as_ref().map_or(&[][..], |compiled| compiled.warnings());
     let mismatches = compiled.as_ref().map(|timing| timing.mismatches(now.0)).unwrap_or_default();
-    let done = compiled.as_ref().filter(|_| *occurrences != Occurrences::default()).and_then(|timing| {
+    let done = compiled.as_ref().and_then(|timing| {
+        if *occurrences == Occurrences::default() {
+            return None;
+        }
         let first = budget.next(timing, now.max(schedule.watermark).0).ok()??;
         let is_done = occurrences.next(timing, first - 1, &mut budget).ok()? != Some(first);
         is_done.then(|| {
@@ -408,7 +413,8 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
             )
         })
     });
-    let moved_away = compiled.as_ref().filter(|_| timing.definition.timing.moves).and_then(|timing| {
+    let moving = if timing.definition.timing.moves { compiled.as_ref() } else { None };
+    let moved_away = moving.and_then(|timing| {
         let (day, at) = timing.moved_away(now.0, &mut budget)?;
         Some(format!(
             "{day} gets no run: it moves to {}, which the start, the end, an exclusion or a calendar leaves out",

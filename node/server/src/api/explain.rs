@@ -89,8 +89,11 @@ impl Api {
                     if let Some(run) = runs::find(state, &key, run) {
                         return read(state, &self.0.timings, run.schedule, run.nominal_at, Some(run), now);
                     }
+                    if run.series != Series::Timing {
+                        return None;
+                    }
                     // The coverage still knows the instant of a dropped row.
-                    let id = state.schedule_named(&key).filter(|_| run.series == Series::Timing)?.id;
+                    let id = state.schedule_named(&key)?.id;
                     let reading = read(state, &self.0.timings, id, run.nominal_at, None, now)?;
                     (finding(&reading, false, now) == Finding::Dropped).then_some(reading)
                 };
@@ -185,7 +188,7 @@ impl Api {
             reading.period.as_ref().is_some_and(|period| period.cause() != pb::period::Cause::Before);
         let has_period =
             has_row || (is_handed_out && matches!(finding, Finding::Dropped | Finding::BeforeSchedule));
-        explanation.period = reading.period.filter(|_| has_period);
+        explanation.period = if has_period { reading.period } else { None };
         let standing =
             reading.found.as_ref().map(|found| found.stands_for.as_ref().unwrap_or(&found.run).run.id);
         let mut pause = reading.pause;
@@ -196,10 +199,12 @@ impl Api {
                 let extended = self.extended(&found.run.run);
                 // A pause has nothing to do with runs by hand, and may be told already.
                 let is_paused = found.facts.iter().any(|fact| fact.kind() == Kind::Paused);
-                pause = pause.filter(|_| found.run.run.series() == Series::Timing && !is_paused);
+                if found.run.run.series() != Series::Timing || is_paused {
+                    pause = None;
+                }
                 explanation.facts = found.facts;
                 let nominal = explanation.facts.iter_mut().find(|fact| fact.kind() == Kind::Nominal);
-                if let Some(nominal) = nominal.filter(|_| moves) {
+                if moves && let Some(nominal) = nominal {
                     let at = found.run.run.nominal_at;
                     nominal.text = match compiled.as_ref().and_then(|timing| timing.mark(at.0)) {
                         Some(mark @ belfry_timing::Mark::MovedByHoliday { .. }) => mark.to_string(),
@@ -210,9 +215,9 @@ impl Api {
                     };
                 }
                 explanation.facts.extend(waits);
-                let froze = found.run.run.reason() == Some(Reason::Blackout);
-                let froze = compiled.as_ref().filter(|_| froze);
-                explanation.facts.extend(froze.and_then(|timing| freeze_ends(timing, time)));
+                if found.run.run.reason() == Some(Reason::Blackout) {
+                    explanation.facts.extend(compiled.as_ref().and_then(|timing| freeze_ends(timing, time)));
+                }
                 let deadline = explanation.facts.iter_mut().find(|fact| fact.kind() == Kind::AttemptDeadline);
                 if let (Some(until), Some(deadline)) = (extended, deadline) {
                     deadline.time = Some(encode::timestamp(until));
@@ -236,7 +241,7 @@ impl Api {
         }
         explanation.facts.extend(reading.deleted_at.map(|deleted| at(Kind::Deleted, deleted)));
         explanation.facts.extend(reading.retired_at.map(|retired| at(Kind::Retired, retired)));
-        let completed = reading.completed_after.filter(|_| reading.deleted_at.is_none());
+        let completed = if reading.deleted_at.is_none() { reading.completed_after } else { None };
         explanation.facts.extend(completed.map(|begun| pb::Fact {
             count: u32::try_from(begun).unwrap_or(u32::MAX),
             ..fact(Kind::Completed)
@@ -245,15 +250,16 @@ impl Api {
             explanation.facts.extend(reading.ahead_until.map(|until| at(Kind::Ahead, until)));
             let is_told = explanation.facts.iter().any(|fact| fact.kind() == Kind::FreezeEnds);
             let timing = compiled.as_ref();
-            let frozen = timing.zip(next_fire_at).filter(|_| !is_told);
-            explanation.facts.extend(frozen.and_then(|(timing, next)| freeze_ends(timing, next)));
+            if !is_told && let Some((timing, next)) = timing.zip(next_fire_at) {
+                explanation.facts.extend(freeze_ends(timing, next));
+            }
             // An instant inside a pause starts nothing.
             let open = |next| {
                 timing.map_or(Some(next), |timing| {
                     freeze::first_open(timing, next, &mut belfry_timing::Budget::new(freeze::QUESTIONS_MAX))
                 })
             };
-            let next = next_fire_at.filter(|_| !reading.is_paused).and_then(open);
+            let next = if reading.is_paused { None } else { next_fire_at.and_then(open) };
             explanation.facts.extend(next.map(|next| at(Kind::NextInstant, next)));
             explanation.facts.extend(pause);
         }

@@ -69,7 +69,7 @@ impl Failures {
         let &Failure { method, code, why, caller, address, taken, trace_id } = failure;
         let level = level(method.kind, code);
         let is_grave = level < Level::DEBUG;
-        let others = is_grave.then(|| self.count(method.name(), code, Instant::now())).flatten();
+        let others = if is_grave { self.count(method.name(), code, Instant::now()) } else { None };
         let (method, code) = (method.name(), code_name(code));
         let (address, trace_id) = (address.map(display), trace_id.map(display));
         // The level of a line is fixed when it is compiled.

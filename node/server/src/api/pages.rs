@@ -124,7 +124,7 @@ pub(super) fn foreign() -> Violations {
 }
 
 fn read(list: &str, token: &str) -> Option<Place> {
-    let digit = |digit: u8| char::from(digit).to_digit(16).filter(|_| !digit.is_ascii_uppercase());
+    let digit = |digit: u8| if digit.is_ascii_uppercase() { None } else { char::from(digit).to_digit(16) };
     let byte = |pair: &[u8]| u8::try_from(digit(pair[0])? * 16 + digit(*pair.get(1)?)?).ok();
     let bytes: Option<Vec<u8>> = token.as_bytes().chunks(2).map(byte).collect();
     let text = String::from_utf8(bytes?).ok()?;

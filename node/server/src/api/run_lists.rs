@@ -248,7 +248,7 @@ fn fill<'a>(
         }
         last = Some(run);
         if question.wants(state, run) {
-            let period = question.with_periods.then(|| periods::of_run(state, run)).flatten();
+            let period = if question.with_periods { periods::of_run(state, run) } else { None };
             slice.runs.extend(RunView::of(state, run).map(|view| (view, period)));
         }
     }

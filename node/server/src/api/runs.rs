@@ -46,7 +46,7 @@ impl RunService for Api {
 
     async fn repeat_run(&self, request: Request<pb::RepeatRunRequest>) -> Result<Response<pb::Run>, Status> {
         let (caller, span) = (Caller::of(&request), CallSpan::of(&request));
-        let span = span.filter(|_| !request.get_ref().validate_only);
+        let span = if request.get_ref().validate_only { None } else { span };
         let run = self.repeat(&caller, request.into_inner()).await?;
         span.iter().for_each(|span| span.link_to_run(&run));
         Ok(Response::new(run))

@@ -72,7 +72,7 @@ impl ScheduleService for Api {
 
     async fn trigger_schedule(&self, request: Request<pb::TriggerScheduleRequest>) -> Answer<pb::Run> {
         let (caller, span) = (Caller::of(&request), CallSpan::of(&request));
-        let span = span.filter(|_| !request.get_ref().validate_only);
+        let span = if request.get_ref().validate_only { None } else { span };
         let run = self.trigger(&caller, request.into_inner()).await?;
         span.iter().for_each(|span| span.link_to_run(&run));
         Ok(Response::new(run))
@@ -80,7 +80,7 @@ impl ScheduleService for Api {
 
     async fn make_up(&self, request: Request<pb::MakeUpRequest>) -> Answer<pb::Run> {
         let (caller, span) = (Caller::of(&request), CallSpan::of(&request));
-        let span = span.filter(|_| !request.get_ref().validate_only);
+        let span = if request.get_ref().validate_only { None } else { span };
         let run = self.make_up_period(&caller, request.into_inner()).await?;
         span.iter().for_each(|span| span.link_to_run(&run));
         Ok(Response::new(run))

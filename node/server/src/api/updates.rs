@@ -424,8 +424,9 @@ impl Api {
     ) -> Result<Option<UnixMillis>, ApiError> {
         let occurrences = occurrences(current, timing);
         let has_passed = occurrences != Default::default() && timing.fixed_delay.is_none();
-        let Some(before) = next.filter(|_| has_passed).map(|next| UnixMillis(next.0 - 1)) else {
-            return Ok(next);
+        let before = match next {
+            Some(next) if has_passed => UnixMillis(next.0 - 1),
+            _ => return Ok(next),
         };
         let (_, calendars) = self.next_after(&current.key, timing, before, assumed)?;
         Ok(self.0.timings.next_open((timing, &calendars), &occurrences, before)?)

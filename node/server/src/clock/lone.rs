@@ -37,7 +37,8 @@ impl Newest {
         logged: Option<UnixMillis>,
         held_for: Duration,
     ) -> UnixMillis {
-        let newest = self.time.max(logged.filter(|_| logged != self.dismissed).unwrap_or_default());
+        let trusted = if logged == self.dismissed { None } else { logged };
+        let newest = self.time.max(trusted.unwrap_or_default());
         let since = self.behind_since.unwrap_or(now);
         *self = if shows >= newest {
             Self { time: shows, behind_since: None, ..*self }

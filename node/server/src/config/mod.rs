@@ -543,10 +543,12 @@ impl Config {
 
     /// The effective configuration as TOML, each line with its origin: the output of `--print-config`.
     pub fn render_with_provenance(&self, provenance: &Provenance) -> String {
-        text::render(self, &|key| match self.otel.as_ref().filter(|_| key == "traces.endpoint") {
-            Some(Ok(collector)) => format!("# not given: traces go to {}", collector.named_by),
-            Some(Err(why)) => format!("# not given, and {why}"),
-            None => format!("# from {}", provenance.origin(key)),
+        text::render(self, &|key| match (key, &self.otel) {
+            ("traces.endpoint", Some(Ok(collector))) => {
+                format!("# not given: traces go to {}", collector.named_by)
+            }
+            ("traces.endpoint", Some(Err(why))) => format!("# not given, and {why}"),
+            _ => format!("# from {}", provenance.origin(key)),
         })
     }
 
@@ -593,11 +595,8 @@ impl Config {
         let is_open = |address: &&String| {
             address.parse::<std::net::SocketAddr>().is_ok_and(|address| !address.ip().is_loopback())
         };
-        [&self.listen.api, &self.listen.peer, &self.listen.web]
-            .into_iter()
-            .find(is_open)
-            .filter(|_| !is_guarded)
-            .cloned()
+        let addresses = [&self.listen.api, &self.listen.peer, &self.listen.web];
+        if is_guarded { None } else { addresses.into_iter().find(is_open).cloned() }
     }
 
     /// The names and addresses by which others reach this node.

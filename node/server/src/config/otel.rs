@@ -49,8 +49,8 @@ pub(super) fn read(environment: &[(String, String)]) -> Option<Result<Collector,
     let is_disabled = get("OTEL_SDK_DISABLED").is_some_and(|(_, value)| value.eq_ignore_ascii_case("true"));
     let is_unwanted =
         get("OTEL_TRACES_EXPORTER").is_some_and(|(_, all)| !all.to_lowercase().contains("otlp"));
-    let endpoint = setting("ENDPOINT").filter(|_| !is_disabled && !is_unwanted)?;
-    Some(collector(endpoint, setting))
+    let endpoint = setting("ENDPOINT")?;
+    if is_disabled || is_unwanted { None } else { Some(collector(endpoint, setting)) }
 }
 
 /// A name and its value.

@@ -198,12 +198,13 @@ impl Issuers {
         }
         let signature = decode(signature)?;
         let key = meant.find(|key| key.has_signed(&header.alg, signed.as_bytes(), &signature));
-        let Some(key) = key.filter(|_| header.crit.is_none()) else {
+        let (Some(key), None) = (key, &header.crit) else {
             return Err(JwtError::Signature { issuer });
         };
         let has_begun = claims.time("nbf").unwrap_or_default() <= now.plus(CLOCKS_DIFFER);
-        let Some(expires_at) = claims.time("exp").filter(|_| has_begun) else {
-            return Err(JwtError::Time { issuer });
+        let expires_at = match claims.time("exp") {
+            Some(at) if has_begun => at,
+            _ => return Err(JwtError::Time { issuer }),
         };
         let issued_at = claims.time("iat").map_or(now, |at| at.min(now));
         let max = found.configured.lifetime_max.0;

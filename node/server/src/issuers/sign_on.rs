@@ -101,7 +101,7 @@ impl Issuer {
             ("redirect_uri", page),
             ("code_verifier", &verifier),
         ];
-        let basic = secret.as_deref().filter(|_| takes_basic).map(|secret| (id, secret));
+        let basic = if takes_basic { secret.as_deref().map(|secret| (id, secret)) } else { None };
         if basic.is_none() {
             form.push(("client_id", id));
             form.extend(secret.as_deref().map(|secret| ("client_secret", secret)));
@@ -111,7 +111,9 @@ impl Issuer {
         // Some providers name groups and addresses at the UserInfo endpoint alone.
         let mut user_info = String::new();
         let mut failure = None;
-        if let Some(token) = tokens.access_token.filter(|_| !discovered.userinfo_endpoint.is_empty()) {
+        if let Some(token) = tokens.access_token
+            && !discovered.userinfo_endpoint.is_empty()
+        {
             match client.get(&discovered.userinfo_endpoint, Some(&token)).await {
                 Ok(text) => user_info = String::from_utf8_lossy(&text).into_owned(),
                 Err(error) => failure = Some(error),

@@ -82,10 +82,10 @@ fn collect(state: &State, timings: &Timings, faulty: &mut HashSet<BackfillId>) -
         if wanting.len() == BACKFILLS_PER_ROUND {
             break;
         }
-        let Some(schedule) = state.schedule(backfill.schedule).filter(|_| !faulty.contains(&backfill.id))
-        else {
+        if faulty.contains(&backfill.id) {
             continue;
-        };
+        }
+        let Some(schedule) = state.schedule(backfill.schedule) else { continue };
         match Wanting::of(state, timings, schedule, backfill) {
             Ok(one) => wanting.push(one),
             Err(fault) => give_up(&schedule.key, backfill.id, &fault, faulty),

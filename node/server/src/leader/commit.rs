@@ -189,7 +189,8 @@ fn observe<'a>(shared: &Shared, results: impl Iterator<Item = (&'a Begin, &'a Be
         BeginResult::Begun { again: true, .. } | BeginResult::Lost { .. } | BeginResult::Refused => None,
     });
     let begun: Vec<_> = begun.collect();
-    let latest = begun.iter().max_by_key(|(_, lateness)| *lateness).filter(|_| shared.traces.are_on());
+    let latest =
+        if shared.traces.are_on() { begun.iter().max_by_key(|(_, lateness)| *lateness) } else { None };
     let trace = latest.and_then(|(run, _)| {
         let names = shared.replica.read(|state| RunNames::of(shared, state, state.run(*run)?));
         Some((*run, names?.trace_id?))

@@ -157,8 +157,8 @@ impl<'a> Ledger for Ledgered<'a> {
 
 /// The freeze that holds a run which could begin otherwise (FREEZE-2).
 pub(super) fn freeze_of(state: &State, timings: &Timings, id: RunId, now: UnixMillis) -> Option<Freeze> {
-    let run = state.run(id).filter(|_| state.ready().contains(&id))?;
-    Freeze::holding(state, timings, run, now)
+    let run = state.run(id)?;
+    if state.ready().contains(&id) { Freeze::holding(state, timings, run, now) } else { None }
 }
 
 /// Reports whether there is such a freeze. That costs less than finding its end.

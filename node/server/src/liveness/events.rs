@@ -112,10 +112,10 @@ pub(super) fn slow_run(state: &State, run: &Run) -> Option<Transition> {
     let RunState::Ended { ending, at, lease: Some(lease) } = &run.state else { return None };
     let schedule = state.schedule(run.schedule)?;
     let liveness = &schedule.definition.liveness;
-    let slow_at = lease.begun_at.plus(liveness.warn_after.filter(|_| !liveness.disabled)?);
+    let slow_at = lease.begun_at.plus(liveness.warn_after?);
     // The true end of a run whose executor vanished is not known.
     let is_timed = run.rare.resolution.is_none() && !matches!(ending, Ending::Unknown(_));
-    if !is_timed || *at <= slow_at {
+    if liveness.disabled || !is_timed || *at <= slow_at {
         return None;
     }
     let trouble = Trouble {
@@ -131,7 +131,10 @@ pub(super) fn slow_run(state: &State, run: &Run) -> Option<Transition> {
 
 /// The event of a paused schedule. Returns `None` if the schedule is not paused.
 pub(super) fn of_schedule(schedule: &Schedule) -> Option<Event> {
-    let pause = schedule.pause.as_ref().filter(|_| !schedule.is_deleted())?;
+    if schedule.is_deleted() {
+        return None;
+    }
+    let pause = schedule.pause.as_ref()?;
     let id = format!("schedule.paused-{}-{}", schedule.uid, pause.paused_at.0);
     let mut event = event(
         id,

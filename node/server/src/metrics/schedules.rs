@@ -62,7 +62,7 @@ const GAUGES: [(&str, Fold, &str, Read); 13] = [
         OWN,
         "The next instant. A paused schedule has none.",
         |state, schedule, now| {
-            state.next_instant(schedule).filter(|_| !is_paused(schedule, now)).map(seconds)
+            if is_paused(schedule, now) { None } else { state.next_instant(schedule).map(seconds) }
         },
     ),
     ("paused", OWN, "1 if the schedule is paused.", |_, schedule, now| Some(is_paused(schedule, now).into())),

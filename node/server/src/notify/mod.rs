@@ -279,7 +279,10 @@ pub(crate) fn status(bytes: &[u8]) -> pb::ChannelStatus {
     let ChannelMemory { deliveries, incidents, outbox, ended_runs, .. } = memory(bytes);
     let (deliveries, time) = (deliveries.unwrap_or_default(), belfry_schedule::timestamp);
     let shown = |incident: Incident| {
-        let last = incident.last.filter(|_| incident.told_count > 0)?;
+        if incident.told_count == 0 {
+            return None;
+        }
+        let last = incident.last?;
         Some(pb::channel_status::Incident {
             key: last.thread,
             cause: pb::concern::Cause::from_str_name(&last.cause).unwrap_or_default().into(),
@@ -313,8 +316,10 @@ fn memory(bytes: &[u8]) -> ChannelMemory {
 
 /// The output that a message shows. Executors have masked the secrets in it.
 fn output(state: &State, notice: &Notice) -> Option<String> {
-    let (key, run) =
-        names::parse_run(&notice.run, usize::MAX).ok().filter(|_| notice.kind() != Kind::Resolved)?;
+    if notice.kind() == Kind::Resolved {
+        return None;
+    }
+    let (key, run) = names::parse_run(&notice.run, usize::MAX).ok()?;
     let mut schedules = state.schedule_named(&key).into_iter().chain(state.deleted_named(&key));
     let run = schedules.find_map(|schedule| state.run_at(schedule.id, run.nominal_at, run.series))?;
     let report = state.report(run.id)?;

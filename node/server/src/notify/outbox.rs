@@ -51,7 +51,9 @@ pub(super) fn settle(memory: &mut ChannelMemory, id: &str, answer: &Answer, now:
         memory.outbox[place].may_have_arrived |= answer.is_unclear();
     }
     deliveries.refused = answer.acceptance == Acceptance::Refused;
-    if let Some(place) = place.filter(|_| deliveries.refused) {
+    if deliveries.refused
+        && let Some(place) = place
+    {
         let refused_before = memory.outbox[place].refused_unix_ms.replace(now.0);
         if refused_before.is_some() && refused_before < deliveries.delivered_unix_ms {
             memory.outbox.remove(place);

@@ -68,7 +68,8 @@ pub(super) fn follow(memory: &mut ChannelMemory, state: &State, wanted: &Wanted<
     let mut open = Vec::new();
     for run in former.chain(new.iter().copied()) {
         // The executor of an UNKNOWN run may still report its result.
-        match run.state.ending().filter(|_| !run.state.is_unknown()) {
+        let ending = if run.state.is_unknown() { None } else { run.state.ending() };
+        match ending {
             None => open.extend(wanted.covers(state, run).then_some(run.id.0)),
             Some(ending) if !wanted.has(state, run, ending) => {}
             Some(_) if memory.ended_runs.len() < ENDED_MAX => memory.ended_runs.push(run.id.0),

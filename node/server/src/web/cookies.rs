@@ -81,7 +81,7 @@ pub(super) fn show(headers: &mut HeaderMap, has_sessions: bool) {
     if headers.get(AUTHORIZATION).is_some_and(is_token) {
         return;
     }
-    let token = session(headers).or_else(|| Cookie::Login.of(headers).filter(|_| !has_sessions));
+    let token = session(headers).or_else(|| if has_sessions { None } else { Cookie::Login.of(headers) });
     if let Some(shown) = token.and_then(|token| HeaderValue::try_from(format!("Bearer {token}")).ok()) {
         headers.insert(AUTHORIZATION, shown);
     }

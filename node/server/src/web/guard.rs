@@ -60,9 +60,10 @@ pub(super) fn protect(headers: &mut HeaderMap) {
 
 /// WEB-1: an address, `localhost`, or a configured name. The owner of another name could point it anywhere.
 fn is_known(host: &str, known: &[String]) -> bool {
-    let Some(authority) = host.parse::<Authority>().ok().filter(|_| !host.contains('@')) else {
+    if host.contains('@') {
         return false;
-    };
+    }
+    let Ok(authority) = host.parse::<Authority>() else { return false };
     address(&authority).is_some() || is_this_host(&authority) || is_configured(&authority, known)
 }
 

@@ -83,7 +83,7 @@ impl Conditions {
                 conditions.warnings.push(format!("{name} was ignored: only changes have preconditions"));
             }
         }
-        if let Some(field) = field.filter(|_| has_match) {
+        if has_match && let Some(field) = field {
             let own =
                 field.split_once('.').map_or(request.get("etag"), |(body, _)| request.get(body)?.get("etag"));
             for etag in etags(headers, own.and_then(Value::as_str).unwrap_or_default())? {
@@ -134,8 +134,10 @@ fn reason(error: &Status) -> String {
 /// Reads `Idempotency-Key`: plain text, or a string in quotes (RFC 8941).
 fn key(headers: &HeaderMap) -> Result<String, Refused> {
     let mut values = headers.get_all("idempotency-key").iter();
-    let text = values.next().filter(|_| values.next().is_none()).and_then(|value| value.to_str().ok());
-    let text = text.unwrap_or_default().trim();
+    let text = match (values.next(), values.next()) {
+        (Some(only), None) => only.to_str().unwrap_or_default().trim(),
+        _ => "",
+    };
     // Such a string has two of JSON's escapes, and no others.
     let key =
         if text.starts_with('"') { serde_json::from_str(text).unwrap_or_default() } else { text.to_owned() };

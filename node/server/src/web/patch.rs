@@ -15,8 +15,10 @@ pub(super) fn add_mask(
     body: &str,
     of: &MessageDescriptor,
 ) -> Result<(), Violations> {
-    let has_mask = request.get(MASK).is_some_and(|mask| mask.as_str() != Some(""));
-    let Some(Value::Object(given)) = request.get(body).filter(|_| !has_mask) else { return Ok(()) };
+    if request.get(MASK).is_some_and(|mask| mask.as_str() != Some("")) {
+        return Ok(());
+    }
+    let Some(Value::Object(given)) = request.get(body) else { return Ok(()) };
     let Some(of) = inner(of, body) else { return Ok(()) };
     let mut paths = Vec::new();
     collect("", given, &of, &mut paths);

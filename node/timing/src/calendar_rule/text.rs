@@ -100,7 +100,7 @@ fn list<T>(
 
 /// A number with nothing around it: no plus sign, no blanks.
 fn number<T: FromStr>(text: &str) -> Option<T> {
-    text.parse().ok().filter(|_| !text.starts_with('+'))
+    if text.starts_with('+') { None } else { text.parse().ok() }
 }
 
 fn month(text: &str) -> Option<u8> {

@@ -101,7 +101,7 @@ impl TimeOfDay {
         let (hour, minute) = (parts.next()??, parts.next()??);
         let second = parts.next().unwrap_or(Some(0))?;
         let is_whole = parts.next().is_none();
-        TimeOfDay::new(hour, minute, second).filter(|_| is_whole)
+        if is_whole { TimeOfDay::new(hour, minute, second) } else { None }
     }
 
     /// Seconds since midnight.

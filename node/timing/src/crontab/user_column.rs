@@ -79,9 +79,9 @@ pub fn shown(text: &str) -> Shown {
             is_headed_rightly &= may_be_user(first_word(rest));
         }
     }
-    match header.filter(|_| is_headed_rightly) {
-        Some(line) => Shown::UserColumn { line },
-        None => Shown::Nothing,
+    match header {
+        Some(line) if is_headed_rightly => Shown::UserColumn { line },
+        _ => Shown::Nothing,
     }
 }
 

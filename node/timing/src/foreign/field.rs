@@ -100,7 +100,7 @@ pub fn item(text: &str, kind: &Kind, grammar: Grammar) -> Result<Item, String> {
 /// Reads a number of at most nine digits: no field has larger values.
 fn number(text: &str) -> Option<u32> {
     let is_number = !text.is_empty() && text.len() <= 9 && text.bytes().all(|byte| byte.is_ascii_digit());
-    is_number.then(|| text.parse().ok()).flatten()
+    if is_number { text.parse().ok() } else { None }
 }
 
 /// Returns true if the set contains the value.

@@ -33,8 +33,10 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.').ok_or_else(refuse)?;
         let (number, after) = rest.split_at(end);
         let is_number = number.bytes().any(|byte| byte.is_ascii_digit()) && number.matches('.').count() <= 1;
-        let number: f64 =
-            number.trim_end_matches('.').parse().ok().filter(|_| is_number).ok_or_else(refuse)?;
+        if !is_number {
+            return Err(refuse());
+        }
+        let number: f64 = number.trim_end_matches('.').parse().map_err(|_| refuse())?;
         let unit_end = after.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(after.len());
         let (unit, after) = after.split_at(unit_end);
         let (_, size) = UNITS.iter().find(|(name, _)| *name == unit).ok_or_else(refuse)?;

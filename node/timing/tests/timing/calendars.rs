@@ -18,7 +18,9 @@ fn coverage(days: &[&str], periods: &[(&str, &str)], zone_name: &str) -> Coverag
 fn spans(coverage: &Coverage, from: &str, count: usize) -> Vec<String> {
     let mut from = parse_time(from, &TimeZone::utc()).unwrap();
     let mut spans = Vec::new();
-    while let Some(start) = coverage.next_inside(from).filter(|_| spans.len() < count) {
+    while let Some(start) = coverage.next_inside(from)
+        && spans.len() < count
+    {
         from = coverage.next_outside(start);
         let short = |instant| format_time(instant)[..16].to_owned();
         spans.push(format!("{} {}", short(start), short(from)));

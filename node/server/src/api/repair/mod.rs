@@ -131,7 +131,9 @@ impl Api {
             let foremost = tracker.progress.foremost.and_then(|id| Waiting::of(state, state.run(id)?, now));
             (belfry_diagnosis::repair::progress(state, &tracker.progress), foremost)
         });
-        if let Some(mut waiting) = waiting.filter(|_| !progress.is_over) {
+        if !progress.is_over
+            && let Some(mut waiting) = waiting
+        {
             self.complete_wait(caller, &mut waiting).await;
             progress.summary.extend(waiting.sentence().map(|sentence| format!(" {sentence}")));
         }

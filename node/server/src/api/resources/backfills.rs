@@ -342,7 +342,7 @@ async fn count_instants(
 /// The rests of windows that are partly handed out, and end in a range: time at the borders of time that is not.
 fn rests(coverage: &Periods, timing: &CompiledTiming, within: Window) -> Vec<pb::Period> {
     let of_part = |part: Window| {
-        let first = (part.start > Window::ALL.start).then(|| timing.next(part.start.0 - 1)).flatten();
+        let first = if part.start > Window::ALL.start { timing.next(part.start.0 - 1) } else { None };
         let head = first.map(|at| Window::new(part.start, part.end.min(UnixMillis(at))));
         let last = timing.previous(part.end.0 + 1).filter(|at| *at >= part.start.0);
         head.into_iter().chain(last.map(|at| Window::new(UnixMillis(at), part.end)))

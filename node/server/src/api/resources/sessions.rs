@@ -44,7 +44,7 @@ impl Api {
         let (shown, session) = session_of(&holder)?;
         let now = self.0.clock.now();
         // SESSION-3
-        let limit = shown.expires_at.filter(|_| request.sign_on.is_none());
+        let limit = if request.sign_on.is_none() { shown.expires_at } else { None };
         let expires_at =
             now.plus(keyring.settings().session_for.0).min(limit.unwrap_or(UnixMillis(i64::MAX)));
         let cluster_key = match session.parent {

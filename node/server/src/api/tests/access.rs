@@ -608,7 +608,9 @@ pub(super) async fn reports_after_its_token_expired(guarded: Guarded, token: &st
     let (mut begun, mut acked) = (Vec::new(), Vec::new());
     while acked.is_empty() {
         // A report that is sent sooner may overtake the begin, which is then refused.
-        if let Some(report) = report.take_if(|_| begun.len() == 2) {
+        if begun.len() == 2
+            && let Some(report) = report.take()
+        {
             say(&messages, report).await;
         }
         match replies.message().await.unwrap().unwrap().message.unwrap() {

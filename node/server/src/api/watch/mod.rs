@@ -160,9 +160,9 @@ impl Watcher for RunWatcher {
                 let run = state.run(id)?;
                 let state_wanted =
                     self.states.is_empty() || self.states.contains(&encode::run_state(&run.state).into());
-                let schedule = state.schedule(run.schedule).filter(|_| state_wanted)?;
-                let wanted = self.filter.wants(&schedule.key, &schedule.definition.labels);
-                wanted.then(|| RunView::of(state, run)).flatten()
+                let schedule = state.schedule(run.schedule)?;
+                let wanted = state_wanted && self.filter.wants(&schedule.key, &schedule.definition.labels);
+                if wanted { RunView::of(state, run) } else { None }
             });
             wanted.collect()
         });

@@ -205,7 +205,7 @@ impl Model {
     fn takes(&self, session: SessionId, run: &ReadyRun) -> bool {
         let (executor, handler_slots) = &self.executors[&session];
         let need = &run.need;
-        let slots = handler_slots.filter(|_| *need.handler == *HANDLERS[0]);
+        let slots = if *need.handler == *HANDLERS[0] { *handler_slots } else { None };
         !executor.draining
             && self.credits[&session] > 0
             && executor.pool == need.pool
