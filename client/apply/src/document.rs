@@ -19,7 +19,7 @@ use crate::secrets::{Secrets, resolved};
 /// The kinds of documents, in the order in which they are applied. A pool comes before the schedules that use it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[expect(missing_docs, reason = "the names of the variants say all")]
-pub enum Kind {
+pub enum DocumentKind {
     Namespace,
     Pool,
     Account,
@@ -28,7 +28,7 @@ pub enum Kind {
     Schedule,
 }
 
-impl Kind {
+impl DocumentKind {
     const ALL: [Self; 6] =
         [Self::Namespace, Self::Pool, Self::Account, Self::Calendar, Self::Channel, Self::Schedule];
 
@@ -104,14 +104,14 @@ pub enum Document {
 
 impl Document {
     /// Its kind.
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> DocumentKind {
         match self {
-            Self::Namespace(_) => Kind::Namespace,
-            Self::Pool(_) => Kind::Pool,
-            Self::Account(_) => Kind::Account,
-            Self::Calendar(_) => Kind::Calendar,
-            Self::Channel(_) => Kind::Channel,
-            Self::Schedule(_) => Kind::Schedule,
+            Self::Namespace(_) => DocumentKind::Namespace,
+            Self::Pool(_) => DocumentKind::Pool,
+            Self::Account(_) => DocumentKind::Account,
+            Self::Calendar(_) => DocumentKind::Calendar,
+            Self::Channel(_) => DocumentKind::Channel,
+            Self::Schedule(_) => DocumentKind::Schedule,
         }
     }
 
@@ -170,7 +170,7 @@ pub fn documents(
     text: &str,
     shape: &mut Shape,
     namespace: &str,
-    usual: Kind,
+    usual: DocumentKind,
     secrets: Secrets<'_>,
 ) -> Result<Option<Vec<Result<Document, Unread>>>, String> {
     let mut values: Vec<Value> = shape.documents(text).map_err(|error| error.to_string())?;
@@ -178,7 +178,7 @@ pub fn documents(
     let mut all = Vec::with_capacity(values.len());
     for value in &values {
         // Namespaces and accounts name pools, too, but no list has a name of its own.
-        let mut lists = Kind::ALL.into_iter().filter(|_| value.get("name").is_none());
+        let mut lists = DocumentKind::ALL.into_iter().filter(|_| value.get("name").is_none());
         let (kind, items) = match (value, lists.find_map(|kind| Some((kind, value.get(kind.list())?)))) {
             (Value::Sequence(items), _) => (usual, items.as_slice()),
             (_, Some((kind, Value::Sequence(items)))) => (kind, items.as_slice()),
@@ -209,7 +209,7 @@ pub(crate) fn lines(found: &Violations) -> Vec<String> {
 fn read(
     document: &Value,
     namespace: &str,
-    usual: Kind,
+    usual: DocumentKind,
     secrets: Secrets<'_>,
 ) -> Result<Document, Violations> {
     // The fields of another kind would all be unknown.
@@ -218,12 +218,14 @@ fn read(
     let name =
         if document.is_mapping() { name(document, kind, namespace, &mut reader) } else { String::new() };
     let read = match kind {
-        Kind::Namespace => {
+        DocumentKind::Namespace => {
             Document::Namespace(pb::Namespace { name, ..message(document, kind, &mut reader) })
         }
-        Kind::Pool => Document::Pool(pb::Pool { name, ..message(document, kind, &mut reader) }),
-        Kind::Account => Document::Account(pb::Account { name, ..message(document, kind, &mut reader) }),
-        Kind::Calendar => {
+        DocumentKind::Pool => Document::Pool(pb::Pool { name, ..message(document, kind, &mut reader) }),
+        DocumentKind::Account => {
+            Document::Account(pb::Account { name, ..message(document, kind, &mut reader) })
+        }
+        DocumentKind::Calendar => {
             let calendar = pb::Calendar { name, ..message(document, kind, &mut reader) };
             // Check days and periods here, so that either all documents are applied or none. The error names the entry.
             if reader.found.count() == 0 {
@@ -231,11 +233,11 @@ fn read(
             }
             Document::Calendar(calendar)
         }
-        Kind::Channel => {
+        DocumentKind::Channel => {
             let document = resolved(document, secrets, &mut reader.found);
             Document::Channel(Box::new(pb::Channel { name, ..message(&document, kind, &mut reader) }))
         }
-        Kind::Schedule => {
+        DocumentKind::Schedule => {
             let mut schedule = pb::Schedule { name, ..message(document, kind, &mut reader) };
             schedule.timing.iter_mut().for_each(leave_out_zero_phases);
             Document::Schedule(Box::new(schedule))
@@ -244,22 +246,22 @@ fn read(
     reader.found.or(Some(read))
 }
 
-fn message<T: Documented>(document: &Value, kind: Kind, reader: &mut Reader) -> T {
+fn message<T: Documented>(document: &Value, kind: DocumentKind, reader: &mut Reader) -> T {
     let own: &[&str] = if kind.has_namespace() { &["kind", "name", "namespace"] } else { &["kind", "name"] };
     reader.message(document, &TimeZone::utc(), own)
 }
 
-fn kind_of(document: &Value, usual: Kind) -> Result<Kind, Violations> {
+fn kind_of(document: &Value, usual: DocumentKind) -> Result<DocumentKind, Violations> {
     let text = |field: &str| document.get(field).and_then(Value::as_str);
     if document.get("kind").is_none_or(Value::is_null) {
-        return Ok(text("name").and_then(Kind::of_name).unwrap_or(usual));
+        return Ok(text("name").and_then(DocumentKind::of_name).unwrap_or(usual));
     }
-    text("kind").and_then(Kind::parse).ok_or_else(|| {
+    text("kind").and_then(DocumentKind::parse).ok_or_else(|| {
         let import = match text("kind") {
             Some("CronJob" | "List") => ": `belfry import kubernetes` reads CronJobs",
             Some(_) | None => "",
         };
-        let kinds = Kind::ALL.map(Kind::name).join(", ");
+        let kinds = DocumentKind::ALL.map(DocumentKind::name).join(", ");
         Violations::one(
             "kind",
             format_args!("must be one of {kinds}{import}"),
@@ -269,7 +271,7 @@ fn kind_of(document: &Value, usual: Kind) -> Result<Kind, Violations> {
 }
 
 /// Reads the resource name. A short name is in `namespace:`, or in the namespace of the command line.
-fn name(document: &Value, kind: Kind, namespace: &str, reader: &mut Reader) -> String {
+fn name(document: &Value, kind: DocumentKind, namespace: &str, reader: &mut Reader) -> String {
     let written = reader.text_of(document, "name");
     let own = if kind.has_namespace() { reader.text_of(document, "namespace") } else { String::new() };
     if written.is_empty() {
@@ -304,7 +306,7 @@ pub(crate) mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Document, Vec<String>> {
-        read(&serde_yaml_ng::from_str(text).unwrap(), "default", Kind::Schedule, &|source| {
+        read(&serde_yaml_ng::from_str(text).unwrap(), "default", DocumentKind::Schedule, &|source| {
             Ok(format!("{source:?}"))
         })
         .map_err(|found| lines(&found))
@@ -317,10 +319,10 @@ pub(crate) mod tests {
     #[test]
     fn a_kind_is_said_or_follows_from_the_name() {
         let kind = |text: &str| parse(text).map(|document| document.kind());
-        assert_eq!(kind("{kind: Pool, name: gpu}"), Ok(Kind::Pool));
-        assert_eq!(kind("{kind: namespace, name: ops}"), Ok(Kind::Namespace));
-        assert_eq!(kind("{kind: Calendar, name: c, namespace: ops}"), Ok(Kind::Calendar));
-        assert_eq!(kind("{name: namespaces/ops}"), Ok(Kind::Namespace));
+        assert_eq!(kind("{kind: Pool, name: gpu}"), Ok(DocumentKind::Pool));
+        assert_eq!(kind("{kind: namespace, name: ops}"), Ok(DocumentKind::Namespace));
+        assert_eq!(kind("{kind: Calendar, name: c, namespace: ops}"), Ok(DocumentKind::Calendar));
+        assert_eq!(kind("{name: namespaces/ops}"), Ok(DocumentKind::Namespace));
         let refused = kind("{kind: Pond, name: a}").unwrap_err();
         assert_eq!(refused[0], "kind: must be one of Namespace, Pool, Account, Calendar, Channel, Schedule");
         let foreign = kind("{kind: CronJob, spec: {}}").unwrap_err();

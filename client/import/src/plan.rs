@@ -331,10 +331,10 @@ fn seed(name: &str) -> HashSeed {
 
 impl Rule {
     fn proto(&self, allow_never: bool) -> Vec<pb::rule::Rule> {
-        use pb::rule::Rule as Kind;
+        use pb::rule::Rule as RuleKind;
         match self {
             Rule::Cron(expression) => {
-                vec![Kind::Cron(pb::Cron {
+                vec![RuleKind::Cron(pb::Cron {
                     expression: expression.clone(),
                     allow_never,
                     ..Default::default()
@@ -342,9 +342,12 @@ impl Rule {
             }
             Rule::Every { every, phase } => {
                 let phase = (!phase.is_zero()).then(|| belfry_schedule::duration(*phase));
-                vec![Kind::Interval(pb::Interval { every: Some(belfry_schedule::duration(*every)), phase })]
+                vec![RuleKind::Interval(pb::Interval {
+                    every: Some(belfry_schedule::duration(*every)),
+                    phase,
+                })]
             }
-            Rule::At(at) => vec![Kind::AtTime(belfry_schedule::timestamp(*at))],
+            Rule::At(at) => vec![RuleKind::AtTime(belfry_schedule::timestamp(*at))],
             Rule::Declared(rules) => rules.clone(),
         }
     }

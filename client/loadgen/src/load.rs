@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::executors::{Crew, Executors, HandlerKind, now_ms, now_us};
 use super::fixture::Fixture;
 use super::plan::{Plan, Spacing};
-use super::recorder::{Begin, Record, Verdict};
+use super::recorder::{Begin, BeginCounts, Record};
 use super::stats::{Spread, per_second, shown_ms};
 use super::usage::Cost;
 use super::{Fact, Figures};
@@ -71,7 +71,7 @@ pub(super) struct Shape {
 #[derive(Clone, Debug, Serialize)]
 pub struct LoadFigures {
     #[serde(flatten)]
-    pub(super) verdict: Verdict,
+    pub(super) verdict: BeginCounts,
     /// Time from the scheduled time to the start of the handler.
     pub(super) lag: Spread,
     /// Times of the first and the last begin, after the first instant.
@@ -134,7 +134,7 @@ pub(super) async fn carry_out<F: Future<Output = Result<(), BenchError>>>(
     let after = fixture.nodes().read().await?;
 
     let mut begins = record.take();
-    let verdict = Verdict::of(&plan, &mut begins);
+    let verdict = BeginCounts::of(&plan, &mut begins);
     let since_first = |us: i64| (us - plan.first_ms * 1000) as f64 / 1e3;
     let starts = || begins.iter().map(|begin| begin.at_us);
     let taken = Duration::from_micros((completed_us - plan.first_ms * 1000).max(0).unsigned_abs());
@@ -229,7 +229,7 @@ async fn ledger(fixture: &Fixture, plan: &Plan) -> Result<BTreeMap<&'static str,
 
 impl Figures for LoadFigures {
     fn facts(&self) -> Vec<(&'static str, Fact)> {
-        let Verdict { expected, begun, missed, doubled, merged, unexpected } = self.verdict;
+        let BeginCounts { expected, begun, missed, doubled, merged, unexpected } = self.verdict;
         let ledger: Vec<_> = self.ledger.iter().map(|(state, count)| format!("{count} {state}")).collect();
         let mut facts = vec![
             ("runs", Fact::from(format!("{begun} of {expected}"))),
@@ -259,7 +259,7 @@ impl Figures for LoadFigures {
         let count = |state| self.ledger.get(state).copied().unwrap_or_default();
         let (succeeded, dropped) = (count(pb::run::State::Succeeded.as_str_name()), count(DROPPED));
         let unlike = || {
-            let Verdict { begun, .. } = self.verdict;
+            let BeginCounts { begun, .. } = self.verdict;
             (succeeded + dropped != begun).then(|| {
                 format!(
                     "{begun} runs began, and the ledger has {succeeded} that succeeded and dropped {dropped}"

@@ -90,7 +90,7 @@ impl Record {
 
 /// The comparison of a plan with its begins (BENCH-3).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
-pub(super) struct Verdict {
+pub(super) struct BeginCounts {
     pub(super) expected: u64,
     pub(super) begun: u64,
     /// Instants without a begin.
@@ -103,7 +103,7 @@ pub(super) struct Verdict {
     pub(super) unexpected: u64,
 }
 
-impl Verdict {
+impl BeginCounts {
     /// Sorts the begins and compares them with the plan.
     pub(super) fn of(plan: &Plan, begins: &mut [Begin]) -> Self {
         begins.sort_unstable();
@@ -152,7 +152,8 @@ mod tests {
             scheduled_ms: nominal_ms,
         };
         let mut begins: Vec<_> = begins.iter().map(begin).collect();
-        let Verdict { begun, missed, doubled, merged, unexpected, .. } = Verdict::of(&PLAN, &mut begins);
+        let BeginCounts { begun, missed, doubled, merged, unexpected, .. } =
+            BeginCounts::of(&PLAN, &mut begins);
         assert_eq!([begun, missed, doubled, merged, unexpected], expected);
     }
 

@@ -28,7 +28,7 @@ pub struct Watched {
 
 /// The result for all instants.
 #[derive(Default, Debug)]
-pub struct Verdict {
+pub struct RunTally {
     /// The number of rows.
     pub rows: usize,
     /// Instants whose command ran, by the journal.
@@ -49,7 +49,7 @@ pub struct Verdict {
     pub began: BTreeMap<i64, i64>,
 }
 
-impl Verdict {
+impl RunTally {
     /// The number of rows in this state.
     pub fn count(&self, state: pb::run::State) -> usize {
         self.by_state.get(state.as_str_name()).copied().unwrap_or_default()
@@ -71,7 +71,7 @@ impl Verdict {
     }
 }
 
-impl std::fmt::Display for Verdict {
+impl std::fmt::Display for RunTally {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
@@ -89,9 +89,9 @@ type Begins = BTreeMap<(String, String), u32>;
 /// - Checks RUN-2: no run began twice, or began although its row says that it did not.
 /// - Checks RUN-4: a SUCCEEDED run has written its line, an ended run has the right state, and a late run has a
 ///   reason.
-pub async fn judge(client: &Client, journal: &Journal, schedules: &[Watched]) -> anyhow::Result<Verdict> {
+pub async fn judge(client: &Client, journal: &Journal, schedules: &[Watched]) -> anyhow::Result<RunTally> {
     let begins = journal.begins()?;
-    let mut verdict = Verdict { begun: begins.len(), ..Verdict::default() };
+    let mut verdict = RunTally { begun: begins.len(), ..RunTally::default() };
     for ((schedule, nominal), count) in begins.iter().filter(|(_, count)| **count != 1) {
         verdict.doubled(format!("RUN-2: {schedule} at {nominal} began {count} times"));
     }
@@ -112,7 +112,7 @@ fn judge_schedule(
     rows: &[pb::Run],
     begins: &Begins,
     known: &mut BTreeSet<(String, String)>,
-    verdict: &mut Verdict,
+    verdict: &mut RunTally,
 ) -> anyhow::Result<()> {
     judge_seconds(schedule, rows, verdict)?;
     for row in rows {
@@ -125,7 +125,7 @@ fn judge_schedule(
 }
 
 /// Checks that every second has one row.
-fn judge_seconds(schedule: &Watched, rows: &[pb::Run], verdict: &mut Verdict) -> anyhow::Result<()> {
+fn judge_seconds(schedule: &Watched, rows: &[pb::Run], verdict: &mut RunTally) -> anyhow::Result<()> {
     let name = &schedule.name;
     let second = |ms: i64| ms.div_euclid(1000);
     let mut seconds = Vec::with_capacity(rows.len());
@@ -151,7 +151,7 @@ fn judge_seconds(schedule: &Watched, rows: &[pb::Run], verdict: &mut Verdict) ->
     Ok(())
 }
 
-fn judge_row(schedule: &str, row: &pb::Run, began: bool, verdict: &mut Verdict) -> anyhow::Result<()> {
+fn judge_row(schedule: &str, row: &pb::Run, began: bool, verdict: &mut RunTally) -> anyhow::Result<()> {
     use pb::run::{Reason, State};
     let nominal = millis(row.nominal_time.as_ref()).context("a row without its nominal time")?;
     let created = millis(row.create_time.as_ref()).context("a row without its creation")?;
@@ -218,7 +218,7 @@ mod tests {
         let schedule = Watched { name: "s".into(), from_ms: 500, until_ms: 3200 };
         let key = |second: &i64| ("s".to_owned(), Timestamp { seconds: *second, nanos: 0 }.to_string());
         let begins = began.iter().map(|second| (key(second), 1)).collect();
-        let mut verdict = Verdict::default();
+        let mut verdict = RunTally::default();
         judge_schedule(&schedule, rows, &begins, &mut BTreeSet::new(), &mut verdict).unwrap();
         (verdict.lost, verdict.doubled, verdict.problems.len())
     }

@@ -11,7 +11,7 @@ use anyhow::{Context as _, ensure};
 use crate::by_hand::create;
 use crate::cluster::{PATIENCE, Setup};
 use crate::creation::noise;
-use crate::judge::Verdict;
+use crate::judge::RunTally;
 use crate::scenario::{Carrier, Scenario};
 use crate::writes::{Manner, Writes, read_all};
 use crate::{binary, history};
@@ -47,7 +47,7 @@ struct Mixed {
 
 /// Plays hand-overs, elections, conflicting logs and snapshots between `former` and this release. No run may be lost or
 /// doubled, and no acknowledged write may be lost.
-pub async fn play(former: &Path, protection: Protection) -> anyhow::Result<Verdict> {
+pub async fn play(former: &Path, protection: Protection) -> anyhow::Result<RunTally> {
     let (former, present) = (former.to_owned(), binary::belfry()?);
     let mut setup = Setup::new(3).config(CONFIG).belfry(former.clone());
     if protection == Protection::Key {

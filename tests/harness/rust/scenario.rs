@@ -15,7 +15,7 @@ use prost_types::{Duration as WireDuration, FieldMask, Timestamp};
 
 use crate::cluster::{Cluster, PATIENCE};
 use crate::journal::Journal;
-use crate::judge::{Verdict, Watched, judge};
+use crate::judge::{RunTally, Watched, judge};
 use crate::ledger;
 
 /// Lease of the schedules: short, so that a lost run is known soon.
@@ -121,7 +121,7 @@ impl Scenario {
     }
 
     /// Ends the scenario: lets the cluster come to rest and judges all runs. None may be lost or doubled.
-    pub async fn finish(mut self, what: &str) -> anyhow::Result<(Cluster, Verdict)> {
+    pub async fn finish(mut self, what: &str) -> anyhow::Result<(Cluster, RunTally)> {
         self.rest().await?;
         let verdict = judge(&self.client, &self.journal, &self.schedules).await?;
         println!("{what}: {verdict}");

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 
 use crate::cluster::{Cluster, Setup};
-use crate::judge::Verdict;
+use crate::judge::RunTally;
 use crate::scenario::{Carrier, Scenario};
 use crate::writes::{Manner, Record, Writes};
 use crate::{binary, history};
@@ -22,7 +22,7 @@ pub struct Report {
     /// Calls that gave a user neither an answer nor a refusal.
     pub failures: Vec<String>,
     /// The verdict on all runs.
-    pub verdict: Verdict,
+    pub verdict: RunTally,
 }
 
 /// Secures a cluster of `from`, or of this build. The command `executor` of `program` must run [`crate::executor`].

@@ -13,22 +13,22 @@ const CONNECTIONS: usize = 10_000;
 const MEMORY_MIB_MAX: u64 = 600;
 
 /// The first bytes of a kind of stranger.
-struct Kind {
+struct Stranger {
     name: &'static str,
     says: Vec<u8>,
 }
 
-fn kinds() -> [Kind; 5] {
+fn kinds() -> [Stranger; 5] {
     // A TLS record of a handshake that announces 16 KiB, and a ClientHello of 16 MiB within.
     let hello = [&[22, 3, 1, 64, 0, 1, 255, 255, 255][..], &[7; 200]].concat();
     let large = [&hello[..], &vec![7; 40_000]].concat();
     let plain = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &[0, 0, 0, 4, 0, 0, 0, 0, 0]].concat();
     [
-        Kind { name: "silent", says: Vec::new() },
-        Kind { name: "half a record", says: hello[..3].to_vec() },
-        Kind { name: "half a greeting", says: hello },
-        Kind { name: "an endless greeting", says: large },
-        Kind { name: "no TLS", says: plain },
+        Stranger { name: "silent", says: Vec::new() },
+        Stranger { name: "half a record", says: hello[..3].to_vec() },
+        Stranger { name: "half a greeting", says: hello },
+        Stranger { name: "an endless greeting", says: large },
+        Stranger { name: "no TLS", says: plain },
     ]
 }
 
@@ -37,7 +37,7 @@ pub(crate) async fn strangers_take_no_room_from_callers() {
     let client = cluster.client().unwrap();
     let api = cluster.endpoint(1).replace("https://", "");
     let status = format!("/proc/{}/status", cluster.pids()[0]);
-    for Kind { name, says } in kinds() {
+    for Stranger { name, says } in kinds() {
         let connect = async || {
             let mut stream = TcpStream::connect(&api).await.ok()?;
             // The node may have closed it already.

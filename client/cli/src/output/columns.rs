@@ -10,7 +10,7 @@ const WRAPPED_MIN: usize = 16;
 
 /// The widths that a column can have.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Span {
+pub(super) struct WidthRange {
     /// With its longest word alone on a line.
     word: usize,
     /// The narrowest that reads well.
@@ -19,7 +19,7 @@ pub(super) struct Span {
     pub(super) whole: usize,
 }
 
-impl Span {
+impl WidthRange {
     pub(super) fn of<'a>(cells: impl Iterator<Item = &'a str> + Clone) -> Self {
         let whole = cells.clone().map(lines::width).max().unwrap_or(0);
         let word = cells.flat_map(lines::words).map(lines::width).max().unwrap_or(0);
@@ -33,7 +33,7 @@ pub(super) fn total(widths: impl Iterator<Item = usize>) -> usize {
 }
 
 /// Narrows the widest columns until a line fits. If it cannot fit, they stay whole, and the printer breaks the line.
-pub(super) fn share(spans: &[Span], room: usize) -> Vec<usize> {
+pub(super) fn share(spans: &[WidthRange], room: usize) -> Vec<usize> {
     let capped = |cap: usize| spans.iter().map(move |span| span.whole.min(cap).max(span.word));
     let cap = (0..=room).rev().find(|cap| total(capped(*cap)) <= room);
     capped(cap.unwrap_or(usize::MAX)).collect()

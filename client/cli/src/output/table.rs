@@ -8,7 +8,7 @@
 
 use comfy_table::{ColumnConstraint, Width, presets};
 
-use super::columns::{self, GAP, Span};
+use super::columns::{self, GAP, WidthRange};
 use super::lines;
 use crate::text;
 
@@ -216,10 +216,10 @@ impl Table {
         (0..self.headers.len()).filter(is_shown).collect()
     }
 
-    fn spans(&self, rows: &[Vec<Cell>]) -> Vec<Span> {
+    fn spans(&self, rows: &[Vec<Cell>]) -> Vec<WidthRange> {
         let span = |column: usize| {
             let cells = rows.iter().chain([&self.headers]).filter_map(|row| row.get(column));
-            Span::of(cells.map(|cell| cell.text.as_str()))
+            WidthRange::of(cells.map(|cell| cell.text.as_str()))
         };
         self.shown().into_iter().map(span).collect()
     }

@@ -6,7 +6,7 @@ const BUILT_IN: &str = ". : [ [[ ! { alias break case cd command declare echo ev
 
 /// The start of a line.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Start<'a> {
+pub(super) struct LineStart<'a> {
     /// The folder of a first `cd`.
     pub(super) folder: Option<&'a str>,
     pub(super) program: Option<&'a str>,
@@ -22,12 +22,12 @@ pub(super) fn line_of<'a>(program: &str, arguments: &'a [String]) -> Option<&'a 
     }
 }
 
-pub(super) fn start_of(line: &str) -> Start<'_> {
+pub(super) fn start_of(line: &str) -> LineStart<'_> {
     // The line may expect its first command to fail.
     if line.contains("||") {
-        return Start::default();
+        return LineStart::default();
     }
-    let (mut start, mut rest) = (Start::default(), line);
+    let (mut start, mut rest) = (LineStart::default(), line);
     if let Some(("cd", after)) = word(rest) {
         let Some((folder, after)) = word(after).filter(|(folder, _)| !folder.starts_with('-')) else {
             return start;
@@ -87,7 +87,7 @@ mod tests {
             ("f () { a; }; f", None, None),
             ("(dump)", None, None),
         ] {
-            assert_eq!(start_of(line), Start { folder, program }, "{line}");
+            assert_eq!(start_of(line), LineStart { folder, program }, "{line}");
         }
     }
 }

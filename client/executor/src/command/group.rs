@@ -39,10 +39,10 @@ impl Group {
             sleep(wait).await;
             wait = (2 * wait).min(LOOK_LAST);
             known = match tokio::task::spawn_blocking(move || look(leader, known)).await {
-                Ok(Seen::Living(process)) => Some(process),
-                Ok(Seen::Nothing) => None,
+                Ok(Members::Living(process)) => Some(process),
+                Ok(Members::Nothing) => None,
                 // Without an answer the executor is ending, which kills the group.
-                Ok(Seen::Ended) | Err(_) => return,
+                Ok(Members::Ended) | Err(_) => return,
             };
         }
     }
@@ -60,7 +60,7 @@ impl Drop for Group {
 }
 
 /// The members of a group, as Linux's /proc shows them.
-enum Seen {
+enum Members {
     /// This member lives.
     Living(PathBuf),
     /// There are members, and all have ended.
@@ -73,13 +73,13 @@ enum Seen {
 ///
 /// A process that has ended keeps its number until its parent reads its exit status. In some containers
 /// process 1 never does, so the number alone does not tell.
-fn look(group: Pid, known: Option<PathBuf>) -> Seen {
+fn look(group: Pid, known: Option<PathBuf>) -> Members {
     let all = std::fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut seen = Seen::Nothing;
+    let mut seen = Members::Nothing;
     for process in known.into_iter().chain(all) {
         match lives_in(group, &process) {
-            Some(true) => return Seen::Living(process),
-            Some(false) => seen = Seen::Ended,
+            Some(true) => return Members::Living(process),
+            Some(false) => seen = Members::Ended,
             None => {}
         }
     }

@@ -83,25 +83,25 @@ async fn watch(
     let mut feed = pin!(feed);
     let mut copy = Box::pin(copy_all(&mut output, &run.output, Pace::AsRoomAllows));
     let (mut fed, mut copied) = (false, false);
-    let (mut exit, mut stop) = (None, Stop::NotAsked);
-    while exit.is_none() || matches!(stop, Stop::Asked { .. }) {
+    let (mut exit, mut stop) = (None, StopStep::NotAsked);
+    while exit.is_none() || matches!(stop, StopStep::Asked { .. }) {
         tokio::select! {
             status = child.wait(), if exit.is_none() => exit = Some(status),
             () = group.ended(), if exit.is_some() => break,
             () = &mut feed, if !fed => fed = true,
             () = &mut copy, if !copied => copied = true,
-            () = run.cancelled.cancelled(), if matches!(stop, Stop::NotAsked) => {
+            () = run.cancelled.cancelled(), if matches!(stop, StopStep::NotAsked) => {
                 group.signal(Signal::SIGTERM);
                 // An instant that is too late for the clock never comes.
-                stop = Stop::Asked { kill_at: Instant::now().checked_add(grace(run, kill_after)) };
+                stop = StopStep::Asked { kill_at: Instant::now().checked_add(grace(run, kill_after)) };
             }
             () = stop.overdue() => {
                 group.signal(Signal::SIGKILL);
-                stop = Stop::Forced;
+                stop = StopStep::Forced;
             }
         }
     }
-    let cancelled = !matches!(stop, Stop::NotAsked);
+    let cancelled = !matches!(stop, StopStep::NotAsked);
     if cancelled || matches!(exit, Some(Err(_))) {
         // STOCK-1: this also reaches processes that cannot be seen, because /proc is hidden. A run of unknown
         // end may be tried again, so nothing of it may go on beside the next attempt.
@@ -122,13 +122,13 @@ async fn watch(
 }
 
 /// The steps that stop a cancelled process.
-enum Stop {
+enum StopStep {
     NotAsked,
     Asked { kill_at: Option<Instant> },
     Forced,
 }
 
-impl Stop {
+impl StopStep {
     /// Completes when the time after SIGTERM is over.
     async fn overdue(&self) {
         match self {

@@ -44,12 +44,12 @@ struct Heard {
     has_died: bool,
     /// True if the stream broke, and the container may have ended with its daemon.
     has_gap: bool,
-    stop: Stop,
+    stop: StopEvidence,
 }
 
 /// The evidence of a stop, weakest first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum Stop {
+enum StopEvidence {
     #[default]
     None,
     /// Only a `stop` event after the container's end can tell.
@@ -82,8 +82,8 @@ impl Stops {
         }
         // A new daemon has no event for an end that it has missed.
         let limit = if heard.has_gap { OPEN_WITHIN } else { SILENT_MAX };
-        self.wait(limit, |heard| heard.has_died || heard.stop == Stop::Certain).await;
-        let heard = self.wait(STOP_WITHIN, |heard| heard.stop != Stop::Possible).await;
+        self.wait(limit, |heard| heard.has_died || heard.stop == StopEvidence::Certain).await;
+        let heard = self.wait(STOP_WITHIN, |heard| heard.stop != StopEvidence::Possible).await;
         heard.was_stopped(self.outlives_daemon)
     }
 
@@ -107,23 +107,23 @@ impl Heard {
             // A daemon that still has the start has all later events, too.
             (Some("start"), _) => self.has_gap = false,
             // SIGHUP, SIGUSR1 and SIGUSR2 ask most programs to reload or to report.
-            (Some("kill"), Some("1" | "10" | "12")) => self.stop = self.stop.max(Stop::Possible),
-            (Some("kill" | "stop"), _) => self.stop = Stop::Certain,
+            (Some("kill"), Some("1" | "10" | "12")) => self.stop = self.stop.max(StopEvidence::Possible),
+            (Some("kill" | "stop"), _) => self.stop = StopEvidence::Certain,
             (Some("die"), _) => self.has_died = true,
             _ => {}
         }
     }
 
     fn note_break(&mut self) {
-        if !self.has_died || self.stop == Stop::Possible {
+        if !self.has_died || self.stop == StopEvidence::Possible {
             self.has_gap = true;
-            self.stop = self.stop.max(Stop::Possible);
+            self.stop = self.stop.max(StopEvidence::Possible);
         }
     }
 
     fn was_stopped(self, outlives_daemon: bool) -> bool {
         let has_seen_the_end = self.has_died && !self.has_gap;
-        self.stop == Stop::Certain || !(has_seen_the_end || outlives_daemon)
+        self.stop == StopEvidence::Certain || !(has_seen_the_end || outlives_daemon)
     }
 }
 

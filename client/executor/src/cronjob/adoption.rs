@@ -46,7 +46,7 @@ pub(super) struct Adoption {
 
 /// The reason why a step is not done.
 #[derive(Debug, thiserror::Error)]
-enum Hitch {
+enum StepError {
     #[error(transparent)]
     Kubernetes(#[from] ApiError),
     #[error(transparent)]
@@ -57,7 +57,7 @@ enum Hitch {
     Undecided,
 }
 
-impl Hitch {
+impl StepError {
     /// The words for a hitch that lasts until somebody acts.
     fn lasting(&self) -> Option<String> {
         use ClientError::{
@@ -187,9 +187,9 @@ impl Adoption {
         Some(etags)
     }
 
-    fn note(&self, hitch: &Hitch) {
+    fn note(&self, hitch: &StepError) {
         let namespace = &self.namespace;
-        if !matches!(hitch, Hitch::Belfry(ClientError::PermissionDenied(_))) {
+        if !matches!(hitch, StepError::Belfry(ClientError::PermissionDenied(_))) {
             tracing::debug!(namespace, %hitch, "a step of adoption is not done");
         } else if !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
@@ -201,7 +201,7 @@ impl Adoption {
     }
 
     /// Makes a schedule follow its CronJob (ADOPT-4). Returns the etag that the schedule has then.
-    async fn step(&self, short: &str) -> Result<Option<String>, Hitch> {
+    async fn step(&self, short: &str) -> Result<Option<String>, StepError> {
         let name = self.name_of(short);
         let stored = match self.client.get_schedule(pb::GetScheduleRequest { name: name.clone() }).await {
             Err(ClientError::NotFound(_)) => None,
@@ -209,7 +209,7 @@ impl Adoption {
         };
         let cron_job = self.site.api.get::<CronJob>(&self.site.namespace, short).await?;
         match (self.planner.plan(&name, cron_job.as_ref(), stored.as_ref()), cron_job, stored) {
-            (Plan::Refuse(why), ..) => Err(Hitch::Refused(why)),
+            (Plan::Refuse(why), ..) => Err(StepError::Refused(why)),
             (Plan::Create { schedule, remarks }, Some(cron_job), _) => {
                 self.create(&cron_job, *schedule, &remarks).await.map(Some)
             }
@@ -218,7 +218,7 @@ impl Adoption {
             }
             (Plan::GiveBack(mistake), cron_job, Some(stored)) => {
                 self.give_back(cron_job.as_ref(), stored).await?;
-                mistake.map_or(Ok(None), |why| Err(Hitch::Refused(why)))
+                mistake.map_or(Ok(None), |why| Err(StepError::Refused(why)))
             }
             (_, _, stored) => Ok(stored.map(|stored| stored.etag)),
         }
@@ -229,7 +229,7 @@ impl Adoption {
         cron_job: &CronJob,
         schedule: pb::Schedule,
         remarks: &[String],
-    ) -> Result<String, Hitch> {
+    ) -> Result<String, StepError> {
         // A leader of an older release would ignore `after_time`. It does not know this call either.
         let probe = pb::GetCoverageRequest { name: schedule.name.clone(), ..Default::default() };
         match self.client.get_coverage(probe).await {
@@ -254,7 +254,7 @@ impl Adoption {
 
     /// Returns the last instant that has had a Job. A deleted schedule of this name, such as an imported one, may have run
     /// later ones than the status shows. Kubernetes must learn of those, or it repeats one on the way back.
-    async fn hand_over(&self, cron_job: &CronJob, name: &str) -> Result<Option<UnixMillis>, Hitch> {
+    async fn hand_over(&self, cron_job: &CronJob, name: &str) -> Result<Option<UnixMillis>, StepError> {
         use pb::run::{State, Trigger};
         let scheduled = cron_job.scheduled_until();
         let begun = [State::Running, State::Succeeded, State::Failed, State::TimedOut, State::Unknown];
@@ -273,7 +273,7 @@ impl Adoption {
             return Ok(scheduled);
         };
         if run.state() == State::Running {
-            return Err(Hitch::Undecided);
+            return Err(StepError::Undecided);
         }
         let instant = UnixMillis::from(run.nominal_time.unwrap_or_default());
         let Site { api, namespace, .. } = &self.site;
@@ -287,7 +287,7 @@ impl Adoption {
         declared: pb::Schedule,
         paths: &[String],
         mut stored: pb::Schedule,
-    ) -> Result<String, Hitch> {
+    ) -> Result<String, StepError> {
         let before = stored.clone();
         let (added, lifted) = holds(&declared, &before);
         if let Some(reason) = added {
@@ -321,7 +321,7 @@ impl Adoption {
         Ok(stored.etag)
     }
 
-    async fn give_back(&self, cron_job: Option<&CronJob>, stored: pb::Schedule) -> Result<(), Hitch> {
+    async fn give_back(&self, cron_job: Option<&CronJob>, stored: pb::Schedule) -> Result<(), StepError> {
         let pb::Schedule { name, etag, uid, status, .. } = stored;
         let request = pb::DeleteScheduleRequest {
             name,

@@ -70,7 +70,7 @@ struct Sent {
 }
 
 /// The reason why a step has not led to a Job that is known to exist.
-enum Hitch {
+enum CreateError {
     /// The step must be tried again.
     Again(ApiError),
     /// There is no Job of that name now, but a create may be under way.
@@ -186,9 +186,9 @@ impl Creation<'_> {
             };
             let retry_after = match step {
                 Ok(created) => return Ok(created),
-                Err(Hitch::Over(outcome)) => return Err(outcome),
-                Err(Hitch::Absent) => Duration::ZERO,
-                Err(Hitch::Again(error)) => {
+                Err(CreateError::Over(outcome)) => return Err(outcome),
+                Err(CreateError::Absent) => Duration::ZERO,
+                Err(CreateError::Again(error)) => {
                     tracing::info!(namespace, job = name, %error, "the Job may not have been created: trying again");
                     self.run.blocked(format!("its Job is not created yet: {error}"));
                     let retry_after = error.retry_after();
@@ -211,7 +211,7 @@ impl Creation<'_> {
     }
 
     /// Sends one create, and finds out the meaning of a refusal.
-    async fn create_once(&self, sent: &mut Sent) -> Result<Created, Hitch> {
+    async fn create_once(&self, sent: &mut Sent) -> Result<Created, CreateError> {
         let Manifest { namespace, name, job, .. } = self.manifest;
         let sent_at = Instant::now();
         let error = match self.site.api.create(namespace, job).await {
@@ -223,7 +223,7 @@ impl Creation<'_> {
         };
         if matches!(error, ApiError::Unanswered { .. }) {
             sent.unanswered = Some(sent_at);
-            return Err(Hitch::Again(error));
+            return Err(CreateError::Again(error));
         }
         if matches!(&error, ApiError::Full { cause } if cause.contains("exceeded quota") && cause.contains("count/jobs.batch"))
         {
@@ -235,33 +235,39 @@ impl Creation<'_> {
         }
         let Some(unanswered_at) = sent.unanswered else {
             let is_refused = matches!(error, ApiError::Refused { .. });
-            return Err(if is_refused { Hitch::Over(refused(&error)) } else { Hitch::Again(error) });
+            return Err(if is_refused {
+                CreateError::Over(refused(&error))
+            } else {
+                CreateError::Again(error)
+            });
         };
         // An earlier create may have come through, and may have taken the last room of a quota.
         match self.look(sent, unanswered_at).await {
-            Err(Hitch::Absent) => Err(Hitch::Again(error)),
+            Err(CreateError::Absent) => Err(CreateError::Again(error)),
             known => known,
         }
     }
 
     /// Looks for the Job of a create that was sent at `sent_at` and not answered.
-    async fn look(&self, sent: &Sent, sent_at: Instant) -> Result<Created, Hitch> {
+    async fn look(&self, sent: &Sent, sent_at: Instant) -> Result<Created, CreateError> {
         let Manifest { namespace, name, .. } = self.manifest;
         match self.site.api.get::<Job>(namespace, name).await {
             Ok(Some(there)) if self.manifest.is_of(&there) => {
                 tracing::info!(namespace, job = name, "the Job of this attempt already exists");
                 Ok(Created::after(there, Some(sent_at)))
             }
-            Ok(Some(_)) => Err(Hitch::Over(Outcome::failed(format!(
+            Ok(Some(_)) => Err(CreateError::Over(Outcome::failed(format!(
                 "there is a Job {namespace}/{name} that does not belong to this run: delete it"
             )))),
             // The Job may have run.
-            Ok(None) if sent.was_there => Err(Hitch::Over(self.run.unknown(was_deleted(namespace, name)))),
-            Ok(None) if sent_at.elapsed() > UNDER_WAY_FOR => {
-                Err(Hitch::Over(not_created("the API server did not answer, and has none")))
+            Ok(None) if sent.was_there => {
+                Err(CreateError::Over(self.run.unknown(was_deleted(namespace, name))))
             }
-            Ok(None) => Err(Hitch::Absent),
-            Err(unseen) => Err(Hitch::Again(unseen)),
+            Ok(None) if sent_at.elapsed() > UNDER_WAY_FOR => {
+                Err(CreateError::Over(not_created("the API server did not answer, and has none")))
+            }
+            Ok(None) => Err(CreateError::Absent),
+            Err(unseen) => Err(CreateError::Again(unseen)),
         }
     }
 

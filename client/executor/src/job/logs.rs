@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::verdict::Seen;
+use super::verdict::SeenJob;
 
 /// Most logs of a run that are followed. Each takes a connection. The log of a failed container is read in any case.
 const LOGS_MAX: usize = 16;
@@ -88,7 +88,7 @@ impl Logs {
     }
 
     /// Begins to follow the containers that have started, and notes those that have ended.
-    pub(super) fn note(&mut self, seen: &Seen) {
+    pub(super) fn note(&mut self, seen: &SeenJob) {
         for pod in &seen.pods {
             for container in pod.containers().filter(|container| container.has_begun()) {
                 let is_running = container.state.running.is_some() && pod.is_active();
@@ -108,7 +108,7 @@ impl Logs {
 
     /// Reads the rest of the logs of ended pods, within a limit. The log of the container that failed comes last and in
     /// one piece, so that the others do not push it out of the output.
-    pub(super) async fn finish(&mut self, seen: &Seen, limit: Duration) {
+    pub(super) async fn finish(&mut self, seen: &SeenJob, limit: Duration) {
         self.note(seen);
         let failed = seen.culprit().map(|(pod, container)| self.reader(pod, &container.name));
         let rest = async { while self.reads.join_next().await.is_some() {} };

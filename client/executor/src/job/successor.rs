@@ -40,7 +40,7 @@ use crate::cronjob::ownership;
 const ENDED_MAX: usize = 100;
 
 /// A Job of another executor, which may be gone.
-struct Found {
+struct FoundJob {
     site: Site,
     job: Arc<Job>,
     claim: Claim,
@@ -126,7 +126,7 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
     }
 
     /// The Jobs of other executors that need a look: first those at work, then the others from the newest on.
-    fn find(&self) -> Vec<Found> {
+    fn find(&self) -> Vec<FoundJob> {
         let mut passed = self.passed.lock();
         let mut before = std::mem::take(&mut *passed);
         let mut found = Vec::new();
@@ -145,21 +145,21 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
                 let is_looked_after =
                     claim.executor_id() == self.own_id || self.taken_up.contains(claim.executor_id());
                 if !is_looked_after && self.handler.allows(claim.run().namespace(), site) {
-                    found.push(Found { site: site.clone(), job, claim });
+                    found.push(FoundJob { site: site.clone(), job, claim });
                 }
             }
         }
-        found.sort_by_cached_key(|Found { job, .. }| {
+        found.sort_by_cached_key(|FoundJob { job, .. }| {
             (job.end().is_some(), Reverse(job.metadata.creation_timestamp.clone()))
         });
         found
     }
 
     /// The Jobs whose end the cluster waits for, by the id of their executor. It begins to tidy up the others.
-    async fn awaited(&mut self, found: Vec<Found>) -> BTreeMap<String, Vec<Found>> {
-        let mut awaited = BTreeMap::<String, Vec<Found>>::new();
+    async fn awaited(&mut self, found: Vec<FoundJob>) -> BTreeMap<String, Vec<FoundJob>> {
+        let mut awaited = BTreeMap::<String, Vec<FoundJob>>::new();
         let at_work = found.iter().filter(|found| found.job.end().is_none()).count();
-        for Found { site, job, claim } in found.into_iter().take(at_work + ENDED_MAX) {
+        for FoundJob { site, job, claim } in found.into_iter().take(at_work + ENDED_MAX) {
             let step = match self.client.get_run(pb::GetRunRequest { name: claim.run().to_string() }).await {
                 Ok(run) => step(&job, &claim, &run),
                 Err(ClientError::NotFound(_)) => Step::LeaveAlone,
@@ -174,7 +174,7 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
             let removable_at = self.absences.since(claim.executor_id()) + UNDER_WAY_FOR;
             match step {
                 Step::Follow => {
-                    awaited.entry(claim.executor_id().to_owned()).or_default().push(Found {
+                    awaited.entry(claim.executor_id().to_owned()).or_default().push(FoundJob {
                         site,
                         job,
                         claim,
@@ -211,7 +211,7 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
         awaited
     }
 
-    fn take_up(&mut self, executor_id: String, found: Vec<Found>) {
+    fn take_up(&mut self, executor_id: String, found: Vec<FoundJob>) {
         tracing::info!(executor_id, jobs = found.len(), "an executor is gone: taking over its Jobs");
         let claims: Vec<Claim> = found.iter().map(|job| job.claim.clone()).collect();
         let jobs = found.into_iter().map(|job| (job.claim.run().clone(), job)).collect();
@@ -247,13 +247,13 @@ impl Passed {
 
 /// The handler of Jobs that exist already.
 struct LeftJobs {
-    jobs: BTreeMap<RunName, Found>,
+    jobs: BTreeMap<RunName, FoundJob>,
     passed: Passed,
 }
 
 impl Handler for LeftJobs {
     async fn run(&self, run: RunContext) -> Outcome {
-        let Found { site, job, .. } =
+        let FoundJob { site, job, .. } =
             self.jobs.get(&run.run).expect("a successor takes only the runs of its claims");
         ownership::enlist_left(site, &run, job).await;
         let outcome = follow(site, &run, Created::found(Arc::clone(job))).await;

@@ -14,7 +14,7 @@ use belfry_kube::objects::{Job, Pod};
 use tokio::time::{Instant, sleep_until};
 
 use super::site::Site;
-use super::verdict::{Seen, Stage, Wait, as_gone};
+use super::verdict::{SeenJob, Stage, Wait, as_gone};
 
 /// Time between two checks for doubts. A check without a doubt makes no call.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -56,10 +56,10 @@ impl Tracker {
         tracker
     }
 
-    pub(super) fn seen(&self) -> Seen {
+    pub(super) fn seen(&self) -> SeenJob {
         let mut pods = Vec::from_iter(self.pods.values().cloned());
         pods.sort_by(|one, other| one.metadata.creation_timestamp.cmp(&other.metadata.creation_timestamp));
-        Seen { job: Arc::clone(&self.job), is_gone: self.is_gone, pods }
+        SeenJob { job: Arc::clone(&self.job), is_gone: self.is_gone, pods }
     }
 
     /// The stage of the Job. It is not over before all its pods are known.

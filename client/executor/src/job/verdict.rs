@@ -21,7 +21,7 @@ const VANISHED: &str = "Vanished";
 
 /// A Job and its pods.
 #[derive(Clone, Debug)]
-pub(super) struct Seen {
+pub(super) struct SeenJob {
     /// The latest state of the Job, or the last one.
     pub(super) job: Arc<Job>,
     pub(super) is_gone: bool,
@@ -71,7 +71,7 @@ impl Wait {
     }
 }
 
-impl Seen {
+impl SeenJob {
     pub(super) fn stage(&self) -> Stage {
         let active = self.pods.iter().rev().find(|pod| pod.is_active());
         // A Job that is deleted still completes, as long as a finalizer keeps it.
@@ -351,10 +351,10 @@ mod tests {
         seen(json!({"status": {"conditions": conditions}}), pods).stage()
     }
 
-    fn seen(job: Value, pods: Value) -> Seen {
+    fn seen(job: Value, pods: Value) -> SeenJob {
         let pods: Vec<Pod> = serde_json::from_value(pods).unwrap();
         let job = Arc::new(serde_json::from_value(job).unwrap());
-        Seen { job, is_gone: false, pods: pods.into_iter().map(Arc::new).collect() }
+        SeenJob { job, is_gone: false, pods: pods.into_iter().map(Arc::new).collect() }
     }
 
     fn pod(phase: &str, state: Value) -> Value {

@@ -31,7 +31,7 @@ pub(super) struct Room {
 
 /// A file in the folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Found {
+struct FoundFile {
     path: PathBuf,
     bytes: u64,
     modified: SystemTime,
@@ -119,11 +119,11 @@ fn room_of(bytes: u64) -> u64 {
 }
 
 /// The files to remove, oldest first: those that are too old, and if the folder gets full, a quarter of it.
-fn surplus(mut files: Vec<Found>, limits: OutputLimits, now: SystemTime) -> Vec<Found> {
+fn surplus(mut files: Vec<FoundFile>, limits: OutputLimits, now: SystemTime) -> Vec<FoundFile> {
     let mut used: u64 = files.iter().map(|file| file.bytes).sum();
     let keep = if used > getting_full(limits.bytes_max) { limits.bytes_max / 4 * 3 } else { u64::MAX };
     files.sort_by_key(|file| file.modified);
-    let is_surplus = |file: &&Found| {
+    let is_surplus = |file: &&FoundFile| {
         let age = now.duration_since(file.modified).unwrap_or_default();
         let is_surplus = used > keep || age > limits.age_max;
         used -= if is_surplus { file.bytes } else { 0 };
@@ -136,7 +136,7 @@ fn surplus(mut files: Vec<Found>, limits: OutputLimits, now: SystemTime) -> Vec<
 }
 
 /// Finds the outputs in the folders of schedules. Follows no links.
-fn look_through(folder: &Path, now: SystemTime) -> io::Result<Vec<Found>> {
+fn look_through(folder: &Path, now: SystemTime) -> io::Result<Vec<FoundFile>> {
     let mut found = Vec::new();
     for namespace in folders_in(folder)? {
         for schedule in folders_in(&namespace)? {
@@ -146,7 +146,7 @@ fn look_through(folder: &Path, now: SystemTime) -> io::Result<Vec<Found>> {
                     && about.is_file()
                 {
                     let modified = about.modified().unwrap_or(now);
-                    found.push(Found { path: item.path(), bytes: room_of(about.len()), modified });
+                    found.push(FoundFile { path: item.path(), bytes: room_of(about.len()), modified });
                 }
             }
         }
@@ -189,7 +189,7 @@ mod tests {
 
     fn removed(files: &[(u64, u64)], bytes_max: u64, age_max: u64) -> Vec<String> {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000);
-        let found = |&(age, bytes): &(u64, u64)| Found {
+        let found = |&(age, bytes): &(u64, u64)| FoundFile {
             path: age.to_string().into(),
             bytes,
             modified: now - Duration::from_secs(age),

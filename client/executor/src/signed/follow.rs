@@ -7,7 +7,7 @@ use reqwest::{RequestBuilder, StatusCode};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::request::{Kind, Requests};
+use super::request::{RequestKind, Requests};
 use super::verdict::{self, Cause, Poll};
 use crate::http::read_start;
 use crate::innermost;
@@ -22,7 +22,7 @@ const GRACE_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The decision to ask the receiver to stop.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Stop {
+pub(super) struct StopDecision {
     pub(super) cause: Cause,
     pub(super) give_up_at: Instant,
 }
@@ -32,7 +32,7 @@ pub(super) async fn follow(
     run: &RunContext,
     requests: Requests<'_>,
     pause: Duration,
-    mut stopping: watch::Receiver<Option<Stop>>,
+    mut stopping: watch::Receiver<Option<StopDecision>>,
 ) -> Outcome {
     let mut polls = Polls { run, requests, pause, missing_since: None, is_cancel_delivered: false };
     loop {
@@ -61,25 +61,25 @@ struct Polls<'a> {
 
 impl Polls<'_> {
     /// Waits and polls once. An undelivered cancel goes first, so a receiver that refuses cancels is still polled.
-    async fn round(&mut self, stop: Option<Stop>) -> Option<Outcome> {
-        let Some(Stop { cause, give_up_at }) = stop else {
+    async fn round(&mut self, stop: Option<StopDecision>) -> Option<Outcome> {
+        let Some(StopDecision { cause, give_up_at }) = stop else {
             sleep(self.pause).await;
-            return self.ask(Kind::Status, None).await;
+            return self.ask(RequestKind::Status, None).await;
         };
         if !self.is_cancel_delivered
-            && let Some(outcome) = self.ask(Kind::Cancel, Some(cause)).await
+            && let Some(outcome) = self.ask(RequestKind::Cancel, Some(cause)).await
         {
             return Some(outcome);
         }
         let time_left = give_up_at.saturating_duration_since(Instant::now());
         sleep((time_left / 2).clamp(GRACE_PAUSE_MIN, GRACE_PAUSE_MAX)).await;
-        self.ask(Kind::Status, Some(cause)).await
+        self.ask(RequestKind::Status, Some(cause)).await
     }
 
-    async fn ask(&mut self, kind: Kind, asked: Option<Cause>) -> Option<Outcome> {
+    async fn ask(&mut self, kind: RequestKind, asked: Option<Cause>) -> Option<Outcome> {
         let run = self.run;
         self.requests.reread_keys();
-        let Answer { status, pause, body } = match fetch(self.requests.sign(kind)).await {
+        let PollAnswer { status, pause, body } = match fetch(self.requests.sign(kind)).await {
             Ok(answer) => answer,
             Err(error) => {
                 self.missing_since = None;
@@ -88,7 +88,7 @@ impl Polls<'_> {
             }
         };
         self.pause = pause;
-        if kind == Kind::Cancel && status.is_success() {
+        if kind == RequestKind::Cancel && status.is_success() {
             self.is_cancel_delivered = true;
         }
         match verdict::of_poll(status, &body, self.missing_for(status), asked) {
@@ -132,17 +132,17 @@ pub(super) fn stated_outcome(run: &RunContext, stated: Poll) -> Option<Outcome> 
     Some(outcome)
 }
 
-struct Answer {
+struct PollAnswer {
     status: StatusCode,
     pause: Duration,
     body: Vec<u8>,
 }
 
-async fn fetch(request: RequestBuilder) -> reqwest::Result<Answer> {
+async fn fetch(request: RequestBuilder) -> reqwest::Result<PollAnswer> {
     let mut response = request.timeout(POLL_TIMEOUT).send().await?;
     let mut body = Vec::new();
     read_start(&mut response, &mut body, ANSWER_BYTES_MAX).await?;
-    Ok(Answer {
+    Ok(PollAnswer {
         status: response.status(),
         pause: verdict::pause(response.headers(), SystemTime::now()),
         body,

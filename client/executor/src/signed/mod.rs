@@ -32,10 +32,10 @@ use belfry_sdk::executor::{Cancellation, Handler, Outcome, RunContext};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use self::follow::{Stop, follow};
+use self::follow::{StopDecision, follow};
 pub(crate) use self::keys::KeyError;
-use self::request::{Kind, Requests};
-use self::verdict::{Cause, Start};
+use self::request::{RequestKind, Requests};
+use self::verdict::{Cause, StartAnswer};
 use crate::http::{BODY_MARGIN, Dial, HttpError};
 use crate::{HttpHandler, Secrets, innermost};
 
@@ -119,7 +119,7 @@ async fn start(
     let host = &dial.host;
     let sent = tokio::select! {
         biased;
-        sent = dial.send(requests.sign(Kind::Start)) => sent.map_err(|error| (error.is_connect(), innermost(&error))),
+        sent = dial.send(requests.sign(RequestKind::Start)) => sent.map_err(|error| (error.is_connect(), innermost(&error))),
         () = out_of_time => Err((dial.is_unsent(), "the executor stopped waiting".to_owned())),
     };
     let response = sent.map_err(|(is_unsent, cause)| match is_unsent {
@@ -131,14 +131,16 @@ async fn start(
     let bytes_max = if status == StatusCode::ACCEPTED { 0 } else { ANSWER_BYTES_MAX };
     let answer = Answer::read(response, run, bytes_max).await;
     Err(match verdict::of_start(&requests.url, status, &headers, &answer.body) {
-        Start::Accepted(location) => return Ok((location, verdict::pause(&headers, SystemTime::now()))),
-        Start::Ended => answer.outcome(&[], run),
-        Start::Stated(stated) => stated_outcome(run, stated).expect("the receiver has stated an end"),
-        Start::Deferred => {
+        StartAnswer::Accepted(location) => {
+            return Ok((location, verdict::pause(&headers, SystemTime::now())));
+        }
+        StartAnswer::Ended => answer.outcome(&[], run),
+        StartAnswer::Stated(stated) => stated_outcome(run, stated).expect("the receiver has stated an end"),
+        StartAnswer::Deferred => {
             run.retry_after(retry_after(&headers, SystemTime::now()).unwrap_or_default());
             Outcome::NotStarted { message: format!("{host} asks to try later: status {status}") }
         }
-        Start::Unknown(cause) => {
+        StartAnswer::Unknown(cause) => {
             answer.keep_output(run);
             run.unknown(format!("{}, the work may have begun: {cause}", answer.message))
         }
@@ -184,12 +186,12 @@ impl Drop for UnknownIfDropped<'_> {
 ///
 /// The runtime discards a success after the attempt timeout. So an attempt that times out at 10:00:00 cancels at 9:59:50,
 /// and work that ends at 9:59:55 still succeeds. A shutdown cancels nothing: the next executor follows the work.
-async fn until_out_of_time(run: &RunContext, dial: &Dial, stop: &watch::Sender<Option<Stop>>) {
+async fn until_out_of_time(run: &RunContext, dial: &Dial, stop: &watch::Sender<Option<StopDecision>>) {
     let time_left = run.time_left().saturating_sub(BODY_MARGIN);
     let deadline = Instant::now() + time_left;
     let timeout = async {
         sleep_until(deadline - TIMEOUT_GRACE_MAX.min(time_left / 5)).await;
-        stop.send_replace(Some(Stop { cause: Cause::Timeout, give_up_at: deadline }));
+        stop.send_replace(Some(StopDecision { cause: Cause::Timeout, give_up_at: deadline }));
         sleep_until(deadline).await;
     };
     tokio::select! {
@@ -201,7 +203,7 @@ async fn until_out_of_time(run: &RunContext, dial: &Dial, stop: &watch::Sender<O
     {
         let now = Instant::now();
         let give_up_at = now + grace.max(CANCEL_GRACE_MIN).min(deadline.saturating_duration_since(now));
-        stop.send_replace(Some(Stop { cause: Cause::Cancel, give_up_at }));
+        stop.send_replace(Some(StopDecision { cause: Cause::Cancel, give_up_at }));
         sleep_until(give_up_at).await;
     }
 }

@@ -22,13 +22,13 @@ use crate::secrets;
 
 /// The `type` of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum RequestKind {
     Start,
     Status,
     Cancel,
 }
 
-impl Kind {
+impl RequestKind {
     fn name(self) -> &'static str {
         match self {
             Self::Start => "run.start",
@@ -82,7 +82,7 @@ impl<'a> Requests<'a> {
     }
 
     /// The next request, signed now.
-    pub(super) fn sign(&mut self, kind: Kind) -> RequestBuilder {
+    pub(super) fn sign(&mut self, kind: RequestKind) -> RequestBuilder {
         let now = UnixMillis::now();
         let unix_seconds = now.0 / 1000;
         let id = self.id(kind);
@@ -99,7 +99,7 @@ impl<'a> Requests<'a> {
     }
 
     /// A hash, because an idempotency key may contain the dot that separates the signed parts.
-    fn id(&self, kind: Kind) -> String {
+    fn id(&self, kind: RequestKind) -> String {
         let parts =
             format!("{} {} {} {}", self.run.idempotency_key, self.run.fencing_token, kind.name(), self.count);
         format!("msg_{}", URL_SAFE_NO_PAD.encode(digest(&SHA256, parts.as_bytes())))

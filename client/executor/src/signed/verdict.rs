@@ -17,7 +17,7 @@ const MISSING_FOR_MAX: Duration = Duration::from_secs(60);
 
 /// The meaning of the answer to a start.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Start {
+pub(super) enum StartAnswer {
     /// The receiver has done nothing, and wants the request later.
     Deferred,
     /// The work goes on, and this address has its result.
@@ -53,23 +53,23 @@ pub(super) enum Cause {
 }
 
 /// Judges the answer to a start that was sent to `url`. A `state` in the body goes before the status.
-pub(super) fn of_start(url: &Url, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Start {
-    let accepted = || location(url, headers).map_or_else(Start::Unknown, Start::Accepted);
+pub(super) fn of_start(url: &Url, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> StartAnswer {
+    let accepted = || location(url, headers).map_or_else(StartAnswer::Unknown, StartAnswer::Accepted);
     let report = read_report(body);
     if state_of(&report) == "deferred" {
-        return Start::Deferred;
+        return StartAnswer::Deferred;
     }
     match (of_report(&report, None), status::meaning(status)) {
         (Poll::Running, _) => accepted(),
-        (stated @ (Poll::Ended { .. } | Poll::Unknown { .. }), _) => Start::Stated(stated),
-        (_, Meaning::Throttled) => Start::Deferred,
-        (_, Meaning::OfProxy) => Start::Unknown("a proxy may have passed the request on"),
+        (stated @ (Poll::Ended { .. } | Poll::Unknown { .. }), _) => StartAnswer::Stated(stated),
+        (_, Meaning::Throttled) => StartAnswer::Deferred,
+        (_, Meaning::OfProxy) => StartAnswer::Unknown("a proxy may have passed the request on"),
         _ if status == StatusCode::ACCEPTED => accepted(),
         // Azure writes 500 for a receiver that is still working, and PHP turns 202 with a Location into 302.
         _ if status == StatusCode::INTERNAL_SERVER_ERROR || status.is_redirection() => {
-            Start::Unknown("the answer states no result")
+            StartAnswer::Unknown("the answer states no result")
         }
-        _ => Start::Ended,
+        _ => StartAnswer::Ended,
     }
 }
 
@@ -239,12 +239,14 @@ mod tests {
     fn start(status: u16, header: &str, body: &str) -> String {
         let url = Url::parse("https://ann:pw@shop.example/jobs").unwrap();
         match of_start(&url, StatusCode::from_u16(status).unwrap(), &headers(header), body.as_bytes()) {
-            Start::Deferred => "deferred".into(),
-            Start::Accepted(location) => location.into(),
-            Start::Stated(Poll::Ended { outcome: Outcome::SucceededWith { .. }, .. }) => "succeeded".into(),
-            Start::Stated(Poll::Ended { .. }) => "failed".into(),
-            Start::Unknown(_) | Start::Stated(_) => "unknown".into(),
-            Start::Ended => "ended".into(),
+            StartAnswer::Deferred => "deferred".into(),
+            StartAnswer::Accepted(location) => location.into(),
+            StartAnswer::Stated(Poll::Ended { outcome: Outcome::SucceededWith { .. }, .. }) => {
+                "succeeded".into()
+            }
+            StartAnswer::Stated(Poll::Ended { .. }) => "failed".into(),
+            StartAnswer::Unknown(_) | StartAnswer::Stated(_) => "unknown".into(),
+            StartAnswer::Ended => "ended".into(),
         }
     }
 

@@ -80,7 +80,7 @@ impl CrontabFile {
 
 /// The form of the lines of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum FileKind {
     /// The command follows the time.
     OneUser,
     /// A crontab without a user column, in a file that is called after its user.
@@ -99,8 +99,8 @@ pub(super) fn read(
         return Err(ImportError::usage("--per-user needs files that are named after their users, not stdin"));
     }
     let known = match (args.system, args.per_user) {
-        (true, _) => Some(Kind::System),
-        (_, true) => Some(Kind::PerUser),
+        (true, _) => Some(FileKind::System),
+        (_, true) => Some(FileKind::PerUser),
         (false, false) => None,
     };
     let mut shape = Shape::default();
@@ -115,15 +115,16 @@ pub(super) fn read(
                 belfry_schedule::text::quoted(&place.to_string_lossy())
             )));
         }
-        let kind = kind.unwrap_or(Kind::OneUser);
+        let kind = kind.unwrap_or(FileKind::OneUser);
         refusal(&text, kind).map_or(Ok(()), |why| Err(ImportError::usage(format!("{path}: {why}"))))?;
         return Ok(vec![file(None, place, text, kind)]);
     };
     let texts: Vec<_> = paths.into_iter().map(|path| (text_of(&path, &mut shape), path)).collect();
     let shows_users = |text: &str| matches!(crontab::shown(text), Shown::UserColumn { .. });
     let shows_users = || texts.iter().any(|(text, _)| text.as_ref().is_ok_and(|text| shows_users(text)));
-    let kind =
-        known.or_else(|| kind_of_folder(Path::new(path))).or_else(|| shows_users().then_some(Kind::System));
+    let kind = known
+        .or_else(|| kind_of_folder(Path::new(path)))
+        .or_else(|| shows_users().then_some(FileKind::System));
     let Some(kind) = kind else {
         return Err(ImportError::usage(format!(
             "{path}: whose crontabs are these? --system reads them as those of /etc/cron.d, --per-user as those of /var/spool/cron, one file per user; import others one by one"
@@ -151,15 +152,15 @@ pub(super) fn read(
     Ok(files)
 }
 
-fn file(name: Option<String>, path: &Path, text: String, kind: Kind) -> CrontabFile {
+fn file(name: Option<String>, path: &Path, text: String, kind: FileKind) -> CrontabFile {
     let (form, user) = match kind {
-        Kind::OneUser => (Form::User, None),
-        Kind::PerUser => (Form::User, path.file_name().map(|name| name.to_string_lossy().into_owned())),
-        Kind::System => (Form::System, None),
+        FileKind::OneUser => (Form::User, None),
+        FileKind::PerUser => (Form::User, path.file_name().map(|name| name.to_string_lossy().into_owned())),
+        FileKind::System => (Form::System, None),
     };
     let open_line = (!text.ends_with('\n')).then(|| text.lines().count());
     let (marked, text) = (marks::read(text.as_bytes()).len(), marks::blanked(&text));
-    CrontabFile { name, text, marked, open_line, form, user, is_original: kind != Kind::OneUser }
+    CrontabFile { name, text, marked, open_line, form, user, is_original: kind != FileKind::OneUser }
 }
 
 fn text_of(path: &Path, shape: &mut Shape) -> Result<String, String> {
@@ -169,7 +170,7 @@ fn text_of(path: &Path, shape: &mut Shape) -> Result<String, String> {
 /// A crontab of this host. That of the system has no user.
 pub(super) fn installed(place: &str, bytes: Vec<u8>, user: Option<&str>) -> Result<CrontabFile, String> {
     let text = decoded(Path::new(place), bytes, &mut Shape::default())?;
-    let kind = if user.is_some() { Kind::PerUser } else { Kind::System };
+    let kind = if user.is_some() { FileKind::PerUser } else { FileKind::System };
     Ok(file(Some(place.to_owned()), Path::new(user.unwrap_or_default()), text, kind))
 }
 
@@ -182,7 +183,7 @@ fn decoded(path: &Path, bytes: Vec<u8>, shape: &mut Shape) -> Result<String, Str
 }
 
 /// The reason why a file cannot be read as this kind, if there is one (COLUMN-1).
-fn refusal(text: &str, kind: Kind) -> Option<String> {
+fn refusal(text: &str, kind: FileKind) -> Option<String> {
     match (crontab::shown(text), kind) {
         (Shown::Anacrontab { line }, _) => Some(format!(
             "line {line} is an anacrontab entry, which runs some time after boot: write schedules for them by hand"
@@ -190,7 +191,7 @@ fn refusal(text: &str, kind: Kind) -> Option<String> {
         (Shown::Nothing, _) if text.starts_with("#!") && crontab::parse(text).entries.is_empty() => {
             Some("is a script, not a crontab: give it a schedule with `belfry schedule create NAME --cron … --command PATH`".to_owned())
         }
-        (Shown::UserColumn { line }, Kind::OneUser | Kind::PerUser) => Some(format!(
+        (Shown::UserColumn { line }, FileKind::OneUser | FileKind::PerUser) => Some(format!(
             "line {line} has a user before the command, as in /etc/crontab: import the file with --system; or take the user out, if no other line has one"
         )),
         (Shown::UserColumn { .. } | Shown::Nothing, _) => None,
@@ -198,21 +199,21 @@ fn refusal(text: &str, kind: Kind) -> Option<String> {
 }
 
 /// The kind of a crontab by the path of its file, if that tells.
-fn kind_of_file(path: &Path) -> Option<Kind> {
+fn kind_of_file(path: &Path) -> Option<FileKind> {
     let folder = path.parent()?;
     let is_crontab = path.file_name()? == "crontab";
     let is_in_etc = folder.file_name().is_some_and(|folder| folder == "etc");
-    if is_crontab && is_in_etc { Some(Kind::System) } else { kind_of_folder(folder) }
+    if is_crontab && is_in_etc { Some(FileKind::System) } else { kind_of_folder(folder) }
 }
 
 /// The kind of crontabs by the name of their folder: /etc/cron.d, /var/spool/cron/crontabs (Debian),
 /// /var/spool/cron (Red Hat), /var/spool/cron/tabs (SUSE), and copies of them.
-fn kind_of_folder(path: &Path) -> Option<Kind> {
+fn kind_of_folder(path: &Path) -> Option<FileKind> {
     let name = path.file_name()?.to_string_lossy();
     let is_spool = ["cron/crontabs", "cron/tabs", "spool/cron"].iter().any(|spool| path.ends_with(spool));
     match &*name {
-        _ if is_spool => Some(Kind::PerUser),
-        name if name.ends_with("cron.d") => Some(Kind::System),
+        _ if is_spool => Some(FileKind::PerUser),
+        name if name.ends_with("cron.d") => Some(FileKind::System),
         _other => None,
     }
 }
@@ -232,17 +233,17 @@ enum Read {
 }
 
 /// Tells whether cron reads a file of this name.
-fn is_read(name: &str, kind: Kind, cron: Option<Cron>) -> Read {
+fn is_read(name: &str, kind: FileKind, cron: Option<Cron>) -> Read {
     let by = |cron| crontab::is_read_by(cron, name);
     let is_read = match (kind, cron) {
         // An interrupted `crontab -e` leaves a file `tmp.…` behind.
-        (Kind::PerUser | Kind::OneUser, _) => by(Cron::Cronie) && !name.starts_with("tmp."),
-        (Kind::System, Some(cron)) => by(cron),
+        (FileKind::PerUser | FileKind::OneUser, _) => by(Cron::Cronie) && !name.starts_with("tmp."),
+        (FileKind::System, Some(cron)) => by(cron),
         // Names with `.dpkg-` come from Debian's package manager.
-        (Kind::System, None) if by(Cron::Cronie) && !by(Cron::Debian) && !name.contains(".dpkg-") => {
+        (FileKind::System, None) if by(Cron::Cronie) && !by(Cron::Debian) && !name.contains(".dpkg-") => {
             return Read::ByCronieOnly;
         }
-        (Kind::System, None) => by(Cron::Debian),
+        (FileKind::System, None) => by(Cron::Debian),
     };
     if is_read { Read::Yes } else { Read::No }
 }
@@ -254,12 +255,12 @@ mod tests {
     #[test]
     fn crontabs_are_known_by_their_place() {
         for path in ["/etc/crontab", "/etc/cron.d/backup", "backup-of/etc/cron.d/x"] {
-            assert_eq!(kind_of_file(Path::new(path)), Some(Kind::System), "{path}");
+            assert_eq!(kind_of_file(Path::new(path)), Some(FileKind::System), "{path}");
         }
         for path in
             ["/var/spool/cron/crontabs/anna", "web1/spool/cron/anna", "cron/crontabs/anna", "cron/tabs/anna"]
         {
-            assert_eq!(kind_of_file(Path::new(path)), Some(Kind::PerUser), "{path}");
+            assert_eq!(kind_of_file(Path::new(path)), Some(FileKind::PerUser), "{path}");
         }
         for path in ["crontab", "-", "/home/anna/crontab", "/home/cron/anna", "crontabs/web1", ""] {
             assert_eq!(kind_of_file(Path::new(path)), None, "{path}");
@@ -276,14 +277,14 @@ mod tests {
 
     #[test]
     fn which_files_of_a_folder_are_read() {
-        let of_system = |name, cron| is_read(name, Kind::System, cron);
+        let of_system = |name, cron| is_read(name, FileKind::System, cron);
         assert_eq!(of_system("nightly.cron", None), Read::ByCronieOnly);
         assert_eq!(of_system("nightly.cron", Some(Cron::Cronie)), Read::Yes);
         assert_eq!(of_system("nightly.cron", Some(Cron::Debian)), Read::No);
         for name in [".placeholder", "shop.dpkg-old", "shop~", "shop.rpmsave"] {
             assert_eq!(of_system(name, None), Read::No, "{name}");
         }
-        assert_eq!(is_read("anna.b", Kind::PerUser, None), Read::Yes);
-        assert_eq!(is_read("tmp.XJ3k", Kind::PerUser, None), Read::No);
+        assert_eq!(is_read("anna.b", FileKind::PerUser, None), Read::Yes);
+        assert_eq!(is_read("tmp.XJ3k", FileKind::PerUser, None), Read::No);
     }
 }

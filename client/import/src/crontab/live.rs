@@ -40,7 +40,7 @@ pub fn sources(namespace: &str, args: &CrontabArgs) -> Result<Sources, ImportErr
     let is_one = named.len() == 1;
     for file in named {
         host.lock(&file.place())?;
-        match Live::read(file.clone(), &host, cron, args.hand_over.take_over) {
+        match LiveCrontab::read(file.clone(), &host, cron, args.hand_over.take_over) {
             Ok((live, file)) => {
                 all.push(Box::new(live));
                 read.push(file);
@@ -104,7 +104,7 @@ fn manager(text: &str) -> Option<String> {
     text.lines().find(is_sign).map(|line| belfry_schedule::text::shortened(line, 50))
 }
 
-struct Live {
+struct LiveCrontab {
     file: Installed,
     place: String,
     /// The start of the paths of its copies.
@@ -118,7 +118,7 @@ struct Live {
     read_at: i64,
 }
 
-impl Live {
+impl LiveCrontab {
     fn read(
         file: Installed,
         host: &Host,
@@ -187,7 +187,7 @@ fn next_minute(after: i64) -> i64 {
     after - after.rem_euclid(MINUTE) + MINUTE
 }
 
-impl Source for Live {
+impl Source for LiveCrontab {
     fn place(&self) -> &str {
         &self.place
     }

@@ -22,7 +22,7 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 pub(super) enum Source {
     Vixie(vixie::Expression, TimeZone),
     Robfig(Box<robfig::Expression>, TimeZone),
-    Systemd(Vec<systemd::Event>, TimeZone),
+    Systemd(Vec<systemd::OnCalendar>, TimeZone),
     Every {
         every_millis: i64,
         /// One of its instants.

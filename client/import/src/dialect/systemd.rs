@@ -13,7 +13,7 @@ const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "frid
 
 /// A value of `OnCalendar=`. All of its parts must match, and `None` matches every value.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Event {
+pub(crate) struct OnCalendar {
     /// Monday is 0.
     pub(crate) weekdays: Option<Values>,
     pub(crate) years: Option<Values>,
@@ -25,7 +25,7 @@ pub(crate) struct Event {
     pub(crate) zone: Option<String>,
 }
 
-impl Event {
+impl OnCalendar {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if let Some(at) = text.strip_prefix('@').and_then(|at| Timestamp::from_second(at.parse().ok()?).ok())
         {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use belfry_schedule::holds;
 use belfry_sdk::{Client, ClientError, pb};
-use pb::check_schedule_response::Result as Verdict;
+use pb::check_schedule_response::Result as CheckResult;
 use tokio::time::{Instant, sleep};
 
 use super::cluster::{self, SOURCE_LABEL};
@@ -400,12 +400,13 @@ async fn obstacle(client: &Client, plan: &Plan) -> Result<Option<String>, Import
     let answers = loop {
         let checked = client.check_schedule(request.clone()).await;
         let answers = checked.map_err(|error| ImportError::Call(plan.place.clone(), error.into()))?.answers;
-        let is_answered = !answers.is_empty() && answers.iter().all(|it| it.result() != Verdict::NotChecked);
+        let is_answered =
+            !answers.is_empty() && answers.iter().all(|it| it.result() != CheckResult::NotChecked);
         if is_answered {
             break answers;
         }
         if Instant::now() >= end {
-            let why = answers.iter().find(|it| it.result() == Verdict::NotChecked);
+            let why = answers.iter().find(|it| it.result() == CheckResult::NotChecked);
             let why = why.map_or("it takes no commands, or has left", |answer| &answer.message);
             return Err(ImportError::HandOver(format!(
                 "{}: the executor of this host has not checked it: {why}",
@@ -414,11 +415,12 @@ async fn obstacle(client: &Client, plan: &Plan) -> Result<Option<String>, Import
         }
         sleep(LOOK_EVERY).await;
     };
-    Ok(answers.into_iter().find(|answer| answer.result() != Verdict::CanStart).map(|answer| {
-        match answer.message.split_once(" (--allow-user)") {
-            Some((refusal, _)) => format!("{refusal}: add the user to BELFRY_CRON_USERS in /etc/belfry/cron.env, and restart belfry-cron"),
-            None => answer.message,
-        }
+    let refused = answers.into_iter().find(|answer| answer.result() != CheckResult::CanStart);
+    Ok(refused.map(|answer| match answer.message.split_once(" (--allow-user)") {
+        Some((refusal, _)) => format!(
+            "{refusal}: add the user to BELFRY_CRON_USERS in /etc/belfry/cron.env, and restart belfry-cron"
+        ),
+        None => answer.message,
     }))
 }
 

@@ -47,14 +47,14 @@ pub(super) enum Zone {
 #[derive(PartialEq, Eq)]
 pub(super) struct Rules {
     /// In order, and not empty.
-    changes: Vec<Change>,
+    changes: Vec<ClockChange>,
     /// The zone of the same name in the database.
     namesake: Option<TimeZone>,
 }
 
 /// A change of the clocks.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Change {
+struct ClockChange {
     at: Timestamp,
     from: Offset,
     to: Offset,
@@ -86,13 +86,13 @@ impl<'a> Zones<'a> {
         }
     }
 
-    fn changes(&self, zone: &ICalendarComponent) -> Result<Vec<Change>, String> {
+    fn changes(&self, zone: &ICalendarComponent) -> Result<Vec<ClockChange>, String> {
         let mut changes = Vec::new();
         for part in zone.component_ids.iter().filter_map(|id| self.calendar.components.get(*id as usize)) {
             let from = offset(part, &Property::Tzoffsetfrom)?;
             let to = offset(part, &Property::Tzoffsetto)?;
             for onset in self.onsets(part, from)? {
-                changes.push(Change {
+                changes.push(ClockChange {
                     at: from.to_timestamp(onset).map_err(|error| error.to_string())?,
                     from,
                     to,
@@ -174,7 +174,7 @@ impl Zone {
     ///
     /// Some programs export the changes of a few years only, beside events that recur for ever. The namesake continues
     /// such a list. Otherwise a list that ends in October 2026 would mean winter time in July 2027.
-    fn after(&self, has_passed: impl Fn(&Change) -> bool) -> TimeZone {
+    fn after(&self, has_passed: impl Fn(&ClockChange) -> bool) -> TimeZone {
         let Rules { changes, namesake } = match self {
             Zone::Known(zone) => return zone.clone(),
             Zone::Own(rules) => &**rules,
@@ -189,7 +189,7 @@ impl Zone {
     }
 }
 
-impl Change {
+impl ClockChange {
     /// Reports whether it moves the clocks to the offset that a zone has on the next day.
     fn fits(self, zone: &TimeZone) -> bool {
         self.from != self.to && self.at.checked_add(DAY).is_ok_and(|later| zone.to_offset(later) == self.to)

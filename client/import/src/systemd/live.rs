@@ -45,7 +45,7 @@ pub fn sources(namespace: &str, args: &SystemdArgs) -> Result<Sources, ImportErr
     let mut command = "belfry import systemd".to_owned();
     for given in &args.paths {
         let mut timer =
-            Live::read(given, &mut host).map_err(|why| ImportError::usage(format!("{given}: {why}")))?;
+            LiveTimer::read(given, &mut host).map_err(|why| ImportError::usage(format!("{given}: {why}")))?;
         let units = timer.units().map_err(ImportError::usage)?;
         let mut own = reader.read(units);
         let calendar = own.drafts.first().filter(|draft| draft.when.source.is_some());
@@ -104,7 +104,7 @@ impl Shown {
     }
 }
 
-struct Live {
+struct LiveTimer {
     name: String,
     service: String,
     entry: [Entry; 1],
@@ -114,7 +114,7 @@ struct Live {
     timing: Option<Timing>,
 }
 
-impl Live {
+impl LiveTimer {
     fn read(given: &str, host: &mut Host) -> Result<Self, String> {
         let name = given.rsplit('/').next().filter(|name| name.ends_with(".timer"));
         let shown = Shown::of(name.ok_or("name a timer, as in backup.timer")?)?;
@@ -203,7 +203,7 @@ impl Live {
     }
 }
 
-impl Source for Live {
+impl Source for LiveTimer {
     fn place(&self) -> &str {
         &self.name
     }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use belfry_sdk::pb;
 use belfry_timing::{CALENDAR_TIMES_MAX, Weekday, format_duration};
-use pb::rule::Rule as Kind;
+use pb::rule::Rule as RuleKind;
 
 use super::units::Settings;
-use crate::dialect::systemd::{Event, Values};
+use crate::dialect::systemd::{OnCalendar, Values};
 use crate::dialect::{self, Source};
 use crate::plan::{Remarks, Rule, When};
 
@@ -45,7 +45,7 @@ pub(super) fn when(
 }
 
 fn calendar(lines: &[String], machine_zone: Option<&str>, remarks: &mut Remarks) -> Result<When, String> {
-    let parse = |line: &String| Event::parse(line).map_err(|why| format!("OnCalendar={line}: {why}"));
+    let parse = |line: &String| OnCalendar::parse(line).map_err(|why| format!("OnCalendar={line}: {why}"));
     let events = lines.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
     let zone = events[0].zone.as_deref().or(machine_zone);
     if events.iter().any(|event| event.zone.as_deref().or(machine_zone) != zone) {
@@ -67,8 +67,8 @@ fn calendar(lines: &[String], machine_zone: Option<&str>, remarks: &mut Remarks)
 }
 
 /// A cron expression where one can say an event, or else calendar rules.
-fn rules(event: &Event) -> Vec<Kind> {
-    let Event { weekdays, years, months, days, clock: [hours, minutes, seconds], zone: _ } = event;
+fn rules(event: &OnCalendar) -> Vec<RuleKind> {
+    let OnCalendar { weekdays, years, months, days, clock: [hours, minutes, seconds], zone: _ } = event;
     let names =
         weekdays.iter().flatten().map(|day| Weekday::ALL[usize::from(day.unsigned_abs())].short_name());
     if years.is_none() && days.as_ref().is_none_or(|days| weekdays.is_none() && days.first() > Some(&0)) {
@@ -78,7 +78,7 @@ fn rules(event: &Event) -> Vec<Kind> {
         // Minute and hour are never `*`, so that a repeated hour fires once, as in systemd.
         let expression =
             format!("{seconds}{} {} {} {} {weekdays}", field(minutes), field(hours), any(days), any(months));
-        return vec![Kind::Cron(pb::Cron { expression, ..Default::default() })];
+        return vec![RuleKind::Cron(pb::Cron { expression, ..Default::default() })];
     }
     // A first year beyond the last one stays, so that the rule is refused and does not match every year.
     let numbers = |values: &Option<Values>| {
@@ -96,7 +96,8 @@ fn rules(event: &Event) -> Vec<Kind> {
     let written =
         |time: jiff::civil::Time| time.strftime(if time.second() == 0 { "%R" } else { "%T" }).to_string();
     let times: Vec<String> = event.times().map(written).collect();
-    let with = |times: &[String]| Kind::Calendar(pb::CalendarRule { times: times.to_vec(), ..rule.clone() });
+    let with =
+        |times: &[String]| RuleKind::Calendar(pb::CalendarRule { times: times.to_vec(), ..rule.clone() });
     times.chunks(CALENDAR_TIMES_MAX).map(with).collect()
 }
 
@@ -123,7 +124,7 @@ fn interval(timer: &mut Settings, seed: u64, remarks: &mut Remarks) -> Result<(W
         let phase = Duration::from_secs(seed % every.as_secs().max(1));
         ("OnUnitActiveSec", every, Rule::Every { every, phase }, "in a phase that follows from the name")
     } else if let Some(delay) = shortest("Timer.OnUnitInactiveSec")? {
-        let rule = Kind::FixedDelay(pb::FixedDelay { delay: Some(belfry_schedule::duration(delay)) });
+        let rule = RuleKind::FixedDelay(pb::FixedDelay { delay: Some(belfry_schedule::duration(delay)) });
         (
             "OnUnitInactiveSec",
             delay,

@@ -9,7 +9,7 @@ use pyo3::{Bound, FromPyObject, PyResult};
 use super::read;
 
 /// One kind of target, with its keywords.
-struct Kind {
+struct TargetKind {
     /// As in "only a handler takes it".
     name: &'static str,
     /// At least one of them is given.
@@ -18,9 +18,9 @@ struct Kind {
     read: fn(&Keywords<'_, '_>) -> PyResult<Target>,
 }
 
-static KINDS: [Kind; 3] = [
-    Kind { name: "a handler", heads: &["handler"], details: &["payload"], read: handler },
-    Kind {
+static KINDS: [TargetKind; 3] = [
+    TargetKind { name: "a handler", heads: &["handler"], details: &["payload"], read: handler },
+    TargetKind {
         name: "a command or a container",
         heads: &["command", "image"],
         details: &[
@@ -28,7 +28,7 @@ static KINDS: [Kind; 3] = [
         ],
         read: command,
     },
-    Kind {
+    TargetKind {
         name: "an HTTP request",
         heads: &["http_post", "url"],
         details: &["http_method", "headers", "secret_headers", "body", "success_codes"],

@@ -50,9 +50,9 @@ impl Method {
 }
 
 /// An answer of any type.
-type Answer = Box<dyn Any + Send>;
+type AnyAnswer = Box<dyn Any + Send>;
 /// Decodes an answer.
-type Read = dyn Fn(Bytes) -> Result<Answer, Status> + Send + Sync;
+type Read = dyn Fn(Bytes) -> Result<AnyAnswer, Status> + Send + Sync;
 
 impl Client {
     /// Makes a call, with as many tries as `repeat` allows. `change` is the type of a request that changes something: a
@@ -78,7 +78,7 @@ impl Client {
         repeat: Repeat,
         read: impl Fn(Bytes) -> Result<A, Status> + Send + Sync + 'static,
     ) -> Call<'_, A> {
-        let read = Box::new(move |answer| Ok(Box::new(read(answer)?) as Answer));
+        let read = Box::new(move |answer| Ok(Box::new(read(answer)?) as AnyAnswer));
         let answer = self.tries(method, request.into(), new_part, repeat, read);
         Box::pin(async { Ok(*answer.await?.downcast().expect("`read` has made it")) })
     }
@@ -90,7 +90,7 @@ impl Client {
         new_part: Option<Part>,
         repeat: Repeat,
         read: Box<Read>,
-    ) -> Call<'_, Answer> {
+    ) -> Call<'_, AnyAnswer> {
         Box::pin(async move {
             if let Some(part) = new_part {
                 self.needs_level(part.needed, part.name, "").await?;

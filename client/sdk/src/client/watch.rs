@@ -95,7 +95,7 @@ impl Client {
         self.watch(request)
     }
 
-    fn watch<R: Watched>(&self, request: R) -> Watch<R::Response> {
+    fn watch<R: WatchRequest>(&self, request: R) -> Watch<R::Response> {
         let follow = Follow {
             client: self.clone(),
             request,
@@ -119,7 +119,7 @@ impl Client {
 }
 
 /// A request that opens a watch.
-trait Watched: Clone + Send + 'static {
+trait WatchRequest: Clone + Send + 'static {
     type Response: Send + 'static;
 
     /// Makes another stream begin behind a response.
@@ -134,7 +134,7 @@ trait Watched: Clone + Send + 'static {
 
 macro_rules! watched {
     ($request:ident, $response:ident, $client:ident, $method:ident) => {
-        impl Watched for pb::$request {
+        impl WatchRequest for pb::$request {
             type Response = pb::$response;
 
             fn go_on_after(&mut self, response: &pb::$response) {
@@ -152,7 +152,7 @@ macro_rules! watched {
 watched!(WatchRunsRequest, WatchRunsResponse, RunServiceClient, watch_runs);
 watched!(WatchSchedulesRequest, WatchSchedulesResponse, ScheduleServiceClient, watch_schedules);
 
-impl Watched for pb::TailRunRequest {
+impl WatchRequest for pb::TailRunRequest {
     type Response = pb::RunOutput;
 
     fn go_on_after(&mut self, output: &pb::RunOutput) {
@@ -169,7 +169,7 @@ impl Watched for pb::TailRunRequest {
     }
 }
 
-struct Follow<R: Watched> {
+struct Follow<R: WatchRequest> {
     client: Client,
     request: R,
     /// The node of the stream, or of the last try to open one.
@@ -189,7 +189,7 @@ enum Break {
     Replaced(Box<Detour>),
 }
 
-impl<R: Watched> Follow<R> {
+impl<R: WatchRequest> Follow<R> {
     async fn next(&mut self) -> Result<R::Response, ClientError> {
         loop {
             let cause = match self.read().await {

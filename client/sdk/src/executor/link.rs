@@ -54,7 +54,7 @@ const REPLACED: &str = "this node belongs to a cluster that a restore has replac
     stop the node, or restart this executor to serve that cluster again";
 
 /// An event of the connection.
-pub(super) enum Event {
+pub(super) enum LinkEvent {
     /// A leader welcomed this executor. `outbound` takes the messages for it. One that `is_refused` gets no offers.
     Opened {
         outbound: mpsc::Sender<pb::ExecutorMessage>,
@@ -183,7 +183,7 @@ impl Link {
     }
 
     /// Waits for the next event. Dropping the future loses nothing.
-    pub(super) async fn next(&mut self) -> Event {
+    pub(super) async fn next(&mut self) -> LinkEvent {
         match &mut self.state {
             LinkState::Dialling(dial) => match dial.as_mut().await {
                 Ok(session) if self.served.replaces(&session.lineage) => {
@@ -210,9 +210,9 @@ impl Link {
                     let (outbound, attempt_max_ms) = (session.outbound.clone(), session.attempt_max_ms);
                     let knows_details = session.knows_details;
                     self.state = LinkState::Up(Box::new(session));
-                    Event::Opened { outbound, attempt_max_ms, knows_details, is_refused }
+                    LinkEvent::Opened { outbound, attempt_max_ms, knows_details, is_refused }
                 }
-                Err(lost) => Event::Lost(lost),
+                Err(lost) => LinkEvent::Lost(lost),
             },
             LinkState::Up(session) => session.next(&self.lookout, &mut self.mark).await,
         }
@@ -306,7 +306,7 @@ impl Lost {
 }
 
 impl Session {
-    async fn next(&mut self, lookout: &Arc<Lookout>, mark: &mut Bytes) -> Event {
+    async fn next(&mut self, lookout: &Arc<Lookout>, mark: &mut Bytes) -> LinkEvent {
         loop {
             tokio::select! {
                 biased;
@@ -317,7 +317,7 @@ impl Session {
                         keep_mark(mark, &reply.mark);
                     }
                     return match message {
-                        Ok(Some(pb::ExecutorReply { message: Some(reply), .. })) => Event::Said(reply),
+                        Ok(Some(pb::ExecutorReply { message: Some(reply), .. })) => LinkEvent::Said(reply),
                         // A later release has added this kind of message.
                         Ok(Some(pb::ExecutorReply { message: None, .. })) => continue,
                         Ok(None) => self.lost(Status::unavailable("the leader ended the stream")),
@@ -326,7 +326,7 @@ impl Session {
                 }
                 Some(detour) = OptionFuture::from(self.detour.as_mut()) => {
                     self.detour = None;
-                    return Event::Lost(Lost::replaced(&self.address, detour));
+                    return LinkEvent::Lost(Lost::replaced(&self.address, detour));
                 }
                 _ = self.keep_alive.tick() => {
                     self.silent_intervals += 1;
@@ -336,7 +336,7 @@ impl Session {
                     if self.detour.is_none() {
                         self.look_out(lookout.clone());
                     }
-                    return Event::KeepAliveDue { patience: self.keep_alive.period() * SILENT_INTERVALS_MAX };
+                    return LinkEvent::KeepAliveDue { patience: self.keep_alive.period() * SILENT_INTERVALS_MAX };
                 }
             }
         }
@@ -349,8 +349,8 @@ impl Session {
         self.detour = Some(Box::pin(async move { lookout.detour(&address, Some(&connection), since).await }));
     }
 
-    fn lost(&self, status: Status) -> Event {
-        Event::Lost(Lost::new(&self.address, status))
+    fn lost(&self, status: Status) -> LinkEvent {
+        LinkEvent::Lost(Lost::new(&self.address, status))
     }
 }
 

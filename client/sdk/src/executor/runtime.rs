@@ -26,7 +26,7 @@ use tokio::time::{Instant, timeout};
 use super::attempt::carry_out;
 use super::claim::Claim;
 use super::leases::{Lease, Leases};
-use super::link::{Event, Link, Lost};
+use super::link::{Link, LinkEvent, Lost};
 use super::offer::{Offer, Terms, take_runs};
 use super::progress::Pace;
 use super::questions::Questions;
@@ -238,9 +238,9 @@ impl Runtime {
         }
     }
 
-    fn take(&mut self, event: Event) -> Result<(), ExecutorError> {
+    fn take(&mut self, event: LinkEvent) -> Result<(), ExecutorError> {
         match event {
-            Event::Opened { outbound, attempt_max_ms, knows_details, is_refused } => {
+            LinkEvent::Opened { outbound, attempt_max_ms, knows_details, is_refused } => {
                 self.shared.knows_details.store(knows_details, Ordering::Relaxed);
                 self.summary.sessions += 1;
                 self.leases.reconnected(attempt_max_ms);
@@ -252,9 +252,9 @@ impl Runtime {
                     self.config.probe.set(matches!(self.stage, Stage::Serving));
                 }
             }
-            Event::Said(reply) => self.hear(reply),
-            Event::KeepAliveDue { patience } => self.leases.tick(Instant::now(), patience),
-            Event::Lost(lost) => return self.lost(lost),
+            LinkEvent::Said(reply) => self.hear(reply),
+            LinkEvent::KeepAliveDue { patience } => self.leases.tick(Instant::now(), patience),
+            LinkEvent::Lost(lost) => return self.lost(lost),
         }
         Ok(())
     }

@@ -20,7 +20,7 @@ use std::time::{Duration, SystemTime};
 
 use belfry_schedule::{Limits, Mask, Reader, Violations, names};
 use belfry_timing::HashSeed;
-use pb::target::Target as Kind;
+use pb::target::Target as TargetKind;
 use serde::Serialize;
 
 pub use policies::{Misfire, OnUnknown, Overlap, Owes, Window};
@@ -236,7 +236,9 @@ impl From<StoredSchedule> for Schedule {
         let paths = changed::paths(&pb::Schedule::default(), &stored);
         let mut schedule = Self::by_hand().named(names::last(&stored.name));
         schedule.paths.extend(paths.into_iter().filter(|path| Mask::takes(path)));
-        if let Some(Kind::Container(container)) = stored.target.as_mut().and_then(|it| it.target.as_mut()) {
+        if let Some(TargetKind::Container(container)) =
+            stored.target.as_mut().and_then(|it| it.target.as_mut())
+        {
             // Another command stays in the container with its options, and does not run on the host.
             let mut options = std::mem::take(container);
             container.command = options.command.take();
@@ -250,7 +252,7 @@ impl From<StoredSchedule> for Schedule {
 
 fn handler_of(schedule: &pb::Schedule) -> Option<String> {
     match schedule.target.as_ref()?.target.as_ref()? {
-        Kind::Handler(target) => Some(target.handler.clone()),
-        Kind::Command(_) | Kind::Http(_) | Kind::Container(_) => None,
+        TargetKind::Handler(target) => Some(target.handler.clone()),
+        TargetKind::Command(_) | TargetKind::Http(_) | TargetKind::Container(_) => None,
     }
 }

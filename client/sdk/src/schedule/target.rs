@@ -2,7 +2,7 @@
 
 use belfry_schedule::Violations;
 use bytes::Bytes;
-use pb::target::Target as Kind;
+use pb::target::Target as TargetKind;
 use prost::Message;
 use serde::Serialize;
 
@@ -22,18 +22,18 @@ impl Schedule {
 
     /// Runs the handler of this name with these bytes as its payload.
     pub fn handler_with_payload(self, name: impl Into<String>, payload: impl Into<Bytes>) -> Self {
-        self.target(Kind::Handler(pb::HandlerTarget { handler: name.into(), payload: payload.into() }))
+        self.target(TargetKind::Handler(pb::HandlerTarget { handler: name.into(), payload: payload.into() }))
     }
 
     /// Runs a shell command on an executor of commands, `belfry executor`.
     pub fn command(self, command: impl Into<String>) -> Self {
-        self.target(Kind::Command(pb::CommandTarget { shell: command.into(), ..Default::default() }))
+        self.target(TargetKind::Command(pb::CommandTarget { shell: command.into(), ..Default::default() }))
     }
 
     /// Runs a program with its arguments, without a shell.
     pub fn argv<T: Into<String>>(self, program_and_arguments: impl IntoIterator<Item = T>) -> Self {
         let argv = program_and_arguments.into_iter().map(Into::into).collect();
-        self.target(Kind::Command(pb::CommandTarget { argv, ..Default::default() }))
+        self.target(TargetKind::Command(pb::CommandTarget { argv, ..Default::default() }))
     }
 
     /// Sends a POST request with `body` as JSON.
@@ -45,7 +45,7 @@ impl Schedule {
         let json = ("Content-Type".to_owned(), "application/json".to_owned());
         let headers = if body.is_empty() { Default::default() } else { [json].into() };
         let target = pb::HttpTarget { url: url.into(), body, headers, ..Default::default() };
-        self.target(Kind::Http(target))
+        self.target(TargetKind::Http(target))
     }
 
     /// Sends a request by [`Schedule::http_method`].
@@ -56,7 +56,7 @@ impl Schedule {
     /// # schedule.into_request("default").unwrap();
     /// ```
     pub fn url(self, url: impl Into<String>) -> Self {
-        self.target(Kind::Http(pb::HttpTarget { url: url.into(), ..Default::default() }))
+        self.target(TargetKind::Http(pb::HttpTarget { url: url.into(), ..Default::default() }))
     }
 
     /// Runs the command in a container of this image. Without a command the container runs its own.
@@ -141,7 +141,7 @@ impl Schedule {
     }
 
     /// Runs a target as the contract has it.
-    pub fn target(self, target: Kind) -> Self {
+    pub fn target(self, target: TargetKind) -> Self {
         self.set("target", |schedule| schedule.target = Some(pb::Target { target: Some(target) }))
     }
 
@@ -176,31 +176,33 @@ impl Details {
         const FIELD: &str = "schedule.target";
         let target = &mut target.get_or_insert_default().target;
         let container = |image, command| {
-            Some(Kind::Container(pb::ContainerTarget { image, command, ..Default::default() }))
+            Some(TargetKind::Container(pb::ContainerTarget { image, command, ..Default::default() }))
         };
         match (self.image, &mut *target) {
             (None, _) => {}
             (Some(image), None) => *target = container(image, None),
-            (Some(image), Some(Kind::Command(command))) => *target = container(image, Some(command.clone())),
-            (Some(image), Some(Kind::Container(container))) => container.image = image,
-            (Some(_), Some(Kind::Http(_) | Kind::Handler(_))) => {
+            (Some(image), Some(TargetKind::Command(command))) => {
+                *target = container(image, Some(command.clone()))
+            }
+            (Some(image), Some(TargetKind::Container(container))) => container.image = image,
+            (Some(_), Some(TargetKind::Http(_) | TargetKind::Handler(_))) => {
                 found.add(FIELD, "only a command runs in a container: remove `.image(…)`");
             }
         }
         match (self.container, &mut *target) {
             (None, _) | (_, None) => {}
-            (Some(details), Some(Kind::Container(container))) => merge(container, &details),
-            (Some(_), Some(Kind::Command(_) | Kind::Http(_) | Kind::Handler(_))) => {
+            (Some(details), Some(TargetKind::Container(container))) => merge(container, &details),
+            (Some(_), Some(TargetKind::Command(_) | TargetKind::Http(_) | TargetKind::Handler(_))) => {
                 found.add(FIELD, "`volume`, `network`, `memory`, `cpus` and `pull` need an `.image(…)`");
             }
         }
         match (self.command, &mut *target) {
             (None, _) | (_, None) => {}
-            (Some(details), Some(Kind::Command(command))) => merge(command, &details),
-            (Some(details), Some(Kind::Container(container))) => {
+            (Some(details), Some(TargetKind::Command(command))) => merge(command, &details),
+            (Some(details), Some(TargetKind::Container(container))) => {
                 merge(container.command.get_or_insert_default(), &details);
             }
-            (Some(_), Some(Kind::Http(_) | Kind::Handler(_))) => {
+            (Some(_), Some(TargetKind::Http(_) | TargetKind::Handler(_))) => {
                 found.add(
                     FIELD,
                     "only a command takes `env`, `secret`, `workdir`, `user` and `stdin`: remove them",
@@ -209,12 +211,12 @@ impl Details {
         }
         match (self.request, target) {
             (None, _) | (_, None) => {}
-            (Some(details), Some(Kind::Http(request))) => {
+            (Some(details), Some(TargetKind::Http(request))) => {
                 // A header of the program replaces the content type of `http_post`, however it is spelt.
                 request.headers.retain(|name, _| !details.headers.keys().any(|own| own.eq_ignore_ascii_case(name)));
                 merge(request, &details);
             }
-            (Some(_), Some(Kind::Command(_) | Kind::Container(_) | Kind::Handler(_))) => found.add(
+            (Some(_), Some(TargetKind::Command(_) | TargetKind::Container(_) | TargetKind::Handler(_))) => found.add(
                 FIELD,
                 "only an HTTP request takes `http_method`, `header`, `secret_header`, `body` and `success_code`: remove them",
             ),

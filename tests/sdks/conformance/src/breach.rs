@@ -33,7 +33,7 @@ pub(crate) fn check(
 
 /// The end of one scenario.
 #[derive(Clone, Debug)]
-pub struct Verdict {
+pub struct ScenarioResult {
     /// The name of the scenario.
     pub scenario: &'static str,
     /// The behaviour that it looks for.
@@ -46,7 +46,7 @@ pub struct Verdict {
     pub evidence: Vec<String>,
 }
 
-impl fmt::Display for Verdict {
+impl fmt::Display for ScenarioResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { scenario, title, skipped, breach, evidence } = self;
         if let Some(reason) = skipped {

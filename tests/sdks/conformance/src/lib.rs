@@ -21,7 +21,7 @@ use std::io;
 
 use belfry_proto::v1 as pb;
 
-pub use breach::{Breach, Verdict};
+pub use breach::{Breach, ScenarioResult};
 pub use scenarios::{ALL, Scenario};
 pub use subject::Program;
 
@@ -55,7 +55,7 @@ pub enum CannotJudge {
 }
 
 /// Plays a scenario with an executor that `program` starts.
-pub async fn judge(scenario: &Scenario, program: &Program) -> Result<Verdict, CannotJudge> {
+pub async fn judge(scenario: &Scenario, program: &Program) -> Result<ScenarioResult, CannotJudge> {
     let has_key = scenario.need == Some(Need::Tls);
     let mut stage = Stage::start(scenario.name, program, scenario.need)?;
     let mut skipped = None;
@@ -74,7 +74,7 @@ pub async fn judge(scenario: &Scenario, program: &Program) -> Result<Verdict, Ca
         Err(breach) => Some(breach),
     };
     let evidence = if breach.is_some() { stage.evidence() } else { Vec::new() };
-    Ok(Verdict { scenario: scenario.name, title: scenario.title, skipped, breach, evidence })
+    Ok(ScenarioResult { scenario: scenario.name, title: scenario.title, skipped, breach, evidence })
 }
 
 async fn play(scenario: &Scenario, stage: &mut Stage) -> Result<(), Breach> {

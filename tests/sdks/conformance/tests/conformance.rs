@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use belfry_conformance::{ALL, Scenario, Verdict, judge, rules};
+use belfry_conformance::{ALL, Scenario, ScenarioResult, judge, rules};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -67,7 +67,7 @@ const NOTICED: [(&str, &str); 42] = [
 /// Plays each scenario with its own program.
 async fn play(
     stories: impl IntoIterator<Item = (&'static Scenario, Vec<String>)>,
-) -> Vec<(Vec<String>, Verdict)> {
+) -> Vec<(Vec<String>, ScenarioResult)> {
     let room = Arc::new(Semaphore::new(AT_ONCE));
     let mut playing = JoinSet::new();
     for (scenario, program) in stories {

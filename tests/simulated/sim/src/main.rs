@@ -21,7 +21,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
 use belfry_sim::record::Record;
-use belfry_sim::run::{self, Options, Verdict};
+use belfry_sim::run::{self, Options, SeedResult};
 use belfry_sim::seeds::{FIXED, Workload};
 use belfry_sim::users::keeper;
 use belfry_sim::{faults, slow};
@@ -135,11 +135,11 @@ fn end_with_a_panic(seed: u64, record: Record, trace: Option<PathBuf>) {
     }));
 }
 
-fn fingerprint(verdict: &Verdict) -> String {
+fn fingerprint(verdict: &SeedResult) -> String {
     format!("trace {:016x} of {} lines", verdict.fingerprint.0, verdict.fingerprint.1)
 }
 
-fn say(verdict: &Verdict) {
+fn say(verdict: &SeedResult) {
     let mut counts = String::new();
     for (what, count) in &verdict.counts {
         counts.push_str(&format!(" {what}={count}"));

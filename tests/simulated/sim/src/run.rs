@@ -62,7 +62,7 @@ pub struct Options {
 
 /// The result of a simulation.
 #[derive(Clone, Debug)]
-pub struct Verdict {
+pub struct SeedResult {
     /// The seed.
     pub seed: u64,
     /// The violations.
@@ -77,7 +77,7 @@ pub struct Verdict {
     pub wall: Duration,
 }
 
-impl Verdict {
+impl SeedResult {
     /// The verdict of a simulation that has ended.
     pub(crate) fn of(seed: u64, record: &Record, simulated: Duration, wall: Duration) -> Self {
         let inner = record.lock();
@@ -88,7 +88,7 @@ impl Verdict {
 
 /// Runs a simulation to its end, and records it.
 #[must_use]
-pub fn run(options: Options, record: &Record) -> Verdict {
+pub fn run(options: Options, record: &Record) -> SeedResult {
     let wall = Instant::now();
     let seed = options.seed;
     belfry_server::random::seed_this_thread(Chance::new(seed, "server").number());
@@ -187,7 +187,7 @@ pub fn run(options: Options, record: &Record) -> Verdict {
     let simulated = sim.elapsed();
     // Handles of replicas end before their hosts do.
     record.lock().replicas.clear();
-    Verdict::of(seed, record, simulated, wall.elapsed())
+    SeedResult::of(seed, record, simulated, wall.elapsed())
 }
 
 /// Notes the time and the newest index. Called after each step, because other hosts may know of newly applied

@@ -26,7 +26,7 @@ use crate::executor::HANDLER;
 use crate::net;
 use crate::node::{self, Site, api, host};
 use crate::record::Record;
-use crate::run::Verdict;
+use crate::run::SeedResult;
 use crate::users::request::seconds;
 
 /// The slow part of a cluster.
@@ -97,7 +97,7 @@ struct Slow<'a> {
 
 /// Runs the case of a seed to its end, and records it.
 #[must_use]
-pub fn run(seed: u64, record: &Record) -> Verdict {
+pub fn run(seed: u64, record: &Record) -> SeedResult {
     let wall = Instant::now();
     let (part, delay_ms) = CASES[usize::try_from(seed % CASES.len() as u64).expect("few cases")];
     record.lock().trace_at(None, &format!("slow: {part:?}, {delay_ms} ms"));
@@ -107,7 +107,7 @@ pub fn run(seed: u64, record: &Record) -> Verdict {
     }
     // Handles of replicas end before their hosts do.
     record.lock().replicas.clear();
-    Verdict::of(seed, record, slow.sim.elapsed(), wall.elapsed())
+    SeedResult::of(seed, record, slow.sim.elapsed(), wall.elapsed())
 }
 
 impl Slow<'_> {

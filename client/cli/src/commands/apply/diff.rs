@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use belfry_apply::{Change, Document, Kind, Mode, calendars_of, changes};
+use belfry_apply::{Change, Document, DocumentKind, Mode, calendars_of, changes};
 use belfry_sdk::{Client, ClientError, pb};
 use clap::Args;
 use futures_util::{StreamExt as _, stream};
@@ -52,7 +52,7 @@ struct Differences {
 /// The difference between an object and its document, or the effect of changed calendars on a schedule.
 #[derive(Debug, Serialize)]
 struct Difference {
-    kind: Kind,
+    kind: DocumentKind,
     name: String,
     is_new: bool,
     /// `--prune` would delete it.
@@ -95,7 +95,7 @@ async fn diff(
     let defined: BTreeSet<String> =
         documents.iter().map(|document| document.name().to_owned()).chain(surplus.iter().cloned()).collect();
     let (schedules, mut used): (Vec<_>, Vec<_>) =
-        documents.into_iter().partition(|document| document.kind() == Kind::Schedule);
+        documents.into_iter().partition(|document| document.kind() == DocumentKind::Schedule);
     used.sort_by_key(Document::kind);
     comparing.compare(used).await;
     comparing.compare(schedules).await;
@@ -158,7 +158,7 @@ impl Comparing {
             }
         }
         for difference in changed {
-            if difference.kind == Kind::Calendar && !difference.is_new {
+            if difference.kind == DocumentKind::Calendar && !difference.is_new {
                 self.changed_calendars.insert(difference.name.clone());
             }
             self.differences.push(difference);
@@ -179,7 +179,8 @@ impl Comparing {
                 Ok(schedule) => {
                     let fires = (&*fires(&schedule), &[][..]);
                     let zone = zone(Some(&schedule));
-                    let difference = Difference::new(Kind::Schedule, &name, false, Vec::new(), fires, zone);
+                    let difference =
+                        Difference::new(DocumentKind::Schedule, &name, false, Vec::new(), fires, zone);
                     self.differences.push(Difference { is_deleted: true, ..difference });
                 }
                 // Another client deleted it meanwhile.
@@ -270,7 +271,8 @@ async fn differing_by_calendars(
         };
         let after = client.update_schedule(request).await?;
         let fires = (&*fires(&before), &*fires(&after));
-        let difference = Difference::new(Kind::Schedule, &name, false, Vec::new(), fires, zone(Some(&after)));
+        let difference =
+            Difference::new(DocumentKind::Schedule, &name, false, Vec::new(), fires, zone(Some(&after)));
         let is_same = difference.added_fires.is_empty() && difference.removed_fires.is_empty();
         Ok((!is_same).then_some(difference))
     };
@@ -307,7 +309,7 @@ fn compare(old: &[Instant], new: &[Instant]) -> (Vec<Instant>, Vec<Instant>) {
 
 impl Difference {
     fn new(
-        kind: Kind,
+        kind: DocumentKind,
         name: &str,
         is_new: bool,
         changes: Vec<Change>,
@@ -422,7 +424,7 @@ mod tests {
         let change =
             Change { field: "policies.lease_duration".into(), before: "30s".into(), after: "1m".into() };
         let difference = Difference {
-            kind: Kind::Schedule,
+            kind: DocumentKind::Schedule,
             name: "namespaces/a/schedules/b".into(),
             is_new: false,
             is_deleted: false,

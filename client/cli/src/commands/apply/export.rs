@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belfry_apply::{Document, Kind, exported, uses};
+use belfry_apply::{Document, DocumentKind, exported, uses};
 use belfry_diagnosis::names::short;
 use belfry_sdk::pb;
 use clap::Args;
@@ -25,13 +25,13 @@ pub(crate) struct ExportArgs {
     selector: Selector,
     /// Export only documents of this kind; repeatable.
     #[arg(long, value_name = "KIND", value_parser = kinds(), ignore_case = true)]
-    kind: Vec<Kind>,
+    kind: Vec<DocumentKind>,
 }
 
-fn kinds() -> impl TypedValueParser<Value = Kind> {
+fn kinds() -> impl TypedValueParser<Value = DocumentKind> {
     let names =
         PossibleValuesParser::new(["namespace", "pool", "account", "calendar", "channel", "schedule"]);
-    names.try_map(|name| Kind::parse(&name).ok_or("unknown kind"))
+    names.try_map(|name| DocumentKind::parse(&name).ok_or("unknown kind"))
 }
 
 pub(crate) fn run(context: &Context, args: &ExportArgs) -> Result<(), Failure> {
@@ -60,27 +60,27 @@ async fn export(context: &Context, args: &ExportArgs) -> Result<(), Failure> {
     if !with_items.is_empty() {
         remark_paused_items(&exporting, &with_items).await?;
     }
-    if exporting.wants(Kind::Calendar) {
+    if exporting.wants(DocumentKind::Calendar) {
         calendar::each_page(&client, &context.parent(), |page| {
             exporting.write_used(page.into_iter().map(Document::Calendar))
         })
         .await?;
     }
-    if exporting.wants(Kind::Channel) {
+    if exporting.wants(DocumentKind::Channel) {
         channel::each_page(&client, &context.parent(), |page| {
             exporting.write_used(page.into_iter().map(Box::new).map(Document::Channel))
         })
         .await?;
     }
-    if exporting.wants(Kind::Pool) {
+    if exporting.wants(DocumentKind::Pool) {
         pool::each_page(&client, |page| exporting.write_used(page.into_iter().map(Document::Pool))).await?;
     }
-    if exporting.wants(Kind::Namespace) {
+    if exporting.wants(DocumentKind::Namespace) {
         namespace::each_page(&client, |page| exporting.write_used(page.into_iter().map(Document::Namespace)))
             .await?;
     }
     // Only administrators may read accounts, so an export leaves them out unless they are asked for.
-    if args.kind.contains(&Kind::Account) {
+    if args.kind.contains(&DocumentKind::Account) {
         account::each_page(&client, |page| exporting.write(page.into_iter().map(Document::Account))).await?;
     }
     if exporting.count == 0 {
@@ -150,13 +150,13 @@ struct Exporting<'a> {
 }
 
 impl Exporting<'_> {
-    fn wants(&self, kind: Kind) -> bool {
+    fn wants(&self, kind: DocumentKind) -> bool {
         self.args.kind.is_empty() || self.args.kind.contains(&kind)
     }
 
     /// Tells of something that the documents lack. A file of YAML has it too, for the person who applies it later.
     fn remark(&self, text: &str) -> Result<(), Failure> {
-        if !self.wants(Kind::Schedule) {
+        if !self.wants(DocumentKind::Schedule) {
             return Ok(());
         }
         prose(text);
@@ -279,7 +279,7 @@ mod tests {
                         &text,
                         &mut Shape::default(),
                         "x",
-                        Kind::Schedule,
+                        DocumentKind::Schedule,
                         &|_| unreachable!(),
                     );
                     let read = read.unwrap().unwrap().remove(0).unwrap();

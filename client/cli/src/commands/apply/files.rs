@@ -9,7 +9,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use belfry_apply::{Document, Kind, Source, Unread};
+use belfry_apply::{Document, DocumentKind, Source, Unread};
 use belfry_files::Shape;
 
 use crate::commands::channel::secret;
@@ -29,7 +29,7 @@ pub(super) enum Accepted {
     /// All kinds. A document without a `kind` is a schedule.
     All,
     /// One kind, which documents may omit.
-    Only(Kind),
+    Only(DocumentKind),
 }
 
 /// The place of each document, by resource name.
@@ -89,7 +89,7 @@ impl Reading<'_> {
                 .map_err(|error| Failure::usage(format!("cannot read {path}: {error}")))?
         };
         let usual = match self.accepted {
-            Accepted::All => Kind::Schedule,
+            Accepted::All => DocumentKind::Schedule,
             Accepted::Only(kind) => kind,
         };
         let mut is_empty = true;
@@ -289,7 +289,7 @@ mod tests {
         assert!(second.contains("x.yaml, document 2 (b): unknown field `colour`"), "{second}");
         assert!(refused("pools: 7").contains("`pools` must be a list"));
         fs::write(&file, "calendars: [{name: a, days: ['*-12-25']}]\n---\nkind: Pool\nname: p\n").unwrap();
-        let only = documents(&[file.display().to_string()], "n", Accepted::Only(Kind::Calendar));
+        let only = documents(&[file.display().to_string()], "n", Accepted::Only(DocumentKind::Calendar));
         let only = only.unwrap_err().to_string();
         assert!(only.contains("document 2 (p): kind is Pool and should be Calendar"), "{only}");
         let missing = names(&["/no/such/file".to_owned()]).unwrap_err().to_string();

@@ -28,7 +28,7 @@ use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use belfry_apply::{Document, Kind, Mode, batches, changes, made_together, uses};
+use belfry_apply::{Document, DocumentKind, Mode, batches, changes, made_together, uses};
 use belfry_sdk::{Client, ClientError, pb};
 use clap::Args;
 use futures_util::StreamExt as _;
@@ -96,7 +96,7 @@ impl Fate {
 
 #[derive(Clone, Debug, Serialize)]
 struct Applied {
-    kind: Kind,
+    kind: DocumentKind,
     name: String,
     result: Fate,
     /// The fields that differed.
@@ -172,7 +172,7 @@ pub(crate) fn run(context: &Context, args: &ApplyArgs) -> Result<(), Failure> {
 /// Applies documents of one kind. They may omit the field `kind`.
 pub(crate) async fn run_only(
     context: &Context,
-    kind: Kind,
+    kind: DocumentKind,
     args: &FilesArgs,
     check: CheckArgs,
 ) -> Result<(), Failure> {
@@ -201,7 +201,7 @@ async fn apply(
         is_over: AtomicBool::new(false),
     };
     let (schedules, mut used): (Vec<_>, Vec<_>) =
-        documents.into_iter().partition(|document| document.kind() == Kind::Schedule);
+        documents.into_iter().partition(|document| document.kind() == DocumentKind::Schedule);
     used.sort_by_key(Document::kind);
     applying.apply(used).await?;
     let declared = schedules.iter().filter_map(Document::schedule).filter(|_| !surplus.is_empty());
@@ -327,7 +327,7 @@ impl Applying {
                 Err(error) => vec![Err(repeatable(error)); names.len()],
             };
             let deleted = names.iter().zip(results).map(|(name, result)| Applied {
-                kind: Kind::Schedule,
+                kind: DocumentKind::Schedule,
                 name: name.clone(),
                 result: if result.is_ok() { Fate::Deleted } else { Fate::Failed },
                 changed_fields: Vec::new(),

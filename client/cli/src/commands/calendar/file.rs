@@ -1,6 +1,6 @@
 //! `belfry calendar apply`: `belfry apply` for calendars alone. Their documents may omit the field `kind`.
 
-use belfry_apply::Kind;
+use belfry_apply::DocumentKind;
 use clap::Args;
 
 use crate::commands::Context;
@@ -17,5 +17,5 @@ pub(crate) struct ApplyArgs {
 }
 
 pub(super) async fn run(context: &Context, args: &ApplyArgs) -> Result<(), Failure> {
-    run_only(context, Kind::Calendar, &args.files, args.check).await
+    run_only(context, DocumentKind::Calendar, &args.files, args.check).await
 }

@@ -2,7 +2,7 @@
 
 use belfry_sdk::pb;
 use clap::Args;
-use pb::check_schedule_response::Result as Verdict;
+use pb::check_schedule_response::Result as CheckResult;
 use serde::Serialize;
 
 use super::matched::selected;
@@ -57,9 +57,9 @@ pub(super) async fn run(context: &Context, args: &CheckArgs) -> Result<(), Failu
         };
         if answers.is_empty() {
             fail("no connected executor would take its runs: see `belfry executor list`");
-        } else if answers.iter().any(|answer| answer.result() == Verdict::CannotStart) {
+        } else if answers.iter().any(|answer| answer.result() == CheckResult::CannotStart) {
             fail("an executor could not start it");
-        } else if answers.iter().any(|answer| answer.result() != Verdict::CanStart) {
+        } else if answers.iter().any(|answer| answer.result() != CheckResult::CanStart) {
             fail("it was not checked on every executor");
         }
         if more_count > 0 {
@@ -84,7 +84,7 @@ impl Row for Checked {
     }
 
     fn cells(&self, _: bool, _: i64) -> Vec<Cell> {
-        let tone = if self.result == Verdict::CanStart.as_str_name() { Tone::Good } else { Tone::Bad };
+        let tone = if self.result == CheckResult::CanStart.as_str_name() { Tone::Good } else { Tone::Bad };
         let result = Cell::new(self.result.to_lowercase().replace('_', " "), tone);
         vec![
             names::shown(&self.schedule).into(),

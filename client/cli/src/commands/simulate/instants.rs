@@ -12,7 +12,7 @@ use belfry_core::definition::MisfirePolicy;
 use belfry_core::state::LATE_AFTER_MS;
 use belfry_timing::Timing;
 
-use super::Span;
+use super::Downtime;
 
 /// One instant, and the instants right before it that share its fate.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +49,7 @@ impl Detail {
     }
 
     /// The bundles of a timing, oldest first.
-    pub(super) fn bundles(&self, timing: &Timing, span: Span) -> Vec<Bundle> {
+    pub(super) fn bundles(&self, timing: &Timing, span: Downtime) -> Vec<Bundle> {
         let mut bundles = Vec::<Bundle>::new();
         let mut further = self.further;
         let mut stretch = None;

@@ -56,7 +56,7 @@ pub(crate) struct SimulateArgs {
 
 pub(crate) fn run(context: &Context, args: &SimulateArgs) -> Result<(), Failure> {
     converse(async {
-        let span = Span::read(args)?;
+        let span = Downtime::read(args)?;
         let client = context.client()?;
         let mut timings = Timings::read_with_spreads(&client, &context.parent()).await?;
         let schedules = Box::pin(read(&client, &context.parent(), &args.selector)).await?;
@@ -92,7 +92,7 @@ async fn read(client: &Client, parent: &str, selector: &Selector) -> Result<Vec<
 fn simulate(
     schedules: Vec<pb::Schedule>,
     timings: &mut Timings,
-    span: Span,
+    span: Downtime,
     args: &SimulateArgs,
 ) -> Result<Report, Failure> {
     let mut declared = Vec::new();
@@ -122,12 +122,12 @@ fn simulate(
 
 /// The outage. The instant `until` is excluded.
 #[derive(Clone, Copy, Debug)]
-struct Span {
+struct Downtime {
     from: i64,
     until: i64,
 }
 
-impl Span {
+impl Downtime {
     fn read(args: &SimulateArgs) -> Result<Self, Failure> {
         if args.outage.is_zero() || args.outage > OUTAGE_MAX {
             return Err(Failure::usage(

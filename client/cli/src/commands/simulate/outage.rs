@@ -18,7 +18,7 @@ use belfry_server::leader::is_recovery;
 use belfry_timing::{HashSeed, Timing};
 use serde::Serialize;
 
-use super::Span;
+use super::Downtime;
 use super::instants::{Bundle, Detail};
 use super::recovery::Cluster;
 use crate::commands::timings::{Timings, lacks_instants, scheduled};
@@ -33,7 +33,7 @@ const NEVER: UnixMillis = UnixMillis(253_370_764_800_000);
 /// An outage of some schedules.
 pub(super) struct Outage {
     pub(super) cluster: Cluster,
-    span: Span,
+    span: Downtime,
     /// The names of the schedules that others wait for.
     upstream: BTreeSet<String>,
     declared: BTreeMap<ScheduleId, Declared>,
@@ -70,12 +70,12 @@ pub(super) struct Affected {
     pub(super) name: String,
     pub(super) pool: String,
     pub(super) misfire: MisfirePolicy,
-    pub(super) fate: Fate,
+    pub(super) fate: InstantCounts,
 }
 
 /// The result for the instants of one or several schedules. Each item counts by itself.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(super) struct Fate {
+pub(super) struct InstantCounts {
     pub(super) schedules: u64,
     pub(super) missed: u64,
     /// Instants that run. Of these, `on_time` are no recovery.
@@ -90,7 +90,7 @@ pub(super) struct Fate {
 }
 
 impl Outage {
-    pub(super) fn new(span: Span, upstream: BTreeSet<String>) -> Self {
+    pub(super) fn new(span: Downtime, upstream: BTreeSet<String>) -> Self {
         Self {
             cluster: Cluster::new(UnixMillis(span.from - 1)),
             span,
@@ -248,7 +248,7 @@ impl Outage {
         let mut simulated = Simulated::default();
         for (id, declared) in self.declared.iter().filter(|(_, declared)| declared.is_selected) {
             let schedule = state.schedule(*id).expect("no copy is deleted");
-            let mut fate = Fate { schedules: 1, ..Fate::default() };
+            let mut fate = InstantCounts { schedules: 1, ..InstantCounts::default() };
             for run in state.items_under(schedule).chain([schedule]).flat_map(|it| state.rows(it.id)) {
                 let count = declared.bundle_from(run.nominal_at.0).map_or(1, |bundle| bundle.count);
                 fate.note(run.state.ending(), count);
@@ -291,7 +291,7 @@ impl Simulated {
     }
 }
 
-impl Fate {
+impl InstantCounts {
     fn note(&mut self, ending: Option<Ending>, count: u64) {
         self.missed += count;
         match ending {
@@ -305,7 +305,7 @@ impl Fate {
         }
     }
 
-    pub(super) fn add(&mut self, other: Fate) {
+    pub(super) fn add(&mut self, other: InstantCounts) {
         self.schedules += other.schedules;
         self.missed += other.missed;
         self.run += other.run;

@@ -7,8 +7,8 @@ use belfry_core::definition::MisfirePolicy;
 use belfry_timing::format_duration;
 use serde::Serialize;
 
-use super::Span;
-use super::outage::{Affected, Fate, Simulated};
+use super::Downtime;
+use super::outage::{Affected, InstantCounts, Simulated};
 use crate::names;
 use crate::output::view::Instant;
 use crate::output::{Cell, Printer, Table, Tone};
@@ -29,7 +29,7 @@ pub(super) struct Report {
     run_time: Duration,
     /// The number of schedules that were read.
     schedule_count: u64,
-    total: Fate,
+    total: InstantCounts,
     pools: Vec<Pool>,
     recovery: RecoveryView,
     schedules: Vec<Schedule>,
@@ -39,7 +39,7 @@ pub(super) struct Report {
 struct Pool {
     pool: String,
     #[serde(flatten)]
-    fate: Fate,
+    fate: InstantCounts,
 }
 
 #[derive(Debug, Serialize)]
@@ -67,13 +67,13 @@ struct RecoveryView {
 
 impl Report {
     pub(super) fn new(
-        span: Span,
+        span: Downtime,
         (budget, run_time): (u32, Duration),
         schedule_count: u64,
         simulated: Simulated,
     ) -> Self {
-        let mut total = Fate::default();
-        let mut pools = BTreeMap::<String, Fate>::new();
+        let mut total = InstantCounts::default();
+        let mut pools = BTreeMap::<String, InstantCounts>::new();
         for affected in &simulated.affected {
             total.add(affected.fate);
             pools.entry(affected.pool.clone()).or_default().add(affected.fate);

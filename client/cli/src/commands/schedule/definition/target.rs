@@ -114,26 +114,30 @@ impl TargetArgs {
     pub(super) fn apply(&self, target: &mut Option<pb::Target>) -> Result<bool, Failure> {
         use pb::target::Target;
         let mut current = target.take().and_then(|target| target.target);
-        if self.kind() == Some(Kind::Command) || self.has_command_details() {
+        if self.kind() == Some(TargetKind::Command) || self.has_command_details() {
             current = current.map(container_of_an_older_node);
         }
-        let is_about_http = self.kind() == Some(Kind::Http) || self.has_http_details();
+        let is_about_http = self.kind() == Some(TargetKind::Http) || self.has_http_details();
         let (changed, is_changed) = match (self.kind(), current) {
-            (Some(Kind::Http) | None, Some(Target::Handler(current)))
+            (Some(TargetKind::Http) | None, Some(Target::Handler(current)))
                 if current.handler == SIGNED_HTTP && is_about_http =>
             {
                 let signed = SignedTarget::read(&current.payload)
                     .map_err(|error| Failure::usage(format!("{error}; replace it with --payload")))?;
                 (Some(self.http(signed.to_plain(), Some(signed.key))?), true)
             }
-            (Some(Kind::Command), Some(current @ (Target::Command(_) | Target::Container(_)))) => {
+            (Some(TargetKind::Command), Some(current @ (Target::Command(_) | Target::Container(_)))) => {
                 (Some(self.command(current)?), true)
             }
-            (Some(Kind::Command), _) => (Some(self.command(Target::Command(Default::default()))?), true),
-            (Some(Kind::Http), Some(Target::Http(current))) => (Some(self.http(current, None)?), true),
-            (Some(Kind::Http), _) => (Some(self.http(pb::HttpTarget::default(), None)?), true),
-            (Some(Kind::Handler), Some(Target::Handler(current))) => (Some(self.handler(current)?), true),
-            (Some(Kind::Handler), _) => (Some(self.handler(pb::HandlerTarget::default())?), true),
+            (Some(TargetKind::Command), _) => {
+                (Some(self.command(Target::Command(Default::default()))?), true)
+            }
+            (Some(TargetKind::Http), Some(Target::Http(current))) => (Some(self.http(current, None)?), true),
+            (Some(TargetKind::Http), _) => (Some(self.http(pb::HttpTarget::default(), None)?), true),
+            (Some(TargetKind::Handler), Some(Target::Handler(current))) => {
+                (Some(self.handler(current)?), true)
+            }
+            (Some(TargetKind::Handler), _) => (Some(self.handler(pb::HandlerTarget::default())?), true),
             (None, current) => match (self.has_details(), current) {
                 (false, current) => (current, false),
                 (true, Some(current @ (Target::Command(_) | Target::Container(_)))) => {
@@ -150,13 +154,13 @@ impl TargetArgs {
     }
 
     /// The kind of target that the flags name, if any.
-    fn kind(&self) -> Option<Kind> {
+    fn kind(&self) -> Option<TargetKind> {
         if self.command.is_some() || !self.program.is_empty() || self.image.is_some() {
-            Some(Kind::Command)
+            Some(TargetKind::Command)
         } else if self.http_post.is_some() || self.url.is_some() {
-            Some(Kind::Http)
+            Some(TargetKind::Http)
         } else {
-            self.handler.is_some().then_some(Kind::Handler)
+            self.handler.is_some().then_some(TargetKind::Handler)
         }
     }
 
@@ -277,7 +281,7 @@ impl TargetArgs {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum TargetKind {
     Command,
     Http,
     Handler,
