@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: belfry/v1/coverage.proto
 
-// The account of a schedule says which of its time is served, owed or excused. Edits and retention do not change it.
+// The coverage of a schedule says which of its time is done, owed or excused. Edits and retention do not change it.
 // Its calls are in ScheduleService.
 
 package belfryv1
@@ -33,13 +33,13 @@ const (
 	Period_SERVED Period_State = 1
 	// A run that is not over holds it.
 	Period_OPEN Period_State = 2
-	// Its work is not done. A success or a dismissal ends the debt.
+	// Its work is not done. It stays owed until a success or a dismissal.
 	Period_OWED Period_State = 3
 	// Its work is not done, and a user wanted that.
 	Period_EXCUSED Period_State = 4
 	// An UNKNOWN run covers it, and is not settled.
 	Period_UNKNOWN Period_State = 5
-	// The cluster does not know which of it was served. No remedy runs it unasked. See `owing`.
+	// Possibly done: the cluster does not know which of it was done. No remedy runs it unasked. See `owing`.
 	Period_BLURRED Period_State = 6
 )
 
@@ -105,7 +105,7 @@ const (
 	Period_FROZEN    Period_Cause = 4
 	Period_CANCELLED Period_Cause = 5
 	Period_DISMISSED Period_Cause = 6
-	// A schedule that it runs after was excused. It becomes MISSED if that schedule owes or serves the time later.
+	// A schedule that it runs after was excused. It becomes MISSED if that schedule later owes or does that work.
 	Period_UPSTREAM Period_Cause = 40
 	// The time was never handed to a run: it lies before the creation of the schedule.
 	Period_BEFORE Period_Cause = 7
@@ -177,14 +177,14 @@ type Period struct {
 	EndTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=end_time,json=endTime,proto3" json:"end_time,omitempty"`
 	State   Period_State           `protobuf:"varint,3,opt,name=state,proto3,enum=belfry.v1.Period_State" json:"state,omitempty"`
 	Cause   Period_Cause           `protobuf:"varint,4,opt,name=cause,proto3,enum=belfry.v1.Period_Cause" json:"cause,omitempty"`
-	// The number of periods. 0 where the account does not count them: SERVED, BLURRED and BEFORE.
+	// The number of periods. 0 where the coverage does not count them: SERVED, BLURRED and BEFORE.
 	Count uint64 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
-	// True for OWED time, and for BLURRED time that may hold a debt.
+	// True for OWED time, and for BLURRED time that may hold an owed period.
 	Owing bool `protobuf:"varint,6,opt,name=owing,proto3" json:"owing,omitempty"`
 	// The state in words.
 	Text string `protobuf:"bytes,7,opt,name=text,proto3" json:"text,omitempty"`
-	// In Run.period: the run that served it or holds it, if the ledger has that run.
-	// In ListOwedPeriods: the run that left the debt, if the ledger has that run.
+	// In Run.period: the run that did its work or holds it, if the ledger has that run.
+	// In ListOwedPeriods: the run that left it owed, if the ledger has that run.
 	Run string `protobuf:"bytes,8,opt,name=run,proto3" json:"run,omitempty"`
 	// The user who asked for `run`. Empty for a run of the timing.
 	Actor string `protobuf:"bytes,9,opt,name=actor,proto3" json:"actor,omitempty"`
@@ -309,7 +309,7 @@ type Coverage struct {
 	Periods []*Period `protobuf:"bytes,1,rep,name=periods,proto3" json:"periods,omitempty"`
 	// The end of the last window. The next window begins here.
 	HandedUntilTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=handed_until_time,json=handedUntilTime,proto3" json:"handed_until_time,omitempty"`
-	// Owed periods of the whole account, whatever the range is. Owing BLURRED time counts as one.
+	// Owed periods of the whole coverage, whatever the range is. Owing BLURRED time counts as one.
 	OwedCount     uint64 `protobuf:"varint,3,opt,name=owed_count,json=owedCount,proto3" json:"owed_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

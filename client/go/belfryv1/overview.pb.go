@@ -40,7 +40,7 @@ const (
 	Overview_STALE   Overview_State = 4
 	Overview_RUNNING Overview_State = 5
 	Overview_WAITING Overview_State = 6
-	// Served, but not by its first run.
+	// Done, but not by its first run.
 	Overview_REPAIRED  Overview_State = 7
 	Overview_SUCCEEDED Overview_State = 8
 	// Excused, or not needed.

@@ -222,8 +222,8 @@ type RepairRequest struct {
 	Filter string `protobuf:"bytes,15,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Resource names of schedules or items to leave out; at most 1000. A schedule stands for its items, too.
 	Excluded []string `protobuf:"bytes,17,rep,name=excluded,proto3" json:"excluded,omitempty"`
-	// Takes every debt with a nominal time from this one on, and before that one. Without both, the repair takes the
-	// debts that need attention.
+	// Takes every owed period with a nominal time from this one on, and before that one. Without both, the repair takes
+	// the owed periods that need attention.
 	FromTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=from_time,json=fromTime,proto3" json:"from_time,omitempty"`
 	ToTime   *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=to_time,json=toTime,proto3" json:"to_time,omitempty"`
 	Mode     RepairRequest_Mode     `protobuf:"varint,6,opt,name=mode,proto3,enum=belfry.v1.RepairRequest_Mode" json:"mode,omitempty"`

@@ -529,7 +529,7 @@ type Backfill struct {
 	// Output only.
 	State      Backfill_State         `protobuf:"varint,7,opt,name=state,proto3,enum=belfry.v1.Backfill_State" json:"state,omitempty"`
 	CreateTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
-	// Instants of the timing in the range. It follows the account, if that has other periods.
+	// Instants of the timing in the range. It follows the coverage, if that has other periods.
 	InstantCount uint64 `protobuf:"varint,9,opt,name=instant_count,json=instantCount,proto3" json:"instant_count,omitempty"`
 	// Every instant of the range up to here has been handled.
 	CursorTime *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=cursor_time,json=cursorTime,proto3" json:"cursor_time,omitempty"`
@@ -1658,8 +1658,8 @@ type CreateBackfillRequest struct {
 	RequestId string    `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Counts the instants, and makes nothing.
 	ValidateOnly bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Makes the same backfill for its followers, and for theirs. Their runs wait for the periods before them in the chain.
-	// Needs feature level 7.
+	// Makes the same backfill for the schedules that take their instants from it, directly or through others. Their runs
+	// wait for the periods before them in the chain. Needs feature level 7.
 	Downstream bool `protobuf:"varint,40,opt,name=downstream,proto3" json:"downstream,omitempty"`
 	// Fills `consequences` in the answer.
 	Explain       bool `protobuf:"varint,160,opt,name=explain,proto3" json:"explain,omitempty"`

@@ -396,7 +396,7 @@ const (
 	Step_CANCEL_RUN Step_Action = 6
 	// ResumeSchedule of `subject`.
 	Step_RESUME Step_Action = 7
-	// TriggerSchedule of `subject`. A trigger serves no period, so it is never the remedy for a failure.
+	// TriggerSchedule of `subject`. A trigger covers no period, so it is never the remedy for a failure.
 	Step_TRIGGER Step_Action = 8
 	// Resume the pool `subject`.
 	Step_RESUME_POOL Step_Action = 9
@@ -509,7 +509,7 @@ const (
 	Concern_LONG_PAUSE Concern_Cause = 13
 	// The ledger of schedules is ahead of the clock: they start nothing until that time.
 	Concern_AHEAD Concern_Cause = 14
-	// Any other debt that needs a person: a run expired, was skipped or was settled as not run, or the schedule owes
+	// Any other owed work that needs a person: a run expired, was skipped or was settled as not run, or the schedule owes
 	// each period. `subject`: the schedule, or nothing if several have the same reason.
 	Concern_NOT_SERVED Concern_Cause = 15
 	// Executors take the runs and cannot start them, for example because a registry or a service is away. The runs are
@@ -752,7 +752,7 @@ const (
 	Discrepancy_AHEAD Discrepancy_Kind = 61
 	// The period is owed, and the ledger has no run of it.
 	Discrepancy_OWED Discrepancy_Kind = 80
-	// The account has no details of the time up to `nominal_time`, and some of it may be owed.
+	// The coverage has no details of the time up to `nominal_time`, and some of it may be owed.
 	Discrepancy_BLURRED Discrepancy_Kind = 81
 	// The work succeeded `lateness` after its deadline. Only with `strict`.
 	Discrepancy_DEADLINE_MISSED Discrepancy_Kind = 170
@@ -1288,7 +1288,7 @@ type Run struct {
 	ReasonText string `protobuf:"bytes,90,opt,name=reason_text,json=reasonText,proto3" json:"reason_text,omitempty"`
 	// A sentence that says why `output_tail` is empty although the run may have printed something. Only in GetRun.
 	OutputNote string `protobuf:"bytes,91,opt,name=output_note,json=outputNote,proto3" json:"output_note,omitempty"`
-	// The state of its window in the account, with the run that served it or holds it. Only in GetRun, and in ListRuns
+	// The state of its window in the coverage, with the run that did its work or holds it. Only in GetRun, and in ListRuns
 	// `with_periods`. In the answer of RepeatRun it is the state that the window had before.
 	Period *Period `protobuf:"bytes,70,opt,name=period,proto3" json:"period,omitempty"`
 	// Set if it succeeded after `liveness.done_within`. A schedule keeps this for its last 100 late runs.
@@ -2133,7 +2133,7 @@ type RepeatRunRequest struct {
 	Actor        string `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
 	RequestId    string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	ValidateOnly bool   `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Refuses a window that is served, or may be: FAILED_PRECONDITION, with the reason NOT_OWED. A run that is itself
+	// Refuses a window that is done, or may be: FAILED_PRECONDITION, with the reason NOT_OWED. A run that is itself
 	// UNKNOWN is repeated, so set `unless_unknown`, too.
 	UnlessServed bool `protobuf:"varint,70,opt,name=unless_served,json=unlessServed,proto3" json:"unless_served,omitempty"`
 	// Refuses a run that is UNKNOWN, because its work may be done: FAILED_PRECONDITION, with the reason RUN_UNKNOWN.
@@ -2439,7 +2439,7 @@ type Attention struct {
 	NextTime     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=next_time,json=nextTime,proto3" json:"next_time,omitempty"`
 	NextSchedule string                 `protobuf:"bytes,5,opt,name=next_schedule,json=nextSchedule,proto3" json:"next_schedule,omitempty"`
 	// True if the leader judged everything in question, no concern is urgent, and the report of the last day is clean,
-	// with all debts of schedules that owe each period.
+	// with all owed periods of schedules that owe each period.
 	AllClear bool `protobuf:"varint,80,opt,name=all_clear,json=allClear,proto3" json:"all_clear,omitempty"`
 	// The verdict in a few words: "2 things need you".
 	Headline string `protobuf:"bytes,81,opt,name=headline,proto3" json:"headline,omitempty"`
@@ -2452,7 +2452,7 @@ type Attention struct {
 	// The periods that keep the report of the last day from being clean, and the number of their schedules.
 	UnservedCount         uint64 `protobuf:"varint,85,opt,name=unserved_count,json=unservedCount,proto3" json:"unserved_count,omitempty"`
 	UnservedScheduleCount uint64 `protobuf:"varint,86,opt,name=unserved_schedule_count,json=unservedScheduleCount,proto3" json:"unserved_schedule_count,omitempty"`
-	// Periods of the last day that were not served, but need nobody now: a later run has succeeded or is running. One
+	// Periods of the last day that were not done, but need nobody now: a later run has succeeded or is running. One
 	// entry for each schedule, at most 20, the newest first.
 	PastConcerns []*Concern `protobuf:"bytes,87,rep,name=past_concerns,json=pastConcerns,proto3" json:"past_concerns,omitempty"`
 	// The earliest deadline that has not passed. Unset for one schedule and with a selector. Above 2000 schedules, a new
@@ -3412,8 +3412,8 @@ type ScheduleReport struct {
 	// Instants that are DUE within their start grace, that are RUNNING, or that have just passed
 	// and have no row yet.
 	OpenCount uint64 `protobuf:"varint,10,opt,name=open_count,json=openCount,proto3" json:"open_count,omitempty"`
-	// All discrepancies. They keep the schedule from being clean. A debt is one if it lies or was booked in the range,
-	// and under OWES_EACH whatever the range is.
+	// All discrepancies. They keep the schedule from being clean. An owed period is one if it lies or was booked in the
+	// range, and under OWES_EACH whatever the range is.
 	DiscrepancyCount uint64 `protobuf:"varint,11,opt,name=discrepancy_count,json=discrepancyCount,proto3" json:"discrepancy_count,omitempty"`
 	// The newest discrepancies, at most 20.
 	Discrepancies []*Discrepancy `protobuf:"bytes,12,rep,name=discrepancies,proto3" json:"discrepancies,omitempty"`
@@ -3819,8 +3819,8 @@ type RunExplanation struct {
 	Steps []*Step `protobuf:"bytes,82,rep,name=steps,proto3" json:"steps,omitempty"`
 	// One sentence for each thing that this answer could not judge, because it is a stale read.
 	Unjudged []string `protobuf:"bytes,83,rep,name=unjudged,proto3" json:"unjudged,omitempty"`
-	// The state of the period in the account, also if the ledger has dropped its row. An owed period names the run that
-	// left the debt.
+	// The state of the period in the coverage, also if the ledger has dropped its row. An owed period names the run that
+	// left it owed.
 	Period        *Period `protobuf:"bytes,84,opt,name=period,proto3" json:"period,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4702,7 +4702,7 @@ func (x *ScheduleReport_StateCount) GetCount() uint64 {
 // Counts each expected instant once: the sum is `expected_count`.
 type ScheduleReport_Outcomes struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Served, by its own run or by another one.
+	// Done, by its own run or by another one.
 	Succeeded uint64 `protobuf:"varint,1,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	// MERGED into a run that succeeded.
 	Merged uint64 `protobuf:"varint,2,opt,name=merged,proto3" json:"merged,omitempty"`

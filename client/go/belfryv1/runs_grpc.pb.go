@@ -50,7 +50,7 @@ type RunServiceClient interface {
 	ResolveRun(ctx context.Context, in *ResolveRunRequest, opts ...grpc.CallOption) (*Run, error)
 	// Makes a run again, for the same instant and window and with the same target. The new run is a row of its own, and
 	// waits its turn as a trigger does. The run must be over. It may have succeeded: the reason says why it is repeated.
-	// If a part of the window is served and another is not, only the rest runs. Time that another run holds is refused.
+	// If a part of the window is done and another is not, only the rest runs. Time that another run holds is refused.
 	//
 	// FAILED_PRECONDITION, with the reason DEFINITION_FORGOTTEN, says that the schedule was changed since, and that the
 	// cluster does not know the former target any more. A backfill in the mode REPROCESS runs the instant with the
@@ -243,7 +243,7 @@ type RunServiceServer interface {
 	ResolveRun(context.Context, *ResolveRunRequest) (*Run, error)
 	// Makes a run again, for the same instant and window and with the same target. The new run is a row of its own, and
 	// waits its turn as a trigger does. The run must be over. It may have succeeded: the reason says why it is repeated.
-	// If a part of the window is served and another is not, only the rest runs. Time that another run holds is refused.
+	// If a part of the window is done and another is not, only the rest runs. Time that another run holds is refused.
 	//
 	// FAILED_PRECONDITION, with the reason DEFINITION_FORGOTTEN, says that the schedule was changed since, and that the
 	// cluster does not know the former target any more. A backfill in the mode REPROCESS runs the instant with the

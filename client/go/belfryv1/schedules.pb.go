@@ -91,9 +91,9 @@ type Owes int32
 
 const (
 	Owes_OWES_UNSPECIFIED Owes = 0 // LATEST
-	// A debt needs a person until a later run succeeds. For backups, caches and heartbeats.
+	// An owed period needs a person until a later run succeeds. For backups, caches and heartbeats.
 	Owes_OWES_LATEST Owes = 1
-	// A debt needs a person until it is served or dismissed. For work by period.
+	// An owed period needs a person until it is done or dismissed. For work by period.
 	Owes_OWES_EACH Owes = 2
 )
 
@@ -487,7 +487,7 @@ type After_When int32
 
 const (
 	After_WHEN_UNSPECIFIED After_When = 0 // SUCCEEDED
-	// Its work is served.
+	// Its work is done.
 	After_SUCCEEDED After_When = 1
 	// Its run is over, whatever the result.
 	After_ENDED After_When = 2
@@ -1242,7 +1242,7 @@ func (x *After) GetWhen() After_When {
 }
 
 // The items of a schedule. Each item is a schedule of its own, named `{schedule}@{item}`, with its own runs and its own
-// account. Only the cluster creates and edits these. Lists of schedules leave them out, unless their filter has an `@`.
+// coverage. Only the cluster creates and edits these. Lists of schedules leave them out, unless their filter has an `@`.
 //
 // A pause, a resume, a trigger, a dismissal and a deletion of the schedule apply to all of its items. Lists and watches of
 // its runs and its owed periods, and its report, include those of its items. MakeUp and CreateBackfill name one item.
@@ -1335,11 +1335,11 @@ func (x *Each) GetIsItem() bool {
 type ItemCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Count uint32                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	// Items whose last period is served.
+	// Items whose last period is done.
 	DoneCount    uint32 `protobuf:"varint,2,opt,name=done_count,json=doneCount,proto3" json:"done_count,omitempty"`
 	RunningCount uint32 `protobuf:"varint,3,opt,name=running_count,json=runningCount,proto3" json:"running_count,omitempty"`
 	WaitingCount uint32 `protobuf:"varint,4,opt,name=waiting_count,json=waitingCount,proto3" json:"waiting_count,omitempty"`
-	// Items with an UNKNOWN run, or with a debt that needs a person.
+	// Items with an UNKNOWN run, or with an owed period that needs a person.
 	OwedCount uint32 `protobuf:"varint,5,opt,name=owed_count,json=owedCount,proto3" json:"owed_count,omitempty"`
 	// The counts in words: "497 of 500 done, 3 owed: a, b, c".
 	Summary       string `protobuf:"bytes,6,opt,name=summary,proto3" json:"summary,omitempty"`
@@ -1487,7 +1487,7 @@ type Liveness struct {
 	// A run of the timing is reported if it is not done this long after its instant, whether it has begun or not. It is
 	// reported earlier if its usual duration says that it will not be. It goes on. Unset: no limit. Needs feature level 7.
 	DoneWithin *durationpb.Duration `protobuf:"bytes,45,opt,name=done_within,json=doneWithin,proto3" json:"done_within,omitempty"`
-	// The debts that need a person. It may change at any time. Needs feature level 7.
+	// The owed periods that need a person. It may change at any time. Needs feature level 7.
 	Owes          Owes `protobuf:"varint,5,opt,name=owes,proto3,enum=belfry.v1.Owes" json:"owes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3078,7 +3078,7 @@ type ScheduleStatus struct {
 	BegunCount uint64 `protobuf:"varint,12,opt,name=begun_count,json=begunCount,proto3" json:"begun_count,omitempty"`
 	// The schedules that name this one in `after`, by the last parts of their names: the oldest 100.
 	Dependents []string `protobuf:"bytes,40,rep,name=dependents,proto3" json:"dependents,omitempty"`
-	// Set for a follower in UTC whose leader has another zone. Its times are read and shown in that zone.
+	// Set for a schedule in UTC that takes its instants from one in another zone. Its times are read and shown in that zone.
 	LeaderTimeZone string `protobuf:"bytes,41,opt,name=leader_time_zone,json=leaderTimeZone,proto3" json:"leader_time_zone,omitempty"`
 	// It is meant to have no instants, or has the timing of a schedule that is. Only triggers run it.
 	ByHand bool `protobuf:"varint,140,opt,name=by_hand,json=byHand,proto3" json:"by_hand,omitempty"`
@@ -3654,7 +3654,7 @@ type ListSchedulesRequest struct {
 	//   - conditions on labels as in ReportRuns: `team=billing`, `!legacy`, and `owned,` with a comma that tells it from
 	//     a name
 	//   - `state:active`, `state:paused`, `state:completed` or `state:failing`, which is a schedule whose last run was
-	//     FAILED, TIMED_OUT or UNKNOWN, or that has a debt that needs a person
+	//     FAILED, TIMED_OUT or UNKNOWN, or that has an owed period that needs a person
 	Filter string `protobuf:"bytes,4,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Fills `status.recent` with the states of so many runs, at most 100.
 	RecentCount int32 `protobuf:"varint,5,opt,name=recent_count,json=recentCount,proto3" json:"recent_count,omitempty"`
@@ -3946,7 +3946,7 @@ type DeleteScheduleRequest struct {
 	// Only with `validate_only`: schedules of its namespace that will be changed or deleted before it. They may name it
 	// in `after`.
 	AssumedSchedules []string `protobuf:"bytes,40,rep,name=assumed_schedules,json=assumedSchedules,proto3" json:"assumed_schedules,omitempty"`
-	// A schedule with OWES_EACH and debts is deleted only with this. Otherwise: FAILED_PRECONDITION, with the reason OWING.
+	// A schedule with OWES_EACH and owed periods is deleted only with this. Otherwise: FAILED_PRECONDITION, with the reason OWING.
 	Dismiss bool `protobuf:"varint,70,opt,name=dismiss,proto3" json:"dismiss,omitempty"`
 	// Fills `consequences` in the result of BatchDeleteSchedules. The single call has no answer to fill.
 	Explain       bool `protobuf:"varint,160,opt,name=explain,proto3" json:"explain,omitempty"`
@@ -4608,12 +4608,13 @@ type TriggerScheduleRequest struct {
 	RequestId    string                 `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	ValidateOnly bool                   `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// Values for parameters that the schedule declares; the others have their defaults. A run with other values than the
-	// defaults serves no period and ends no debt. INVALID_ARGUMENT, with the reason INVALID_PARAMS, refuses an unknown name,
+	// defaults covers no period, owed or not. INVALID_ARGUMENT, with the reason INVALID_PARAMS, refuses an unknown name,
 	// a value that is not among the choices, and a missing required value.
 	Params map[string]string `protobuf:"bytes,60,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Also triggers its followers, and theirs. Each of these runs waits for the runs of this trigger that its `after`
-	// names. A schedule is left out if the first one that it names takes no part, or if it lacks a parameter whose default
-	// this trigger overrides. Needs feature level 7, and leaves schedules out from level 8 on.
+	// Also triggers the schedules that take their instants from it, directly or through others. Each of these runs waits
+	// for the runs of this trigger that its `after` names. A schedule is left out if the first one that it names takes no
+	// part, or if it lacks a parameter whose default this trigger overrides. Needs feature level 7, and leaves schedules
+	// out from level 8 on.
 	Downstream bool                           `protobuf:"varint,40,opt,name=downstream,proto3" json:"downstream,omitempty"`
 	Overlap    TriggerScheduleRequest_Overlap `protobuf:"varint,5,opt,name=overlap,proto3,enum=belfry.v1.TriggerScheduleRequest_Overlap" json:"overlap,omitempty"`
 	// Fills `consequences` in the answer.

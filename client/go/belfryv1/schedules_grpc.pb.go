@@ -64,7 +64,7 @@ type ScheduleServiceClient interface {
 	// Changes the masked fields. An update that changes nothing keeps the etag and the generation.
 	UpdateSchedule(ctx context.Context, in *UpdateScheduleRequest, opts ...grpc.CallOption) (*Schedule, error)
 	// Deletes a schedule. Its waiting runs become CANCELLED, its running ones go on to their end,
-	// and its rows stay. Its debts are dismissed: see `dismiss`.
+	// and its rows stay. Its owed periods are dismissed: see `dismiss`.
 	DeleteSchedule(ctx context.Context, in *DeleteScheduleRequest, opts ...grpc.CallOption) (*emptypb.Empty, error)
 	// Pauses a schedule. Until it is resumed, every instant becomes a row SKIPPED/PAUSED, and nothing
 	// starts by itself. A pause with another actor or reason adds a hold, up to 8, and leaves the others as they are.
@@ -76,14 +76,14 @@ type ScheduleServiceClient interface {
 	TriggerSchedule(ctx context.Context, in *TriggerScheduleRequest, opts ...grpc.CallOption) (*Run, error)
 	// Asks the executors that would take the runs of a schedule whether they could start its command. Starts nothing.
 	CheckSchedule(ctx context.Context, in *CheckScheduleRequest, opts ...grpc.CallOption) (*CheckScheduleResponse, error)
-	// Reads the account of a schedule: which of its time is served, owed or excused.
+	// Reads the coverage of a schedule: which of its time is done, owed or excused.
 	GetCoverage(ctx context.Context, in *GetCoverageRequest, opts ...grpc.CallOption) (*Coverage, error)
 	// Lists OWED periods one by one: schedules in order of creation, and the oldest period of each first.
 	ListOwedPeriods(ctx context.Context, in *ListOwedPeriodsRequest, opts ...grpc.CallOption) (*ListOwedPeriodsResponse, error)
-	// Runs one OWED period, with its old window. The run has the target of the run that left the debt, while the cluster
+	// Runs one OWED period, with its old window. The run has the target of the run that left it owed, while the cluster
 	// knows that, and else the present one. FAILED_PRECONDITION, with the reason NOT_OWED, refuses any other time.
 	MakeUp(ctx context.Context, in *MakeUpRequest, opts ...grpc.CallOption) (*Run, error)
-	// Ends debts without a run. UNKNOWN periods stay until their runs are settled.
+	// Excuses owed periods without a run. UNKNOWN periods stay until their runs are settled.
 	DismissDebt(ctx context.Context, in *DismissDebtRequest, opts ...grpc.CallOption) (*DismissDebtResponse, error)
 	// Says when a timing would fire, and how that differs from a schedule as it is. Stores nothing.
 	PreviewTiming(ctx context.Context, in *PreviewTimingRequest, opts ...grpc.CallOption) (*TimingPreview, error)
@@ -342,7 +342,7 @@ type ScheduleServiceServer interface {
 	// Changes the masked fields. An update that changes nothing keeps the etag and the generation.
 	UpdateSchedule(context.Context, *UpdateScheduleRequest) (*Schedule, error)
 	// Deletes a schedule. Its waiting runs become CANCELLED, its running ones go on to their end,
-	// and its rows stay. Its debts are dismissed: see `dismiss`.
+	// and its rows stay. Its owed periods are dismissed: see `dismiss`.
 	DeleteSchedule(context.Context, *DeleteScheduleRequest) (*emptypb.Empty, error)
 	// Pauses a schedule. Until it is resumed, every instant becomes a row SKIPPED/PAUSED, and nothing
 	// starts by itself. A pause with another actor or reason adds a hold, up to 8, and leaves the others as they are.
@@ -354,14 +354,14 @@ type ScheduleServiceServer interface {
 	TriggerSchedule(context.Context, *TriggerScheduleRequest) (*Run, error)
 	// Asks the executors that would take the runs of a schedule whether they could start its command. Starts nothing.
 	CheckSchedule(context.Context, *CheckScheduleRequest) (*CheckScheduleResponse, error)
-	// Reads the account of a schedule: which of its time is served, owed or excused.
+	// Reads the coverage of a schedule: which of its time is done, owed or excused.
 	GetCoverage(context.Context, *GetCoverageRequest) (*Coverage, error)
 	// Lists OWED periods one by one: schedules in order of creation, and the oldest period of each first.
 	ListOwedPeriods(context.Context, *ListOwedPeriodsRequest) (*ListOwedPeriodsResponse, error)
-	// Runs one OWED period, with its old window. The run has the target of the run that left the debt, while the cluster
+	// Runs one OWED period, with its old window. The run has the target of the run that left it owed, while the cluster
 	// knows that, and else the present one. FAILED_PRECONDITION, with the reason NOT_OWED, refuses any other time.
 	MakeUp(context.Context, *MakeUpRequest) (*Run, error)
-	// Ends debts without a run. UNKNOWN periods stay until their runs are settled.
+	// Excuses owed periods without a run. UNKNOWN periods stay until their runs are settled.
 	DismissDebt(context.Context, *DismissDebtRequest) (*DismissDebtResponse, error)
 	// Says when a timing would fire, and how that differs from a schedule as it is. Stores nothing.
 	PreviewTiming(context.Context, *PreviewTimingRequest) (*TimingPreview, error)

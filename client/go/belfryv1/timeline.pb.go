@@ -227,8 +227,8 @@ func (x *GetTimelineRequest) GetToTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// Work lies in the cell of its nominal time. Debts come from the accounts. All else comes from the runs that the ledger
-// still has. The failures of a deleted schedule count as dismissed.
+// Work lies in the cell of its nominal time. Owed periods come from the coverage. All else comes from the runs that the
+// ledger still has. The failures of a deleted schedule count as dismissed.
 type Timeline struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	FromTime *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=from_time,json=fromTime,proto3" json:"from_time,omitempty"`
@@ -241,7 +241,7 @@ type Timeline struct {
 	FurtherCount uint64 `protobuf:"varint,5,opt,name=further_count,json=furtherCount,proto3" json:"further_count,omitempty"`
 	// The verdict on all namespaces, in sentences.
 	Summary string `protobuf:"bytes,6,opt,name=summary,proto3" json:"summary,omitempty"`
-	// True if there were too many debts or failed runs to read all.
+	// True if there were too many owed periods or failed runs to read all.
 	Partial bool `protobuf:"varint,7,opt,name=partial,proto3" json:"partial,omitempty"`
 	// Set if there were too many other runs or changes to read all. Some from before this time are missing.
 	WholeFromTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=whole_from_time,json=wholeFromTime,proto3" json:"whole_from_time,omitempty"`
