@@ -178,8 +178,9 @@ pub fn documents(
     let mut all = Vec::with_capacity(values.len());
     for value in &values {
         // Namespaces and accounts name pools, too, but no list has a name of its own.
-        let mut lists = DocumentKind::ALL.into_iter().filter(|_| value.get("name").is_none());
-        let (kind, items) = match (value, lists.find_map(|kind| Some((kind, value.get(kind.list())?)))) {
+        let is_named = value.get("name").is_some();
+        let list = DocumentKind::ALL.into_iter().find_map(|kind| Some((kind, value.get(kind.list())?)));
+        let (kind, items) = match (value, if is_named { None } else { list }) {
             (Value::Sequence(items), _) => (usual, items.as_slice()),
             (_, Some((kind, Value::Sequence(items)))) => (kind, items.as_slice()),
             (_, Some((kind, _))) => return Err(format!("`{}` must be a list", kind.list())),

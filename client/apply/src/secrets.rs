@@ -37,8 +37,9 @@ pub(crate) fn resolved(document: &Value, secrets: Secrets<'_>, found: &mut Viola
 }
 
 fn source(value: &Value) -> Option<Source<'_>> {
-    let text = |key| {
-        value.get(key).and_then(Value::as_str).filter(|_| value.as_mapping().is_some_and(|it| it.len() == 1))
-    };
+    if value.as_mapping()?.len() != 1 {
+        return None;
+    }
+    let text = |key| value.get(key).and_then(Value::as_str);
     text("file").map(Source::File).or_else(|| text("env").map(Source::Env))
 }

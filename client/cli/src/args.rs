@@ -174,7 +174,9 @@ impl Cli {
             if !is_given("endpoint") {
                 cli.global.endpoint.clone_from(&login.endpoints);
             }
-            if let Some(namespace) = login.namespace.as_ref().filter(|_| !is_given("namespace")) {
+            if let Some(namespace) = &login.namespace
+                && !is_given("namespace")
+            {
                 cli.global.namespace.clone_from(namespace);
             }
         }

@@ -330,7 +330,9 @@ fn headers(target: &pb::HttpTarget, run: &RunContext) -> Result<HeaderMap, HttpE
     if !headers.contains_key(IDEMPOTENCY_KEY) {
         set(&mut headers, IDEMPOTENCY_KEY.as_str(), &run.idempotency_key)?;
     }
-    if let Some(parent) = run.trace_parent().filter(|_| !headers.contains_key(TRACE_PARENT)) {
+    if let Some(parent) = run.trace_parent()
+        && !headers.contains_key(TRACE_PARENT)
+    {
         set(&mut headers, TRACE_PARENT, parent)?;
     }
     set(&mut headers, "Belfry-Run", run.run.as_str())?;

@@ -72,8 +72,10 @@ impl Offer {
 
     /// The folders with signing keys of the namespaces that this executor does not serve.
     pub fn foreign_keys(&self) -> Vec<PathBuf> {
-        let folders =
-            self.signed.iter().filter(|_| !self.namespaces.is_empty()).flat_map(SignedHandler::key_folders);
+        if self.namespaces.is_empty() {
+            return Vec::new();
+        }
+        let folders = self.signed.iter().flat_map(SignedHandler::key_folders);
         folders.filter(|folder| !self.namespaces.iter().any(|served| folder.ends_with(served))).collect()
     }
 

@@ -222,11 +222,14 @@ impl Found {
 impl Import {
     /// The warning about written commands that executors of several hosts would take.
     pub fn spread_over(&self, executors: &[pb::ExecutorStatus]) -> Option<String> {
+        if !self.origin.is_of_a_host {
+            return None;
+        }
         let is_free = |plan: &&Plan| {
             matches!(plan.result, Some(Outcome::Created | Outcome::Updated))
                 && plan.definition.executor_labels.is_empty()
         };
-        let schedule = &self.plans.iter().find(is_free).filter(|_| self.origin.is_of_a_host)?.definition;
+        let schedule = &self.plans.iter().find(is_free)?.definition;
         let pool = if schedule.pool.is_empty() { "default" } else { &schedule.pool };
         let namespace = names::namespace_of(&schedule.name);
         let takers = executors.iter().filter(|it| {

@@ -156,8 +156,8 @@ impl Plan {
         };
         // A draft that runs after another one has that one's `when`, to show its next fires.
         let is_downstream = !schedule.after.is_empty();
-        for warning in warnings.into_iter().filter(|_| !is_downstream) {
-            if !remarks.notes.contains(&warning) {
+        for warning in warnings {
+            if !is_downstream && !remarks.notes.contains(&warning) {
                 remarks.notes.push(warning);
             }
         }
@@ -241,7 +241,7 @@ impl Outlooks {
         let is_shared = !rule.contains('H');
         let wall = when.source.as_ref().map(Source::follows_the_wall);
         let key = (draft.expression.clone(), rule, when.time_zone.clone(), when.start, when.end, wall);
-        if let Some(known) = self.0.get(&key).filter(|_| is_shared) {
+        if is_shared && let Some(known) = self.0.get(&key) {
             return Ok(known.clone());
         }
         let timing = when.timing(&draft.name, now)?;

@@ -159,7 +159,9 @@ impl Run {
 impl fmt::Display for Run {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} is {}", self.name(), self.state().as_str_name())?;
-        if let Some(duration) = self.duration().filter(|_| self.has_ended()) {
+        if self.has_ended()
+            && let Some(duration) = self.duration()
+        {
             write!(f, " after {}", belfry_timing::format_duration(duration))?;
         }
         if let Some(reason) = self.reason() {

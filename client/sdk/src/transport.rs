@@ -84,7 +84,8 @@ impl Dialer {
         let connected = if self.dial.is_none() && !address.is_secured() {
             endpoint.connect().await
         } else {
-            let (dial, secure) = (self.dial.clone(), proof.clone().filter(|_| address.is_secured()));
+            let dial = self.dial.clone();
+            let secure = if address.is_secured() { proof.clone() } else { None };
             let connector = tower::service_fn(move |uri: Uri| {
                 let stream = dialled(dial.clone(), uri);
                 let secure = secure.clone();

@@ -225,7 +225,7 @@ impl Cluster {
 
     /// The key, if clients and executors show it.
     pub fn shown_key(&self) -> Option<&Key> {
-        self.key.as_ref().filter(|_| self.is_key_shown)
+        if self.is_key_shown { self.key.as_ref() } else { None }
     }
 
     /// Addresses of the client APIs.

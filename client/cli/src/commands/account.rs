@@ -241,7 +241,9 @@ async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure> {
         client.put_account(request).await
     };
     let account = documents::change(change, read, edit, write).await?;
-    if let Some(issuer) = args.login.as_ref().filter(|_| account.login.is_some()) {
+    if let Some(issuer) = &args.login
+        && account.login.is_some()
+    {
         warn_of_unknown_issuer(&client, issuer).await;
     }
     show(context, account)

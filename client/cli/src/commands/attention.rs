@@ -42,8 +42,8 @@ pub(super) fn screen(printer: &Printer, concerns: &[ConcernView], now: i64) -> S
 pub(super) fn item(concern: &ConcernView, now: i64) -> String {
     // These texts name a date, and the age of the warning would read as the age of that date.
     let has_date = matches!(concern.cause(), Cause::CalendarEnding | Cause::TokenExpiring);
-    let since =
-        Instant::of(concern.since.as_ref()).filter(|_| !has_date).map(|since| text::relative(since.0, now));
+    let since = if has_date { None } else { Instant::of(concern.since.as_ref()) };
+    let since = since.map(|since| text::relative(since.0, now));
     // The text names one schedule, and not several.
     let is_told = |name: &String| concern.text.starts_with(&format!("{} ", names::with_namespace(name)));
     let names = concern.schedules.iter().filter(|name| !is_told(name));

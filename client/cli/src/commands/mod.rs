@@ -92,9 +92,8 @@ impl Context {
         let is_flag = |file: &Option<std::path::PathBuf>, variable| {
             file.is_some() && *file != std::env::var_os(variable).map(Into::into)
         };
-        let key_file = key_file
-            .as_ref()
-            .filter(|_| is_flag(key_file, "BELFRY_KEY_FILE") || !is_flag(token_file, "BELFRY_TOKEN_FILE"));
+        let prefers_key = is_flag(key_file, "BELFRY_KEY_FILE") || !is_flag(token_file, "BELFRY_TOKEN_FILE");
+        let key_file = if prefers_key { key_file.as_ref() } else { None };
         let given = match (key_file, token_file, token) {
             (Some(file), _, _) => Some(Credentials::key_file(file)),
             (None, Some(file), _) => Some(Credentials::token_file(file)),

@@ -212,7 +212,10 @@ fn widen(
     for kind in [Kind::Overtaken, Kind::PossiblyDone, Kind::Stale] {
         let all: Vec<_> =
             pages.iter().flat_map(|page| &page.left_out).filter(|it| it.kind() == kind).collect();
-        let Some(first) = all.first().filter(|_| !offered.contains(&kind)) else { continue };
+        let Some(first) = all.first() else { continue };
+        if offered.contains(&kind) {
+            continue;
+        }
         offered.push(kind);
         all.iter()
             .filter_map(|it| it.step.as_ref())

@@ -205,7 +205,7 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
     let names: Vec<_> =
         report.schedules.iter().filter(|one| !one.is_clean()).map(|one| one.schedule.as_str()).collect();
     context.printer.one(&report, &names.join("\n"), |printer| screen(printer, &report, args))?;
-    let namespace = Some(context.global.namespace.as_str()).filter(|_| context.global.names_namespace);
+    let namespace = context.global.names_namespace.then_some(context.global.namespace.as_str());
     if report.summary.schedules == 0
         && let Some(nothing) = nothing_found(namespace, &args.selector)
     {
@@ -288,8 +288,10 @@ async fn read(
         report.to_time = Instant::of(page.to_time.as_ref());
         for mut next in std::mem::take(&mut page.schedules) {
             if let Some(group) = groups.get_mut(belfry_schedule::each::declared(&next.schedule)) {
-                for one in next.discrepancies.iter_mut().filter(|_| group.paused) {
-                    belfry_diagnosis::items::resume_instead(&mut one.steps, &group.schedule);
+                if group.paused {
+                    for one in &mut next.discrepancies {
+                        belfry_diagnosis::items::resume_instead(&mut one.steps, &group.schedule);
+                    }
                 }
                 group.add(next.into());
                 continue;

@@ -78,5 +78,5 @@ async fn end(context: &Context, sessions: &[String]) -> Result<(), Failure> {
             Err(error) => return Err(error.into()),
         }
     }
-    missing.filter(|_| !has_ended).map_or(Ok(()), |error| Err(error.into()))
+    if has_ended { Ok(()) } else { missing.map_or(Ok(()), |error| Err(error.into())) }
 }

@@ -126,7 +126,7 @@ async fn names_item(context: &Context, client: &Client, subject: &str) -> bool {
 }
 
 fn request(context: &Context, subject: &str, names_item: bool) -> Result<pb::ExplainRunRequest, Failure> {
-    if let Some((schedule, at)) = subject.rsplit_once('@').filter(|_| !names_item) {
+    if !names_item && let Some((schedule, at)) = subject.rsplit_once('@') {
         if at.is_empty() {
             return Err(Failure::usage("write a time after the @, or no @ for the newest run"));
         }
@@ -215,8 +215,9 @@ impl Fact {
     }
 
     fn cells(&self, zone: &str, now: i64, room: Option<usize>) -> Vec<Cell> {
-        let time = self.time.filter(|_| self.shows_time).map(|time| {
-            let local = text::in_zone(time.0, zone).filter(|_| zone != "UTC");
+        let time = if self.shows_time { self.time } else { None };
+        let time = time.map(|time| {
+            let local = if zone == "UTC" { None } else { text::in_zone(time.0, zone) };
             match local {
                 Some(local) if room.is_some_and(|room| room < BOTH_TIMES_ROOM) => local,
                 Some(local) => format!("{time}  {local}"),

@@ -66,7 +66,8 @@ fn look(invocation: &Invocation, identity: Option<&Identity>) -> Result<String, 
     starts(&invocation.program, Path::new(&invocation.program), &folder, false)?;
     checked.push(format!("{} {}", if line.is_some() { "shell" } else { "program" }, invocation.program));
     // A file of bash can define functions, and change the path.
-    let start = line.filter(|_| variable("BASH_ENV").is_none()).map(start_of).unwrap_or_default();
+    let start = if variable("BASH_ENV").is_none() { line.map(start_of) } else { None };
+    let start = start.unwrap_or_default();
     if let Some(next) = start.folder {
         folder = entered(folder.join(expanded(next)?), Path::new(next))?;
         checked.push(format!("folder {next}"));

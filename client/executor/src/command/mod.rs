@@ -330,7 +330,7 @@ mod tests {
             shell: PathBuf::new(),
         };
         let cause = std::io::Error::from_raw_os_error(errno as i32);
-        invocation.not_started(cause, Some(&identity).filter(|_| !user.is_empty())).await
+        invocation.not_started(cause, if user.is_empty() { None } else { Some(&identity) }).await
     }
 
     #[belfry_limit::test]

@@ -236,7 +236,8 @@ impl Adoption {
             Ok(_) | Err(ClientError::NotFound(_)) => {}
             Err(error) => return Err(error.into()),
         }
-        let after = self.hand_over(cron_job, &schedule.name).await?.filter(|_| schedule.pause.is_none());
+        let after = self.hand_over(cron_job, &schedule.name).await?;
+        let after = if schedule.pause.is_none() { after } else { None };
         let request = belfry_apply::creation(schedule, &Mode::Write);
         let request = pb::CreateScheduleRequest { after_time: after.map(Into::into), ..request };
         let created = self.client.create_schedule(request).await?;

@@ -79,7 +79,7 @@ impl Adoption {
                 let (name, event) = (run.name.split('/').nth(3)?, Event::of_run(run)?);
                 let count = counts.entry(name).or_default();
                 *count += 1;
-                cron_jobs.get(name).filter(|_| *count <= EVENTS_MAX).map(|cron_job| (cron_job, event))
+                if *count <= EVENTS_MAX { Some((cron_jobs.get(name)?, event)) } else { None }
             })
             .collect();
         futures_util::stream::iter(events)

@@ -174,7 +174,8 @@ pub(super) async fn let_deletions_pass(site: &Site, client: &Client) -> Infallib
                     continue;
                 }
             }
-            asked_at.insert(job.metadata.uid.clone(), since.filter(|_| !is_due).unwrap_or_else(Instant::now));
+            let since = if !is_due && let Some(since) = since { since } else { Instant::now() };
+            asked_at.insert(job.metadata.uid.clone(), since);
         }
     }
 }

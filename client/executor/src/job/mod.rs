@@ -100,7 +100,7 @@ impl JobHandler {
             return Err(AccessError::Namespace { name: name.clone() });
         }
         Ok(Self {
-            own_namespace: access.namespace.clone().filter(|_| *source == ClusterAccess::Pod),
+            own_namespace: if *source == ClusterAccess::Pod { access.namespace.clone() } else { None },
             api: Api::new(access),
             scope,
             namespaces,

@@ -89,7 +89,7 @@ pub(super) async fn make_room(site: &Site, new: &Metadata) {
     let order = |job: &&Arc<Job>| {
         (schedule_of(&job.metadata) != schedule_of(new), job.metadata.creation_timestamp.clone())
     };
-    if let Some(job) = kept.iter().min_by_key(order).filter(|_| !is_making_room) {
+    if !is_making_room && let Some(job) = kept.iter().min_by_key(order) {
         let deleted = site.api.delete(&**job).await;
         tracing::info!(
             namespace = site.namespace,

@@ -82,7 +82,7 @@ impl Tracker {
         let health = self.site.jobs.health();
         // Without the right to watch, a mirror lists from time to time.
         let is_listing = health.lacks_right() && health.has_listed();
-        self.error.clone().or(health.error.filter(|_| !is_listing))
+        self.error.clone().or(if is_listing { None } else { health.error })
     }
 
     /// Completes after a change, and every few seconds. Dropping the future loses no change.

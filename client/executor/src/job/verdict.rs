@@ -134,8 +134,8 @@ impl SeenJob {
 
     /// The container whose failure is the cause of the Job's.
     pub(super) fn culprit(&self) -> Option<(&Arc<Pod>, &Container)> {
-        let pod = self.failed_pod().filter(|_| self.job.end().is_some_and(|end| end.kind == "Failed"))?;
-        Some((pod, failed_container(pod)?.0))
+        let pod = self.failed_pod()?;
+        if self.job.end()?.kind == "Failed" { Some((pod, failed_container(pod)?.0)) } else { None }
     }
 
     /// Returns true if a warning concerns the present obstacle: the Job's own while it has no active pod.
@@ -147,8 +147,8 @@ impl SeenJob {
     /// Replaces a wait that names no obstacle by the latest warning. Only events name a refused pod or a missing volume.
     pub(super) fn explain(&self, wait: Wait, warnings: &[Arc<Warning>]) -> Wait {
         let is_vague = wait.cause == NO_POD || wait.is_usual() && !self.may_have_begun();
-        let latest = warnings.iter().filter(|_| is_vague).max_by_key(|it| &it.metadata.creation_timestamp);
-        latest.map_or(wait, |warning| Wait::new(&warning.reason, &warning.message))
+        let latest = warnings.iter().max_by_key(|it| &it.metadata.creation_timestamp);
+        if is_vague && let Some(latest) = latest { Wait::new(&latest.reason, &latest.message) } else { wait }
     }
 
     /// Many programs answer SIGTERM with exit code 0, however far they are. That completes their Job.
@@ -158,9 +158,11 @@ impl SeenJob {
         let is_proved = done >= self.job.status.succeeded.max(1) || condition.reason == "SuccessPolicy";
         let counted =
             self.pods.iter().filter(|pod| pod.status.phase == "Succeeded" || pod.status.reason == VANISHED);
-        match counted.rev().find_map(|pod| interference(pod)).filter(|_| !is_proved) {
-            Some(why) => Stage::Unknown(format!("{why}; exit code 0 does not say whether its work is done")),
-            None => Stage::Over(Outcome::SucceededWith { exit_code: 0, message: String::new() }),
+        match counted.rev().find_map(|pod| interference(pod)) {
+            Some(why) if !is_proved => {
+                Stage::Unknown(format!("{why}; exit code 0 does not say whether its work is done"))
+            }
+            _ => Stage::Over(Outcome::SucceededWith { exit_code: 0, message: String::new() }),
         }
     }
 
@@ -270,7 +272,9 @@ fn interference(pod: &Pod) -> Option<String> {
 /// The reason why a pod failed: an action on the pod, or else the exit of its container.
 fn why_failed(pod: &Pod) -> Option<String> {
     let status = &pod.status;
-    if let Some(why) = interference(pod).filter(|_| restarted(pod).is_none()) {
+    if let Some(why) = interference(pod)
+        && restarted(pod).is_none()
+    {
         return Some(why);
     }
     if !status.reason.is_empty() && status.reason != VANISHED {

@@ -96,7 +96,10 @@ impl OutputFile {
 
     /// Queues the file for the writer. Without a place in the queue its bytes are missing.
     fn wake_writer(&self, waiting: &mut Waiting) {
-        let Some(this) = self.this.upgrade().filter(|_| !waiting.is_queued) else { return };
+        if waiting.is_queued {
+            return;
+        }
+        let Some(this) = self.this.upgrade() else { return };
         waiting.is_queued = self.to_write.try_send(this).is_ok();
         if !waiting.is_queued {
             waiting.give_up();

@@ -42,15 +42,19 @@ impl CrontabFile {
     /// A changed meaning that holds for all lines of the file.
     pub(super) fn change(&self, crontab: &Crontab, cron: Option<Cron>, has_owner: bool) -> Option<Change> {
         let meaning = if self.is_original {
-            let line =
-                self.place(semantics::bad_line(crontab, self.form).filter(|_| cron != Some(Cron::Cronie))?);
+            if cron == Some(Cron::Cronie) {
+                return None;
+            }
+            let line = self.place(semantics::bad_line(crontab, self.form)?);
             format!(
                 "the cron of Debian and Ubuntu cannot read {line}, and so ignores the whole file; cronie runs the other lines"
             )
+        } else if has_owner {
+            return None;
         } else {
             let words: Option<Vec<_>> =
                 crontab.entries.iter().map(|entry| crontab::likely_user(&entry.command)).collect();
-            let word = *words.filter(|_| !has_owner)?.first()?;
+            let word = *words?.first()?;
             format!(
                 "`{word}` is read as a program, but may be a user column: if it is, give --system; if not, name the crontab's owner with --user"
             )

@@ -197,7 +197,7 @@ fn without_header(listed: &[u8]) -> &[u8] {
     let mut lines = listed.splitn(4, |byte| *byte == b'\n');
     let has_header = lines.next().is_some_and(|first| first.starts_with(HEADER))
         && lines.by_ref().take(2).filter(|line| line.starts_with(b"# (")).count() == 2;
-    lines.next().filter(|_| has_header).unwrap_or(listed)
+    if has_header { lines.next().unwrap_or(listed) } else { listed }
 }
 
 #[cfg(test)]

@@ -40,7 +40,7 @@ pub(super) fn source(
 /// The first piece of a line that /bin/sh knows only where it is bash.
 pub(super) fn needs_bash(entry: &CrontabEntry) -> Option<&'static str> {
     let is_for_sh = entry.environment.get("SHELL").is_none_or(|shell| shell == "/bin/sh");
-    crate::shell::needs_bash(&entry.command).filter(|_| is_for_sh)
+    if is_for_sh { crate::shell::needs_bash(&entry.command) } else { None }
 }
 
 /// Remarks on a command that depends on its shell or on its owner.

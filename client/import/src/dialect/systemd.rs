@@ -132,8 +132,8 @@ fn values(list: &str, (min, max): (i16, i16), is_from_end: bool) -> Option<Optio
     if list == "*" {
         return Some(None);
     }
-    let number =
-        |text: &str| text.parse::<i16>().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()));
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    let number = |text: &str| if is_digits(text) { text.parse::<i16>().ok() } else { None };
     // A year may have two digits.
     let value =
         |text| number(text).map(|it| if min == 1970 && it < 100 { 1970 + (it + 30) % 100 } else { it });

@@ -258,12 +258,13 @@ impl Reader<'_> {
         let (in_text, rest) = split_zone(text);
         let given = job.non_empty("timezone")?;
         let is_word = text.starts_with('@');
-        if let Some(zone) = given.filter(|_| is_word && !text.starts_with("@every ")) {
+        let ignores_zone = is_word && !text.starts_with("@every ");
+        if ignores_zone && let Some(zone) = given {
             remarks.note(format!(
                 "Dkron does not apply timezone {zone} to `{text}`, which follows its servers' clocks"
             ));
         }
-        let named = in_text.or(given.filter(|_| !is_word));
+        let named = if is_word { in_text } else { in_text.or(given) };
         let zone = named.or(self.assumed).map_or(Zone::Machine, Zone::Known);
         let unknown = "without timezone, Dkron uses its servers' zone: assuming UTC; set it with --assume-tz";
         let resolved = syntax::resolved(rest, name);
@@ -277,7 +278,8 @@ impl Reader<'_> {
         let schedule =
             GoSchedule { field: "schedule", text: &resolved, seconds, anchor: instant(job, "next")? };
         let when = schedule.when(&zone, unknown, remarks)?;
-        when.check_zone("next", self.assumed.filter(|_| named.is_none()).and(schedule.anchor), remarks);
+        let is_assumed = named.is_none() && self.assumed.is_some();
+        when.check_zone("next", if is_assumed { schedule.anchor } else { None }, remarks);
         Ok(when)
     }
 }

@@ -83,7 +83,9 @@ impl GiveBack {
     }
 
     fn add(&mut self, at: usize, Pairs { of_entries, others, doubtful }: Pairs) -> Result<(), ImportError> {
-        if let Some(name) = doubtful.first().filter(|_| !self.sources.args.accept_changes) {
+        if let Some(name) = doubtful.first()
+            && !self.sources.args.accept_changes
+        {
             let (place, name) = (self.sources.all[at].place(), shown(name));
             return Err(ImportError::HandOver(format!(
                 "{place} has a mark for {name}, which is not bound to this host and file. If it runs that entry, as after a new name of the host or the file, first run `belfry schedule delete {name}`. If it runs another one, add --accept-changes"

@@ -33,9 +33,9 @@ impl Host {
             gethostname().ok().and_then(|name| name.into_string().ok()).filter(|name| !name.is_empty());
         let name =
             name.ok_or_else(|| ImportError::usage("this host has no name: set one with `hostnamectl`"))?;
-        let folder = match std::env::home_dir().filter(|_| !Uid::effective().is_root()) {
-            Some(home) => home.join(".local/state/belfry-cron"),
-            None => PathBuf::from("/var/lib/belfry-cron"),
+        let folder = match std::env::home_dir() {
+            Some(home) if !Uid::effective().is_root() => home.join(".local/state/belfry-cron"),
+            _ => PathBuf::from("/var/lib/belfry-cron"),
         };
         let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder);
         made.map_err(|error| ImportError::usage(format!("cannot create {}: {error}", folder.display())))?;

@@ -225,7 +225,7 @@ impl Reader<'_> {
         }
         let (start, _, is_days) = self.extent(series)?;
         let (starts, goes_on) = self.starts(series, &start, is_days)?;
-        let last_day = starts.iter().max().filter(|_| !goes_on).map(|last| last.date());
+        let last_day = if goes_on { None } else { starts.iter().max().map(|last| last.date()) };
         let is_excluded = named_by(&self.times(series, &Property::Exdate)?, &start, is_days)?;
         let is_gone = |at: DateTime| last_day.is_some_and(|last| at.date() > last) || is_excluded(&at);
         let replaced = |it| self.times(it, &Property::RecurrenceId).ok()?.pop()?.place(&start, is_days).ok();

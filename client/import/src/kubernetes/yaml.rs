@@ -84,7 +84,7 @@ fn resolved(scalar: &str) -> Option<Value> {
         return None;
     }
     let number = format!("{sign}{}", digits.replace('_', ""));
-    let octal = digits.starts_with('0').then(|| i64::from_str_radix(&number, 8).ok()).flatten();
+    let octal = if digits.starts_with('0') { i64::from_str_radix(&number, 8).ok() } else { None };
     let whole = octal.or_else(|| number.parse().ok()).map(Value::from);
     whole.or_else(|| number.parse::<f64>().ok().map(Value::from))
 }
@@ -125,7 +125,7 @@ impl<'de> Visitor<'de> for Reader<'_> {
     }
 
     fn visit_borrowed_str<E>(self, value: &'de str) -> Result<Value, E> {
-        let resolved = resolved(value).filter(|_| self.is_plain(value));
+        let resolved = if self.is_plain(value) { resolved(value) } else { None };
         Ok(resolved.unwrap_or_else(|| value.into()))
     }
 

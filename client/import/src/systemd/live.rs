@@ -240,9 +240,9 @@ impl Source for LiveTimer {
 
     fn let_go(&mut self, taken: &[Taken], say: fn(&str)) -> Result<Vec<i64>, NotMoved> {
         let Some(Taken { schedule, created_at, .. }) = taken.first() else { return Ok(Vec::new()) };
-        let since = match self.mark().filter(|_| self.entry[0].side != Side::Runs) {
-            Some((_, since)) => since,
-            None => {
+        let since = match self.mark() {
+            Some((_, since)) if self.entry[0].side != Side::Runs => since,
+            _ => {
                 // systemd shows whole seconds, as its instants are.
                 let since = self.stop()?.map_or(*created_at, |done| done.max(*created_at)) + 1;
                 let path = self.drop_in();

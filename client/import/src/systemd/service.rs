@@ -102,9 +102,9 @@ impl Unit<'_> {
                 plain = (may_fail.is_empty() && !line.contains('$')).then_some(words);
             }
         }
-        match plain.filter(|_| script.len() == 2) {
-            Some(argv) => command.argv = argv,
-            None => command.shell = script.join("\n"),
+        match plain {
+            Some(argv) if script.len() == 2 => command.argv = argv,
+            _ => command.shell = script.join("\n"),
         }
         Ok((command, main.join("; "), count))
     }

@@ -88,9 +88,9 @@ fn rules(settings: &Bound<'_, PyDict>, prefix: &str) -> PyResult<Vec<Rule>> {
         let key = format!("{prefix}{kind}");
         for (index, value) in several(settings, &key)?.iter().enumerate() {
             let rule = rule(kind, &key, value)?;
-            rules.push(match phases.get(index).filter(|_| kind == "every") {
-                Some(phase) => rule.phase(span(&phase_key, phase)?),
-                None => rule,
+            rules.push(match phases.get(index) {
+                Some(phase) if kind == "every" => rule.phase(span(&phase_key, phase)?),
+                _ => rule,
             });
         }
     }
@@ -231,6 +231,6 @@ fn named<T: TryFrom<i32>>(key: &str, value: &Bound<'_, PyAny>, name: fn(&T) -> &
 fn word_of<T: TryFrom<i32>>(number: i32, name: fn(&T) -> &'static str) -> Option<String> {
     let name_of = |number| T::try_from(number).ok().map(|policy| name(&policy));
     let prefix = name_of(0)?.strip_suffix("UNSPECIFIED")?;
-    let word = name_of(number).filter(|_| number != 0)?.strip_prefix(prefix)?;
-    Some(word.replace('_', "-").to_lowercase())
+    let word = name_of(number)?.strip_prefix(prefix)?;
+    if number == 0 { None } else { Some(word.replace('_', "-").to_lowercase()) }
 }

@@ -15,7 +15,7 @@ use crate::pb;
 /// The level in force. A cluster below level 5 is just forming, and will have that of its oldest member.
 fn level_of(cluster: &pb::ListMembersResponse) -> u32 {
     let oldest = cluster.members.iter().filter_map(|member| member.feature_level).min();
-    oldest.filter(|_| cluster.feature_level < 5).unwrap_or(cluster.feature_level)
+    if cluster.feature_level < 5 { oldest.unwrap_or(cluster.feature_level) } else { cluster.feature_level }
 }
 
 fn refusal(what: &str, needed: u32, level: u32, or_else: &str) -> ClientError {

@@ -176,7 +176,7 @@ async fn until_told(user_code: &mut Boxed<'_>, told: &Told, abort_after: Duratio
             () = stop.asked_to(), if !is_told => {
                 is_told = true;
                 // The attempt timeout has a line of its own.
-                if let Some(cancellation) = stop.cancellation().filter(|_| !timed_out) {
+                if !timed_out && let Some(cancellation) = stop.cancellation() {
                     tracing::info!(cancellation = cancellation.to_string(), "cancelling the run");
                 }
             }

@@ -249,7 +249,9 @@ impl Link {
         let now = Instant::now();
         let warning = self.outage.get_or_insert_with(|| Outage::new(now)).warning_due(now);
         // A refusal has a line of its own.
-        if let Some(lasted) = warning.filter(|_| !lost.is_final()) {
+        if let Some(lasted) = warning
+            && !lost.is_final()
+        {
             let (cause, nodes) = (lost.status.message(), self.directory.listed());
             tracing::warn!(
                 nodes,

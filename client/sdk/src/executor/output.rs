@@ -171,7 +171,9 @@ impl Tail {
     }
 
     fn end_copy(&mut self) {
-        if let Some(copy) = self.copy.as_ref().filter(|_| !self.copy_has_ended) {
+        if !self.copy_has_ended
+            && let Some(copy) = &self.copy
+        {
             let rest = self.mask.as_ref().map(Mask::rest).unwrap_or_default();
             caught(|| copy.write(&rest));
             caught(|| copy.end());
@@ -187,7 +189,9 @@ impl Tail {
         self.bytes.drain(..surplus);
         self.bytes.extend(kept);
         self.written += bytes.len() as u64;
-        if let Some(copy) = self.copy.as_ref().filter(|_| !self.copy_has_ended) {
+        if !self.copy_has_ended
+            && let Some(copy) = &self.copy
+        {
             caught(|| copy.write(bytes));
         }
     }

@@ -124,7 +124,7 @@ impl Runtime {
         while !self.is_over() {
             let may_say = self.outbound.is_some() && (self.leases.has_message() || !self.outputs.is_empty());
             // Look for more output once the last one is on its way.
-            let look_at = self.questions.look_at().filter(|_| self.outputs.is_empty());
+            let look_at = if self.outputs.is_empty() { self.questions.look_at() } else { None };
             tokio::select! {
                 biased;
                 () = &mut shutdown, if self.stage.may_shut_down() => self.shut_down(),
@@ -452,9 +452,10 @@ impl Stage {
 
 /// Takes over the leases of a former executor that the settings name.
 fn take_up(config: &Config, leases: &mut Leases) -> Vec<Lease> {
-    let Some(handler) = config.handlers.values().next().filter(|_| !config.claims.is_empty()) else {
+    if config.claims.is_empty() {
         return Vec::new();
-    };
+    }
+    let Some(handler) = config.handlers.values().next() else { return Vec::new() };
     leases.drain();
     let now = Instant::now();
     let go_on = |claim: &Claim| {

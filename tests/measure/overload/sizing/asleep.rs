@@ -92,8 +92,10 @@ pub(crate) async fn run(options: AsleepOptions) -> anyhow::Result<()> {
         println!("{}  belfry {command}", median(run).await);
     }
     let web = cluster.web(1).await?;
-    for view in VIEWS.iter().filter(|_| !options.brief) {
-        println!("{}  /v1/{view}", median(async || get(web, view).await).await);
+    if !options.brief {
+        for view in VIEWS {
+            println!("{}  /v1/{view}", median(async || get(web, view).await).await);
+        }
     }
     println!("memory {}; {}", memory(&cluster)?, late());
 

@@ -144,7 +144,8 @@ impl Service {
     async fn attend(mut self, connection: TcpStream) -> anyhow::Result<()> {
         let mut first = [0];
         connection.peek(&mut first).await?;
-        let Some(lock) = self.lock.clone().filter(|_| first == [HANDSHAKE]) else {
+        let lock = if first == [HANDSHAKE] { self.lock.clone() } else { None };
+        let Some(lock) = lock else {
             let router = Server::builder().add_service(ExecutorServiceServer::new(self));
             return Ok(router.serve_with_incoming(tokio_stream::once(io::Result::Ok(connection))).await?);
         };

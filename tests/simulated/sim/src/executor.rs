@@ -117,7 +117,7 @@ impl Place {
         }
         // A run that has timed out counts as not done, whatever its code returns.
         let is_in_time = !matches!(run.cancellation(), Some(Cancellation::AttemptTimeout { .. }));
-        if let Some(working) = working.filter(|_| is_in_time) {
+        if is_in_time && let Some(working) = working {
             working.work();
             let may_die = {
                 let record = self.record.lock();

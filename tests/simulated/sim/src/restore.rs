@@ -18,8 +18,10 @@ use crate::record::{Inner, Record};
 pub fn save(record: &Record, file: &Path) -> io::Result<bool> {
     let mut record = record.lock();
     let newest = record.replicas.values().find_map(|replica| {
-        let is_newest = replica.read_at(|at, _| at.index) == record.newest_index;
-        let cluster_id = replica.cluster_id().filter(|_| is_newest)?;
+        if replica.read_at(|at, _| at.index) != record.newest_index {
+            return None;
+        }
+        let cluster_id = replica.cluster_id()?;
         let node = replica.node_id();
         let info = BackupInfo { cluster_id, node, saved_at: record.true_now, release: String::new() };
         let members = vec![(node, member(node.0, String::new()))];

@@ -137,7 +137,7 @@ impl Witness {
                 RunState::Due { retry, .. } => retry.as_ref().is_some_and(|retry| retry.is_lost()),
                 RunState::Running(_) => false,
             };
-            run.state.lease().filter(|_| is_lost).map(|lease| lease.token.0)
+            if is_lost { run.state.lease().map(|lease| lease.token.0) } else { None }
         }));
     }
 

@@ -70,7 +70,7 @@ pub(crate) fn run(context: &Context, args: &DiffArgs) -> Result<(), Failure> {
         return converse(owned::diff(context, request));
     }
     let documents = files::documents(&args.files.files, &context.global.namespace, Accepted::All)?;
-    converse(diff(context, documents, args.selector.as_ref().filter(|_| args.prune)))
+    converse(diff(context, documents, if args.prune { args.selector.as_ref() } else { None }))
 }
 
 async fn diff(

@@ -149,9 +149,9 @@ pub(crate) fn run(context: &Context, args: &ApplyArgs) -> Result<(), Failure> {
     let (documents, origins) = files::documents(&args.files.files, &context.global.namespace, Accepted::All)?;
     converse(async {
         let client = context.client()?;
-        let surplus = match args.selector.as_ref().filter(|_| args.prune) {
-            Some(selector) => surplus(context, selector, &client, &documents).await?,
-            None => Vec::new(),
+        let surplus = match &args.selector {
+            Some(selector) if args.prune => surplus(context, selector, &client, &documents).await?,
+            _ => Vec::new(),
         };
         let mut consent = Consent::new(args.yes, args.check.dry_run);
         if !surplus.is_empty() && !args.yes && !args.check.dry_run {
@@ -204,9 +204,9 @@ async fn apply(
         documents.into_iter().partition(|document| document.kind() == DocumentKind::Schedule);
     used.sort_by_key(Document::kind);
     applying.apply(used).await?;
-    let declared = schedules.iter().filter_map(Document::schedule).filter(|_| !surplus.is_empty());
-    let declared: Links =
-        declared.map(|it| (it.name.clone(), belfry_schedule::after::named(it).collect())).collect();
+    let declared = schedules.iter().filter_map(Document::schedule);
+    let links = declared.map(|it| (it.name.clone(), belfry_schedule::after::named(it).collect()));
+    let declared: Links = if surplus.is_empty() { Links::new() } else { links.collect() };
     applying.apply_schedules(schedules).await?;
     applying.prune(surplus, &declared).await?;
     if applying.listing.end()? == 0 {

@@ -148,10 +148,10 @@ impl Folder {
 
     fn store_or_fail(&mut self, page: &pb::ArchivePage) -> io::Result<()> {
         for part in &page.parts {
-            let track = TRACKS.iter().position(|name| *name == part.track);
-            match track.filter(|_| belfry_timing::parse_date(&part.day).is_some()) {
-                Some(track) => self.append(track, part, &page.today)?,
-                None => {
+            let has_date = belfry_timing::parse_date(&part.day).is_some();
+            match TRACKS.iter().position(|name| *name == part.track) {
+                Some(track) if has_date => self.append(track, part, &page.today)?,
+                _ => {
                     return Err(io::Error::other(
                         "the cluster sends files that this release does not know; upgrade it",
                     ));

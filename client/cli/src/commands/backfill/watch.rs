@@ -163,13 +163,12 @@ impl Progress {
         }
         self.said.clone_from(&counts);
         self.said_at = after;
-        let left = left(first, look, view.instant_count).filter(|_| view.is_running());
-        Some(match left {
-            Some(left) => {
+        Some(match left(first, look, view.instant_count) {
+            Some(left) if view.is_running() => {
                 let millis = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
                 format!("{counts}; about {} left", text::rough(millis))
             }
-            None => counts,
+            _ => counts,
         })
     }
 }

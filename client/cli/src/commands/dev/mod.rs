@@ -270,8 +270,8 @@ const WEB_ABOVE: u16 = 3;
 
 /// The address for an API address with a port so far above it. `None` if the system chooses the port.
 fn usual(api: SocketAddr, above: u16) -> Option<SocketAddr> {
-    let port = api.port().checked_add(above).filter(|_| api.port() != 0)?;
-    Some(SocketAddr::new(api.ip(), port))
+    let port = api.port().checked_add(above)?;
+    if api.port() == 0 { None } else { Some(SocketAddr::new(api.ip(), port)) }
 }
 
 /// The usual address if it is free, or one with a port that the system chooses.

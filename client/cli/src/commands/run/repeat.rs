@@ -86,8 +86,8 @@ impl RepeatArgs {
 
     async fn repeated(&self, client: &Client, again: &Again, flags: Flags) -> Result<RunView, ClientError> {
         let run = said(self.call(client, again, flags).await?);
-        if let Some(doubt) =
-            doubt_about(&run).filter(|_| matches!(again, Again::Run { unless_done: false, .. }))
+        if matches!(again, Again::Run { unless_done: false, .. })
+            && let Some(doubt) = doubt_about(&run)
         {
             warning(&format!("the work of {} may be done twice: {doubt}", names::shown(&again.name())));
         }

@@ -70,13 +70,12 @@ impl Order {
 
     /// For a check: the dependents of a schedule that would be deleted before it, or that `lets_go` of it.
     pub(crate) fn assumed(&self, name: &str, is_check: bool, lets_go: impl Fn(&str) -> bool) -> Vec<String> {
-        let dependents =
-            self.statuses.get(name).filter(|_| is_check).into_iter().flat_map(|it| &it.dependents);
+        let dependents = self.statuses.get(name).into_iter().flat_map(|it| &it.dependents);
         let goes = |dependent: &&String| {
             let dependent = format!("namespaces/{}/schedules/{dependent}", text::namespace_of(name));
             self.statuses.contains_key(&dependent) || lets_go(&dependent)
         };
-        dependents.filter(goes).cloned().collect()
+        if is_check { dependents.filter(goes).cloned().collect() } else { Vec::new() }
     }
 }
 

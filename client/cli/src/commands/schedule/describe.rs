@@ -225,7 +225,7 @@ impl Description {
         let label = if self.schedule.is_paused() { "Next if resumed" } else { "Next" };
         let fires = self.schedule.next_times().take(FIRES_SHOWN).enumerate();
         let fire = |(index, time): (usize, Instant)| {
-            let local = text::in_zone(time.0, zone).filter(|_| zone != "UTC");
+            let local = if zone == "UTC" { None } else { text::in_zone(time.0, zone) };
             let local = local.map(|local| format!("   {local}")).unwrap_or_default();
             let label = if index == 0 { label } else { "" };
             fact(label, format!("{time}{local}   {}", text::relative(time.0, now)))

@@ -129,11 +129,11 @@ impl BackfillView {
             facts.push(("Done", done.into()));
         }
         facts.push(("Reason", format!("{} ({})", text::shortened(&self.reason, 200), self.actor).into()));
-        facts.extend(
-            Instant::of(self.create_time.as_ref())
-                .filter(|_| !self.name.is_empty())
-                .map(|time| ("Created", format!("{time} ({})", text::relative(time.0, now)).into())),
-        );
+        if !self.name.is_empty()
+            && let Some(time) = Instant::of(self.create_time.as_ref())
+        {
+            facts.push(("Created", format!("{time} ({})", text::relative(time.0, now)).into()));
+        }
         if !self.changed_by.is_empty() || !self.change_reason.is_empty() {
             let change = format!("by {}: {}", self.changed_by, text::shortened(&self.change_reason, 200));
             facts.push(("Changed", change.into()));

@@ -39,7 +39,9 @@ impl OwnerView {
 
     fn version_cell(&self) -> Cell {
         let other = self.versions.iter().find(|kept| kept.version != self.version && kept.executor_count > 0);
-        if let Some(other) = other.filter(|_| !self.follows_executors) {
+        if !self.follows_executors
+            && let Some(other) = other
+        {
             return Cell::new(
                 format!("{} (held, although executors declare {})", self.version, other.version),
                 Tone::Open,

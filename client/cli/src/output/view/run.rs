@@ -96,8 +96,8 @@ impl RunView {
 
     /// The time of the next attempt and the number of the one that failed, for a run between two attempts.
     pub(crate) fn next_attempt(&self) -> Option<(Instant, u32)> {
-        let time = Instant::of(self.next_attempt_time.as_ref()).filter(|_| self.is_due())?;
-        Some((time, self.attempt))
+        let time = Instant::of(self.next_attempt_time.as_ref())?;
+        if self.is_due() { Some((time, self.attempt)) } else { None }
     }
 
     /// The state, as the contract writes it.
@@ -157,7 +157,7 @@ impl RunView {
             (!self.merged_into.is_empty()).then(|| format!("into {}", text::short_name(&self.merged_into)));
         let retry =
             Instant::of(self.next_attempt_time.as_ref()).map(|time| format!("next attempt at {time}"));
-        let cancel = self.cancel.as_ref().filter(|_| !self.has_ended()).map(|_| "being cancelled".to_owned());
+        let cancel = (self.cancel.is_some() && !self.has_ended()).then(|| "being cancelled".to_owned());
         let progress = Some(self.progress.clone()).filter(|progress| !progress.is_empty());
         let parts = [
             self.missed_deadline
@@ -180,7 +180,7 @@ impl RunView {
             Some(Cell::from(format!("{time} ({})", text::relative(time.0, now))))
         };
         let some = |text: &str| (!text.is_empty()).then(|| Cell::from(text));
-        let window = Instant::of(self.window_start_time.as_ref()).filter(|_| self.merged_count > 0);
+        let window = if self.merged_count > 0 { Instant::of(self.window_start_time.as_ref()) } else { None };
         let window =
             window.map(|start| format!("all instants after {start}: {} merged into it", self.merged_count));
         let missed = self.missed_deadline.as_ref().and_then(|missed| {
@@ -225,7 +225,7 @@ impl RunView {
             ("Period key", some(&self.period_key)),
             (
                 "Idempotency key",
-                some(&self.idempotency_key).filter(|_| self.idempotency_key != self.period_key),
+                if self.idempotency_key == self.period_key { None } else { some(&self.idempotency_key) },
             ),
             ("Generation", Some(self.schedule_generation.to_string().into())),
         ]

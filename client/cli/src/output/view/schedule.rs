@@ -50,7 +50,7 @@ impl ScheduleView {
 
     /// The freeze that keeps it from starting anything, unless a pause does.
     pub(crate) fn freeze(&self) -> Option<&Freeze> {
-        self.status().freeze.as_ref().filter(|_| !self.is_paused())
+        if self.is_paused() { None } else { self.status().freeze.as_ref() }
     }
 
     /// The state and its tone.

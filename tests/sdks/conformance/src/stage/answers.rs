@@ -102,7 +102,9 @@ impl Stage {
             let id = id
                 .filter(|id| self.manners.begins != Answers::Refused && self.book.of(*id).acknowledged == 0);
             let fencing_token = id.map_or(0, |id| self.book.lease(id));
-            if let Some(id) = id.filter(|_| self.manners.begins == Answers::Given) {
+            if let Some(id) = id
+                && self.manners.begins == Answers::Given
+            {
                 self.book.answered(id);
             }
             replies.push(pb::BeginReply { run_id: begin.run_id, fencing_token, lost_fencing_token: 0 });

@@ -76,7 +76,10 @@ impl Life {
 
     /// Lets the attempt of a run have its effect.
     pub(super) fn take_effect(&mut self, id: RunId, told: Told) -> Checked {
-        let Some(run) = self.state().run(id).filter(|_| self.ordinary.is_some()) else { return Ok(()) };
+        if self.ordinary.is_none() {
+            return Ok(());
+        }
+        let Some(run) = self.state().run(id) else { return Ok(()) };
         let (offer, key) = (self.offer(run), self.key_of(run));
         self.effects().act(&offer, &key, told)
     }

@@ -154,10 +154,11 @@ impl Effects {
             let period = self.periods.entry((name.clone(), at)).or_default();
             let details = format!("#{} of {name} has period {at}", run.id);
             let is_asked_for = is_forced || (period.may_redo && run.is_remedy());
-            for former in period.effects.iter().filter(|_| !is_asked_for) {
+            for former in &period.effects {
                 let is_retry = former.run == run.id;
                 let is_guarded = has_key && !self.forced.contains(&former.run);
                 match former.told {
+                    _ if is_asked_for => {}
                     // The effect of a stalled attempt may come after that of a redo.
                     _ if is_guarded && told != Told::Nothing => {
                         return breach("EFFECT-2: a key does not guard the effect", details);

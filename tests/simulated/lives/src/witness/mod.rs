@@ -329,7 +329,9 @@ impl Witness {
             let is_left = |at: &u64| {
                 book.at(*at).is_broken && !book.at(*at).is_waived && !self.refuses_rerun(name, *at)
             };
-            if let Some(at) = (0..=dawn).filter(|_| book.since.is_some()).find(is_left) {
+            if book.since.is_some()
+                && let Some(at) = (0..=dawn).find(is_left)
+            {
                 return breach(
                     "STALE-1: a rerun that broke off is dropped",
                     format!("second {at} of {name}"),

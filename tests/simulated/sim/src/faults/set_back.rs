@@ -71,8 +71,10 @@ impl Faults {
             record.replicas.values().all(|replica| replica.status().last_log_index <= record.newest_index);
         let newest =
             record.replicas.values().find(|replica| replica.read_at(|at, _| at.index) == record.newest_index);
-        let newest =
-            newest.filter(|_| is_applied && record.replicas.len() == self.world.sites.len())?.clone();
+        if !is_applied || record.replicas.len() != self.world.sites.len() {
+            return None;
+        }
+        let newest = newest?.clone();
         newest.read(|state| restore::note_saved(&mut record, state));
         let disks =
             self.world.sites.iter().map(|site| site.disk.copy().expect("memory can be read")).collect();

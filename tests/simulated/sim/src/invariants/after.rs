@@ -39,7 +39,10 @@ pub fn starts(record: &Record, run: &RunContext) {
     let own = Window::new(UnixMillis(run.window_start.0), UnixMillis(run.nominal_time.0));
     let name = run.run.to_string();
     let link = CHAIN.iter().find(|(link, ..)| name.starts_with(&format!("{PREFIX}{link}/")));
-    let Some((_, _, after)) = link.filter(|_| !own.is_empty()) else { return };
+    let Some((_, _, after)) = link else { return };
+    if own.is_empty() {
+        return;
+    }
     for (other, ..) in CHAIN.iter().filter(|(other, ..)| after.contains(other)) {
         let mut record = record.lock();
         let (page, chain) = (&record.witness.pages[&format!("{PREFIX}{other}")], &record.witness.chain);

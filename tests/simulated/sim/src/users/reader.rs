@@ -30,7 +30,10 @@ pub(super) async fn read(mut chance: Chance, nodes: u64, book: Arc<Book>, record
         // Mostly ask a node that claims to lead, or did so a moment ago. Other nodes pass reads on to the
         // leader.
         let leader = record.lock().leaders().map(|(node, _)| node).min();
-        let node = leader.filter(|_| !chance.one_in(3)).unwrap_or_else(|| chance.within(1..nodes + 1));
+        let node = match leader {
+            Some(leader) if !chance.one_in(3) => leader,
+            _ => chance.within(1..nodes + 1),
+        };
         let Some(name) = book.changed_last() else { continue };
         let before = book.versions(&name);
         let client = &clients[usize::try_from(node - 1).expect("few nodes")];

@@ -60,7 +60,7 @@ impl Keeper {
         let request = pb::PauseScheduleRequest {
             name: self.name.clone(),
             reason: REASONS[usize::from(ends)].to_owned(),
-            until: timestamp(until).filter(|_| ends),
+            until: if ends { timestamp(until) } else { None },
             ..Default::default()
         };
         self.excuses.pause();
@@ -79,7 +79,7 @@ impl Keeper {
         let missed = *self.chance.pick(&[Missed::Skip, Missed::Coalesce, Missed::FireAll]);
         // Another scheduler may have had a part of the pause.
         let since = self.record.lock().true_now.minus(self.chance.millis(0..4_000));
-        let missed_since = timestamp(since).filter(|_| self.chance.one_in(4));
+        let missed_since = if self.chance.one_in(4) { timestamp(since) } else { None };
         let request = pb::ResumeScheduleRequest {
             missed_since,
             name: self.name.clone(),
@@ -125,7 +125,9 @@ impl Keeper {
             client.cancel_run(pb::CancelRunRequest { request_id, ..request.clone() })
         });
         // Its window may have grown meanwhile.
-        if let Some(run) = cancelled.await.filter(|_| excuses) {
+        if let Some(run) = cancelled.await
+            && excuses
+        {
             self.excuses.add(window_of(&run));
         }
     }
