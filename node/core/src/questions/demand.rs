@@ -208,10 +208,8 @@ impl State {
         names.map(|name| each + name.len() as u64).sum()
     }
 
-    /// Below feature level 8, checkpoints have the definition once for each item.
     fn item_bytes(&self, name_bytes: usize, item: &Definition, pause: Option<&Pause>) -> u64 {
-        let copy = if self.has(Feature::SharedDefinitions) { 0 } else { item.declaration.bytes.len() as u64 };
-        weight::of_new_schedule(name_bytes, item, pause) + copy
+        weight::of_new_schedule(name_bytes, item, pause) + self.copy_bytes_until_7(item)
     }
 }
 

@@ -13,7 +13,6 @@ use crate::data::backfill::BackfillVerb;
 use crate::data::chores::Duty;
 use crate::data::command::{Action, Retime};
 use crate::data::definition::{CompletionAction, Definition, WindowPolicy};
-use crate::data::feature::Feature;
 use crate::data::ids::{ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::object::{ObjectKind, ObjectName};
 use crate::data::run::{Ending, Report, Run, Series};
@@ -354,10 +353,8 @@ impl<'a> Choice<'a> {
             let last = last.into_iter().filter_map(|last| Some(last.get()?.0));
             self.add_rows(last.filter(|run| state.runs.contains_key(run)))?;
             self.add_rows(state.row_index().range(id, ..).rev().take(1))?;
-            if !state.has(Feature::Coverage) {
-                // The coverage is computed from the rows.
-                self.add_rows(state.row_index().range(id, ..))?;
-            } else if self.is_chained(schedule) {
+            self.add_rows(state.row_index().range(id, ..).take(state.coverage_rows_until_6(id)))?;
+            if self.is_chained(schedule) {
                 let before = state.row_index().entries(id, ..(chains_from, Series::Timing));
                 let from = before.rev().find(|((_, series), _)| *series == Series::Timing);
                 let from = from.map_or((UnixMillis(i64::MIN), Series::Timing), |(identity, _)| identity);

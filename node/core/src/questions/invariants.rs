@@ -137,7 +137,7 @@ impl State {
             say("AFTER-4", format!("schedule {id} names a schedule that does not know of it"));
         }
         if !self.has_right_lineage(schedule) {
-            say("LINEAGE-1", format!("schedule {id} has outdated facts about its leaders"));
+            say("LINEAGE-1", format!("schedule {id} has outdated facts about its upstream schedules"));
         }
         if may_start && lanes.not_begun().any(is_released) && lanes.ready.is_empty() {
             let invariant = if schedule.definition.chain.is_some() { "AFTER-2" } else { "DUE-1" };

@@ -15,7 +15,6 @@ use std::time::Duration;
 use crate::data::command::Freeze;
 use crate::data::coverage::{Owed, PeriodKind, Window};
 use crate::data::definition::Owes;
-use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Run, RunState, Series, Trigger};
 use crate::data::schedule::Schedule;
@@ -280,12 +279,9 @@ fn first_not_done(
     if schedule.watermark <= after {
         return Vec::new();
     }
-    // Below feature level 7 the coverage is made from the rows.
-    *looked_at += if state.has(Feature::Coverage) {
-        schedule.coverage().map_or(0, |coverage| coverage.stretches.len().div_ceil(STRETCHES_PER_ROW))
-    } else {
-        usize::try_from(state.row_count(schedule.id)).unwrap_or(LOOKED_AT_MAX)
-    };
+    *looked_at +=
+        schedule.coverage().map_or(0, |coverage| coverage.stretches.len().div_ceil(STRETCHES_PER_ROW));
+    *looked_at += state.coverage_rows_until_6(schedule.id);
     let periods = state.periods(schedule.id);
     let spans = periods.ending_in(Window::new(after, Window::ALL.end));
     let spans = spans.filter(|span| span.kind.is_owed() || span.kind == PeriodKind::Unknown);

@@ -11,8 +11,8 @@ use crate::rules::Step;
 impl Step<'_> {
     /// Carries out an action for the one schedule that it names.
     pub(super) fn act_alone(&mut self, action: Action) -> Result<Outcome, Rejection> {
-        if !self.state.has(Feature::Chores) {
-            return self.act_until_7(action);
+        if !self.state.has(Feature::WholeRepairs) {
+            return self.act_until_8(action);
         }
         self.apply_rule(action)
     }

@@ -9,7 +9,6 @@ use super::Timetable;
 use crate::data::command::{
     Action, Begin, BeginGroup, Command, Completion, Effect, Outcome, Rejection, Retryable,
 };
-use crate::data::feature::Feature;
 use crate::data::ids::{LogPosition, RunId, ScheduleId, UnixMillis};
 use crate::data::run::{AttemptResult, Report, RunState};
 use crate::rules::State;
@@ -39,10 +38,8 @@ impl Play {
     pub(super) fn new(state: State, now: UnixMillis) -> Self {
         let offered = state.ready().iter().collect();
         let mut play = Self { state, is_cut_short: false, now, index: FIRST_INDEX, steps: 0, offered };
-        if play.state.has(Feature::Chores) {
-            // No other command waits for a copy, so each command does all of its chores.
-            play.lead(now, Action::DoChores { batch: u32::MAX });
-        }
+        // No other command waits for a copy, so each command does all of its chores.
+        let _refused_without_chores = play.apply(now, Action::DoChores { batch: u32::MAX });
         play
     }
 

@@ -4,7 +4,6 @@ use arcstr::ArcStr;
 
 use crate::data::archive::{ARCHIVED_NAMESPACES_MAX, ARCHIVES_MAX, Archive, Position};
 use crate::data::command::{Outcome, Rejection};
-use crate::data::feature::Feature;
 use crate::data::ids::{ObjectId, ScheduleKey};
 use crate::data::object::{ObjectKind, ObjectName};
 use crate::data::stored::BlockId;
@@ -53,9 +52,6 @@ impl Step<'_> {
 impl State {
     /// Checks a registration.
     pub fn may_register_archive(&self, key: &ScheduleKey, folder: &str) -> Result<(), Rejection> {
-        if !self.has(Feature::Archives) {
-            return Err(Rejection::Malformed { why: "there are no archives below feature level 9" });
-        }
         if self.archive(key).is_some() {
             return self.archive_at(key, folder, Position::default()).map(drop);
         }

@@ -19,19 +19,22 @@ pub(crate) struct Recorded {
 impl Step<'_> {
     #[inline(never)] // tests/measure/counts finds this stage by its name.
     pub(crate) fn complete(&mut self, mut completions: Vec<Completion>) -> Outcome {
-        Outcome::Completed(completions.iter_mut().map(|completion| self.complete_one(completion)).collect())
+        let results = completions.iter_mut().map(|completion| match self.complete_one(completion) {
+            CompletionResult::Repeated if self.state.contradicts_verdict(completion) => {
+                self.correct_verdict(completion)
+            }
+            result => result,
+        });
+        Outcome::Completed(results.collect())
     }
 
-    pub(super) fn complete_one(&mut self, completion: &mut Completion) -> CompletionResult {
+    pub(crate) fn complete_one(&mut self, completion: &mut Completion) -> CompletionResult {
         let id = completion.run;
         let reported = completion.result;
         let has_status = completion.report.exit_code.is_some();
         let Recorded { schedule, begun_at, ended_at, unknown_since } =
             match self.record_completion(completion) {
                 Ok(recorded) => recorded,
-                Err(CompletionResult::Repeated) if self.state.contradicts_verdict(completion) => {
-                    return self.correct_verdict(completion);
-                }
                 Err(answer) => return answer,
             };
         if reported != AttemptResult::Succeeded {

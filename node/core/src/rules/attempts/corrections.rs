@@ -9,7 +9,6 @@
 
 use crate::data::command::{Completion, CompletionResult};
 use crate::data::coverage::{PeriodKind, cut_out};
-use crate::data::feature::Feature;
 use crate::data::ids::RunId;
 use crate::data::run::{AttemptResult, Ending, Run, RunEvent, RunState};
 use crate::rules::{State, Step};
@@ -78,9 +77,6 @@ impl Step<'_> {
 impl State {
     /// Reports whether a completion says the opposite of the verdict on its attempt.
     pub(super) fn contradicts_verdict(&self, completion: &Completion) -> bool {
-        if !self.has(Feature::CorrectedVerdicts) {
-            return false;
-        }
         let run = &self.runs[&completion.run];
         let says_done = match completion.result {
             AttemptResult::Succeeded => true,

@@ -9,7 +9,6 @@ use crate::data::chain::{Chain, ChainProblem, DEPENDENTS_MAX, When};
 use crate::data::chores::Duty;
 use crate::data::command::Rejection;
 use crate::data::definition::{Definition, OverlapPolicy, Owes};
-use crate::data::feature::Feature;
 use crate::data::ids::{ScheduleId, ScheduleKey};
 use crate::data::schedule::Schedule;
 use crate::rules::state::Sign;
@@ -74,9 +73,6 @@ impl State {
         chain: &Chain,
         assumed: &[String],
     ) -> Result<(), Rejection> {
-        if !self.has(Feature::Chains) {
-            return Err(Rejection::Malformed { why: "schedules have no chains below feature level 7" });
-        }
         let refusal = |problem| Rejection::Chain { key: key.clone(), problem };
         if definition.policies.overlap == OverlapPolicy::CancelRunning {
             return Err(refusal(ChainProblem::CancelsRunning));

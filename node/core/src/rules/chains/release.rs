@@ -25,9 +25,6 @@ pub(crate) type Waits = BTreeMap<RunId, Vec<Wait>>;
 impl Step<'_> {
     /// Judges the rows of a schedule that has changed. Rows that the batch has no room for wait for a chore.
     pub(crate) fn judge_anew(&mut self, id: ScheduleId) {
-        if !self.state.has(Feature::Chores) {
-            return self.judge_at_once(id);
-        }
         let slot = &self.state.slots[&id];
         let has_rows = slot.schedule.definition.chain.is_some()
             && self.state.rows_to_judge(&slot.lanes()).next().is_some();

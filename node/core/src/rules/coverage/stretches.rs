@@ -1,7 +1,6 @@
 //! The stored coverage of schedules: its one way to change, its limits and its indexes.
 
 use crate::data::coverage::{Coverage, PeriodKind, STRETCHES_MAX, Window};
-use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::Run;
 use crate::data::stored::BlockId;
@@ -82,10 +81,7 @@ impl State {
 
     /// Schedules that may have owed periods, in order of creation. No other schedule has any.
     pub fn unwell(&self) -> impl Iterator<Item = ScheduleId> + '_ {
-        let without_coverage =
-            (!self.has(Feature::Coverage)).then(|| self.slots.iter()).into_iter().flatten();
-        let troubled = without_coverage.filter(|(_, slot)| slot.schedule.counters.has_trouble());
-        troubled.map(|(id, _)| id).chain(self.coverage.owing.iter().copied())
+        self.owing_until_6().chain(self.coverage.owing.iter().copied())
     }
 
     /// Reports whether the stored coverage of a schedule has owed time. A run may hold that time.

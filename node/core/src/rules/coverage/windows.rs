@@ -10,7 +10,6 @@
 
 use crate::data::coverage::{PeriodKind, Stretch, Window};
 use crate::data::definition::WindowPolicy;
-use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Run, RunState, Series, Trigger};
 use crate::rules::chains::READS_PER_ROW;
@@ -19,9 +18,6 @@ use crate::rules::{State, Step};
 impl Step<'_> {
     /// Decides the windows of the runs of a schedule that have just become ready.
     pub(crate) fn widen_ready(&mut self, schedule: ScheduleId) {
-        if !self.state.has(Feature::GuardedAttempts) {
-            return self.widen_until_7(schedule);
-        }
         let slot = &self.state.slots[&schedule];
         let is_decided = |id: &RunId| self.state.has_decided_window(&self.state.runs[id]);
         let ready = slot.lanes().ready.clone();

@@ -31,8 +31,10 @@ impl Step<'_> {
             // The level decides which runs may begin. A restart would decide by the new one (APPLY-1).
             for id in self.state.slots.keys().collect::<Vec<_>>() {
                 self.offer_ready(id);
-                if self.state.has(Feature::Coverage) {
+                if self.state.has(Feature::GuardedAttempts) {
                     self.widen_ready(id);
+                } else {
+                    self.widen_until_7(id);
                 }
             }
         }

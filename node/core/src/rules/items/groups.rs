@@ -11,7 +11,6 @@ use ulid::Ulid;
 use crate::data::command::{Action, Outcome, Rejection, ResumeMissed, Retime};
 use crate::data::definition::Definition;
 use crate::data::each::{ITEMS_MAX, RosterChange};
-use crate::data::feature::Feature;
 use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::params::have_defaults;
 use crate::data::run::Series;
@@ -69,9 +68,6 @@ impl Step<'_> {
 
     /// Carries out an action in a cluster in which a schedule has items, or gets them.
     fn act_among_groups(&mut self, mut action: Action, has_items: bool) -> Result<Outcome, Rejection> {
-        if !self.state.has(Feature::Items) {
-            return Err(Rejection::Malformed { why: "schedules have no items below feature level 7" });
-        }
         if let Action::CreateSchedule { key, definition, next_fire_at, .. } = &action {
             let (key, added) = (key.clone(), self.state.items_to_add(key, definition)?);
             added.iter().try_for_each(|item| self.passed(&key.with_item(item), *next_fire_at).map(drop))?;

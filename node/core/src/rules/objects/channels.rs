@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use crate::data::channel::{Amendment, CHANNELS_MAX, Channel, MEMORY_BYTES_MAX};
 use crate::data::command::{Outcome, Rejection};
-use crate::data::feature::Feature;
 use crate::data::ids::ScheduleKey;
 use crate::data::object::{Object, ObjectKind, ObjectName};
 use crate::data::stored::BlockId;
@@ -29,9 +28,6 @@ impl State {
 
     /// The channel that a put of this one would store.
     pub fn channel_after_put(&self, given: &Channel) -> Result<Arc<Channel>, Rejection> {
-        if !self.has(Feature::Channels) {
-            return Err(Rejection::Malformed { why: "there are no channels below feature level 7" });
-        }
         let stored = self.object(&ObjectName::Channel(given.key.clone())).and_then(Object::channel);
         if stored.is_none() && self.channels_in(&given.key.namespace).count() >= CHANNELS_MAX {
             return Err(Rejection::TooManyChannels { namespace: given.key.namespace.clone() });

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use crate::data::command::Retime;
 use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::{Owes, TimingRules};
-use crate::data::feature::Feature;
 use crate::data::ids::{Revision, ScheduleId, UnixMillis};
 use crate::data::owner::{Declare, Ownership, RETIRED_FOR, Set};
 use crate::data::schedule::Schedule;
@@ -164,11 +163,12 @@ impl State {
 
     /// Reports whether two schedules have one target, or one timing and related names such as `pay` and `payments`.
     fn resemble<'a>(&'a self, one: &'a Schedule, other: &'a Schedule) -> bool {
-        let are_unrelated = self.has(Feature::RunningSets)
-            && !one.key.name.contains(other.key.name.as_str())
-            && !other.key.name.contains(one.key.name.as_str());
+        let are_related =
+            one.key.name.contains(other.key.name.as_str()) || other.key.name.contains(one.key.name.as_str());
         let timing = |it| &self.timed_by(it).definition.timing;
-        one.definition.target == other.definition.target || (!are_unrelated && timing(one) == timing(other))
+        one.definition.target == other.definition.target
+            || (are_related && timing(one) == timing(other))
+            || self.resemble_until_8(one, other)
     }
 
     /// Reports whether the next window of an awaited item may have instants at which it was retired.

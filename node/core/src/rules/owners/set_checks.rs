@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::data::chain::{ChainProblem, DEPENDENTS_MAX};
 use crate::data::command::{Rejection, Retime};
 use crate::data::definition::{Definition, OverlapPolicy};
-use crate::data::feature::Feature;
 use crate::data::ids::{ScheduleId, ScheduleKey};
 use crate::data::object::ObjectName;
 use crate::data::owner::{CHANGED_ITEMS_MAX, Declare, FORMER_NAMES_MAX, MEMBERS_MAX, Put, Terms};
@@ -76,9 +75,6 @@ impl Step<'_> {
 impl State {
     /// Refuses a declaration for any reason that does not depend on the clock.
     pub fn check_declare(&self, declare: &Declare) -> Result<(), Rejection> {
-        if !self.has(Feature::Owners) {
-            return Err(Rejection::Malformed { why: "schedules have no owners below feature level 8" });
-        }
         self.check_plan_is_current(declare)?;
         if self.items_changed_by(declare) > CHANGED_ITEMS_MAX {
             return Err(Rejection::Items { key: declare.owner.clone(), why: TOO_MANY_ITEMS });

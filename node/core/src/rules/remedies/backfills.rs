@@ -108,16 +108,20 @@ impl Step<'_> {
         if !self.state.is_advancing(id) {
             return Outcome::Advanced(0);
         }
-        self.hand_out_triggered(self.state.backfill(id).expect("a backfill that advances exists").schedule);
-        self.advance_by_coverage(id, previous, instants, last)
+        let schedule = self.state.backfill(id).expect("a backfill that advances exists").schedule;
+        self.hand_out_triggered(schedule);
+        let held_elsewhere = self.state.held_by_former_items(&self.state.slots[&schedule].schedule.key);
+        self.advance_by_coverage(id, previous, instants, last, &held_elsewhere)
     }
 
+    /// Advances a backfill. It reprocesses no window that its schedule is running, or that is `held_elsewhere`.
     pub(crate) fn advance_by_coverage(
         &mut self,
         id: BackfillId,
         previous: Option<UnixMillis>,
         instants: &[UnixMillis],
         last: LastInstants,
+        held_elsewhere: &[Window],
     ) -> Outcome {
         let backfill = self.state.backfill(id).expect("a backfill that advances exists");
         let schedule = backfill.schedule;
@@ -127,7 +131,7 @@ impl Step<'_> {
         if last == LastInstants::No {
             ahead.end = ahead.end.min(instants.last().copied().unwrap_or(ahead.start));
         }
-        let next = self.state.next_window(backfill, ahead, previous, instants);
+        let next = self.state.next_window(backfill, ahead, previous, instants, held_elsewhere);
         let passed = Window::new(ahead.start, next.map_or(ahead.end, |next| UnixMillis(next.end.0 - 1)));
         let backfill = self.backfill_mut(id);
         for at in instants.iter().filter(|at| passed.has(**at)) {
@@ -310,6 +314,7 @@ impl State {
         ahead: Window,
         previous: Option<UnixMillis>,
         instants: &[UnixMillis],
+        held_elsewhere: &[Window],
     ) -> Option<Window> {
         let periods = self.periods_alone(backfill.schedule);
         // A removed item is kept only for the work that it has left (EACH-7).
@@ -329,7 +334,7 @@ impl State {
         let mut timed = timed.filter(|window| ahead.has(window.end) && !window.is_empty() && is_free(window));
         if backfill.mode == BackfillMode::Reprocess {
             let mut held = periods.parts(Window::ALL, |kind| kind == PeriodKind::Open);
-            held.extend(self.held_by_former_items(&schedule.key));
+            held.extend(held_elsewhere);
             return timed.find(|window| held.iter().all(|part| part.within(*window).is_empty()));
         }
         let not_done = periods.ending_in(ahead).find(|span| backfill.scope.takes(span.kind));
@@ -357,7 +362,7 @@ impl State {
     ///
     /// `lyon` is removed at 18:10 and returns at 19:10, while its former run of 18:00 is still under way.
     fn held_by_former_items(&self, key: &ScheduleKey) -> Vec<Window> {
-        if !self.has(Feature::KeptItems) || key.item().is_none() {
+        if key.item().is_none() {
             return Vec::new();
         }
         let former = self.deleted_named(key).take(NAMESAKES_MAX);

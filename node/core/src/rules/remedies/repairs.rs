@@ -34,6 +34,18 @@ impl Step<'_> {
         asked: &Verdict,
     ) -> Result<Outcome, Rejection> {
         let first = self.state.check_plan(namespace, &plan)?;
+        let repaired = self.start_parts(plan, asked)?;
+        self.count_parts(namespace);
+        self.hold_handlers(repaired);
+        Ok(Outcome::Repaired { first, at: self.now })
+    }
+
+    /// Records the verdicts of a checked plan, and starts its work. Gives the schedules that have some of that work.
+    pub(crate) fn start_parts(
+        &mut self,
+        plan: Plan,
+        asked: &Verdict,
+    ) -> Result<BTreeSet<ScheduleId>, Rejection> {
         for (run, resolution) in plan.request.verdicts {
             // Its executor may have reported meanwhile, and knows best.
             if self.state.unknown().contains(&run) {
@@ -63,16 +75,11 @@ impl Step<'_> {
                 Mode::Run | Mode::Stale => self.start_repair(target, until, asked),
             }
         }
-        self.count_parts(namespace);
-        self.hold_handlers(repaired);
-        Ok(Outcome::Repaired { first, at: self.now })
+        Ok(repaired)
     }
 
     /// Notes in each part of a new repair how many there are, so that a forgotten one is missed.
     fn count_parts(&mut self, namespace: &str) {
-        if !self.state.has(Feature::WholeRepairs) {
-            return;
-        }
         let parts = self.state.parts_at(namespace, self.now).map(|(_, part)| part.id);
         let parts: Vec<_> = parts.collect();
         let count = u32::try_from(parts.len()).unwrap_or(u32::MAX);
@@ -326,9 +333,6 @@ impl Step<'_> {
         part: BackfillId,
         asked: &Verdict,
     ) -> Result<Outcome, Rejection> {
-        if !self.state.has(Feature::WholeRepairs) {
-            return Err(Rejection::Malformed { why: "the stop of a whole repair needs feature level 9" });
-        }
         let state = &*self.state;
         let given = state.backfill(part).filter(|it| it.repair.is_some());
         let given = given.ok_or(Rejection::BackfillNotFound { backfill: part })?;
@@ -413,7 +417,7 @@ fn is_stale(schedule: &Schedule, periods: &Periods, window: Window) -> bool {
 
 impl State {
     /// Refuses a plan that reaches outside its namespace, or whose definitions have changed. Gives its first schedule.
-    fn check_plan(&self, namespace: &str, plan: &Plan) -> Result<ScheduleId, Rejection> {
+    pub(crate) fn check_plan(&self, namespace: &str, plan: &Plan) -> Result<ScheduleId, Rejection> {
         let own = |id: ScheduleId| self.schedule(id).filter(|it| it.key.namespace == namespace);
         let gone = || Rejection::PlanChanged { key: None };
         let mut first = None;

@@ -126,7 +126,6 @@ impl State {
         nominal_at: UnixMillis,
         asked: &Verdict,
     ) -> Result<Repeats, Rejection> {
-        let is_guarded = self.has(Feature::GuardedAttempts);
         let schedule = &self.slots[&self.find(key)?].schedule;
         self.runs_itself(schedule.id)?;
         let periods = self.periods_alone(schedule.id);
@@ -138,7 +137,7 @@ impl State {
         self.has_room_for(schedule, 1)?;
         let run = self.left_owed_by(schedule.id, nominal_at);
         let then = run.and_then(|run| self.definition_then(schedule.id, run.generation, run.created_at));
-        let mut last = repeat(schedule, run, window, asked, is_guarded);
+        let mut last = repeat(schedule, run, window, asked, true);
         let definition = then.unwrap_or_else(|| {
             last.generation = schedule.generation;
             schedule.definition.clone()

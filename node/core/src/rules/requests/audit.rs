@@ -68,10 +68,9 @@ impl Step<'_> {
             Outcome::Object(object) => self.state.for_the_audit(self.state.objects.get(&object.id)),
             _other => None,
         };
-        let (is_of_one_off, details) = self.describe(subject, former.as_ref(), outcome);
-        self.keep_change(Change {
-            is_of_one_off,
-            details,
+        let change = Change {
+            is_of_one_off: false,
+            details: None,
             at: self.now,
             revision,
             request,
@@ -81,14 +80,16 @@ impl Step<'_> {
             former,
             before,
             after,
-        });
+        };
+        self.keep_change(change, subject, outcome);
     }
 
-    fn keep_change(&mut self, change: Change) {
-        if !self.state.has(Feature::AuditDetails) {
-            return self.keep_change_until_6(change);
+    fn keep_change(&mut self, change: Change, subject: AuditSubject, outcome: &Outcome) {
+        if !self.state.has(Feature::AuditSubjects) {
+            return self.keep_change_until_8(change);
         }
-        self.append_change(change);
+        let (is_of_one_off, details) = self.describe(subject, change.former.as_ref(), outcome);
+        self.append_change(Change { is_of_one_off, details, ..change });
     }
 
     pub(crate) fn append_change(&mut self, change: Change) {
@@ -209,11 +210,14 @@ impl State {
         &self.requests.noted
     }
 
-    /// The size in memory of the changes that count against one limit. From feature level 7 on there are several such
-    /// budgets (NOTED-1, NOTED-2), and this is the fullest one.
+    /// The size in memory of the changes in the fullest budget (NOTED-1, NOTED-2).
     pub fn changes_bytes(&self) -> u64 {
-        let combine = if self.has(Feature::AuditBudgets) { u64::max } else { u64::saturating_add };
-        self.requests.noted.budgets().iter().map(|budget| budget.bytes).fold(0, combine)
+        self.requests
+            .noted
+            .budgets()
+            .iter()
+            .map(|budget| budget.bytes)
+            .fold(self.one_budget_until_6(), u64::max)
     }
 
     pub(crate) fn take_change(&mut self, sequence: u64) -> Option<Change> {

@@ -7,7 +7,6 @@ use arcstr::ArcStr;
 use crate::data::change::{Details, Former, NamedRun, Release, Work};
 use crate::data::command::{Action, Outcome};
 use crate::data::coverage::Window;
-use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId};
 use crate::data::object::ObjectKind;
 use crate::data::owner::Declare;
@@ -95,9 +94,6 @@ impl Step<'_> {
         former: Option<&Former>,
         outcome: &Outcome,
     ) -> (bool, Option<Box<Details>>) {
-        if !self.state.has(Feature::AuditSubjects) {
-            return (false, None);
-        }
         let schedule = match outcome {
             Outcome::Schedule(schedule) | Outcome::Deleted { schedule, .. } => Some(&**schedule),
             Outcome::Run(run) => self.state.schedule(run.schedule),

@@ -24,9 +24,6 @@ impl Step<'_> {
 
     /// Notes the end of the trials, if a resume has lifted the hold of an import from the `former` pause.
     pub(super) fn end_trials(&mut self, id: ScheduleId, former: &Pause) {
-        if !self.state.has(Feature::HandOvers) {
-            return;
-        }
         let schedule = &self.state.slots[&id].schedule;
         if !former.is_of_import() || schedule.pause.as_deref().is_some_and(Pause::is_of_import) {
             return;

@@ -102,16 +102,13 @@ impl Step<'_> {
     }
 
     /// Ends a pause. To make up for it, its periods become owed. So those that get no run stay owed.
-    fn resume(
+    pub(crate) fn resume(
         &mut self,
         id: ScheduleId,
         pause: &Pause,
         missed: ResumeMissed,
         actor: ArcStr,
     ) -> Result<(), Rejection> {
-        if !self.state.has(Feature::ExcusesByPeople) {
-            return self.resume_until_7(id, pause, missed, actor);
-        }
         let inside = Window::new(pause.paused_at, Window::ALL.end);
         // The instants that Belfry's own hold has skipped are owed already.
         let is_skipped = |kind: PeriodKind| matches!(kind, PeriodKind::Paused | PeriodKind::Missed);

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, LogPosition, Revision, ScheduleId, UnixMillis};
 use crate::data::run::{Run, RunState};
 use crate::data::schedule::Schedule;
@@ -72,11 +71,6 @@ impl State {
         state.open_needs_cache();
         state.dirty = DirtyBlocks::default();
         Ok(state)
-    }
-
-    /// Reports whether a release of feature level 7 has rewritten the records of a later level.
-    fn has_lost_its_chores(&self) -> bool {
-        self.has(Feature::Chores) && self.chores().batch == 0
     }
 
     fn restore_schedule(

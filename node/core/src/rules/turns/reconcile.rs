@@ -26,6 +26,14 @@ impl Step<'_> {
             }
             return;
         }
+        self.judge_and_reconcile(schedule, ended_at);
+    }
+
+    fn judge_and_reconcile(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
+        if !self.state.has(Feature::Chores) {
+            return self.reconcile_until_7(schedule, ended_at);
+        }
+        let declared = &self.state.slots[&schedule].schedule;
         if declared.definition.chain.is_some() || !declared.rare().judgements.is_empty() {
             self.judge_anew(schedule);
         }
@@ -46,6 +54,11 @@ impl Step<'_> {
         if may_widen {
             self.widen_ready(schedule);
         }
+        self.tidy_up(schedule, ended_at);
+    }
+
+    /// Forgets the definitions that no run needs any more, and handles a schedule whose last run has ended.
+    pub(crate) fn tidy_up(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
         let slot = &self.state.slots[&schedule];
         let rare = slot.schedule.rare();
         let is_idle = !slot.is_active() || self.state.counts_delay(schedule, &slot.schedule.definition);

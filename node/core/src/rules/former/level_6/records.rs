@@ -16,9 +16,8 @@ impl Step<'_> {
         declared: Declared,
         expected: Option<Revision>,
     ) -> Result<Outcome, Rejection> {
-        if let Declared::Channel(given) = &declared {
-            // This refuses every channel.
-            self.state.channel_after_put(given)?;
+        if let Declared::Channel(_) = &declared {
+            return Err(Rejection::Malformed { why: "there are no channels below feature level 7" });
         }
         let name = declared.name();
         check_revision(&name, self.state.object(&name), expected)?;
@@ -46,5 +45,14 @@ impl State {
             state.forget_deleted(run.schedule);
             true
         })
+    }
+
+    /// The size of all changes, which share one budget. It is 0 from level 7 on.
+    pub(crate) fn one_budget_until_6(&self) -> u64 {
+        if self.has(Feature::AuditBudgets) {
+            0
+        } else {
+            self.noted().budgets().iter().map(|it| it.bytes).sum()
+        }
     }
 }

@@ -4,6 +4,7 @@ mod chains;
 mod coverage;
 mod firing;
 mod guard;
+mod records;
 mod turns;
 
 pub(crate) use coverage::kind_until_7;

@@ -1,11 +1,29 @@
 //! The runs that may begin. The guard is asked anew each time, and judges no retry.
 
+use crate::data::definition::WindowPolicy;
 use crate::data::feature::Feature;
-use crate::data::ids::{RunId, UnixMillis};
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Reason, RunState, Series};
 use crate::data::tables::{Ready, RunSet, Slot};
-use crate::rules::State;
 use crate::rules::firing::{Fates, held_back};
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Draws the consequences of a change of a schedule that is not plain.
+    pub(crate) fn reconcile_until_7(&mut self, id: ScheduleId, ended_at: UnixMillis) {
+        if self.state.slots[&id].schedule.definition.chain.is_some() {
+            self.judge_at_once(id);
+        }
+        self.offer_ready(id);
+        let schedule = &self.state.slots[&id].schedule;
+        if schedule.definition.policies.window == WindowPolicy::SinceSuccess
+            || !schedule.rare().retired.is_empty()
+        {
+            self.widen_until_7(id);
+        }
+        self.tidy_up(id, ended_at);
+    }
+}
 
 impl State {
     pub(crate) fn turn_until_7(&self, slot: &Slot) -> Fates {
