@@ -2,12 +2,18 @@
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
 /// The layers, the lowest first.
 const LAYERS: [&str; 3] = ["data", "rules", "questions"];
+
+/// The lines outside of `rules/former` that ask for a feature. This number may only fall.
+const LINES_THAT_ASK: usize = 59;
+
+/// The pairs of subjects that call each other both ways. This number may only fall.
+const TWO_WAY_PAIRS: usize = 36;
 
 /// The files below a folder of `src`, each with its name and its code. Comments and tests are left out.
 fn sources(folder: &str) -> Vec<(String, String)> {
@@ -42,6 +48,19 @@ fn blocks_of<'a>(code: &'a str, name: &str) -> Vec<&'a str> {
     code.split(&format!("\nimpl {name} {{")).skip(1).map(|rest| rest.split("\n}").next().unwrap()).collect()
 }
 
+/// The files of today's subjects, each with the name of its subject and its code.
+fn subjects() -> Vec<(String, String)> {
+    let of_subject = |(file, code): (String, String)| {
+        let (subject, _) = file.strip_prefix("rules/")?.split_once('/')?;
+        (subject != "former" && subject != "state").then(|| (subject.to_owned(), code))
+    };
+    sources("rules").into_iter().filter_map(of_subject).collect()
+}
+
+fn without_blanks(code: &str) -> String {
+    code.split_whitespace().collect()
+}
+
 #[test]
 fn layer_2_no_file_imports_from_a_higher_layer() {
     for (place, layer) in LAYERS.iter().enumerate() {
@@ -67,7 +86,7 @@ fn layer_2_no_rule_calls_a_question_and_no_question_changes_the_state() {
     }
     assert!(asked.contains("violations"), "the questions have other methods: {asked:?}");
     for (file, code) in sources("rules") {
-        let code: String = code.split_whitespace().collect();
+        let code = without_blanks(&code);
         for method in names_after(&code, "self.").chain(names_after(&code, "state.")) {
             assert!(!asked.contains(method), "LAYER-2: {file} calls the question `{method}`");
         }
@@ -76,15 +95,81 @@ fn layer_2_no_rule_calls_a_question_and_no_question_changes_the_state() {
 
 #[test]
 fn a_rule_of_today_asks_for_a_feature_in_its_first_statement_or_not_at_all() {
-    let mut asking = 0;
     for (file, code) in sources("rules").into_iter().filter(|(file, _)| !file.starts_with("rules/former/")) {
         for function in code.split("fn ").skip(1) {
             let Some((before, after)) = function.split_once("has(Feature::") else { continue };
             let name = function.split(['(', '<']).next().unwrap();
             let is_first = !before.contains(';') && !after.contains("has(Feature::");
             assert!(is_first, "`{name}` in {file} mixes levels: move its former rule to rules/former");
-            asking += 1;
         }
     }
-    assert!(asking > 0, "rules ask for features in another way");
+}
+
+#[test]
+fn no_further_line_of_today_asks_for_a_feature() {
+    let today = LAYERS.into_iter().flat_map(sources).filter(|(file, _)| !file.starts_with("rules/former/"));
+    let asking: usize = today.map(|(_, code)| code.matches("has(Feature::").count()).sum();
+    assert!(
+        asking <= LINES_THAT_ASK,
+        "{asking} lines ask: give the former rule a line in rules/former/actions.rs"
+    );
+    assert_eq!(asking, LINES_THAT_ASK, "lower LINES_THAT_ASK");
+}
+
+/// Rules are methods, so imports do not show their calls. A call counts if the crate has only one function of that name.
+#[test]
+fn no_further_subjects_call_each_other_both_ways() {
+    let all: String = LAYERS.into_iter().flat_map(sources).map(|(_, code)| code).collect();
+    let defined: Vec<_> = names_after(&all, "fn ").collect();
+    let is_unique = |name: &&str| defined.iter().filter(|other| *other == name).count() == 1;
+    let subjects = subjects();
+    let mut homes = BTreeMap::new();
+    for (subject, code) in &subjects {
+        for block in [blocks_of(code, "State"), blocks_of(code, "Step<'_>")].concat() {
+            homes.extend(names_after(block, "fn ").filter(is_unique).map(|name| (name, subject)));
+        }
+    }
+    let mut calls = BTreeSet::new();
+    for (caller, code) in &subjects {
+        let code = without_blanks(code);
+        for rest in ["self.", "state.", "step."].into_iter().flat_map(|receiver| code.split(receiver).skip(1))
+        {
+            calls.extend(
+                rest.split_once('(').and_then(|(name, _)| homes.get(name)).map(|home| (caller, *home)),
+            );
+        }
+    }
+    let pairs: Vec<_> =
+        calls.iter().filter(|(one, other)| one < other && calls.contains(&(*other, *one))).collect();
+    assert!(pairs.len() <= TWO_WAY_PAIRS, "further subjects call each other both ways: {pairs:?}");
+    assert_eq!(pairs.len(), TWO_WAY_PAIRS, "lower TWO_WAY_PAIRS");
+}
+
+/// The header of a subject names its fields after the words "in each schedule". This finds the usual forms of a write.
+#[test]
+fn a_field_of_a_schedule_is_written_by_the_subject_that_claims_it() {
+    const HOLDERS: [&str; 7] = ["schedule", "item", "group", "declared", "_mut(id)", "rare", "counters"];
+    const WRITES: [&str; 9] =
+        ["=", "+=", "-=", ".take(", ".clone_from(", ".extend(", ".insert(", ".retain(", ".clear("];
+    let subjects = subjects();
+    let mut owners = BTreeMap::new();
+    for (subject, _) in &subjects {
+        let text =
+            fs::read_to_string(format!("{}/src/rules/{subject}/mod.rs", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        let Some((_, claim)) = text.split("\n\n").next().unwrap().split_once("in each schedule") else {
+            continue;
+        };
+        owners.extend(claim.split('`').skip(1).step_by(2).map(|field| (field.to_owned(), subject)));
+    }
+    assert_eq!(owners["watermark"], "firing");
+    for (subject, code) in &subjects {
+        let code = without_blanks(code).replace("==", " ").replace("=>", " ");
+        for (field, owner) in owners.iter().filter(|(_, owner)| **owner != subject) {
+            for (at, access) in code.match_indices(&format!(".{field}")) {
+                let is_write = HOLDERS.iter().any(|holder| code[..at].ends_with(holder))
+                    && WRITES.iter().any(|write| code[at + access.len()..].starts_with(write));
+                assert!(!is_write, "rules/{subject} writes `{field}`: call a function of rules/{owner}");
+            }
+        }
+    }
 }

@@ -224,10 +224,10 @@ impl State {
     fn check_coverage(&self, id: ScheduleId, slot: &Slot, say: &mut impl FnMut(&'static str, String)) {
         let coverage = slot.schedule.coverage();
         if coverage.is_some_and(|coverage| !coverage.is_valid() || coverage.stretches.len() > STRETCHES_MAX) {
-            say("COVER-4", format!("the account of schedule {id} is {coverage:?}"));
+            say("COVER-4", format!("the coverage of schedule {id} is {coverage:?}"));
         }
         if coverage.is_some_and(|coverage| coverage.has_owed_time()) != self.has_owed_time(id) {
-            say("COVER-3", format!("the debts of schedule {id} are not known"));
+            say("COVER-3", format!("the owed periods of schedule {id} are not known"));
         }
         if slot.schedule.has_marks() != self.stale_schedules().any(|stale| stale == id) {
             say("STALE-1", format!("the stale runs of schedule {id} are not known"));
@@ -240,7 +240,7 @@ impl State {
         let awaiting = coverage.iter().flat_map(|coverage| coverage.awaited.keys().map(|(run, _)| run));
         let mut own = coverage.iter().flat_map(|coverage| coverage.own_starts.keys()).chain(awaiting);
         if let Some(run) = own.find(|run| !is_active(**run)) {
-            say("COVER-4", format!("the account of schedule {id} names run {run}, which is over"));
+            say("COVER-4", format!("the coverage of schedule {id} names run {run}, which is over"));
         }
     }
 

@@ -1,7 +1,8 @@
 //! The state, and the rules that change it. `actions.rs` names the rule for each action.
 //!
 //! Each folder is a subject, and its header says which part of the state it owns. Other folders change that part only
-//! through its functions. For the indexes and the coverage, the compiler sees to that.
+//! through its functions. For the indexes and the coverage, the compiler sees to that. `tests/layers.rs` does for the fields
+//! of a schedule.
 //!
 //! Decisions are functions of values, of `&State`, or of `&Step` where the clock counts. The methods that take `&mut self`
 //! carry them out.

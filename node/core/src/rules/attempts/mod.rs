@@ -1,6 +1,7 @@
 //! Attempts: they begin, end or are lost, and people cancel or settle them.
 //!
-//! This folder owns [`Attempts`], and in each schedule the counts of endings, the durations and the late ends.
+//! This folder owns [`Attempts`], and in each schedule `took_ms`, `late_ends` and the counts of endings, with
+//! `last_success`, `last_failure` and `consecutive_failures`.
 
 mod begins;
 mod completions;

@@ -13,19 +13,19 @@ impl Step<'_> {
     /// Makes the row of a downstream schedule for an upstream instant (AFTER-3). Returns false if it takes no such row.
     pub(super) fn fire_downstream(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
         let is_backfilled = self.state.open_backfill(id).is_some();
-        let Some(Slot { schedule, .. }) = self.state.slots.get_mut(&id) else { return false };
+        let Some(Slot { schedule, .. }) = self.state.slots.get(&id) else { return false };
         if window.end <= schedule.watermark || schedule.is_exhausted() || schedule.is_deleted() {
             return false;
         }
         if schedule.is_retired() {
             return false;
         }
+        let fire = Fire::new(id, schedule.generation, None);
         // The first window is that of the upstream schedule, too.
         if schedule.handed_until == schedule.created_at && schedule.coverage().is_none() && !is_backfilled {
             // A schedule from 09:00 has had no instant when it is put behind an hourly one at 11:30. It still covers 09:00 to 11:00.
-            schedule.handed_until = window.start.min(schedule.created_at);
+            self.state.start_first_window(id, window.start.min(schedule.created_at));
         }
-        let fire = Fire::new(id, schedule.generation, None);
         self.fire_one(window.end, fire, tally);
         true
     }

@@ -1,6 +1,6 @@
 //! Chains: runs wait for other schedules, until the guard releases or skips them.
 //!
-//! This folder owns [`Chains`], the queues of chores, and in each schedule its judgements.
+//! This folder owns [`Chains`], the queues of chores, and in each schedule its `judgements`.
 
 mod awaited;
 mod by_hand;

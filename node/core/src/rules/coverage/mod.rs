@@ -1,7 +1,7 @@
 //! Coverage: which periods are done, owed, excused or stale, and which window a run gets.
 //!
-//! This folder owns [`CoverageIndex`], and in each schedule its coverage. `handed_until` moves on through
-//! `hand_out`, and goes back only for the first window of a schedule.
+//! This folder owns [`CoverageIndex`], and in each schedule `coverage` and `handed_until`. That time only moves on, except
+//! before the first window.
 
 mod bookings;
 mod dismissals;

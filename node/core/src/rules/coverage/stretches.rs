@@ -42,6 +42,11 @@ impl State {
         self.slot_mut(id).schedule.hand_out(until)
     }
 
+    /// Sets the start of the first window of a schedule. The caller marks its block.
+    pub(crate) fn start_first_window(&mut self, id: ScheduleId, start: UnixMillis) {
+        self.slot_mut(id).schedule.handed_until = start;
+    }
+
     /// The start of the part of its window that a run answers for if it does not succeed.
     pub(crate) fn own_start(&self, run: &Run) -> UnixMillis {
         let coverage = self.slots[&run.schedule].schedule.coverage();

@@ -1,7 +1,7 @@
 //! Firing: instants come and get their rows, which are skipped, wait or merge.
 //!
-//! This folder owns [`Firing`], and in each schedule `next_fire_at`, `watermark`, `catching_up`, `timed_with` and the count of
-//! begun runs.
+//! This folder owns [`Firing`], and in each schedule `next_fire_at`, `watermark`, `catching_up`, `timed_with`, `occurrences`
+//! and the counter `begun`.
 
 mod instants;
 mod max_runs;

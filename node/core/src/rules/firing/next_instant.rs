@@ -192,7 +192,8 @@ impl State {
         let slot = self.slot_mut(id);
         slot.schedule.watermark = UnixMillis(at.0 - 1);
         if slot.schedule.counters.ended() == 0 && !slot.is_active() {
-            slot.schedule.handed_until = slot.schedule.handed_until.min(slot.schedule.watermark);
+            let start = slot.schedule.handed_until.min(slot.schedule.watermark);
+            self.start_first_window(id, start);
         }
     }
 
@@ -211,8 +212,15 @@ impl State {
         &self.firing.due
     }
 
-    /// Puts a schedule that is new to the state into the index of next instants.
-    pub(crate) fn watch_next_instant(&mut self, schedule: &Schedule) {
+    /// Gives a new schedule its first instant, which was computed with a revision of the calendars.
+    pub(crate) fn start_timing(
+        &mut self,
+        schedule: &mut Schedule,
+        first: Option<UnixMillis>,
+        calendars: Revision,
+    ) {
+        schedule.next_fire_at = first;
+        schedule.timed_with = if schedule.definition.timing.moves { Schedule::UNTIMED } else { calendars };
         if let Some(next) = schedule.next_fire_at {
             self.firing.due.insert(next, schedule.id);
         }
@@ -235,6 +243,16 @@ impl State {
     /// Notes the revision of the calendars that the next instant of a schedule was computed with.
     pub(crate) fn set_timed_with(&mut self, id: ScheduleId, calendars: Revision) {
         self.slot_mut(id).schedule.timed_with = calendars;
+    }
+
+    /// Stores the occurrences of a moving timing that have passed.
+    pub(crate) fn set_occurrences(&mut self, id: ScheduleId, occurrences: Vec<u8>) {
+        self.slot_mut(id).schedule.change_rare(|rare| rare.occurrences = occurrences);
+    }
+
+    /// Gives a new item the watermark of its group.
+    pub(crate) fn set_watermark(&mut self, item: ScheduleId, watermark: UnixMillis) {
+        self.slot_mut(item).schedule.watermark = watermark;
     }
 
     fn takes_past_instant(&self, at: UnixMillis) -> bool {

@@ -258,14 +258,13 @@ impl Step<'_> {
         if made.is_err() {
             return self.leave_out(key);
         }
-        let schedule = &mut self.state.slot_mut(id).schedule;
-        schedule.generation = generation;
+        self.state.set_generation(id, generation);
         if let Some(end) = departed_at {
             // EACH-8.
-            schedule.handed_until = end;
+            self.state.start_first_window(id, end);
         }
         if !occurrences.is_empty() {
-            schedule.change_rare(|rare| rare.occurrences = occurrences);
+            self.state.set_occurrences(id, occurrences);
         }
         if is_retired {
             self.begin_retirement(id);

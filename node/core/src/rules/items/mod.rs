@@ -1,6 +1,6 @@
 //! Items: one schedule stands for a list of names, or for a roster of executors.
 //!
-//! This folder owns [`Items`], and in each schedule `is_removed` and `departed`. It gives a new item its first values.
+//! This folder owns [`Items`], and in each schedule `is_removed` and `departed`.
 
 mod groups;
 mod regrouping;

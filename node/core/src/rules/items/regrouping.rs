@@ -49,13 +49,7 @@ impl Step<'_> {
             self.add_item(id, name);
             let Some(item) = self.state.names().get(&group.key.with_item(name)) else { continue };
             self.state.set_coverage(item, inherited.clone());
-            let item = &mut self.state.slot_mut(item).schedule;
-            item.created_at = group.created_at;
-            item.watermark = group.watermark;
-            item.handed_until = group.handed_until;
-            if item.pause.is_some() {
-                item.pause.clone_from(&group.pause);
-            }
+            self.state.backdate(item, &group);
         }
         self.state.set_coverage(id, Coverage::default());
         self.schedule_mut(id);

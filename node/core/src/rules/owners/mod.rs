@@ -1,6 +1,6 @@
 //! Owners: a service declares its schedules as one set, and so renames and retires them.
 //!
-//! This folder owns [`Owners`], and in each schedule its ownership.
+//! This folder owns [`Owners`], and in each schedule its `ownership`.
 
 mod declarations;
 mod renames;

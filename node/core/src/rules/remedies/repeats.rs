@@ -17,9 +17,7 @@ use crate::data::ids::{Generation, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::params::have_defaults;
 use crate::data::run::{Ending, Rare, Repeated, Run, Series, Trigger, Verdict};
 use crate::data::schedule::Schedule;
-use crate::data::stored::BlockId;
 use crate::rules::firing::MANUAL_WAITING_MAX;
-use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
 /// The times of two changes may differ by this much from their order: by the clocks of two leaders.
@@ -39,15 +37,8 @@ pub struct Repeats {
 impl Step<'_> {
     /// Makes the rows of a repeat. They wait their turn as triggers do.
     pub(crate) fn add_repeats(&mut self, Repeats { last, earlier, definition }: Repeats) -> Outcome {
-        let (schedule, generation) = (last.schedule, last.generation);
-        let declared = &self.state.slots[&schedule].schedule;
-        if generation != declared.generation && !declared.rare().retired.contains_key(&generation) {
-            self.state.touch(BlockId::of_schedule(schedule));
-            self.state.weigh(Sign::Minus, schedule);
-            let declared = &mut self.state.slot_mut(schedule).schedule;
-            declared.change_rare(|rare| rare.retired.extend([(generation, definition)]));
-            self.state.weigh(Sign::Plus, schedule);
-        }
+        let schedule = last.schedule;
+        self.state.keep_former_definition(schedule, last.generation, definition);
         let mut id = RunId::default();
         for Window { start, end } in earlier.into_iter().chain([last.window()]) {
             id = self.state.next_run_id();

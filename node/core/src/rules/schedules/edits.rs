@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::data::command::{Outcome, Rejection, Retime, ScheduleChange};
 use crate::data::definition::{Definition, WindowPolicy};
-use crate::data::ids::{DrawnId, Revision, ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::ids::{DrawnId, Generation, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::params::have_defaults;
 use crate::data::schedule::{Pause, Schedule};
 use crate::data::stored::BlockId;
@@ -36,12 +36,10 @@ impl Step<'_> {
         self.state.totals_mut().next_schedule += 1;
         let mut schedule = Schedule::new(id, uid, key, definition, now);
         schedule.revision = self.revision();
-        schedule.next_fire_at = next_fire_at;
         schedule.pause = pause.map(|pause| Box::new(Pause { paused_at: now, skipped: 0, ..pause }));
-        schedule.timed_with = if schedule.definition.timing.moves { Schedule::UNTIMED } else { calendars };
         self.state.touch(BlockId::of_schedule(id));
         self.state.schedules.names.insert(&schedule.key, id);
-        self.state.watch_next_instant(&schedule);
+        self.state.start_timing(&mut schedule, next_fire_at, calendars);
         if let Some(until) = schedule.pause.as_ref().and_then(|pause| pause.until) {
             self.state.schedules.pause_ends.insert((until, id));
         }
@@ -106,7 +104,7 @@ impl Step<'_> {
             let passed = self.may_retime(id, next)?;
             let waits = self.state.waits_for_its_end(id, &definition);
             if let Some(rows) = self.state.slots[&id].schedule.unmoved_rows(&definition.timing) {
-                self.state.slot_mut(id).schedule.change_rare(|rare| rare.occurrences = rows);
+                self.state.set_occurrences(id, rows);
             }
             self.retime(id, if waits { None } else { next });
             if !waits && let Some(at) = passed {
@@ -180,5 +178,37 @@ impl State {
             self.touch(BlockId::of_schedule(schedule));
         }
         self.weigh(Sign::Plus, schedule);
+    }
+
+    /// Keeps an older definition of a schedule for a new run that is made from it.
+    pub(crate) fn keep_former_definition(
+        &mut self,
+        id: ScheduleId,
+        generation: Generation,
+        definition: Arc<Definition>,
+    ) {
+        let schedule = &self.slots[&id].schedule;
+        if generation != schedule.generation && !schedule.rare().retired.contains_key(&generation) {
+            self.touch(BlockId::of_schedule(id));
+            self.weigh(Sign::Minus, id);
+            self.slot_mut(id).schedule.change_rare(|rare| rare.retired.extend([(generation, definition)]));
+            self.weigh(Sign::Plus, id);
+        }
+    }
+
+    /// Gives a new item the generation of its group.
+    pub(crate) fn set_generation(&mut self, item: ScheduleId, generation: Generation) {
+        self.slot_mut(item).schedule.generation = generation;
+    }
+
+    /// Makes a new item as old as its group. If the item is paused, its pause began with that of the group.
+    pub(crate) fn backdate(&mut self, item: ScheduleId, group: &Schedule) {
+        let schedule = &mut self.slot_mut(item).schedule;
+        schedule.created_at = group.created_at;
+        if schedule.pause.is_some() {
+            schedule.pause.clone_from(&group.pause);
+        }
+        self.set_watermark(item, group.watermark);
+        self.start_first_window(item, group.handed_until);
     }
 }

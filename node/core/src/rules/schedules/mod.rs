@@ -1,7 +1,7 @@
 //! Schedules: people create, edit, pause and delete them.
 //!
-//! This folder owns [`Schedules`], and in each schedule its name, definitions and pause. It gives a new schedule its first
-//! values.
+//! This folder owns [`Schedules`], and in each schedule `key`, `created_at`, `definition`, `generation`, `pause`, and the older
+//! definitions in `retired`.
 
 mod deletion;
 mod edits;
