@@ -139,7 +139,7 @@ pub struct Search {
     /// The sequence before which the next step looks.
     before: u64,
     /// The facts so far, the newest first.
-    found: Vec<pb::Fact>,
+    facts: Vec<pb::Fact>,
     /// The number of resumes before the instant whose pauses have not been passed yet.
     resumes: usize,
 }
@@ -157,7 +157,7 @@ impl Search {
             instant,
             was_paused: period.is_some_and(|period| period.cause() == pb::period::Cause::Paused),
             before: u64::MAX,
-            found: Vec::new(),
+            facts: Vec::new(),
             resumes: 0,
         }
     }
@@ -172,7 +172,7 @@ impl Search {
             self.before = sequence;
             // Only a pause, or the trigger of a one-off, bears on an instant that has not come.
             let is_earlier = change.at.plus(ORDERED_WITHIN) < self.instant;
-            if (is_earlier && !self.was_paused && !self.is_one_off) || self.found.len() == FACTS_MAX {
+            if (is_earlier && !self.was_paused && !self.is_one_off) || self.facts.len() == FACTS_MAX {
                 break;
             }
             self.look_at(change);
@@ -190,15 +190,15 @@ impl Search {
         } else if is_before_pause && method == "PauseSchedule" && self.resumes > 0 {
             self.resumes -= 1;
         } else if is_before_pause && method == "PauseSchedule" {
-            self.found.push(deed(change, "paused the schedule"));
+            self.facts.push(audited_fact(change, "paused the schedule"));
             self.was_paused = false;
-        } else if let Some(did) = self.deed_of(change, is_named) {
-            self.found.push(deed(change, &did));
+        } else if let Some(did) = self.action_in_words(change, is_named) {
+            self.facts.push(audited_fact(change, &did));
         }
     }
 
     /// The words for a change that took up the instant.
-    fn deed_of(&self, change: &Change, is_named: bool) -> Option<String> {
+    fn action_in_words(&self, change: &Change, is_named: bool) -> Option<String> {
         let is_own = |work: &&Work| self.ids.contains(&work.schedule) || work.name == self.names[0];
         let (mut is_taken_up, mut verdict) = (false, None);
         for work in change.work().iter().filter(is_own) {
@@ -239,14 +239,14 @@ impl Search {
             use Kind::{CancelAsked, Paused, Repeated, Resolved, Triggered};
             matches!(fact.kind(), CancelAsked | Paused | Repeated | Resolved | Triggered)
         };
-        let is_told =
+        let is_known =
             |fact: &pb::Fact| known.iter().filter(is_of_a_person).any(|known| known.time == fact.time);
-        self.found.into_iter().rev().filter(|fact| !is_told(fact)).collect()
+        self.facts.into_iter().rev().filter(|fact| !is_known(fact)).collect()
     }
 }
 
 /// The fact that the caller of a change did something.
-fn deed(change: &Change, did: &str) -> pb::Fact {
+fn audited_fact(change: &Change, did: &str) -> pb::Fact {
     let actor =
         [&change.actor, &change.note.person, &change.note.caller].into_iter().find(|name| !name.is_empty());
     let reason = if change.reason.is_empty() { String::new() } else { format!(": {}", change.reason) };

@@ -28,7 +28,7 @@ const QUESTIONS_MAX: u32 = 100_000;
 const RUNS_COUNTED_MAX: usize = 1000;
 
 /// The inputs of a comparison: the former timing, the passed occurrences and the runs that are left.
-type Inputs = (String, Vec<u8>, Option<usize>);
+type ComparisonKey = (String, Vec<u8>, Option<usize>);
 
 /// A change of a calendar, with its effect on the schedules that were added so far.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub struct CalendarChange {
     calendar: ScheduleKey,
     removed: Removed,
     now: UnixMillis,
-    compared: HashMap<Inputs, Result<Option<String>, Spent>>,
+    compared: HashMap<ComparisonKey, Result<Option<String>, Spent>>,
     /// The names of schedules by the words about their fires.
     changed: BTreeMap<String, Vec<String>>,
     unchecked: Vec<String>,
@@ -79,13 +79,13 @@ impl CalendarChange {
     }
 
     /// Puts its sentences before the other notes. A removal that may change fires needs a confirmation.
-    pub fn tell(self, told: &mut pb::Consequences) {
+    pub fn tell(self, answer: &mut pb::Consequences) {
         let Removed { days, working_days, periods } = &self.removed;
         let kinds = [("days", days), ("working days", working_days), ("periods", periods)];
         let mut notes: Vec<_> =
             kinds.into_iter().filter_map(|(kind, entries)| self.loss(kind, entries)).collect();
-        told.incomplete |= !self.unchecked.is_empty();
-        told.needs_confirmation |= told.incomplete || !(notes.is_empty() || self.changed.is_empty());
+        answer.incomplete |= !self.unchecked.is_empty();
+        answer.needs_confirmation |= answer.incomplete || !(notes.is_empty() || self.changed.is_empty());
         let mut changed = self.changed.iter();
         for (words, names) in changed.by_ref().take(SENTENCES_MAX) {
             notes.push(format!("{} {words}", listed(names.iter().map(String::as_str))));
@@ -99,13 +99,13 @@ impl CalendarChange {
             notes
                 .push(format!("The comparison reached its limit, so the fires of {names} were not checked."));
         }
-        if self.changed.is_empty() && !self.compared.is_empty() && !told.incomplete {
+        if self.changed.is_empty() && !self.compared.is_empty() && !answer.incomplete {
             notes.push(format!(
                 "The change of calendar {} affects no fire in the next two years.",
                 self.calendar
             ));
         }
-        told.notes.splice(0..0, notes);
+        answer.notes.splice(0..0, notes);
     }
 
     fn loss(&self, kind: &str, entries: &BTreeSet<String>) -> Option<String> {

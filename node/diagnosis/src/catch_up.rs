@@ -7,7 +7,7 @@ use belfry_core::State;
 use belfry_core::object::Rate;
 
 /// A plan that needs less says nothing about its time.
-const WORTH_SAYING: Duration = Duration::from_secs(10);
+const MENTIONED_MIN: Duration = Duration::from_secs(10);
 
 /// The starts of a plan.
 #[derive(Debug, Default)]
@@ -35,9 +35,9 @@ impl Starts {
         let pools = self
             .by_pool
             .iter()
-            .map(|(pool, (rate, starts))| (time((own(rate).unwrap_or(*rate), *starts)), Some(pool)));
-        let (time, pool) = pools.fold((time(shared), None), Ord::max);
-        if time < WORTH_SAYING {
+            .map(|(pool, (rate, starts))| (time_needed((own(rate).unwrap_or(*rate), *starts)), Some(pool)));
+        let (time, pool) = pools.fold((time_needed(shared), None), Ord::max);
+        if time < MENTIONED_MIN {
             return String::new();
         }
         let time = belfry_timing::format_duration(time);
@@ -54,7 +54,7 @@ impl Starts {
 }
 
 /// The time from the first start to the last. The starts of the first period need no wait.
-fn time((rate, starts): (Rate, u64)) -> Duration {
+fn time_needed((rate, starts): (Rate, u64)) -> Duration {
     let periods = starts.saturating_sub(1) / u64::from(rate.count.max(1));
     rate.per.saturating_mul(u32::try_from(periods).unwrap_or(u32::MAX))
 }

@@ -4,7 +4,7 @@ use belfry_proto::v1::concern::Cause;
 
 /// The properties of a cause.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Traits {
+pub(crate) struct CauseTraits {
     /// The place in the order of urgency. 0 is the most urgent.
     pub(crate) rank: u8,
     /// True if everything runs nevertheless.
@@ -14,7 +14,7 @@ pub(crate) struct Traits {
 }
 
 /// Looks a cause up.
-pub(crate) fn traits(cause: Cause) -> Traits {
+pub(crate) fn traits(cause: Cause) -> CauseTraits {
     let (rank, can_wait, holds_up) = match cause {
         Cause::NoLeader => (0, false, true),
         Cause::WentBack => (1, false, false),
@@ -43,5 +43,5 @@ pub(crate) fn traits(cause: Cause) -> Traits {
         Cause::LongPause | Cause::LevelHeld | Cause::ZoneDataOld => (16, true, false),
         Cause::Unspecified => (u8::MAX, false, false),
     };
-    Traits { rank, can_wait, holds_up }
+    CauseTraits { rank, can_wait, holds_up }
 }

@@ -237,7 +237,7 @@ pub fn contradiction(state: &State, key: &ScheduleKey, definition: &Definition) 
     let must_fail =
         |it: &Schedule| links.iter().any(|link| link.when == When::Failed && it.is_called(&link.schedule));
     let head = state.timed_by(named(&links[0].schedule)?).id;
-    let mut seen = BTreeSet::new();
+    let mut visited = BTreeSet::new();
     for link in links {
         let mut next = vec![(named(&link.schedule)?, link.when)];
         while let Some((upstream, when)) = next.pop() {
@@ -253,7 +253,7 @@ pub fn contradiction(state: &State, key: &ScheduleKey, definition: &Definition) 
                     failed = upstream.key.name
                 ));
             }
-            if seen.len() < UPSTREAM_MAX && seen.insert(upstream.id) {
+            if visited.len() < UPSTREAM_MAX && visited.insert(upstream.id) {
                 next.extend(state.named_by(upstream));
             }
         }

@@ -17,7 +17,7 @@ pub(crate) const IS_FULL: &str = "the roster or the namespace (schedules_max, or
 
 /// The state of an item, the most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Standing {
+enum ItemState {
     Owed,
     Waiting,
     Running,
@@ -27,28 +27,27 @@ enum Standing {
     Done,
 }
 
-fn standing(state: &State, item: &Schedule) -> Standing {
+fn item_state(state: &State, item: &Schedule) -> ItemState {
     let periods = item.coverage().map(|_| state.periods(item.id));
     let owes = periods.as_ref().is_some_and(|periods| periods.owed().pressing.is_some());
-    let is_served =
-        periods.is_none_or(|periods| periods.state_at(item.handed_until) == Some(PeriodKind::Done));
+    let is_done = periods.is_none_or(|periods| periods.state_at(item.handed_until) == Some(PeriodKind::Done));
     match state.active_counts(item.id) {
-        _ if owes || state.unknown_runs(item.id).next().is_some() => Standing::Owed,
-        (_, 1..) => Standing::Running,
-        (1.., _) => Standing::Waiting,
+        _ if owes || state.unknown_runs(item.id).next().is_some() => ItemState::Owed,
+        (_, 1..) => ItemState::Running,
+        (1.., _) => ItemState::Waiting,
         // A trigger that failed leaves no debt.
-        _ if item.counters.consecutive_failures > 0 => Standing::Owed,
-        _ if is_served && item.counters.succeeded > 0 => Standing::Done,
-        _ if item.pause.is_some() => Standing::Paused,
-        _ => Standing::Idle,
+        _ if item.counters.consecutive_failures > 0 => ItemState::Owed,
+        _ if is_done && item.counters.succeeded > 0 => ItemState::Done,
+        _ if item.pause.is_some() => ItemState::Paused,
+        _ => ItemState::Idle,
     }
 }
 
 /// The items of a group. A removed one counts only while it has work left.
-fn counted<'a>(state: &'a State, group: &Schedule) -> impl Iterator<Item = &'a Schedule> + use<'a> {
+fn counted_items<'a>(state: &'a State, group: &Schedule) -> impl Iterator<Item = &'a Schedule> + use<'a> {
     state
         .items_under(group)
-        .filter(move |item| !item.is_removed() || standing(state, item) <= Standing::Running)
+        .filter(move |item| !item.is_removed() || item_state(state, item) <= ItemState::Running)
 }
 
 /// Counts the items of a schedule. `None` unless it is a group.
@@ -56,19 +55,19 @@ pub fn counts(state: &State, group: &Schedule) -> Option<pb::ItemCounts> {
     if !group.is_group() || group.is_deleted() {
         return None;
     }
-    let all: Vec<_> = counted(state, group).map(|item| (standing(state, item), item)).collect();
-    let of = |wanted: Standing| all.iter().filter(move |(standing, _)| *standing == wanted);
+    let all: Vec<_> = counted_items(state, group).map(|item| (item_state(state, item), item)).collect();
+    let of = |wanted: ItemState| all.iter().filter(move |(own, _)| *own == wanted);
     let count = |wanted| u32::try_from(of(wanted).count()).unwrap_or(u32::MAX);
     let mut summary = match all.len() {
         0 => "no items yet".to_owned(),
-        total if of(Standing::Idle).count() == total => format!("{total} idle"),
-        total => format!("{} of {total} done", count(Standing::Done)),
+        total if of(ItemState::Idle).count() == total => format!("{total} idle"),
+        total => format!("{} of {total} done", count(ItemState::Done)),
     };
     let open = [
-        (Standing::Owed, "owed"),
-        (Standing::Waiting, "waiting"),
-        (Standing::Running, "running"),
-        (Standing::Paused, "paused"),
+        (ItemState::Owed, "owed"),
+        (ItemState::Waiting, "waiting"),
+        (ItemState::Running, "running"),
+        (ItemState::Paused, "paused"),
     ];
     for (index, (wanted, word)) in open.into_iter().filter(|(wanted, _)| count(*wanted) > 0).enumerate() {
         let names = listed(of(wanted).filter_map(|(_, item)| item.item()));
@@ -76,10 +75,10 @@ pub fn counts(state: &State, group: &Schedule) -> Option<pb::ItemCounts> {
     }
     Some(pb::ItemCounts {
         count: u32::try_from(all.len()).unwrap_or(u32::MAX),
-        done_count: count(Standing::Done),
-        running_count: count(Standing::Running),
-        waiting_count: count(Standing::Waiting),
-        owed_count: count(Standing::Owed),
+        done_count: count(ItemState::Done),
+        running_count: count(ItemState::Running),
+        waiting_count: count(ItemState::Waiting),
+        owed_count: count(ItemState::Owed),
         summary,
     })
 }
@@ -107,7 +106,7 @@ pub(crate) fn listed<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
 
 /// The item of a group that needs attention most.
 pub fn most_urgent<'a>(state: &'a State, group: &'a Schedule) -> Option<&'a Schedule> {
-    counted(state, group).min_by_key(|item| standing(state, item))
+    counted_items(state, group).min_by_key(|item| item_state(state, item))
 }
 
 /// The name under which an executor can be on a roster.
@@ -134,8 +133,8 @@ pub fn kept_off(
     if state.places_on_roster(group, quota) > 0 {
         return None;
     }
-    let serves = serves(group, true);
-    let names = executors.iter().filter(|executor| serves(executor)).filter_map(roster_name);
+    let fits = serves(group, true);
+    let names = executors.iter().filter(|executor| fits(executor)).filter_map(roster_name);
     let names = listed(names.filter(|name| state.schedule_named(&group.key.with_item(name)).is_none()));
     (!names.is_empty()).then_some(names)
 }
@@ -150,9 +149,9 @@ pub fn left_out(
     let (names, why) = match kept_off(state, group, executors, quota) {
         Some(names) => (names, IS_FULL),
         None => {
-            let serves = serves(group, true);
+            let fits = serves(group, true);
             let nameless =
-                executors.iter().filter(|executor| serves(executor) && roster_name(executor).is_none());
+                executors.iter().filter(|executor| fits(executor) && roster_name(executor).is_none());
             let names = listed(nameless.map(|executor| &*executor.display_name));
             (names, "they need this release, and a --name of letters, digits, `-`, `_` and `.`")
         }

@@ -15,7 +15,7 @@ use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Incident, LateGroup, LateMemory, Notice};
 use belfry_proto::v1::concern::Cause;
 
-use crate::incidents::{Wishes, is_unheard, pack, unpack};
+use crate::incidents::{Wishes, is_opening_queued, pack, unpack};
 use crate::{deadline, names, steps, words};
 
 /// Time from a late end to its message. The work that catches up after an outage is one message then.
@@ -77,7 +77,7 @@ fn gather(
     new: &[(&Schedule, &LateEnd)],
     now: UnixMillis,
 ) {
-    let told: Vec<_> = incidents.iter().filter_map(Told::of).collect();
+    let announced: Vec<_> = incidents.iter().filter_map(AnnouncedIncident::of).collect();
     let mut known: BTreeSet<_> = unpack(&late.known).collect();
     if now.since(UnixMillis(late.known_unix_ms)) >= REPEAT_EVERY {
         known.clear();
@@ -88,8 +88,8 @@ fn gather(
         let declared = state.declared(schedule.id).0;
         let has_it = |ids: &BTreeSet<u64>| ids.contains(&schedule.id.0) || ids.contains(&declared);
         // An incident about Monday's lost run may stay open for days. It must not hold back that Tuesday's was late.
-        let about_work = || told.iter().find(|it| has_it(&it.members) && it.opened_at >= end.instant);
-        let incident = told.iter().find(|it| has_it(&it.deadlines)).or_else(about_work);
+        let about_work = || announced.iter().find(|it| has_it(&it.members) && it.opened_at >= end.instant);
+        let incident = announced.iter().find(|it| has_it(&it.deadlines)).or_else(about_work);
         let has_room = known.len() + added.len() < KNOWN_MAX;
         let is_news = incident.is_none() && has_room && !known.contains(&declared);
         if is_news {
@@ -111,7 +111,7 @@ fn gather(
 }
 
 /// An urgent incident that the channel has been told of.
-struct Told<'a> {
+struct AnnouncedIncident<'a> {
     thread: &'a str,
     opened_at: UnixMillis,
     members: BTreeSet<u64>,
@@ -119,7 +119,7 @@ struct Told<'a> {
     deadlines: BTreeSet<u64>,
 }
 
-impl<'a> Told<'a> {
+impl<'a> AnnouncedIncident<'a> {
     fn of(incident: &'a Incident) -> Option<Self> {
         let last = incident.last.as_ref()?;
         if incident.told_count == 0 || !last.urgent {
@@ -162,7 +162,7 @@ fn add_to_resolutions(late: &mut LateMemory, memory: &mut ChannelMemory, wishes:
         let is_open = memory.incidents.iter().any(|it| it.last.as_ref().is_some_and(is_its));
         // A channel for urgent causes hears of lateness only in resolutions.
         let may_wait = wishes.urgent_only || now.since(UnixMillis(group.since_unix_ms)) < REPEAT_EVERY;
-        let may_append = wishes.urgent_only || !is_unheard(memory, &group.thread);
+        let may_append = wishes.urgent_only || !is_opening_queued(memory, &group.thread);
         let resolution = memory.outbox.iter_mut().find(|it| it.kind() == Kind::Resolved && is_its(it));
         if group.thread.is_empty() || (is_open && may_wait) {
             add(&mut late.groups, group);
@@ -176,14 +176,14 @@ fn add_to_resolutions(late: &mut LateMemory, memory: &mut ChannelMemory, wishes:
 
 /// The message about the late ends without an incident, if its time has come.
 fn due_notice(late: &mut LateMemory, uid: u64, now: UnixMillis) -> Option<Notice> {
-    let place = late.groups.iter().position(|group| group.thread.is_empty())?;
-    let group = &late.groups[place];
+    let index = late.groups.iter().position(|group| group.thread.is_empty())?;
+    let group = &late.groups[index];
     let silence = if group.is_news { NEWS_EVERY } else { REPEAT_EVERY };
     let is_early = late.told_unix_ms != 0 && now.since(UnixMillis(late.told_unix_ms)) < silence;
     if is_early || now.since(UnixMillis(group.since_unix_ms)) < GATHER_FOR {
         return None;
     }
-    let group = late.groups.remove(place);
+    let group = late.groups.remove(index);
     late.told_unix_ms = now.0;
     let step = if group.count == 1 {
         steps::see_instant(&group.schedule, UnixMillis(group.instant_unix_ms), "See where the time went")
@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn done_4_lateness_is_told_without_a_resolution_that_arrives() {
+    fn done_4_lateness_is_announced_without_a_resolution_that_arrives() {
         let opening = Notice { id: "a".into(), thread: "a".into(), ..Notice::default() };
         let end = Notice { kind: Kind::Resolved.into(), id: "a-1".into(), ..opening.clone() };
         let endless = Incident { last: Some(opening.clone()), ..Incident::default() };

@@ -49,7 +49,7 @@ impl Omissions {
 
     /// One answer for each kind.
     pub fn told(&self, selection: Selection<'_>, request: &Request) -> Vec<LeftOut> {
-        let told = |(omission, (tally, names)): (&Omission, &(Tally, BTreeSet<String>))| {
+        let left_out = |(omission, (tally, names)): (&Omission, &(Tally, BTreeSet<String>))| {
             let mut wider = request.clone();
             let first = self.planned_from.map_or(tally.first, |planned| planned.min(tally.first));
             let (kind, question) = match omission {
@@ -74,7 +74,7 @@ impl Omissions {
             let names = items::listed(names.iter().map(String::as_str));
             let command = match omission {
                 Omission::Restored => {
-                    selection.words().map(|it| steps::vouch(&it).command).unwrap_or_default()
+                    selection.arguments().map(|it| steps::repair_restored(&it).command).unwrap_or_default()
                 }
                 _other if question.is_empty() => String::new(),
                 _other => selection.command(&wider),
@@ -87,7 +87,7 @@ impl Omissions {
                 question: question.to_owned(),
             }
         };
-        self.all.iter().map(told).collect()
+        self.all.iter().map(left_out).collect()
     }
 }
 
@@ -139,7 +139,7 @@ pub(crate) fn in_words(omission: Omission, count: u64) -> String {
 
 impl Selection<'_> {
     /// The arguments of `belfry repair` that select these schedules, if there are such.
-    fn words(self) -> Option<String> {
+    fn arguments(self) -> Option<String> {
         let mut words: Vec<_> = self.names.iter().map(|name| format!("{}/{name}", self.namespace)).collect();
         words.extend(self.names.is_empty().then(|| format!("-N {}", self.namespace)));
         words.extend((!self.selector.is_empty()).then(|| format!("-l {}", quoted(self.selector))));
@@ -148,7 +148,7 @@ impl Selection<'_> {
 
     /// The command for a request. Empty if no command selects these schedules.
     fn command(self, request: &Request) -> String {
-        let Some(selection) = self.words() else { return String::new() };
+        let Some(selection) = self.arguments() else { return String::new() };
         let mut words = vec!["belfry repair".to_owned(), selection];
         if let Some(range) = request.range {
             words.push(format!("--from {}", time(range.start.next().max(UnixMillis(0)))));

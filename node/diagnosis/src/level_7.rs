@@ -35,7 +35,7 @@ impl Lowering<'_> {
         for concern in concerns {
             let steps = std::mem::take(&mut concern.steps);
             for step in steps.iter().filter(|step| is_newer(step) && self.newer == Newer::Replaced) {
-                let former = self.former(step, None);
+                let former = self.former_steps(step, None);
                 concern.remedy =
                     concern.remedy.replace(&crate::words::step(step), &crate::words::steps(&former));
             }
@@ -61,7 +61,7 @@ impl Lowering<'_> {
     fn steps(self, given: Vec<pb::Step>, about: Option<(&str, UnixMillis)>) -> Vec<pb::Step> {
         let mut all = Vec::new();
         for step in given {
-            let former = if is_newer(&step) { self.former(&step, about) } else { Vec::new() };
+            let former = if is_newer(&step) { self.former_steps(&step, about) } else { Vec::new() };
             let is_kept = self.newer == Newer::Kept;
             if is_kept || !is_newer(&step) {
                 all.push(step);
@@ -80,7 +80,7 @@ impl Lowering<'_> {
     }
 
     /// The verdicts and repeats that a repair stands for.
-    fn former(self, step: &pb::Step, about: Option<(&str, UnixMillis)>) -> Vec<pb::Step> {
+    fn former_steps(self, step: &pb::Step, about: Option<(&str, UnixMillis)>) -> Vec<pb::Step> {
         let key =
             names::parse_schedule(&step.subject, usize::MAX).ok().filter(|_| step.action() == Action::Repair);
         let at = about
@@ -107,8 +107,8 @@ impl Lowering<'_> {
             let executor = run.state.lease().map_or("", |lease| &lease.executor_name);
             return Some(steps::settle(&names::run_name(&schedule.key, run), executor));
         }
-        let pressing = || OwedWork::pressing(state, schedule, &state.periods(schedule.id));
-        let owed = at.and_then(|at| OwedWork::at(state, schedule, at)).or_else(pressing)?;
+        let urgent = || OwedWork::needing_attention(state, schedule, &state.periods(schedule.id));
+        let owed = at.and_then(|at| OwedWork::at(state, schedule, at)).or_else(urgent)?;
         Some(steps::remedy(&OwedWork { has_repair: false, is_restored: false, ..owed }))
     }
 }

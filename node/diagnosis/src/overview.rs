@@ -128,15 +128,15 @@ impl Tally {
 
     /// Adds an item, or a schedule without items. Returns its state, or `None` for a removed item without such work.
     pub fn add(&mut self, state: &State, schedule: &Schedule) -> Option<WorkState> {
-        let (found, run) = match self.instant {
+        let (work_state, run) = match self.instant {
             Some(instant) => work_at(state, schedule, instant),
             None => (WorkState::NoRun, None),
         };
-        if schedule.is_removed() && found >= WorkState::Skipped {
+        if schedule.is_removed() && work_state >= WorkState::Skipped {
             return None;
         }
-        *self.counts.entry(found).or_default() += 1;
-        let Some(run) = run else { return Some(found) };
+        *self.counts.entry(work_state).or_default() += 1;
+        let Some(run) = run else { return Some(work_state) };
         self.run = Some(run.id);
         // The end of an UNKNOWN run is the end of its lease, and not of its work.
         if let RunState::Ended { at, lease: Some(lease), .. } = &run.state
@@ -149,9 +149,9 @@ impl Tally {
         let waits = state.waits_of(run);
         let is_released = run.attempt.0 > 0 || state.ready().contains(&run.id);
         let has_guard = run.is_guarded() || run.reason() == Some(Reason::After);
-        self.is_judged |= !waits.is_empty() || (has_guard && is_released && found != WorkState::Stale);
+        self.is_judged |= !waits.is_empty() || (has_guard && is_released && work_state != WorkState::Stale);
         self.awaited.extend(waits.iter().map(|wait| (state.declared(wait.schedule), wait.schedule)));
-        Some(found)
+        Some(work_state)
     }
 
     /// The sum. The state of an empty tally is unspecified.
@@ -165,8 +165,8 @@ impl Tally {
             ..Default::default()
         };
         if schedule.is_group() {
-            for (&found, &count) in &self.counts {
-                work.item_counts.push(pb::overview::Count { state: found.into(), count });
+            for (&work_state, &count) in &self.counts {
+                work.item_counts.push(pb::overview::Count { state: work_state.into(), count });
             }
             if state.items_under(schedule).next().is_none() {
                 work.set_state(WorkState::NoRun);
@@ -205,10 +205,10 @@ impl Tally {
 pub fn with_downstream(state: &State, id: ScheduleId, among: &BTreeSet<ScheduleId>) -> Vec<ScheduleId> {
     let mut left = among.clone();
     let mut found = vec![id];
-    let mut place = 0;
-    while let Some(&upstream) = found.get(place) {
+    let mut index = 0;
+    while let Some(&upstream) = found.get(index) {
         found.extend(state.dependents(state.declared(upstream)).map(|it| it.id).filter(|it| left.remove(it)));
-        place += 1;
+        index += 1;
     }
     found
 }
@@ -231,7 +231,7 @@ fn work_at<'a>(state: &'a State, schedule: &Schedule, instant: Instant) -> (Work
         return (by_run, run);
     }
     let has_failed = rows.iter().any(|run| state_of_run(run) <= WorkState::Missed);
-    let found = match state.periods_alone(schedule.id).state_at(instant.at) {
+    let work_state = match state.periods_alone(schedule.id).state_at(instant.at) {
         Some(PeriodKind::Done) if schedule.stale_windows().iter().any(|it| it.has(instant.at)) => {
             WorkState::Stale
         }
@@ -253,7 +253,7 @@ fn work_at<'a>(state: &'a State, schedule: &Schedule, instant: Instant) -> (Work
             by_run
         }
     };
-    (found, run)
+    (work_state, run)
 }
 
 fn state_of_run(run: &Run) -> WorkState {

@@ -8,14 +8,14 @@ use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
 use crate::words::clipped;
-use crate::{likeness, names};
+use crate::{error_pattern, names};
 
 /// The beginning of the message of a command that failed.
 pub(crate) const EXIT_CODE: &str = "exit code ";
 
 /// The way in which a period came to be owed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Owing {
+pub(crate) enum OwedKind {
     /// A run began.
     Failed,
     /// No run began.
@@ -24,7 +24,7 @@ pub(crate) enum Owing {
     PossiblyDone,
 }
 
-impl Owing {
+impl OwedKind {
     /// The debt that the row of a run suggests. For triggers, and for answers of older nodes.
     pub(crate) fn of(state: pb::run::State, reason: pb::run::Reason) -> Self {
         match (state, reason) {
@@ -45,13 +45,13 @@ pub(crate) struct OwedWork {
     /// False below feature level 8.
     pub(crate) has_repair: bool,
     /// True if these are the debts that need attention, so that their repair needs no range.
-    pub(crate) presses: bool,
+    pub(crate) needs_attention: bool,
     pub(crate) cause: Cause,
     /// The instant of the period that stands for the others.
     pub(crate) at: UnixMillis,
-    pub(crate) owing: Owing,
+    pub(crate) kind: OwedKind,
     /// Its newest run, if the ledger still has one.
-    pub(crate) run: Option<Ended>,
+    pub(crate) run: Option<EndedRun>,
     /// The first and the last instant of the unbroken row of periods around it.
     pub(crate) stretch: (UnixMillis, UnixMillis),
     /// The first and the last instant of all periods.
@@ -70,12 +70,12 @@ pub(crate) struct OwedWork {
 
 /// A run that ended without success.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Ended {
+pub(crate) struct EndedRun {
     pub(crate) name: String,
     pub(crate) state: pb::run::State,
     pub(crate) reason: pb::run::Reason,
     pub(crate) message: String,
-    /// The [pattern](likeness) of its error. Empty if that says nothing of the cause.
+    /// The [pattern](error_pattern) of its error. Empty if that says nothing of the cause.
     pub(crate) pattern: String,
     /// The person who has cancelled or settled it. The name is empty if the caller is not known.
     pub(crate) ended_by: Option<String>,
@@ -85,22 +85,22 @@ pub(crate) struct Ended {
 
 impl OwedWork {
     /// One period.
-    pub(crate) fn one(schedule: &str, at: UnixMillis, owing: Owing, run: Option<Ended>) -> Self {
+    pub(crate) fn one(schedule: &str, at: UnixMillis, kind: OwedKind, run: Option<EndedRun>) -> Self {
         Self {
             schedule: schedule.to_owned(),
             is_deleted: false,
             has_coverage: true,
             has_repair: false,
-            presses: false,
-            cause: if owing == Owing::Failed { Cause::Failing } else { Cause::NotServed },
+            needs_attention: false,
+            cause: if kind == OwedKind::Failed { Cause::Failing } else { Cause::NotServed },
             at,
-            owing,
+            kind,
             run,
             stretch: (at, at),
             first: at,
             last: at,
             count: 1,
-            may_be_more: owing == Owing::PossiblyDone,
+            may_be_more: kind == OwedKind::PossiblyDone,
             may_be_done: false,
             is_restored: false,
             since: at,
@@ -113,63 +113,63 @@ impl OwedWork {
     }
 
     /// The work for which a schedule needs a person.
-    pub(crate) fn pressing(state: &State, schedule: &Schedule, periods: &Periods) -> Option<Self> {
-        let debts: Vec<_> = periods.spans(Window::ALL).filter(|span| periods.presses(span)).collect();
-        Self::of(state, schedule, &debts).or_else(|| Self::of_trigger(state, schedule))
+    pub(crate) fn needing_attention(state: &State, schedule: &Schedule, periods: &Periods) -> Option<Self> {
+        let stretches: Vec<_> = periods.spans(Window::ALL).filter(|span| periods.presses(span)).collect();
+        Self::of(state, schedule, &stretches).or_else(|| Self::of_trigger(state, schedule))
     }
 
     /// The work that a repair does for one moment of a schedule, if that is owed.
     pub(crate) fn at(state: &State, schedule: &Schedule, at: UnixMillis) -> Option<Self> {
         let periods = state.periods(schedule.id);
-        let debt = periods.spans(Window::ALL).find(|span| span.kind.is_owed() && span.window().has(at))?;
-        let end = periods.period_at(at).map_or(debt.end, |(period, _)| period.end);
-        Some(Self::of_period(state, schedule, &debt, end))
+        let span = periods.spans(Window::ALL).find(|span| span.kind.is_owed() && span.window().has(at))?;
+        let end = periods.period_at(at).map_or(span.end, |(period, _)| period.end);
+        Some(Self::of_period(state, schedule, &span, end))
     }
 
     /// Some debts, oldest first. The newest failure stands for them while the schedule fails, and else the newest debt.
-    pub(crate) fn of(state: &State, schedule: &Schedule, debts: &[Stretch]) -> Option<Self> {
-        let (oldest, newest) = (debts.first()?, debts.last()?);
-        let told = debts.iter().rfind(|debt| is_failing(schedule, debt)).unwrap_or(newest);
-        let one = Self::of_period(state, schedule, told, told.end);
+    pub(crate) fn of(state: &State, schedule: &Schedule, stretches: &[Stretch]) -> Option<Self> {
+        let (oldest, newest) = (stretches.first()?, stretches.last()?);
+        let example = stretches.iter().rfind(|span| is_failing(schedule, span)).unwrap_or(newest);
+        let one = Self::of_period(state, schedule, example, example.end);
         let first_end = state.left_owed_by(schedule.id, oldest.first).and_then(|run| run.state.ended_at());
-        let presses = one.presses && {
+        let needs_attention = one.needs_attention && {
             let periods = state.periods(schedule.id);
-            debts.iter().all(|debt| periods.presses(debt))
+            stretches.iter().all(|span| periods.presses(span))
         };
         Some(Self {
-            stretch: instants(told),
-            presses,
+            stretch: instants(example),
+            needs_attention,
             first: instants(oldest).0,
             last: newest.end,
-            count: debts.iter().map(|debt| u64::from(debt.count)).sum(),
-            may_be_more: debts.iter().any(|debt| debt.kind.is_possibly_done()),
+            count: stretches.iter().map(|span| u64::from(span.count)).sum(),
+            may_be_more: stretches.iter().any(|span| span.kind.is_possibly_done()),
             since: first_end.unwrap_or(oldest.booked_at),
             ..one
         })
     }
 
     /// The period of a debt that ends at `at`. Blurred time counts as one period.
-    pub(crate) fn of_period(state: &State, schedule: &Schedule, debt: &Stretch, at: UnixMillis) -> Self {
-        let owing = match debt.kind {
-            PeriodKind::Failed => Owing::Failed,
-            PeriodKind::Missed => Owing::Missed,
-            _blurred => Owing::PossiblyDone,
+    pub(crate) fn of_period(state: &State, schedule: &Schedule, span: &Stretch, at: UnixMillis) -> Self {
+        let kind = match span.kind {
+            PeriodKind::Failed => OwedKind::Failed,
+            PeriodKind::Missed => OwedKind::Missed,
+            _possibly_done => OwedKind::PossiblyDone,
         };
-        let run = state.left_owed_by(schedule.id, at).map(|run| Ended::of(state, schedule, run));
+        let run = state.left_owed_by(schedule.id, at).map(|run| EndedRun::of(state, schedule, run));
         let is_settled_as_not_run = run.as_ref().is_some_and(|run| run.state == pb::run::State::Skipped);
-        let is_failing = is_failing(schedule, debt) && !is_settled_as_not_run;
-        let (first, last) = if owing == Owing::PossiblyDone { instants(debt) } else { (at, at) };
+        let is_failing = is_failing(schedule, span) && !is_settled_as_not_run;
+        let (first, last) = if kind == OwedKind::PossiblyDone { instants(span) } else { (at, at) };
         Self {
             has_coverage: state.has(Feature::Coverage),
             has_repair: state.has(Feature::Repairs),
-            presses: state.has(Feature::Repairs) && state.periods(schedule.id).presses(debt),
+            needs_attention: state.has(Feature::Repairs) && state.periods(schedule.id).presses(span),
             cause: if is_failing { Cause::Failing } else { Cause::NotServed },
             may_be_done: schedule.has_open_doubt(Window::of_range(at, at.next())),
-            is_restored: schedule.coverage().is_some_and(|it| it.restored_in(debt.window()).next().is_some()),
+            is_restored: schedule.coverage().is_some_and(|it| it.restored_in(span.window()).next().is_some()),
             stretch: (first, last),
             first,
             last,
-            ..Self::one(&names::schedule_name(&schedule.key), at, owing, run)
+            ..Self::one(&names::schedule_name(&schedule.key), at, kind, run)
         }
     }
 
@@ -177,11 +177,11 @@ impl OwedWork {
     pub(crate) fn of_trigger(state: &State, schedule: &Schedule) -> Option<Self> {
         let run = state.failed_trigger(schedule)?;
         let since = run.state.ended_at()?;
-        let (name, ended) = (names::schedule_name(&schedule.key), Ended::of(state, schedule, run));
-        let one = Self::one(&name, run.nominal_at, Owing::Failed, Some(ended));
+        let (name, ended) = (names::schedule_name(&schedule.key), EndedRun::of(state, schedule, run));
+        let one = Self::one(&name, run.nominal_at, OwedKind::Failed, Some(ended));
         Some(Self {
             has_repair: state.has(Feature::Repairs),
-            presses: true,
+            needs_attention: true,
             may_be_done: schedule.has_open_doubt(run.window()),
             count: 0,
             since,
@@ -207,26 +207,26 @@ pub(crate) fn owes_each(schedule: &Schedule) -> bool {
 
 /// The debts that a report on a range counts, oldest first (REPORT-1).
 pub(crate) fn reported(schedule: &Schedule, periods: &Periods, range: Window) -> Vec<Stretch> {
-    let debts = periods.spans(Window::ALL).filter(|span| span.kind.is_owed());
-    let counted = |debt: Stretch| match owes_each(schedule) {
-        true => Some(debt),
-        false => debt.ending_in(range).or(range.has(debt.booked_at).then_some(debt)),
+    let stretches = periods.spans(Window::ALL).filter(|span| span.kind.is_owed());
+    let counted = |span: Stretch| match owes_each(schedule) {
+        true => Some(span),
+        false => span.ending_in(range).or(range.has(span.booked_at).then_some(span)),
     };
-    debts.filter_map(counted).collect()
+    stretches.filter_map(counted).collect()
 }
 
 /// Reports whether a debt is a failure after which no run has succeeded.
-fn is_failing(schedule: &Schedule, debt: &Stretch) -> bool {
+fn is_failing(schedule: &Schedule, span: &Stretch) -> bool {
     let succeeded_at = schedule.counters.last_success.get().map(|(_, at)| at);
-    debt.kind == PeriodKind::Failed && debt.is_latest && succeeded_at.is_none_or(|at| at <= debt.booked_at)
+    span.kind == PeriodKind::Failed && span.is_latest && succeeded_at.is_none_or(|at| at <= span.booked_at)
 }
 
 /// The first and the last instant of a debt. Blurred time may have an instant at any moment.
-fn instants(debt: &Stretch) -> (UnixMillis, UnixMillis) {
-    (if debt.kind.has_periods() { debt.first } else { debt.start.next() }, debt.end)
+fn instants(span: &Stretch) -> (UnixMillis, UnixMillis) {
+    (if span.kind.has_periods() { span.first } else { span.start.next() }, span.end)
 }
 
-impl Ended {
+impl EndedRun {
     fn of(state: &State, schedule: &Schedule, run: &Run) -> Self {
         // The reason of a run that began is that of its late start.
         let reason = run.reason().filter(|_| run.state.lease().is_none() || run.rare.resolution.is_some());
@@ -244,13 +244,13 @@ impl Ended {
             name: names::run_name(&schedule.key, run),
             state: names::run_state(&run.state),
             reason: reason.map_or(pb::run::Reason::Unspecified, names::reason),
-            message: state.report(run.id).map_or_else(String::new, told),
+            message: state.report(run.id).map_or_else(String::new, error_text),
         }
     }
 }
 
 /// The reason that an attempt gave for its failure. An exit code says little, so the last line of the output follows it.
-pub(crate) fn told(report: &Report) -> String {
+pub(crate) fn error_text(report: &Report) -> String {
     let message = clipped(&report.message);
     let output = String::from_utf8_lossy(&report.output_tail);
     let last = output.lines().rev().map(without_colours).find(|line| !line.trim().is_empty());
@@ -275,12 +275,12 @@ fn pattern_of_run(schedule: &Schedule, run: &Run, report: &Report) -> String {
 /// The pattern of that reason. It is made from whole lines, because two errors may differ only at their ends.
 fn pattern(report: &Report) -> String {
     if !report.message.starts_with(EXIT_CODE) {
-        return likeness::pattern(&report.message);
+        return error_pattern::pattern(&report.message);
     }
-    let (exit, said) = report.message.split_once(": ").unwrap_or((&report.message, ""));
+    let (exit, error) = report.message.split_once(": ").unwrap_or((&report.message, ""));
     let output = String::from_utf8_lossy(&report.output_tail);
-    let lines = said.lines().take(1).chain(output.lines().rev());
-    likeness::of_command(&clipped(exit), lines.map(|line| without_colours(&line.replace('\t', " "))))
+    let lines = error.lines().take(1).chain(output.lines().rev());
+    error_pattern::of_command(&clipped(exit), lines.map(|line| without_colours(&line.replace('\t', " "))))
 }
 
 /// Leaves out the control sequences of terminals.
@@ -301,17 +301,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_command_is_told_by_its_last_words() {
+    fn the_error_of_a_command_has_its_last_line() {
         let report = |message: &str, output: &str| Report {
             message: message.into(),
             output_tail: output.to_owned().into(),
             ..Report::default()
         };
         let output = "sending\n\u{1b}[31mno route to mail\u{1b}[0m\r\n\n";
-        assert_eq!(told(&report("exit code 75", output)), "exit code 75: no route to mail");
-        assert_eq!(told(&report("exit code 75", "")), "exit code 75");
+        assert_eq!(error_text(&report("exit code 75", output)), "exit code 75: no route to mail");
+        assert_eq!(error_text(&report("exit code 75", "")), "exit code 75");
         assert_eq!(pattern(&report("exit code 75", output)), "exit code 75: no route to mail");
         assert_eq!(pattern(&report("exit code 75", "")), "");
-        assert_eq!(told(&report("the host is away", output)), "the host is away");
+        assert_eq!(error_text(&report("the host is away", output)), "the host is away");
     }
 }

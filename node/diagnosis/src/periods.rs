@@ -10,7 +10,7 @@ use crate::wire::timestamp;
 
 /// The state of a period in words.
 pub fn kind_in_words(kind: PeriodKind) -> &'static str {
-    row(kind).2
+    in_contract(kind).2
 }
 
 /// Some periods in a row.
@@ -39,17 +39,17 @@ pub fn with_stale(span: &Stretch, stale: &[Window]) -> Vec<pb::Period> {
     all
 }
 
-fn as_stale(served: pb::Period) -> pb::Period {
+fn as_stale(done: pb::Period) -> pb::Period {
     let text = format!(
         "{}, but stale: upstream work succeeded after the run began, or a rerun broke off",
-        served.text
+        done.text
     );
-    pb::Period { cause: Cause::Stale.into(), text, ..served }
+    pb::Period { cause: Cause::Stale.into(), text, ..done }
 }
 
 /// One period.
 pub fn period(window: Window, kind: PeriodKind) -> pb::Period {
-    let (state, cause, text) = row(kind);
+    let (state, cause, text) = in_contract(kind);
     pb::Period {
         start_time: (window.start > Window::ALL.start).then(|| timestamp(window.start)),
         end_time: Some(timestamp(window.end)),
@@ -81,7 +81,7 @@ pub fn of_run(state: &State, run: &Run) -> Option<pb::Period> {
     let other = match kind {
         PeriodKind::Done => state.done_by(run),
         PeriodKind::Open => state.held_by(run),
-        _unserved => None,
+        _not_done => None,
     };
     let mut found = with_run(period(run.window(), kind), state, other);
     if other.is_some_and(|other| other.id != run.id) {
@@ -98,7 +98,7 @@ pub fn of_run(state: &State, run: &Run) -> Option<pb::Period> {
     Some(found)
 }
 
-fn row(kind: PeriodKind) -> (Wire, Cause, &'static str) {
+fn in_contract(kind: PeriodKind) -> (Wire, Cause, &'static str) {
     match kind {
         PeriodKind::Done => (Wire::Served, Cause::Unspecified, "done"),
         PeriodKind::Open => (Wire::Open, Cause::Unspecified, "its run is not over"),

@@ -21,10 +21,10 @@ use pb::concern::Cause;
 use pb::discrepancy::Kind;
 
 use crate::now::{self, Suspect};
-use crate::owed::{self, Ended};
+use crate::owed::{self, EndedRun};
 use crate::repairable::Repairable;
 use crate::run::facts::is_of_retry;
-use crate::{OwedWork, Owing, deadline, names, steps, wire, words};
+use crate::{OwedKind, OwedWork, deadline, names, steps, wire, words};
 
 /// Limit on listed discrepancies of a schedule. Their number is always complete.
 pub const TOLD_MAX: usize = 20;
@@ -53,10 +53,10 @@ impl Strictness {
 
 /// The judged outcome of an instant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Fate {
-    Good,
+enum RowOutcome {
+    Done,
     /// Prevented on purpose.
-    Wanted,
+    Excused,
     Open,
     Bad,
 }
@@ -79,13 +79,13 @@ pub struct Tally {
     open: u64,
     outcomes: pb::schedule_report::Outcomes,
     discrepancies: u64,
-    told: Vec<pb::Discrepancy>,
+    listed: Vec<pb::Discrepancy>,
     merges: Merges,
     periods: Periods,
     /// The debts that count, oldest first.
-    debts: Vec<Stretch>,
+    owed_time: Vec<Stretch>,
     /// The newest of their periods, and of the missed deadlines that count.
-    owed: Vec<pb::Discrepancy>,
+    listed_extra: Vec<pb::Discrepancy>,
 }
 
 impl Tally {
@@ -99,7 +99,7 @@ impl Tally {
         looked_at: &mut usize,
     ) -> Self {
         let periods = owed::periods(state, schedule, looked_at);
-        let debts = owed::reported(schedule, &periods, range);
+        let owed_time = owed::reported(schedule, &periods, range);
         Self {
             now,
             freeze,
@@ -116,22 +116,22 @@ impl Tally {
             open: 0,
             outcomes: pb::schedule_report::Outcomes::default(),
             discrepancies: 0,
-            told: Vec::new(),
+            listed: Vec::new(),
             merges: Merges::default(),
             periods,
-            debts,
-            owed: Vec::new(),
+            owed_time,
+            listed_extra: Vec::new(),
         }
     }
 
     /// Reports whether any debt counts.
     pub fn has_owed_time(&self) -> bool {
-        !self.debts.is_empty()
+        !self.owed_time.is_empty()
     }
 
     /// The work of its schedule that a repair can take. `is_current` says that the range goes on until now.
     pub fn repairable(&self, state: &State, schedule: &Schedule, is_current: bool) -> Option<Repairable> {
-        Repairable::of(state, schedule, &self.periods, &self.debts, is_current)
+        Repairable::of(state, schedule, &self.periods, &self.owed_time, is_current)
     }
 
     /// Counts what no row of the range has to show: debts, missed deadlines, and UNKNOWN runs of other instants.
@@ -143,40 +143,42 @@ impl Tally {
         range: Window,
         ledger_start: Option<UnixMillis>,
     ) {
-        self.discrepancies += self.debts.iter().map(|debt| u64::from(debt.count)).sum::<u64>();
+        self.discrepancies += self.owed_time.iter().map(|span| u64::from(span.count)).sum::<u64>();
         let each = self
-            .debts
+            .owed_time
             .iter()
             .rev()
-            .flat_map(|debt| debt.periods().rev().map(move |period| (debt, period.end)));
-        self.owed = each.take(TOLD_MAX).map(|(debt, at)| owed(state, schedule, debt, at)).collect();
+            .flat_map(|span| span.periods().rev().map(move |period| (span, period.end)));
+        self.listed_extra =
+            each.take(TOLD_MAX).map(|(span, at)| of_owed_period(state, schedule, span, at)).collect();
         // One discrepancy has the steps for all debts.
-        if let Some(all) = OwedWork::of(state, schedule, &self.debts) {
-            let told = self.owed.iter_mut().find(|one| wire::instant(one.nominal_time) == Some(all.at));
-            told.into_iter().for_each(|one| one.steps = steps::serve(&all));
+        if let Some(all) = OwedWork::of(state, schedule, &self.owed_time) {
+            let example =
+                self.listed_extra.iter_mut().find(|one| wire::instant(one.nominal_time) == Some(all.at));
+            example.into_iter().for_each(|one| one.steps = steps::for_owed(&all));
         }
         self.count_late_ends(state, schedule, range);
         let has_ended_inside = |run: &Run| run.state.ended_at().is_some_and(|at| range.has(at));
         for run in state.unknown_runs(schedule.id).rev().filter(|run| !range.has(run.nominal_at)) {
             if owed::owes_each(schedule) || has_ended_inside(run) {
-                self.tell(|| discrepancy(state, schedule, run, run, Kind::NotSucceeded, None));
+                self.add_discrepancy(|| discrepancy(state, schedule, run, run, Kind::NotSucceeded, None));
             }
         }
         let Some(ledger_start) = ledger_start else { return };
         self.discrepancies += u64::from(self.strictness.is_strict());
         let dropped = range.within(Window::of_range(schedule.created_at.next(), ledger_start));
-        let debts = self
-            .debts
+        let owed_time = self
+            .owed_time
             .iter()
-            .filter(|debt| debt.kind.is_failed_or_missed())
-            .filter_map(|debt| debt.ending_in(dropped));
-        let periods: u64 = debts.map(|debt| u64::from(debt.count)).sum();
+            .filter(|span| span.kind.is_failed_or_missed())
+            .filter_map(|span| span.ending_in(dropped));
+        let periods: u64 = owed_time.map(|span| u64::from(span.count)).sum();
         // Retention spares a few rows, which count by themselves.
         let rows =
             state.rows_from(schedule.id, dropped.start.next()).take_while(|run| dropped.has(run.nominal_at));
         let is_spared = |run: &&Run| {
             run.series() == Series::Timing
-                && self.debt_ending_at(run.nominal_at).is_some_and(|debt| debt.kind.is_failed_or_missed())
+                && self.owed_ending_at(run.nominal_at).is_some_and(|span| span.kind.is_failed_or_missed())
         };
         let lost = periods.saturating_sub(rows.filter(is_spared).count() as u64);
         self.expected += lost;
@@ -194,7 +196,8 @@ impl Tally {
             return;
         }
         self.discrepancies += self.missed_deadlines;
-        self.owed.extend(inside.iter().rev().take(TOLD_MAX).map(|end| ended_late(state, schedule, end)));
+        self.listed_extra
+            .extend(inside.iter().rev().take(TOLD_MAX).map(|end| ended_late(state, schedule, end)));
         // Like dropped rows, dropped late ends leave no proof that their time was clean.
         let has_dropped = schedule.late_end_count() > kept.len() as u64;
         if has_dropped && kept.first().is_some_and(|oldest| range.start < oldest.ended_at) {
@@ -203,15 +206,17 @@ impl Tally {
     }
 
     /// The debt that counts and has a period with this nominal time.
-    fn debt_ending_at(&self, at: UnixMillis) -> Option<&Stretch> {
-        let debt = self.debt_at(at)?;
-        let has_it = debt.kind.has_periods() && debt.ending_in(Window::of_range(at, at.next())).is_some();
-        (has_it || debt.end == at).then_some(debt)
+    fn owed_ending_at(&self, at: UnixMillis) -> Option<&Stretch> {
+        let span = self.owed_at(at)?;
+        let has_it = span.kind.has_periods() && span.ending_in(Window::of_range(at, at.next())).is_some();
+        (has_it || span.end == at).then_some(span)
     }
 
     /// The debt that counts and covers a moment.
-    fn debt_at(&self, at: UnixMillis) -> Option<&Stretch> {
-        self.debts.get(self.debts.partition_point(|debt| debt.end < at)).filter(|debt| debt.start < at)
+    fn owed_at(&self, at: UnixMillis) -> Option<&Stretch> {
+        self.owed_time
+            .get(self.owed_time.partition_point(|span| span.end < at))
+            .filter(|span| span.start < at)
     }
 
     /// Counts a row. Rows come newest first.
@@ -223,7 +228,7 @@ impl Tally {
                 *self.beside.entry(wire).or_default() += 1;
                 // The run is not expected, but needs attention.
                 if wire == pb::run::State::Unknown {
-                    self.tell(|| discrepancy(state, schedule, run, run, Kind::NotSucceeded, None));
+                    self.add_discrepancy(|| discrepancy(state, schedule, run, run, Kind::NotSucceeded, None));
                 }
                 return;
             }
@@ -231,25 +236,25 @@ impl Tally {
         self.expected += 1;
         *self.states.entry(wire).or_default() += 1;
         let late = self.count_lateness(run);
-        let time = self.periods.state_at(run.nominal_at);
-        let standing = self.merges.standing(state, run).run.and_then(|id| state.run(id));
+        let period_kind = self.periods.state_at(run.nominal_at);
+        let final_run = self.merges.standing(state, run).run.and_then(|id| state.run(id));
         let merged = matches!(run.state.ending(), Some(Ending::Merged { .. }));
-        let has_succeeded = standing.is_some_and(|run| run.state.ending() == Some(Ending::Succeeded));
-        let fate = match time {
-            Some(PeriodKind::Done) => Fate::Good,
-            Some(PeriodKind::Failed | PeriodKind::Missed | PeriodKind::Unknown) => Fate::Bad,
-            _ if standing.is_some_and(|run| is_overdue(state, schedule, run, (self.now, self.freeze))) => {
-                Fate::Bad
+        let has_succeeded = final_run.is_some_and(|run| run.state.ending() == Some(Ending::Succeeded));
+        let outcome = match period_kind {
+            Some(PeriodKind::Done) => RowOutcome::Done,
+            Some(PeriodKind::Failed | PeriodKind::Missed | PeriodKind::Unknown) => RowOutcome::Bad,
+            _ if final_run.is_some_and(|run| is_overdue(state, schedule, run, (self.now, self.freeze))) => {
+                RowOutcome::Bad
             }
-            _ if standing.is_some_and(|run| run.state.ending().is_none()) => Fate::Open,
-            Some(PeriodKind::Open) => Fate::Open,
+            _ if final_run.is_some_and(|run| run.state.ending().is_none()) => RowOutcome::Open,
+            Some(PeriodKind::Open) => RowOutcome::Open,
             // The row knows more than the account.
             Some(PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed | PeriodKind::Before) | None
                 if has_succeeded =>
             {
-                Fate::Good
+                RowOutcome::Done
             }
-            Some(PeriodKind::PossiblyDoneAndOwed) => Fate::Bad,
+            Some(PeriodKind::PossiblyDoneAndOwed) => RowOutcome::Bad,
             Some(
                 PeriodKind::Paused
                 | PeriodKind::Frozen
@@ -259,79 +264,81 @@ impl Tally {
                 | PeriodKind::PossiblyDone
                 | PeriodKind::Before,
             )
-            | None => Fate::Wanted,
+            | None => RowOutcome::Excused,
         };
-        self.open += u64::from(fate == Fate::Open);
+        self.open += u64::from(outcome == RowOutcome::Open);
         let is_late = late.is_some_and(|late| late > self.start_grace);
-        let kind = match (fate, standing) {
-            (Fate::Good, _) if self.strictness.is_strict() && is_late => Kind::Late,
-            (Fate::Good, _) if merged => return self.outcomes.merged += 1,
-            (Fate::Good, _) => return self.outcomes.succeeded += 1,
-            (Fate::Wanted, _) if !self.strictness.is_strict() => return self.outcomes.skipped += 1,
-            (Fate::Open, _) if !self.strictness.is_strict() => return self.outcomes.open += 1,
-            (Fate::Open, _) => Kind::Open,
-            (Fate::Bad, None) => Kind::MergedIntoDropped,
-            (Fate::Bad, Some(standing)) if matches!(standing.state, RunState::Due { .. }) => Kind::Overdue,
-            (Fate::Bad | Fate::Wanted, Some(_)) if merged => Kind::MergedIntoUnsuccessful,
-            (Fate::Bad | Fate::Wanted, _) => Kind::NotSucceeded,
+        let kind = match (outcome, final_run) {
+            (RowOutcome::Done, _) if self.strictness.is_strict() && is_late => Kind::Late,
+            (RowOutcome::Done, _) if merged => return self.outcomes.merged += 1,
+            (RowOutcome::Done, _) => return self.outcomes.succeeded += 1,
+            (RowOutcome::Excused, _) if !self.strictness.is_strict() => return self.outcomes.skipped += 1,
+            (RowOutcome::Open, _) if !self.strictness.is_strict() => return self.outcomes.open += 1,
+            (RowOutcome::Open, _) => Kind::Open,
+            (RowOutcome::Bad, None) => Kind::MergedIntoDropped,
+            (RowOutcome::Bad, Some(final_run)) if matches!(final_run.state, RunState::Due { .. }) => {
+                Kind::Overdue
+            }
+            (RowOutcome::Bad | RowOutcome::Excused, Some(_)) if merged => Kind::MergedIntoUnsuccessful,
+            (RowOutcome::Bad | RowOutcome::Excused, _) => Kind::NotSucceeded,
         };
         self.outcomes.bad += 1;
-        if self.debt_ending_at(run.nominal_at).is_some() {
+        if self.owed_ending_at(run.nominal_at).is_some() {
             return;
         }
-        let debt = self.debt_at(run.nominal_at).copied();
+        let span = self.owed_at(run.nominal_at).copied();
         let end = self.periods.period_at(run.nominal_at).map_or(run.nominal_at, |(period, _)| period.end);
-        self.tell(|| {
-            let one = discrepancy(state, schedule, run, standing.unwrap_or(run), kind, late);
-            match (debt, fate) {
-                (Some(debt), _) => with_steps(one, &OwedWork::of_period(state, schedule, &debt, end)),
+        self.add_discrepancy(|| {
+            let one = discrepancy(state, schedule, run, final_run.unwrap_or(run), kind, late);
+            match (span, outcome) {
+                (Some(span), _) => with_steps(one, &OwedWork::of_period(state, schedule, &span, end)),
                 // Only the strict rules count it, and its time is served, excused or held (STEP-2).
-                (None, Fate::Good | Fate::Wanted | Fate::Open) => pb::Discrepancy {
+                (None, RowOutcome::Done | RowOutcome::Excused | RowOutcome::Open) => pb::Discrepancy {
                     steps: vec![ask(&names::schedule_name(&schedule.key), run.nominal_at)],
                     ..one
                 },
-                (None, Fate::Bad) => one,
+                (None, RowOutcome::Bad) => one,
             }
         });
     }
 
     /// Counts instants that have no row, newest first. They are newer than all rows.
     pub fn without_rows(&mut self, instants: impl IntoIterator<Item = UnixMillis>) {
-        let told = std::mem::take(&mut self.told);
+        let listed = std::mem::take(&mut self.listed);
         instants.into_iter().for_each(|at| self.missing(at));
-        self.told.extend(told);
+        self.listed.extend(listed);
     }
 
     fn missing(&mut self, nominal_at: UnixMillis) {
         self.expected += 1;
         self.missing += 1;
-        let moment = nominal_at.plus(ROW_GRACE) > self.now;
-        self.open += u64::from(moment);
-        if moment && !self.strictness.is_strict() {
+        let is_in_grace = nominal_at.plus(ROW_GRACE) > self.now;
+        self.open += u64::from(is_in_grace);
+        if is_in_grace && !self.strictness.is_strict() {
             self.outcomes.open += 1;
             return;
         }
         self.outcomes.bad += 1;
-        self.tell(|| of_instant(Kind::NoRow, nominal_at));
+        self.add_discrepancy(|| of_instant(Kind::NoRow, nominal_at));
     }
 
     /// Fills in the counts and the discrepancies of a report. An overdue start or a missed success of the present is
     /// added only if no instant of the range shows it.
     pub fn finish(mut self, wrong: WrongNow, report: pb::ScheduleReport) -> pb::ScheduleReport {
-        self.told.append(&mut self.owed);
-        self.told.sort_by_key(|one| Reverse(wire::instant(one.nominal_time)));
+        self.listed.append(&mut self.listed_extra);
+        self.listed.sort_by_key(|one| Reverse(wire::instant(one.nominal_time)));
         let beyond = if self.discrepancies == 0 { wrong.beyond_range } else { None };
         // With `strict`, the run may be told already.
-        let slow = wrong.slow.filter(|slow| self.told.iter().all(|told| told.run != slow.run));
+        let slow = wrong.slow.filter(|slow| self.listed.iter().all(|listed| listed.run != slow.run));
         for discrepancy in beyond.into_iter().chain(slow).chain(wrong.ahead) {
             self.discrepancies += 1;
-            self.told.insert(0, discrepancy);
+            self.listed.insert(0, discrepancy);
         }
-        self.told.truncate(TOLD_MAX);
+        self.listed.truncate(TOLD_MAX);
         let is_of_wait =
             |one: &&mut pb::Discrepancy| matches!(one.kind(), Kind::Overdue | Kind::SuccessMissed);
         for (discrepancy, concern) in
-            self.told.iter_mut().filter(is_of_wait).zip(wrong.concern.iter().cycle())
+            self.listed.iter_mut().filter(is_of_wait).zip(wrong.concern.iter().cycle())
         {
             (discrepancy.cause, discrepancy.steps) = (concern.cause, concern.steps.clone());
             if discrepancy.kind() == Kind::Overdue {
@@ -356,7 +363,7 @@ impl Tally {
             lateness_max: Some(wire::duration(self.lateness_max)),
             open_count: self.open,
             discrepancy_count: self.discrepancies,
-            discrepancies: self.told,
+            discrepancies: self.listed,
             outcomes: Some(self.outcomes),
             ..report
         };
@@ -364,10 +371,10 @@ impl Tally {
         report
     }
 
-    fn tell(&mut self, discrepancy: impl FnOnce() -> pb::Discrepancy) {
+    fn add_discrepancy(&mut self, discrepancy: impl FnOnce() -> pb::Discrepancy) {
         self.discrepancies += 1;
-        if self.told.len() < TOLD_MAX {
-            self.told.push(discrepancy());
+        if self.listed.len() < TOLD_MAX {
+            self.listed.push(discrepancy());
         }
     }
 
@@ -431,7 +438,7 @@ impl WrongNow {
         if judgement.is_well() {
             return Self { slow: late, ..Self::default() };
         }
-        let concern = now::greatest_concern(
+        let concern = now::main_concern(
             &Suspect::of(state, schedule, (now, freeze), &mut now::ChainSearch::for_one(), looked_at),
             executors,
             now,
@@ -450,7 +457,7 @@ impl WrongNow {
             pb::Discrepancy {
                 message,
                 cause: Cause::Slow.into(),
-                steps: steps::running(&names::run_name(&schedule.key, run)),
+                steps: steps::for_running(&names::run_name(&schedule.key, run)),
                 ..discrepancy(state, schedule, run, run, Kind::Open, None)
             }
         });
@@ -482,7 +489,7 @@ fn by_kind(schedule: &str, one: &pb::Discrepancy, is_deleted: bool) -> (Cause, V
         Kind::NoRow => (Cause::Overdue, vec![steps::see_leader()]),
         Kind::SuccessMissed => (Cause::SuccessMissed, vec![steps::see_runs(schedule)]),
         Kind::Overdue => (Cause::Overdue, vec![steps::see_wait(&one.run)]),
-        Kind::Open if one.state() == State::Running => (Cause::Unspecified, steps::running(&one.run)),
+        Kind::Open if one.state() == State::Running => (Cause::Unspecified, steps::for_running(&one.run)),
         Kind::NotSucceeded | Kind::MergedIntoUnsuccessful => match (one.state(), one.reason()) {
             (State::Unknown, _) => (Cause::UnknownOutcome, vec![steps::settle(&one.run, "")]),
             (
@@ -494,9 +501,9 @@ fn by_kind(schedule: &str, one: &pb::Discrepancy, is_deleted: bool) -> (Cause, V
                 | Reason::ScheduleDeleted,
             ) if matches!(one.state(), State::Skipped | State::Cancelled) => (Cause::Unspecified, ask()),
             (state, reason) => {
-                let run = Some(Ended { name: one.run.clone(), ..Ended::default() });
-                let owed = OwedWork::one(schedule, at, Owing::of(state, reason), run);
-                (owed.cause, steps::serve(&OwedWork { is_deleted, has_coverage: false, ..owed }))
+                let run = Some(EndedRun { name: one.run.clone(), ..EndedRun::default() });
+                let owed = OwedWork::one(schedule, at, OwedKind::of(state, reason), run);
+                (owed.cause, steps::for_owed(&OwedWork { is_deleted, has_coverage: false, ..owed }))
             }
         },
         Kind::MergedIntoDropped | Kind::Owed | Kind::Blurred => (Cause::NotServed, ask()),
@@ -511,8 +518,8 @@ fn ask(schedule: &str, at: UnixMillis) -> pb::Step {
 }
 
 /// The discrepancy for the period of a debt that ends at `at`.
-fn owed(state: &State, schedule: &Schedule, debt: &Stretch, at: UnixMillis) -> pb::Discrepancy {
-    let one = match (state.left_owed_by(schedule.id, at), debt.kind) {
+fn of_owed_period(state: &State, schedule: &Schedule, span: &Stretch, at: UnixMillis) -> pb::Discrepancy {
+    let one = match (state.left_owed_by(schedule.id, at), span.kind) {
         (Some(run), _) => discrepancy(state, schedule, run, run, Kind::NotSucceeded, None),
         (None, PeriodKind::Failed) => {
             pb::Discrepancy { message: "its run did not succeed".into(), ..of_instant(Kind::Owed, at) }
@@ -522,7 +529,7 @@ fn owed(state: &State, schedule: &Schedule, debt: &Stretch, at: UnixMillis) -> p
         }
         (None, _) => of_instant(Kind::Blurred, at),
     };
-    with_steps(one, &OwedWork::of_period(state, schedule, debt, at))
+    with_steps(one, &OwedWork::of_period(state, schedule, span, at))
 }
 
 fn ended_late(state: &State, schedule: &Schedule, end: &LateEnd) -> pb::Discrepancy {
@@ -536,7 +543,7 @@ fn ended_late(state: &State, schedule: &Schedule, end: &LateEnd) -> pb::Discrepa
 }
 
 fn with_steps(one: pb::Discrepancy, owed: &OwedWork) -> pb::Discrepancy {
-    pb::Discrepancy { cause: owed.cause.into(), steps: steps::serve(owed), ..one }
+    pb::Discrepancy { cause: owed.cause.into(), steps: steps::for_owed(owed), ..one }
 }
 
 fn start_grace(schedule: &Schedule) -> Duration {
@@ -564,29 +571,31 @@ fn discrepancy(
     state: &State,
     schedule: &Schedule,
     run: &Run,
-    standing: &Run,
+    final_run: &Run,
     kind: Kind,
     late: Option<Duration>,
 ) -> pb::Discrepancy {
-    let said = state.report(standing.id).map(|report| report.message.clone());
+    let said = state.report(final_run.id).map(|report| report.message.clone());
     let decided =
-        standing.rare.resolution.as_deref().or(standing.rare.cancel.as_ref().map(|cancel| &cancel.verdict));
+        final_run.rare.resolution.as_deref().or(final_run.rare.cancel.as_ref().map(|cancel| &cancel.verdict));
     let message = match decided {
         Some(verdict) if verdict.actor.is_empty() => verdict.reason.to_string(),
         Some(verdict) => format!("{}: {}", verdict.actor, verdict.reason),
-        None => said.filter(|said| !said.is_empty()).or_else(|| place(standing)).unwrap_or_default(),
+        None => {
+            said.filter(|said| !said.is_empty()).or_else(|| executor_clause(final_run)).unwrap_or_default()
+        }
     };
     let mut one = pb::Discrepancy {
         kind: kind.into(),
         nominal_time: Some(wire::timestamp(run.nominal_at)),
-        run: names::run_name(&schedule.key, standing),
-        state: names::run_state(&standing.state).into(),
-        reason: names::reason_of(standing, state.report(standing.id)).unwrap_or_default().into(),
+        run: names::run_name(&schedule.key, final_run),
+        state: names::run_state(&final_run.state).into(),
+        reason: names::reason_of(final_run, state.report(final_run.id)).unwrap_or_default().into(),
         message: message.chars().take(MESSAGE_CHARS_MAX).collect(),
         lateness: late.map(wire::duration),
         ..Default::default()
     };
-    if standing.state.is_unknown() && matches!(kind, Kind::NotSucceeded | Kind::MergedIntoUnsuccessful) {
+    if final_run.state.is_unknown() && matches!(kind, Kind::NotSucceeded | Kind::MergedIntoUnsuccessful) {
         one.set_cause(Cause::UnknownOutcome);
         one.steps = vec![steps::for_unknown(&one.run, "", steps::can_repair(state, schedule))];
     }
@@ -594,7 +603,7 @@ fn discrepancy(
 }
 
 /// Names the executor of an UNKNOWN run, which is the place to look.
-fn place(run: &Run) -> Option<String> {
+fn executor_clause(run: &Run) -> Option<String> {
     let is_unknown = matches!(run.state.ending(), Some(Ending::Unknown(_)));
     let name = &run.state.lease().filter(|_| is_unknown)?.executor_name;
     (!name.is_empty()).then(|| format!("it was on {name}"))

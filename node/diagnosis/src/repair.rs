@@ -279,7 +279,7 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
         }
         Hindrance::Doubtful(run) => (
             "a run waits for its former executors, and may have done its work",
-            steps::replace(state, state.run(run)?)?,
+            steps::for_stranded(state, state.run(run)?)?,
         ),
         Hindrance::Undoing(run) => (
             "left out while a run handles its failure",
@@ -314,8 +314,8 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
         ),
         Hindrance::LeftOut(omission, Tally { count, first, last }) => {
             let step = match omission {
-                Omission::PossiblyDone => Some(steps::repair_doubted(name, (first, last))),
-                Omission::Restored => Some(steps::vouch(&names::short(name))),
+                Omission::PossiblyDone => Some(steps::repair_possibly_done(name, (first, last))),
+                Omission::Restored => Some(steps::repair_restored(&names::short(name))),
                 Omission::Overtaken => None,
                 Omission::Stale => Some(steps::repair_stale(name)),
                 Omission::Excused => Some(steps::make_up_excused(state, &schedule.key, (first, last))),

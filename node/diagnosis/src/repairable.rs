@@ -35,18 +35,18 @@ impl Repairable {
             return None;
         }
         let at = |at| Self { is_of_several: false, needs_range: false, first: at, last: at };
-        let mut debts = counted.to_vec();
+        let mut stretches = counted.to_vec();
         let mut all = Vec::new();
         if is_current {
-            debts.extend(periods.spans(Window::ALL).filter(|span| periods.presses(span)));
+            stretches.extend(periods.spans(Window::ALL).filter(|span| periods.presses(span)));
             all.extend(state.unknown_runs(schedule.id).map(|run| at(run.nominal_at)));
             all.extend(OwedWork::of_trigger(state, schedule).map(|trigger| at(trigger.at)));
         }
-        for debt in debts.iter().filter(|debt| debt.kind.is_failed_or_missed()) {
+        for owed in stretches.iter().filter(|owed| owed.kind.is_failed_or_missed()) {
             all.push(Self {
-                needs_range: !is_current || !periods.presses(debt),
-                last: debt.end,
-                ..at(debt.first)
+                needs_range: !is_current || !periods.presses(owed),
+                last: owed.end,
+                ..at(owed.first)
             });
         }
         Some(Self { is_of_several: false, ..all.into_iter().reduce(Self::and)? })
@@ -66,7 +66,7 @@ impl Repairable {
     /// The step for all of it. The work of one schedule has its own steps.
     pub fn step(self, scope: Scope<'_>) -> Option<pb::Step> {
         let range = if self.needs_range {
-            format!(" {}", steps::range(self.first, self.last))
+            format!(" {}", steps::range_flags(self.first, self.last))
         } else {
             String::new()
         };

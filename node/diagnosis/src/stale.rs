@@ -11,7 +11,7 @@ use crate::words::time;
 
 /// The stale runs of one schedule that no rerun and no repair has taken.
 #[derive(Clone, Debug)]
-pub(crate) struct Stale {
+pub(crate) struct StaleRuns {
     /// The resource name of the schedule.
     schedule: String,
     count: usize,
@@ -25,7 +25,7 @@ pub(crate) struct Stale {
     pub(crate) has_broken_off: bool,
 }
 
-impl Stale {
+impl StaleRuns {
     pub(crate) fn of(state: &State, schedule: &Schedule) -> Option<Self> {
         let planned = state.repair_ahead(schedule.id).map_or(&[][..], |ahead| &ahead.stale);
         let is_planned = |window: &Window| planned.iter().any(|it| it.has(window.end));

@@ -100,15 +100,15 @@ impl Draft {
         let has_ended_early = |part: &&Part<'_>| matches!(part.state, PartState::Failed | PartState::Stopped);
         let has_work_left = parts.iter().filter(has_ended_early).any(|part| part.has_work_left(state));
         // The first part in each state has a place, so that many failed ones hide no wait.
-        let mut seen = BTreeSet::new();
-        let mut ranked: Vec<_> = parts.into_iter().map(|part| (!seen.insert(part.state), part)).collect();
+        let mut states = BTreeSet::new();
+        let mut ranked: Vec<_> = parts.into_iter().map(|part| (!states.insert(part.state), part)).collect();
         ranked.sort_by_key(|(is_further, part)| (*is_further, part.state));
         ranked.truncate(parts_max);
         ranked.sort_by_key(|(_, part)| part.state);
         let shown = |(_, part): (_, Part<'_>)| {
             (shown(state, &part), part.run.and_then(|run| Waiting::of(state, run, now)))
         };
-        Some(Self { status, parts: ranked.into_iter().map(shown).collect(), states: seen, has_work_left })
+        Some(Self { status, parts: ranked.into_iter().map(shown).collect(), states, has_work_left })
     }
 
     /// The runs that wait.
@@ -177,7 +177,7 @@ fn shown(state: &State, part: &Part<'_>) -> pb::repair_status::Part {
     let (text, steps) = match (&backfill.state, part.state) {
         (BackfillState::Cancelled(by), PartState::Failed) => {
             let error = part.run.and_then(|run| state.report(run.id)).filter(|it| !it.message.is_empty());
-            let error = error.map_or_else(String::new, |it| format!(" ({})", owed::told(it)));
+            let error = error.map_or_else(String::new, |it| format!(" ({})", owed::error_text(it)));
             (format!("Its repair has stopped, because {}{error}.", by.reason), see_why())
         }
         (BackfillState::Cancelled(by), _) => {

@@ -16,7 +16,7 @@ use pb::step::Action;
 
 use crate::names::{self, short};
 use crate::words::{counted, time};
-use crate::{OwedWork, Owing, wire};
+use crate::{OwedKind, OwedWork, wire};
 
 /// The remedy for a run whose work cannot begin.
 pub(crate) const REMOVE_OBSTACLE: &str =
@@ -78,7 +78,7 @@ pub(crate) fn cancel(run: &str, text: &str) -> Step {
 }
 
 /// Looks at a running run, or ends it.
-pub(crate) fn running(run: &str) -> Vec<Step> {
+pub(crate) fn for_running(run: &str) -> Vec<Step> {
     let text = format!("If {} hangs, cancel its run", short(schedule_of(run)));
     vec![inspect(run, format!("Look at {}", short(run)), "run get"), cancel(run, &text)]
 }
@@ -139,9 +139,9 @@ pub(crate) fn repair_stale(schedule: &str) -> Step {
 }
 
 /// Runs owed work that may be done already. It has no action, because a person checks that first.
-pub(crate) fn repair_doubted(schedule: &str, (first, last): (UnixMillis, UnixMillis)) -> Step {
+pub(crate) fn repair_possibly_done(schedule: &str, (first, last): (UnixMillis, UnixMillis)) -> Step {
     let command =
-        format!("belfry repair {} {} --possibly-done --reason …", short(schedule), range(first, last));
+        format!("belfry repair {} {} --possibly-done --reason …", short(schedule), range_flags(first, last));
     advice("Check whether the work was done. Give --done if so, or else run it again", command)
 }
 
@@ -152,13 +152,13 @@ pub(crate) fn make_up_excused(
     instants: (UnixMillis, UnixMillis),
 ) -> Step {
     // The schedules that take its instants were excused with it. Items cannot take them along.
-    let has_followers = state.schedule_named(key).is_some_and(|it| {
+    let has_downstream = state.schedule_named(key).is_some_and(|it| {
         !it.is_group()
             && it.item().is_none()
             && state.dependents(it.id).any(|next| state.timed_by(next).id == state.timed_by(it).id)
     });
     let command =
-        backfill(&names::schedule_name(key), instants, if has_followers { " --downstream" } else { "" });
+        backfill(&names::schedule_name(key), instants, if has_downstream { " --downstream" } else { "" });
     advice("If their work is needed, make up for the excused periods", command)
 }
 
@@ -168,7 +168,8 @@ pub(crate) fn dismiss(
     (first, last): (UnixMillis, UnixMillis),
     text: impl Into<String>,
 ) -> Step {
-    let command = format!("belfry schedule dismiss {} {} --reason …", short(schedule), range(first, last));
+    let command =
+        format!("belfry schedule dismiss {} {} --reason …", short(schedule), range_flags(first, last));
     Step {
         first_time: Some(wire::timestamp(first)),
         time: Some(wire::timestamp(last)),
@@ -239,13 +240,13 @@ pub(crate) fn create_again(schedule: &str) -> Vec<Step> {
 }
 
 /// The flags for the instants from `first` to `last`, both included.
-pub(crate) fn range(first: UnixMillis, last: UnixMillis) -> String {
+pub(crate) fn range_flags(first: UnixMillis, last: UnixMillis) -> String {
     format!("--from {} --to {}", time(first), time(last.next()))
 }
 
 /// The command for a backfill of the instants from `first` to `last`.
 fn backfill(schedule: &str, (first, last): (UnixMillis, UnixMillis), flag: &str) -> String {
-    format!("belfry backfill create {} {}{flag} --reason …", short(schedule), range(first, last))
+    format!("belfry backfill create {} {}{flag} --reason …", short(schedule), range_flags(first, last))
 }
 
 /// Runs one period whose run cannot be repeated.
@@ -261,7 +262,7 @@ pub(crate) fn repair(schedule: &str, text: &str) -> Step {
 
 /// Runs the debts from `first` to `last`, also those that need no attention.
 fn repair_within(schedule: &str, (first, last): (UnixMillis, UnixMillis), text: &str) -> Step {
-    let command = format!("belfry repair {} {} --reason …", short(schedule), range(first, last));
+    let command = format!("belfry repair {} {} --reason …", short(schedule), range_flags(first, last));
     Step {
         first_time: Some(wire::timestamp(first)),
         time: Some(wire::timestamp(last)),
@@ -270,7 +271,7 @@ fn repair_within(schedule: &str, (first, last): (UnixMillis, UnixMillis), text: 
 }
 
 /// Replaces a run that waits for the executors of a former definition.
-pub(crate) fn replace(state: &State, run: &Run) -> Option<Step> {
+pub(crate) fn for_stranded(state: &State, run: &Run) -> Option<Step> {
     if !state.has(Feature::Repairs) || !state.is_stranded(run) {
         return None;
     }
@@ -329,7 +330,7 @@ pub(crate) fn check_possibly_done(schedule: &str, instants: (UnixMillis, UnixMil
 }
 
 /// Runs the restored periods of a selection from a time on. The person chooses that time, so no copied command doubles work.
-pub(crate) fn vouch(selection: &str) -> Step {
+pub(crate) fn repair_restored(selection: &str) -> Step {
     advice(
         "Check in your own systems from which time on no work was done, and run that work",
         format!("belfry repair {selection} --restored --from TIME --reason …"),
@@ -337,7 +338,7 @@ pub(crate) fn vouch(selection: &str) -> Step {
 }
 
 /// Records the restored periods of a selection inside a range as done.
-pub(crate) fn vouch_as_done(selection: &str) -> Step {
+pub(crate) fn record_restored_as_done(selection: &str) -> Step {
     advice(
         "Record the work that was done",
         format!("belfry repair {selection} --restored --done --from TIME --to TIME --reason …"),
@@ -347,11 +348,11 @@ pub(crate) fn vouch_as_done(selection: &str) -> Step {
 /// The step that runs unserved work. A cluster without repairs gets one repeat or backfill.
 pub(crate) fn remedy(owed: &OwedWork) -> Step {
     let OwedWork { schedule, at, .. } = owed;
-    let (flag, text) = match owed.owing {
-        Owing::Failed => (" --failed", "Fix the cause, then run it again"),
-        Owing::Missed => ("", "Run it if its work is still needed"),
-        Owing::PossiblyDone if owed.is_restored => return vouch(&short(schedule)),
-        Owing::PossiblyDone => return check_possibly_done(schedule, owed.stretch),
+    let (flag, text) = match owed.kind {
+        OwedKind::Failed => (" --failed", "Fix the cause, then run it again"),
+        OwedKind::Missed => ("", "Run it if its work is still needed"),
+        OwedKind::PossiblyDone if owed.is_restored => return repair_restored(&short(schedule)),
+        OwedKind::PossiblyDone => return check_possibly_done(schedule, owed.stretch),
     };
     let text = if owed.may_be_done {
         "Check whether the work was done. The repair asks before it runs it again"
@@ -360,7 +361,11 @@ pub(crate) fn remedy(owed: &OwedWork) -> Step {
     };
     if owed.has_repair {
         let range = (owed.first, owed.last);
-        return if owed.presses { repair(schedule, text) } else { repair_within(schedule, range, text) };
+        return if owed.needs_attention {
+            repair(schedule, text)
+        } else {
+            repair_within(schedule, range, text)
+        };
     }
     match &owed.run {
         // An edit may be the fix, and a repeat would not have it.
@@ -372,10 +377,10 @@ pub(crate) fn remedy(owed: &OwedWork) -> Step {
 }
 
 /// Serves periods, or gives them up (STEP-2).
-pub(crate) fn serve(owed: &OwedWork) -> Vec<Step> {
-    let OwedWork { schedule, owing, first, last, count, .. } = owed;
+pub(crate) fn for_owed(owed: &OwedWork) -> Vec<Step> {
+    let OwedWork { schedule, kind, first, last, count, .. } = owed;
     let run = owed.run.as_ref().map(|run| run.name.as_str());
-    let mut steps: Vec<_> = run.filter(|_| *owing == Owing::Failed).map(see_output).into_iter().collect();
+    let mut steps: Vec<_> = run.filter(|_| *kind == OwedKind::Failed).map(see_output).into_iter().collect();
     if owed.is_deleted {
         return steps;
     }

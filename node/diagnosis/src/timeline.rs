@@ -12,7 +12,7 @@ use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::liveness::slow_at;
 use belfry_core::{Run, RunState, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
-use pb::run::State as Row;
+use pb::run::State as RowState;
 use pb::timeline::{Mark, Outcome, mark};
 
 use crate::wire::{duration, timestamp};
@@ -56,12 +56,12 @@ pub struct Timeline {
     counted: BTreeSet<(ScheduleId, UnixMillis)>,
 }
 
-type Tally = BTreeMap<Outcome, u64>;
+type OutcomeCounts = BTreeMap<Outcome, u64>;
 
 #[derive(Debug, Default)]
 struct Lane {
-    cells: BTreeMap<u32, Tally>,
-    total: Tally,
+    cells: BTreeMap<u32, OutcomeCounts>,
+    total: OutcomeCounts,
     /// The newest mark of each cell and kind, with the number of older ones.
     marks: BTreeMap<(u32, mark::Kind), (Mark, u64)>,
 }
@@ -123,11 +123,11 @@ impl Timeline {
     /// Returns the cost, in rows that could be read meanwhile.
     pub fn add_owed(&mut self, state: &State, schedule: &Schedule) -> usize {
         let (periods, mut cost) = (state.periods_alone(schedule.id), coverage_cost(schedule));
-        for debt in periods.ending_in(self.window(0, CELLS_MAX)).filter(|span| span.kind.is_owed()) {
-            let [first, last] = [debt.first, debt.end].map(|at| (at.0 - self.from.0) / self.step);
+        for owed in periods.ending_in(self.window(0, CELLS_MAX)).filter(|span| span.kind.is_owed()) {
+            let [first, last] = [owed.first, owed.end].map(|at| (at.0 - self.from.0) / self.step);
             for cell in first..=last {
                 cost += 1;
-                if let Some(part) = debt.ending_in(self.window(cell, cell + 1)) {
+                if let Some(part) = owed.ending_in(self.window(cell, cell + 1)) {
                     self.add(&schedule.key.declared(), part.end, Outcome::Owed, part.count.max(1).into());
                 }
             }
@@ -151,18 +151,18 @@ impl Timeline {
         if self.cell(run.nominal_at).is_none() || is_in_time() {
             return 0;
         }
-        let place = (schedule.id, run.nominal_at);
-        if self.counted.contains(&place) {
+        let period = (schedule.id, run.nominal_at);
+        if self.counted.contains(&period) {
             return 0;
         }
-        if row == Row::Succeeded {
+        if row == RowState::Succeeded {
             self.add(&schedule.key.declared(), run.nominal_at, Outcome::Succeeded, 1);
             return 0;
         }
         let window =
             if schedule.is_deleted() { Some(PeriodKind::Dismissed) } else { state.state_of_window(run) };
         if let Some(outcome) = outcome(row, window) {
-            self.counted.insert(place);
+            self.counted.insert(period);
             self.add(&schedule.key.declared(), run.nominal_at, outcome, 1);
         }
         coverage_cost(schedule)
@@ -195,7 +195,7 @@ impl Timeline {
 
     /// The answer. `is_whole` says that all debts and troubled runs were added.
     pub fn answer(self, is_whole: bool) -> pb::Timeline {
-        let mut total = Tally::new();
+        let mut total = OutcomeCounts::new();
         for (outcome, count) in self.namespaces.values().flat_map(|lane| &lane.total) {
             *total.entry(*outcome).or_default() += count;
         }
@@ -267,10 +267,10 @@ impl Timeline {
 
 impl Lane {
     fn encode(&self, name: String, further: usize) -> pb::timeline::Lane {
-        let cell = |(index, tally): (&u32, &Tally)| pb::timeline::Cell {
+        let cell = |(index, counts): (&u32, &OutcomeCounts)| pb::timeline::Cell {
             index: *index,
-            outcome: tally.keys().max().copied().unwrap_or_default().into(),
-            text: in_words(tally.iter()),
+            outcome: counts.keys().max().copied().unwrap_or_default().into(),
+            text: in_words(counts.iter()),
         };
         let mark = |(mark, more): &(Mark, u64)| match more {
             0 => mark.clone(),
@@ -290,8 +290,9 @@ impl Lane {
 }
 
 /// The fate of a run that did not succeed, by the state of its window. `None` for a debt: the account counts that.
-fn outcome(row: Row, window: Option<PeriodKind>) -> Option<Outcome> {
-    let has_failed = matches!(row, Row::Failed | Row::TimedOut | Row::Expired | Row::Unknown);
+fn outcome(row: RowState, window: Option<PeriodKind>) -> Option<Outcome> {
+    let has_failed =
+        matches!(row, RowState::Failed | RowState::TimedOut | RowState::Expired | RowState::Unknown);
     match window {
         None => has_failed.then_some(Outcome::FailedByHand),
         Some(
@@ -333,8 +334,8 @@ fn worst<'a, K>(
     lanes.into_iter().take(most)
 }
 
-fn troubles(tally: &Tally) -> String {
-    in_words(tally.iter().filter(|(outcome, _)| is_trouble(**outcome)))
+fn troubles(counts: &OutcomeCounts) -> String {
+    in_words(counts.iter().filter(|(outcome, _)| is_trouble(**outcome)))
 }
 
 fn in_words<'a>(counts: impl DoubleEndedIterator<Item = (&'a Outcome, &'a u64)>) -> String {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use belfry_core::UnixMillis;
 use belfry_proto::v1::concern::Cause;
 
-use super::{MEMBERS_MAX, Open, pack, unpack};
+use super::{MEMBERS_MAX, OpenIncident, pack, unpack};
 use crate::now::Finding;
 
 /// Time for which a further risk or miss of a schedule is no news. That of a daily schedule is news each day.
@@ -22,49 +22,49 @@ pub(super) fn is_deadline(finding: &Finding) -> bool {
 }
 
 /// Moves the deadlines that no message has told to the incidents that explain them.
-pub(super) fn attach(all: &mut Vec<Open<'_>>) {
-    for place in (0..all.len()).rev() {
-        if all[place].is_told() || !all[place].found.iter().any(|finding| is_deadline(finding)) {
+pub(super) fn attach(all: &mut Vec<OpenIncident<'_>>) {
+    for index in (0..all.len()).rev() {
+        if all[index].is_announced() || !all[index].findings.iter().any(|finding| is_deadline(finding)) {
             continue;
         }
-        for deadline in std::mem::take(&mut all[place].found) {
-            match explaining(all, deadline) {
-                Some(head) => all[head].deadlines.push(deadline),
-                None => all[place].found.push(deadline),
+        for deadline in std::mem::take(&mut all[index].findings) {
+            match explaining_incident(all, deadline) {
+                Some(cause) => all[cause].deadlines.push(deadline),
+                None => all[index].findings.push(deadline),
             }
         }
-        if all[place].found.is_empty() {
-            all.remove(place);
+        if all[index].findings.is_empty() {
+            all.remove(index);
         }
     }
 }
 
 /// Reports whether an incident that does not look over has all schedules of a deadline.
-pub(super) fn is_attached(open: &Open<'_>, deadline: &Finding) -> bool {
+pub(super) fn is_attached(open: &OpenIncident<'_>, deadline: &Finding) -> bool {
     is_deadline(deadline)
-        && open.is_told()
+        && open.is_announced()
         && open.incident.quiet_unix_ms.is_none()
         && open.incident.recheck_unix_ms.is_none()
         && deadline.members.is_subset(&unpack(&open.incident.late).collect())
 }
 
 /// The place of an incident for a deadline, if urgent incidents have all the work that it waits for.
-fn explaining(all: &[Open<'_>], deadline: &Finding) -> Option<usize> {
-    if let Some(place) = all.iter().position(|open| is_attached(open, deadline)) {
-        return Some(place);
+fn explaining_incident(all: &[OpenIncident<'_>], deadline: &Finding) -> Option<usize> {
+    if let Some(index) = all.iter().position(|open| is_attached(open, deadline)) {
+        return Some(index);
     }
     let mut first = None;
     for subject in &deadline.work.subjects {
         let has_it =
             |it: &&Finding| !is_deadline(it) && !it.concern.can_wait && it.work.subjects.contains(subject);
-        let place = all.iter().position(|open| open.found.iter().any(has_it))?;
-        first.get_or_insert(place);
+        let index = all.iter().position(|open| open.findings.iter().any(has_it))?;
+        first.get_or_insert(index);
     }
     first
 }
 
 /// Stores the deadlines of an incident. The first risk of a schedule is news, and so is its first miss.
-pub(super) fn remember(open: &mut Open<'_>, now: UnixMillis) {
+pub(super) fn remember(open: &mut OpenIncident<'_>, now: UnixMillis) {
     // The resolution says how late the last ones have ended.
     if open.causes().next().is_some() {
         open.incident.late = pack(&members(open.deadlines.iter().copied()));
@@ -73,7 +73,7 @@ pub(super) fn remember(open: &mut Open<'_>, now: UnixMillis) {
     open.deadlines.sort_by_key(|it| it.concern.cause() != Cause::NotDone);
     let mut present = open.deadlines.clone();
     if !open.has_changed {
-        present.extend(open.found.iter().copied().filter(|it| is_deadline(it)));
+        present.extend(open.findings.iter().copied().filter(|it| is_deadline(it)));
     }
     let mut warned = members(present.iter().copied());
     let mut missed = members(present.iter().copied().filter(|it| it.concern.cause() == Cause::NotDone));

@@ -32,10 +32,10 @@ const PERIOD_MAX: Duration = Duration::from_secs(6 * 3600);
 const CHANGES_MAX: usize = 2048;
 
 /// Different fates that one resolution names.
-const FATES_MAX: usize = 4;
+const REASONS_MAX: usize = 4;
 
 /// The end of an incident.
-pub(super) struct Ending {
+pub(super) struct IncidentEnd {
     pub(super) text: String,
     /// The time for which it must have looked over.
     pub(super) quiet_for: Duration,
@@ -43,7 +43,7 @@ pub(super) struct Ending {
 
 /// The end for one schedule or run. The less its work is done, the earlier a resolution names it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Fate {
+enum EndReason {
     Unwatched,
     NotAwaited,
     Deleted,
@@ -51,17 +51,17 @@ enum Fate {
     Cancelled,
     Paused,
     PartlyRepaired,
-    Settled(Work, &'static str),
-    Reported(Work, &'static str),
+    Settled(WorkOutcome, &'static str),
+    Reported(WorkOutcome, &'static str),
     Repaired,
     Succeeded,
     /// The cause is gone, and the state says no more.
-    Well,
+    CauseGone,
 }
 
 /// The state of the work of a run that was UNKNOWN.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Work {
+enum WorkOutcome {
     Owed,
     NotDone,
     PossiblyDone,
@@ -72,7 +72,7 @@ enum Work {
     Done,
 }
 
-impl Work {
+impl WorkOutcome {
     fn of(state: &State, run: &Run) -> Self {
         match state.state_of_window(run) {
             _ if run.state.ending() == Some(RunEnding::Succeeded) => Self::Done,
@@ -98,7 +98,7 @@ impl Work {
     }
 }
 
-struct Reader<'a> {
+struct EndReader<'a> {
     state: &'a State,
     is_watched: &'a dyn Fn(&Schedule) -> bool,
     cause: Cause,
@@ -117,10 +117,10 @@ pub(super) fn of(
     is_watched: &dyn Fn(&Schedule) -> bool,
     incident: &Incident,
     last: &Notice,
-) -> Ending {
+) -> IncidentEnd {
     let cause = cause_of(&incident.key);
     if last.schedules.is_empty() {
-        return Ending { text: without_schedules(&incident.key), quiet_for: Duration::ZERO };
+        return IncidentEnd { text: without_schedules(&incident.key), quiet_for: Duration::ZERO };
     }
     let since = UnixMillis(last.since_unix_ms);
     let mut ids: BTreeSet<_> = unpack(&incident.members).map(ScheduleId).collect();
@@ -134,40 +134,42 @@ pub(super) fn of(
     }
     let until = ended_unix_ms(incident).map_or(since, UnixMillis).plus(QUIET_FOR);
     let changes = changes_between(state, since, until);
-    let reader = Reader { state, is_watched, cause, since, until, first_instant: from, changes };
-    let mut fates = Fates::new();
-    for (name, fate) in unpack(&incident.runs).filter_map(|id| reader.run(RunId(id))) {
-        fates.entry(fate).or_default().push(name);
+    let reader = EndReader { state, is_watched, cause, since, until, first_instant: from, changes };
+    let mut reasons = NamesByReason::new();
+    for (name, reason) in unpack(&incident.runs).filter_map(|id| reader.run(RunId(id))) {
+        reasons.entry(reason).or_default().push(name);
     }
-    if !fates.is_empty() {
-        return Ending { text: sentence(&fates, cause, "runs"), quiet_for: Duration::ZERO };
+    if !reasons.is_empty() {
+        return IncidentEnd { text: sentence(&reasons, cause, "runs"), quiet_for: Duration::ZERO };
     }
     for id in &ids {
-        let (name, fate) = match state.schedule(*id) {
+        let (name, reason) = match state.schedule(*id) {
             Some(schedule) => (short(&names::schedule_name(&schedule.key)), reader.schedule(schedule)),
             None if ids.len() == 1 => (short(&last.schedules[0]), reader.deletion(&last.schedules[0])),
-            None => ("a schedule".to_owned(), (Fate::Deleted, String::new())),
+            None => ("a schedule".to_owned(), (EndReason::Deleted, String::new())),
         };
-        fates.entry(fate).or_default().push(name);
+        reasons.entry(reason).or_default().push(name);
     }
-    if fates.is_empty() {
-        fates.insert((Fate::Well, String::new()), vec![short(&last.schedules[0])]);
+    if reasons.is_empty() {
+        reasons.insert((EndReason::CauseGone, String::new()), vec![short(&last.schedules[0])]);
     }
 
     let schedules = || ids.iter().filter_map(|id| state.schedule(*id)).filter(|it| !it.is_deleted());
-    let mut text = sentence(&fates, cause, "schedules");
-    let is_given_up = fates.keys().any(|(fate, _)| matches!(fate, Fate::Dismissed | Fate::Cancelled));
+    let mut text = sentence(&reasons, cause, "schedules");
+    let is_given_up =
+        reasons.keys().any(|(reason, _)| matches!(reason, EndReason::Dismissed | EndReason::Cancelled));
     if !is_given_up && schedules().any(|it| has_excused(state, it, from)) {
         text += "; some work was excused and did not run";
     }
     text += &still_owed(schedules(), since).unwrap_or_default();
-    let has_recovered = fates.keys().all(|(fate, _)| matches!(fate, Fate::Succeeded | Fate::Well));
+    let has_recovered =
+        reasons.keys().all(|(reason, _)| matches!(reason, EndReason::Succeeded | EndReason::CauseGone));
     let mut quiet_for = Duration::ZERO;
     if has_recovered && may_flap(cause) {
         let periods = schedules().filter_map(|it| period(state, it)).filter(|period| *period <= PERIOD_MAX);
         quiet_for = QUIET_PERIODS * periods.max().unwrap_or_default();
     }
-    Ending { text, quiet_for }
+    IncidentEnd { text, quiet_for }
 }
 
 /// The clause about the debts that were booked since `since`, with the repair that offers them.
@@ -175,8 +177,8 @@ fn still_owed<'a>(schedules: impl Iterator<Item = &'a Schedule>, since: UnixMill
     let (mut count, mut owing) = (0, BTreeSet::new());
     for schedule in schedules {
         let stretches = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-        for debt in stretches.filter(|stretch| stretch.kind.is_owed() && stretch.booked_at >= since) {
-            count += u64::from(debt.count);
+        for owed in stretches.filter(|stretch| stretch.kind.is_owed() && stretch.booked_at >= since) {
+            count += u64::from(owed.count);
             owing.insert(schedule.key.declared());
         }
     }
@@ -193,29 +195,33 @@ fn still_owed<'a>(schedules: impl Iterator<Item = &'a Schedule>, since: UnixMill
 }
 
 /// The short names of schedules or runs, by their fate and its actor.
-type Fates = BTreeMap<(Fate, String), Vec<String>>;
+type NamesByReason = BTreeMap<(EndReason, String), Vec<String>>;
 
-impl Reader<'_> {
+impl EndReader<'_> {
     /// The name of a run that was UNKNOWN, its fate and the actor.
-    fn run(&self, id: RunId) -> Option<(String, (Fate, String))> {
+    fn run(&self, id: RunId) -> Option<(String, (EndReason, String))> {
         let run = self.state.run(id)?;
         let schedule = self.state.schedule(run.schedule)?;
-        let work = Work::of(self.state, run);
-        let fate = match (&run.rare.resolution, run.state.ending()) {
+        let work = WorkOutcome::of(self.state, run);
+        let reason = match (&run.rare.resolution, run.state.ending()) {
             _ if run.state.is_unknown() => {
-                self.absence(schedule).unwrap_or((Fate::NotAwaited, String::new()))
+                self.absence(schedule).unwrap_or((EndReason::NotAwaited, String::new()))
             }
-            (Some(by), Some(RunEnding::Succeeded)) => (Fate::Settled(work, "done"), by.actor.to_string()),
-            (Some(by), Some(RunEnding::Failed(_))) => (Fate::Settled(work, "failed"), by.actor.to_string()),
-            (Some(by), _) => (Fate::Settled(work, "not run"), by.actor.to_string()),
-            (None, Some(ending)) => (Fate::Reported(work, ending.name()), String::new()),
-            (None, None) => (Fate::Well, String::new()),
+            (Some(by), Some(RunEnding::Succeeded)) => {
+                (EndReason::Settled(work, "done"), by.actor.to_string())
+            }
+            (Some(by), Some(RunEnding::Failed(_))) => {
+                (EndReason::Settled(work, "failed"), by.actor.to_string())
+            }
+            (Some(by), _) => (EndReason::Settled(work, "not run"), by.actor.to_string()),
+            (None, Some(ending)) => (EndReason::Reported(work, ending.name()), String::new()),
+            (None, None) => (EndReason::CauseGone, String::new()),
         };
-        Some((short(&names::run_name(&schedule.key, run)), fate))
+        Some((short(&names::run_name(&schedule.key, run)), reason))
     }
 
     /// The fate of a schedule, and its actor.
-    fn schedule(&self, schedule: &Schedule) -> (Fate, String) {
+    fn schedule(&self, schedule: &Schedule) -> (EndReason, String) {
         if let Some(absence) = self.absence(schedule) {
             return absence;
         }
@@ -228,53 +234,57 @@ impl Reader<'_> {
             Cause::Failing | Cause::NotDone | Cause::Slow | Cause::StaleRuns | Cause::DoneTwice
         );
         if is_about_work && let Some(actor) = self.actor("DismissDebt", &name, from) {
-            (Fate::Dismissed, actor)
+            (EndReason::Dismissed, actor)
         } else if is_about_work && let Some(actor) = self.repairer(schedule, &name, from) {
             let is_stopped = StoppedRepair::of(self.state, schedule).is_some_and(|it| it.stopped_at >= from);
             let is_partial = is_stopped && self.state.has_owed_time(schedule.id);
-            (if is_partial { Fate::PartlyRepaired } else { Fate::Repaired }, actor)
+            (if is_partial { EndReason::PartlyRepaired } else { EndReason::Repaired }, actor)
         } else if let Some(actor) = self.actor("CancelRun", &name, from) {
-            (Fate::Cancelled, actor)
+            (EndReason::Cancelled, actor)
         } else if has_succeeded {
-            (if is_about_work { Fate::Succeeded } else { Fate::Well }, String::new())
+            (if is_about_work { EndReason::Succeeded } else { EndReason::CauseGone }, String::new())
         } else if let Some(pause) = &schedule.pause {
-            (Fate::Paused, pause.actor.clone())
+            (EndReason::Paused, pause.actor.clone())
         } else if (self.is_watched)(schedule) {
-            (Fate::Well, String::new())
+            (EndReason::CauseGone, String::new())
         } else {
-            (Fate::NotAwaited, String::new())
+            (EndReason::NotAwaited, String::new())
         }
     }
 
     /// The fate of a schedule that the channel cannot see any more.
-    fn absence(&self, schedule: &Schedule) -> Option<(Fate, String)> {
+    fn absence(&self, schedule: &Schedule) -> Option<(EndReason, String)> {
         if schedule.is_deleted() {
             return Some(self.deletion(&names::schedule_name(&schedule.key)));
         }
         let is_upstream = self.state.dependents(self.state.declared(schedule.id)).next().is_some();
-        if is_upstream || (self.is_watched)(schedule) { None } else { Some((Fate::Unwatched, String::new())) }
+        if is_upstream || (self.is_watched)(schedule) {
+            None
+        } else {
+            Some((EndReason::Unwatched, String::new()))
+        }
     }
 
-    fn deletion(&self, name: &str) -> (Fate, String) {
-        (Fate::Deleted, self.actor("DeleteSchedule", name, self.since).unwrap_or_default())
+    fn deletion(&self, name: &str) -> (EndReason, String) {
+        (EndReason::Deleted, self.actor("DeleteSchedule", name, self.since).unwrap_or_default())
     }
 
     /// The actor who has had the work of a schedule done since `from`.
     fn repairer(&self, schedule: &Schedule, name: &str, from: UnixMillis) -> Option<String> {
         // During the rest, only work for the instants that have failed counts.
-        let is_for_debts = |first: UnixMillis, end: UnixMillis| {
+        let is_for_owed = |first: UnixMillis, end: UnixMillis| {
             family(self.cause) == Cause::Failing && first <= from && end > self.first_instant
         };
         let backfills = self.state.backfills_of(schedule.id);
         let backfills =
-            backfills.filter(|it| it.created.at <= self.until || is_for_debts(it.from_at, it.until_at));
+            backfills.filter(|it| it.created.at <= self.until || is_for_owed(it.from_at, it.until_at));
         if let Some(backfill) = backfills.filter(|it| it.created.at >= from && it.counts.succeeded > 0).last()
         {
             return Some(backfill.created.actor.to_string());
         }
         let success = schedule.counters.last_success.get().and_then(|(id, _)| self.state.run(id));
         if let Some(run) = success.filter(|run| run.created_at >= from && run.series() != Series::Timing)
-            && (run.created_at <= self.until || is_for_debts(run.nominal_at, run.nominal_at.next()))
+            && (run.created_at <= self.until || is_for_owed(run.nominal_at, run.nominal_at.next()))
         {
             return Some(run.rare.actor.to_string());
         }
@@ -321,33 +331,37 @@ fn period(state: &State, schedule: &Schedule) -> Option<Duration> {
     next.map(|next| next.since(schedule.handed_until)).or(schedule.definition.timing.fixed_delay)
 }
 
-fn sentence(fates: &Fates, cause: Cause, plural: &str) -> String {
+fn sentence(reasons: &NamesByReason, cause: Cause, plural: &str) -> String {
     let mut clauses = Vec::new();
-    for ((fate, actor), names) in fates.iter().take(FATES_MAX) {
+    for ((reason, actor), names) in reasons.iter().take(REASONS_MAX) {
         let (it, is, was) = match names.as_slice() {
             [only] => (only.clone(), "is", "was"),
             several => (format!("{} {plural}", several.len()), "are", "were"),
         };
         let by = by(&clipped(actor));
-        clauses.push(match fate {
-            Fate::Unwatched => format!("this channel no longer watches {it}, so the problem may remain"),
-            Fate::NotAwaited => format!("no schedule of this channel waits for {it} any more"),
-            Fate::Deleted => format!("{it} {was} deleted{by}"),
-            Fate::Dismissed if cause == Cause::DoneTwice => {
+        clauses.push(match reason {
+            EndReason::Unwatched => format!("this channel no longer watches {it}, so the problem may remain"),
+            EndReason::NotAwaited => format!("no schedule of this channel waits for {it} any more"),
+            EndReason::Deleted => format!("{it} {was} deleted{by}"),
+            EndReason::Dismissed if cause == Cause::DoneTwice => {
                 format!("the doubled work of {it} was acknowledged{by}, and needs no further run")
             }
-            Fate::Dismissed if cause == Cause::StaleRuns => {
+            EndReason::Dismissed if cause == Cause::StaleRuns => {
                 format!("the stale runs of {it} were dismissed{by} and not done again")
             }
-            Fate::Dismissed => format!("the work of {it} was dismissed{by} and did not run"),
-            Fate::Cancelled => format!("the work of {it} was cancelled{by} and is not done"),
-            Fate::Paused => format!("{it} {was} paused{by}"),
-            Fate::PartlyRepaired => format!("the repair of {it}{by} did not finish"),
-            Fate::Settled(work, result) => format!("{it} {was} settled as {result}{by}{}", work.clause()),
-            Fate::Reported(work, state) => format!("the executor reported {it} as {state}{}", work.clause()),
-            Fate::Repaired => format!("{it} {was} repaired{by}"),
-            Fate::Succeeded => format!("{it} succeeded"),
-            Fate::Well => match family(cause) {
+            EndReason::Dismissed => format!("the work of {it} was dismissed{by} and did not run"),
+            EndReason::Cancelled => format!("the work of {it} was cancelled{by} and is not done"),
+            EndReason::Paused => format!("{it} {was} paused{by}"),
+            EndReason::PartlyRepaired => format!("the repair of {it}{by} did not finish"),
+            EndReason::Settled(work, result) => {
+                format!("{it} {was} settled as {result}{by}{}", work.clause())
+            }
+            EndReason::Reported(work, state) => {
+                format!("the executor reported {it} as {state}{}", work.clause())
+            }
+            EndReason::Repaired => format!("{it} {was} repaired{by}"),
+            EndReason::Succeeded => format!("{it} succeeded"),
+            EndReason::CauseGone => match family(cause) {
                 Cause::NoExecutor => format!("{it} {is} no longer waiting"),
                 Cause::NotDone | Cause::Slow => format!("{it} {is} no longer late"),
                 Cause::LongPause | Cause::OpenHandOver => format!("{it} {is} no longer paused"),

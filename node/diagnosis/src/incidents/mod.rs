@@ -15,7 +15,7 @@
 
 mod deadlines;
 mod ending;
-mod repairs;
+mod stopped_repairs;
 mod unknown;
 
 use std::cmp::Reverse;
@@ -28,7 +28,7 @@ use belfry_internal::{ChannelMemory, Incident, Notice};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
-use self::ending::Ending;
+use self::ending::IncidentEnd;
 use crate::now::{Finding, Findings, cause_of, family};
 use crate::words;
 
@@ -45,7 +45,7 @@ const UPDATE_EVERY: Duration = Duration::from_secs(60);
 /// Bounds of the silence before new debts are told. Between them it is four times the incident's age at its last message.
 ///
 /// A schedule fails every minute from 00:00 on. Updates follow at 00:05, 00:25, about 02:05 and 10:30, then twice a day.
-const DEBTS_EVERY: (Duration, Duration) = (Duration::from_secs(300), Duration::from_secs(12 * 3600));
+const OWED_UPDATE_EVERY: (Duration, Duration) = (Duration::from_secs(300), Duration::from_secs(12 * 3600));
 
 /// A member that is well stays one for up to this long, so that one that flaps is no news.
 const PRUNE_EVERY: Duration = Duration::from_secs(300);
@@ -86,8 +86,8 @@ impl Wishes {
 }
 
 /// Brings the incidents up to date, and adds their messages to the outbox. `seen` is `None` if the judge cannot see.
-pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings>, now: UnixMillis) {
-    let Some(seen) = seen else {
+pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, judgement: Option<&Findings>, now: UnixMillis) {
+    let Some(judgement) = judgement else {
         // Upholds INCIDENT-1: a rest outlasts a change of leader, but its last seconds need sight.
         for incident in &mut memory.incidents {
             match &mut incident.recheck_unix_ms {
@@ -97,34 +97,35 @@ pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings
         }
         return;
     };
-    unknown::share(memory, wishes.uid, seen, now);
-    let may_open_unknown = unknown::may_open(&memory.incidents, seen, now);
+    unknown::assign_runs(memory, wishes.uid, judgement, now);
+    let may_open_unknown = unknown::may_open(&memory.incidents, judgement, now);
     let of_runs: Vec<_> =
-        memory.incidents.iter().map(|it| seen.unknown(&unpack(&it.runs).collect())).collect();
-    let mut all: Vec<_> = memory.incidents.drain(..).map(Open::of).collect();
-    for (open, found) in all.iter_mut().zip(&of_runs) {
-        open.found.extend(found);
+        memory.incidents.iter().map(|it| judgement.of_unknown_runs(&unpack(&it.runs).collect())).collect();
+    let mut all: Vec<_> = memory.incidents.drain(..).map(OpenIncident::of).collect();
+    for (open, findings) in all.iter_mut().zip(&of_runs) {
+        open.findings.extend(findings);
     }
-    let new = assign(&mut all, wishes, seen, now);
-    open(&mut all, new.filter(|finding| !(wishes.urgent_only && finding.concern.can_wait)), wishes, now);
+    let new = assign(&mut all, wishes, judgement, now);
+    open_new(&mut all, new.filter(|finding| !(wishes.urgent_only && finding.concern.can_wait)), wishes, now);
     deadlines::attach(&mut all);
     for mut open in all {
-        let is_queued = memory.outbox.iter().any(|notice| notice.thread == open.last().thread);
+        let is_queued = memory.outbox.iter().any(|notice| notice.thread == open.last_notice().thread);
         if open.causes().next().is_none() {
-            open.rest(seen, now);
+            open.track_quiet(judgement, now);
             deadlines::remember(&mut open, now);
         } else {
-            open.follow(seen, now);
+            open.track_causes(judgement, now);
             deadlines::remember(&mut open, now);
-            let must_wait = !may_open_unknown && !open.is_told() && unknown::is_about(&open.incident);
+            let must_wait =
+                !may_open_unknown && !open.is_announced() && unknown::is_about_runs(&open.incident);
             if !is_queued
                 && !must_wait
-                && let Some(kind) = open.due(wishes, now)
+                && let Some(kind) = open.due_message(wishes, now)
             {
-                memory.outbox.push(open.tell(kind, now));
+                memory.outbox.push(open.announce(kind, now));
             }
         }
-        if open.is_told() || quiet_for(&open.incident, now) < QUIET_FOR {
+        if open.is_announced() || quiet_for(&open.incident, now) < QUIET_FOR {
             memory.incidents.push(Incident { members: pack(&open.members), ..open.incident });
         }
     }
@@ -145,7 +146,11 @@ pub fn resolve(
     resolve_by(memory, |incident, last| ending::of(state, is_watched, incident, last), now);
 }
 
-fn resolve_by(memory: &mut ChannelMemory, ending_of: impl Fn(&Incident, &Notice) -> Ending, now: UnixMillis) {
+fn resolve_by(
+    memory: &mut ChannelMemory,
+    ending_of: impl Fn(&Incident, &Notice) -> IncidentEnd,
+    now: UnixMillis,
+) {
     let mut resting_count = memory.incidents.iter().filter(|it| it.recheck_unix_ms.is_some()).count();
     for mut incident in std::mem::take(&mut memory.incidents) {
         let quiet = quiet_for(&incident, now);
@@ -158,7 +163,7 @@ fn resolve_by(memory: &mut ChannelMemory, ending_of: impl Fn(&Incident, &Notice)
                 resting_count -= 1;
             }
             let left = ending.quiet_for.saturating_sub(quiet);
-            if left.is_zero() || resting_count >= RESTING_MAX || is_unheard(memory, &last.thread) {
+            if left.is_zero() || resting_count >= RESTING_MAX || is_opening_queued(memory, &last.thread) {
                 memory.outbox.push(resolution(incident, ending.text, now));
                 continue;
             }
@@ -171,7 +176,7 @@ fn resolve_by(memory: &mut ChannelMemory, ending_of: impl Fn(&Incident, &Notice)
 }
 
 /// Reports whether the opening of an incident is still in the outbox, so that a summary may replace its messages.
-pub(crate) fn is_unheard(memory: &ChannelMemory, thread: &str) -> bool {
+pub(crate) fn is_opening_queued(memory: &ChannelMemory, thread: &str) -> bool {
     memory.outbox.iter().any(|notice| notice.id == thread)
 }
 
@@ -182,7 +187,12 @@ fn ended_unix_ms(incident: &Incident) -> Option<i64> {
 
 fn resolution(incident: Incident, text: String, now: UnixMillis) -> Notice {
     let ended_unix_ms = ended_unix_ms(&incident);
-    Notice { text, ended_unix_ms, next_step: String::new(), ..Open::of(incident).tell(Kind::Resolved, now) }
+    Notice {
+        text,
+        ended_unix_ms,
+        next_step: String::new(),
+        ..OpenIncident::of(incident).announce(Kind::Resolved, now)
+    }
 }
 
 /// The time for which an incident has looked over.
@@ -191,11 +201,11 @@ fn quiet_for(incident: &Incident, now: UnixMillis) -> Duration {
 }
 
 /// An incident during one decision.
-struct Open<'a> {
+struct OpenIncident<'a> {
     incident: Incident,
     members: BTreeSet<u64>,
     /// Its present causes.
-    found: Vec<&'a Finding>,
+    findings: Vec<&'a Finding>,
     /// True if these are not its own, but follow it.
     has_changed: bool,
     /// The deadlines that are at risk or missed because of it.
@@ -204,34 +214,36 @@ struct Open<'a> {
 
 /// Gives each finding to its incident, and returns those that have none.
 fn assign<'a>(
-    all: &mut [Open<'a>],
+    all: &mut [OpenIncident<'a>],
     wishes: Wishes,
-    seen: &'a Findings,
+    judgement: &'a Findings,
     now: UnixMillis,
 ) -> impl Iterator<Item = &'a Finding> + use<'a> {
-    let mut rest = Vec::new();
-    for finding in seen.found.iter().filter(|it| it.concern.cause() != Cause::UnknownOutcome) {
-        let is_known = |open: &Open<'_>| {
+    let mut unassigned = Vec::new();
+    for finding in judgement.found.iter().filter(|it| it.concern.cause() != Cause::UnknownOutcome) {
+        let is_known = |open: &OpenIncident<'_>| {
             family(cause_of(&open.incident.key)) == Cause::Failing
                 && !open.members.is_disjoint(&finding.members)
         };
         if wishes.tolerates(finding) && !all.iter().any(is_known) {
             continue;
         }
-        let by = |key: &str, fits: &dyn Fn(&Open<'_>) -> bool| {
+        let find = |key: &str, fits: &dyn Fn(&OpenIncident<'_>) -> bool| {
             all.iter().position(|open| open.incident.key == key && open.may_take(finding, now) && fits(open))
         };
         // An incident of many causes takes a new one only if that cannot get a message of its own.
-        let place = by(&finding.key, &|open| !open.members.is_disjoint(&finding.members))
-            .or_else(|| by(&finding.key, &|_| true))
-            .or_else(|| by(kind_of(finding), &|open| !open.members.is_disjoint(&finding.members)))
-            .or_else(|| by(kind_of(finding), &|open| !open.is_told() || limited_count(all) >= INCIDENTS_MAX));
-        match place {
-            Some(place) => all[place].found.push(finding),
-            None => rest.push(finding),
+        let index = find(&finding.key, &|open| !open.members.is_disjoint(&finding.members))
+            .or_else(|| find(&finding.key, &|_| true))
+            .or_else(|| find(cause_name(finding), &|open| !open.members.is_disjoint(&finding.members)))
+            .or_else(|| {
+                find(cause_name(finding), &|open| !open.is_announced() || active_count(all) >= INCIDENTS_MAX)
+            });
+        match index {
+            Some(index) => all[index].findings.push(finding),
+            None => unassigned.push(finding),
         }
     }
-    rest.retain(|finding| {
+    unassigned.retain(|finding| {
         let Some(open) =
             all.iter_mut().find(|open| open.has_error_of(finding) && open.may_take(finding, now))
         else {
@@ -239,10 +251,10 @@ fn assign<'a>(
         };
         // The key of an error changes when a second schedule gets it, and when only one is left.
         open.incident.key.clone_from(&finding.key);
-        open.found.push(finding);
+        open.findings.push(finding);
         false
     });
-    for open in all.iter_mut().filter(|open| open.found.is_empty() && open.is_told()) {
+    for open in all.iter_mut().filter(|open| open.findings.is_empty() && open.is_announced()) {
         // A dead pool does not follow from the failure of one of its schedules.
         let follows = |finding: &&Finding| {
             let shared = finding.members.intersection(&open.members).count();
@@ -251,56 +263,57 @@ fn assign<'a>(
                 && 2 * shared > finding.members.len()
         };
         let following;
-        (following, rest) = rest.into_iter().partition(follows);
-        open.found = following;
-        open.has_changed = !open.found.is_empty();
+        (following, unassigned) = unassigned.into_iter().partition(follows);
+        open.findings = following;
+        open.has_changed = !open.findings.is_empty();
     }
-    rest.retain(|finding| {
+    unassigned.retain(|finding| {
         let Some(open) = all.iter_mut().find(|open| open.has_led_to(finding) && open.may_take(finding, now))
         else {
             return true;
         };
-        open.has_changed |= open.found.is_empty();
-        open.found.push(finding);
+        open.has_changed |= open.findings.is_empty();
+        open.findings.push(finding);
         false
     });
-    rest.into_iter().filter(move |finding| !wishes.tolerates(finding))
+    unassigned.into_iter().filter(move |finding| !wishes.tolerates(finding))
 }
 
 /// Opens incidents for new findings (INCIDENT-3).
-fn open<'a>(
-    all: &mut Vec<Open<'a>>,
+fn open_new<'a>(
+    all: &mut Vec<OpenIncident<'a>>,
     new: impl Iterator<Item = &'a Finding>,
     wishes: Wishes,
     now: UnixMillis,
 ) {
     let mut kinds = BTreeMap::<_, Vec<_>>::new();
     new.for_each(|finding| {
-        kinds.entry((finding.concern.can_wait, kind_of(finding))).or_default().push(finding)
+        kinds.entry((finding.concern.can_wait, cause_name(finding))).or_default().push(finding)
     });
-    for ((_, kind), found) in kinds {
-        let are_many = found.len() > SINGLES_MAX || limited_count(all) + found.len() > INCIDENTS_MAX;
-        for found in found.chunks(if are_many { found.len() } else { 1 }) {
-            let key = if are_many { kind } else { &found[0].key };
-            let incident = begun(key, found, format!("{}-{}-{}", wishes.uid, now.0, all.len()), now);
-            all.push(Open { found: found.to_vec(), ..Open::of(incident) });
+    for ((_, kind), findings) in kinds {
+        let are_many = findings.len() > SINGLES_MAX || active_count(all) + findings.len() > INCIDENTS_MAX;
+        for findings in findings.chunks(if are_many { findings.len() } else { 1 }) {
+            let key = if are_many { kind } else { &findings[0].key };
+            let incident =
+                new_incident(key, findings, format!("{}-{}-{}", wishes.uid, now.0, all.len()), now);
+            all.push(OpenIncident { findings: findings.to_vec(), ..OpenIncident::of(incident) });
         }
     }
 }
 
 /// A new incident for one or more causes of one kind.
-fn begun(key: &str, found: &[&Finding], thread: String, now: UnixMillis) -> Incident {
-    let concern = &found[0].concern;
+fn new_incident(key: &str, findings: &[&Finding], thread: String, now: UnixMillis) -> Incident {
+    let concern = &findings[0].concern;
     let last = Notice {
         thread,
-        first_cause: kind_of(found[0]).to_owned(),
+        first_cause: cause_name(findings[0]).to_owned(),
         urgent: !concern.can_wait,
         since_unix_ms: concern.since.as_ref().and_then(belfry_schedule::instant).unwrap_or(now.0),
         ..Notice::default()
     };
     Incident {
         key: key.to_owned(),
-        last: Some(worded(found, last)),
+        last: Some(describe(findings, last)),
         opened_unix_ms: now.0,
         pruned_unix_ms: now.0,
         ..Incident::default()
@@ -308,38 +321,38 @@ fn begun(key: &str, found: &[&Finding], thread: String, now: UnixMillis) -> Inci
 }
 
 /// The number of incidents that count against [`INCIDENTS_MAX`].
-fn limited_count(all: &[Open<'_>]) -> usize {
+fn active_count(all: &[OpenIncident<'_>]) -> usize {
     all.iter()
-        .filter(|open| !unknown::is_about(&open.incident) && open.incident.recheck_unix_ms.is_none())
+        .filter(|open| !unknown::is_about_runs(&open.incident) && open.incident.recheck_unix_ms.is_none())
         .count()
 }
 
-impl Open<'_> {
+impl OpenIncident<'_> {
     fn of(incident: Incident) -> Self {
         Self {
             members: unpack(&incident.members).collect(),
             incident,
-            found: Vec::new(),
+            findings: Vec::new(),
             has_changed: false,
             deadlines: Vec::new(),
         }
     }
 
-    fn last(&mut self) -> &Notice {
+    fn last_notice(&mut self) -> &Notice {
         self.incident.last.get_or_insert_default()
     }
 
     fn causes(&self) -> impl Iterator<Item = &Finding> {
-        self.found.iter().chain(&self.deadlines).map(|finding| &**finding)
+        self.findings.iter().chain(&self.deadlines).map(|finding| &**finding)
     }
 
-    fn is_told(&self) -> bool {
+    fn is_announced(&self) -> bool {
         self.incident.told_count > 0
     }
 
     /// Reports whether a finding has the error of an incident that has no other cause now (INCIDENT-6).
     fn has_error_of(&self, finding: &Finding) -> bool {
-        self.found.is_empty()
+        self.findings.is_empty()
             && !finding.pattern.is_empty()
             && self.incident.pattern == finding.pattern
             && cause_of(&self.incident.key) == finding.concern.cause()
@@ -352,10 +365,10 @@ impl Open<'_> {
         let is_advised = |last: &Notice| finding.concern.runs.contains(&last.run);
         let is_awaited = |own: &&Finding| !own.work.subjects.is_disjoint(&finding.work.subjects);
         finding.work.is_left_by_person
-            && self.is_told()
+            && self.is_announced()
             && (!self.members.is_disjoint(&finding.members)
                 || self.incident.last.as_ref().is_some_and(is_advised)
-                || self.found.iter().any(is_awaited))
+                || self.findings.iter().any(is_awaited))
     }
 
     /// An incident that could wait hides no urgent cause, and one that rests takes only its own trouble back.
@@ -364,7 +377,7 @@ impl Open<'_> {
     fn may_take(&self, finding: &Finding, now: UnixMillis) -> bool {
         if self.incident.recheck_unix_ms.is_some() || quiet_for(&self.incident, now) >= QUIET_FOR {
             let own = cause_of(&self.incident.key);
-            let is_alike = own == finding.concern.cause() || alternate(own, finding.concern.cause());
+            let is_alike = own == finding.concern.cause() || can_alternate(own, finding.concern.cause());
             let is_of_others = !self.members.is_empty() && self.members.is_disjoint(&finding.members);
             if !is_alike || is_of_others {
                 return false;
@@ -374,11 +387,13 @@ impl Open<'_> {
     }
 
     /// Follows an incident that has no cause now (INCIDENT-2).
-    fn rest(&mut self, seen: &Findings, now: UnixMillis) {
+    fn track_quiet(&mut self, judgement: &Findings, now: UnixMillis) {
         self.incident.changed_unix_ms = None;
         // Further UNKNOWN runs of its members belong to other incidents.
-        let follows_members = self.is_told() && !unknown::is_about(&self.incident);
-        if follows_members && self.members.iter().any(|member| seen.is_unwell(&self.incident.key, *member)) {
+        let follows_members = self.is_announced() && !unknown::is_about_runs(&self.incident);
+        if follows_members
+            && self.members.iter().any(|member| judgement.is_unwell(&self.incident.key, *member))
+        {
             self.incident.quiet_unix_ms = None;
         } else {
             self.incident.quiet_unix_ms.get_or_insert(now.0);
@@ -386,7 +401,7 @@ impl Open<'_> {
     }
 
     /// Follows an incident that has causes.
-    fn follow(&mut self, seen: &Findings, now: UnixMillis) {
+    fn track_causes(&mut self, judgement: &Findings, now: UnixMillis) {
         let incident = &mut self.incident;
         incident.last.get_or_insert_default().ended_unix_ms = None;
         let was_quiet = incident.quiet_unix_ms.take().is_some();
@@ -394,21 +409,22 @@ impl Open<'_> {
         if (was_quiet || has_rested) && incident.told_count > 0 {
             incident.has_relapsed = true;
         }
-        let may_prune = !self.has_changed && !self.found.is_empty();
+        let may_prune = !self.has_changed && !self.findings.is_empty();
         if may_prune
             && !incident.has_relapsed
             && now.since(UnixMillis(incident.pruned_unix_ms)) >= PRUNE_EVERY
         {
             let before = self.members.len();
-            let is_found = |member: &u64| self.found.iter().any(|finding| finding.members.contains(member));
-            self.members.retain(|member| seen.is_unwell(&incident.key, *member) || is_found(member));
+            let is_found =
+                |member: &u64| self.findings.iter().any(|finding| finding.members.contains(member));
+            self.members.retain(|member| judgement.is_unwell(&incident.key, *member) || is_found(member));
             if self.members.len() < before {
                 incident.pruned_unix_ms = now.0;
             }
         }
         if self.has_changed {
             // A backlog that drains is no news.
-            let count = self.found.iter().map(|finding| finding.members.len() as u64).sum();
+            let count = self.findings.iter().map(|finding| finding.members.len() as u64).sum();
             let since = incident.changed_unix_ms.filter(|_| count >= incident.changed_count);
             let Some(since) = since else {
                 (incident.changed_unix_ms, incident.changed_count) = (Some(now.0), count);
@@ -418,8 +434,8 @@ impl Open<'_> {
                 return;
             }
             // The other causes get incidents of their own by the next judgement.
-            self.found.truncate(1);
-            let first = self.found[0];
+            self.findings.truncate(1);
+            let first = self.findings[0];
             if !is_flap(incident, first.concern.cause()) {
                 self.members.clear();
                 incident.has_news = true;
@@ -430,7 +446,7 @@ impl Open<'_> {
             self.has_changed = false;
         }
         incident.changed_unix_ms = None;
-        match self.found.first() {
+        match self.findings.first() {
             Some(own) if own.key != incident.key => incident.pattern.clear(),
             // It keeps the error that people have been told. Another error of the same schedule may be a new outage.
             Some(own) if incident.told_count == 0 || incident.pattern.is_empty() => {
@@ -438,17 +454,17 @@ impl Open<'_> {
             }
             Some(_) | None => {}
         }
-        for member in self.found.iter().flat_map(|finding| &finding.members) {
+        for member in self.findings.iter().flat_map(|finding| &finding.members) {
             incident.has_news |= self.members.len() < MEMBERS_MAX && self.members.insert(*member);
         }
     }
 
     /// The message that an incident with causes needs now.
-    fn due(&mut self, wishes: Wishes, now: UnixMillis) -> Option<Kind> {
-        let silent_for = now.since(UnixMillis(self.last().unix_ms));
+    fn due_message(&mut self, wishes: Wishes, now: UnixMillis) -> Option<Kind> {
+        let silent_for = now.since(UnixMillis(self.last_notice().unix_ms));
         if wishes.urgent_only && self.causes().all(|finding| finding.concern.can_wait) {
             None
-        } else if !self.is_told() {
+        } else if !self.is_announced() {
             (now.since(UnixMillis(self.incident.opened_unix_ms)) >= GATHER_FOR).then_some(Kind::Opened)
         } else if !self.has_changed && self.update_after().is_some_and(|after| silent_for >= after) {
             Some(Kind::Updated)
@@ -460,44 +476,45 @@ impl Open<'_> {
     /// The silence after which it needs an update. `None` if it has no news.
     fn update_after(&self) -> Option<Duration> {
         let incident = &self.incident;
-        if incident.has_news || repairs::untold(self).is_some() {
+        if incident.has_news || stopped_repairs::unannounced(self).is_some() {
             return Some(UPDATE_EVERY);
         }
-        let told_at = UnixMillis(incident.last.as_ref()?.unix_ms);
+        let announced_at = UnixMillis(incident.last.as_ref()?.unix_ms);
         // A leader of feature level 7 does not store the newest debt.
-        let covered_until = if incident.newest_unix_ms == 0 { told_at.0 } else { incident.newest_unix_ms };
+        let covered_until =
+            if incident.newest_unix_ms == 0 { announced_at.0 } else { incident.newest_unix_ms };
         if self.newest_at().0 <= covered_until {
             return None;
         }
-        let age = told_at.since(UnixMillis(incident.opened_unix_ms));
-        Some(age.saturating_mul(4).clamp(DEBTS_EVERY.0, DEBTS_EVERY.1))
+        let age = announced_at.since(UnixMillis(incident.opened_unix_ms));
+        Some(age.saturating_mul(4).clamp(OWED_UPDATE_EVERY.0, OWED_UPDATE_EVERY.1))
     }
 
     fn newest_at(&self) -> UnixMillis {
         self.causes().map(|finding| finding.work.newest_at).max().unwrap_or_default()
     }
 
-    fn tell(&mut self, kind: Kind, now: UnixMillis) -> Notice {
-        if kind == Kind::Opened && unknown::is_about(&self.incident) {
+    fn announce(&mut self, kind: Kind, now: UnixMillis) -> Notice {
+        if kind == Kind::Opened && unknown::is_about_runs(&self.incident) {
             // The gap to the next one counts from the message.
             self.incident.opened_unix_ms = now.0;
         }
         if kind == Kind::Updated {
             // The message names the first causes, and the newest ones are the news.
-            self.found.sort_by_key(|finding| {
+            self.findings.sort_by_key(|finding| {
                 Reverse((finding.work.newest_at, finding.concern.since.map(|since| since.seconds)))
             });
         }
-        if self.found.iter().any(|finding| finding.work.is_left_by_person) {
+        if self.findings.iter().any(|finding| finding.work.is_left_by_person) {
             // The incident has opened for a deadline, which now waits for this work.
-            self.deadlines.extend(self.found.extract_if(.., |finding| deadlines::is_deadline(finding)));
+            self.deadlines.extend(self.findings.extract_if(.., |finding| deadlines::is_deadline(finding)));
         }
-        let of_repair = repairs::tell(self);
-        let (last, count) = (self.last().clone(), self.incident.told_count);
+        let of_repair = stopped_repairs::announce(self);
+        let (last, count) = (self.last_notice().clone(), self.incident.told_count);
         let id = if count == 0 { last.thread.clone() } else { format!("{}-{count}", last.thread) };
-        let causes = if self.found.is_empty() { &self.deadlines } else { &self.found };
-        let mut notice = worded(causes, Notice { kind: kind.into(), id, unix_ms: now.0, ..last });
-        let owed: u64 = self.found.iter().map(|finding| finding.work.unserved_count).sum();
+        let causes = if self.findings.is_empty() { &self.deadlines } else { &self.findings };
+        let mut notice = describe(causes, Notice { kind: kind.into(), id, unix_ms: now.0, ..last });
+        let owed: u64 = self.findings.iter().map(|finding| finding.work.owed_count).sum();
         let periods = format!(" {owed} owed periods");
         if let Some((text, failed_run)) = of_repair {
             notice.text = text;
@@ -505,7 +522,7 @@ impl Open<'_> {
         } else if kind != Kind::Opened && owed > 1 && !notice.text.contains(&periods) {
             notice.text += &format!(";{periods} so far");
         }
-        if !self.found.is_empty() {
+        if !self.findings.is_empty() {
             for deadline in self.deadlines.iter().take(SINGLES_MAX) {
                 notice.text += &format!("; {}", deadlines::headline(deadline));
             }
@@ -520,11 +537,12 @@ impl Open<'_> {
 ///
 /// A schedule that owes each period is FAILING at 02:00, NOT_SERVED after its success at 03:00, and FAILING at 04:00.
 fn is_flap(incident: &Incident, cause: Cause) -> bool {
-    alternate(cause_of(&incident.key), cause) && (family(cause) == Cause::Failing || incident.has_relapsed)
+    can_alternate(cause_of(&incident.key), cause)
+        && (family(cause) == Cause::Failing || incident.has_relapsed)
 }
 
 /// Reports whether a schedule that flaps has two causes in turn.
-fn alternate(one: Cause, other: Cause) -> bool {
+fn can_alternate(one: Cause, other: Cause) -> bool {
     matches!(
         (one, other),
         (Cause::Failing | Cause::NotServed, Cause::Failing | Cause::NotServed)
@@ -532,19 +550,21 @@ fn alternate(one: Cause, other: Cause) -> bool {
     )
 }
 
-fn kind_of(finding: &Finding) -> &'static str {
+fn cause_name(finding: &Finding) -> &'static str {
     finding.concern.cause().as_str_name()
 }
 
 /// A notice with the words of some causes. Without any it keeps its words.
-fn worded(found: &[&Finding], notice: Notice) -> Notice {
-    let Some((Finding { concern, repair_all, run, .. }, others)) = found.split_first() else { return notice };
+fn describe(findings: &[&Finding], notice: Notice) -> Notice {
+    let Some((Finding { concern, repair_all, run, .. }, others)) = findings.split_first() else {
+        return notice;
+    };
     let further = match others.len() as u64 {
         0 => String::new(),
         count => format!(" (and {})", words::counted(count, "more cause", "more causes")),
     };
-    let schedule_count: u64 = found.iter().map(|finding| finding.concern.schedule_count).sum();
-    let schedules = found.iter().flat_map(|finding| &finding.concern.schedules);
+    let schedule_count: u64 = findings.iter().map(|finding| finding.concern.schedule_count).sum();
+    let schedules = findings.iter().flat_map(|finding| &finding.concern.schedules);
     let page = match (concern.cause(), concern.schedules.first()) {
         (Cause::ChannelFailing, _) => "channels",
         (_, Some(schedule)) if schedule_count == 1 => schedule,

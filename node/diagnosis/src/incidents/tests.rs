@@ -31,8 +31,8 @@ fn failing(member: u64) -> Finding {
     cause(Cause::Failing, &format!("s{member}"), member..member + 1)
 }
 
-fn sees(found: impl IntoIterator<Item = Finding>) -> Option<Findings> {
-    Some(Findings::new(found.into_iter().collect(), []))
+fn sees(findings: impl IntoIterator<Item = Finding>) -> Option<Findings> {
+    Some(Findings::new(findings.into_iter().collect(), []))
 }
 
 fn well() -> Option<Findings> {
@@ -44,8 +44,8 @@ fn unproven(cause: Cause, member: u64) -> Option<Findings> {
 }
 
 /// Judges every 2 seconds. Each phase lasts up to its second. The receiver takes each message at once.
-fn told_by(wishes: Wishes, phases: impl IntoIterator<Item = (i64, Option<Findings>)>) -> Vec<String> {
-    told_after(Duration::ZERO, wishes, phases)
+fn sent_by(wishes: Wishes, phases: impl IntoIterator<Item = (i64, Option<Findings>)>) -> Vec<String> {
+    sent_after(Duration::ZERO, wishes, phases)
 }
 
 /// One judgement. A resolution has the words of the last message.
@@ -57,41 +57,41 @@ fn judge(
     now: UnixMillis,
 ) {
     decide(memory, wishes, seen, now);
-    resolve_by(memory, |_, last| Ending { text: last.text.clone(), quiet_for }, now);
+    resolve_by(memory, |_, last| IncidentEnd { text: last.text.clone(), quiet_for }, now);
 }
 
 /// The messages about incidents that must look over for some time.
-fn told_after(
+fn sent_after(
     quiet_for: Duration,
     wishes: Wishes,
     phases: impl IntoIterator<Item = (i64, Option<Findings>)>,
 ) -> Vec<String> {
-    let (mut memory, mut second, mut told) = (ChannelMemory::default(), 0, Vec::new());
+    let (mut memory, mut second, mut sent) = (ChannelMemory::default(), 0, Vec::new());
     for (until, seen) in phases {
         while second < until {
             judge(&mut memory, quiet_for, wishes, seen.as_ref(), UnixMillis(second * 1000));
             let line = |it: Notice| format!("{second} {:?} {} {}", it.kind(), it.schedule_count, it.text);
-            told.extend(memory.outbox.drain(..).map(line));
+            sent.extend(memory.outbox.drain(..).map(line));
             second += 2;
         }
     }
-    told
+    sent
 }
 
-fn told(phases: impl IntoIterator<Item = (i64, Option<Findings>)>) -> Vec<String> {
-    told_by(Wishes::default(), phases)
+fn sent(phases: impl IntoIterator<Item = (i64, Option<Findings>)>) -> Vec<String> {
+    sent_by(Wishes::default(), phases)
 }
 
 #[test]
 fn a_cause_opens_once_and_closes_once() {
     let phases = [(2, sees([dead(0..10)])), (100, sees([dead(0..10_000)])), (200, well())];
-    assert_eq!(told(phases), ["4 Opened 10000 pool", "110 Resolved 10000 pool"]);
+    assert_eq!(sent(phases), ["4 Opened 10000 pool", "110 Resolved 10000 pool"]);
 }
 
 #[test]
 fn a_moment_is_no_incident_and_flapping_is_one() {
     assert_eq!(
-        told([
+        sent([
             (2, sees([dead(0..3)])),
             (100, unproven(Cause::NoExecutor, 0)),
             (102, sees([dead(0..3)])),
@@ -100,24 +100,24 @@ fn a_moment_is_no_incident_and_flapping_is_one() {
         [""; 0]
     );
     let flaps = (0..30).flat_map(|turn| [(turn * 10 + 2, sees([dead(0..3)])), (turn * 10 + 10, well())]);
-    assert_eq!(told(flaps.chain([(400, well())])), ["10 Opened 3 pool", "302 Resolved 3 pool"]);
+    assert_eq!(sent(flaps.chain([(400, well())])), ["10 Opened 3 pool", "302 Resolved 3 pool"]);
 }
 
 #[test]
-fn joiners_are_told_together_once_a_minute_and_leavers_are_no_news() {
+fn new_members_are_announced_once_a_minute_and_recovered_ones_are_not() {
     let phases =
         [(10, 0..1), (20, 0..2), (70, 0..3), (200, 0..4), (250, 1..4), (290, 0..4), (400, 1..4), (500, 0..4)];
     assert_eq!(
-        told(phases.map(|(until, members)| (until, sees([dead(members)])))),
+        sent(phases.map(|(until, members)| (until, sees([dead(members)])))),
         ["4 Opened 1 pool", "64 Updated 3 pool", "124 Updated 4 pool", "400 Updated 4 pool"]
     );
 }
 
 #[test]
-fn a_cause_is_told_again_while_it_lasts() {
+fn a_cause_gets_reminders_while_it_lasts() {
     let wishes = Wishes { remind: Some(Duration::from_secs(100)), ..Wishes::default() };
     assert_eq!(
-        told_by(wishes, [(250, sees([failing(1)])), (500, well())]),
+        sent_by(wishes, [(250, sees([failing(1)])), (500, well())]),
         ["4 Opened 1 s1", "104 Reminder 1 s1", "204 Reminder 1 s1", "260 Resolved 1 s1"]
     );
 }
@@ -126,7 +126,7 @@ fn a_cause_is_told_again_while_it_lasts() {
 fn incident_1_time_without_sight_closes_nothing() {
     let phases =
         [(10, sees([dead(0..3)])), (18, well()), (100, None), (106, well()), (120, sees([dead(0..3)]))];
-    assert_eq!(told(phases), ["4 Opened 3 pool"]);
+    assert_eq!(sent(phases), ["4 Opened 3 pool"]);
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn incident_2_a_repeat_that_runs_is_no_all_clear() {
         (600, sees([failing(1)])),
         (700, well()),
     ];
-    assert_eq!(told(phases), ["4 Opened 1 s1", "610 Resolved 1 s1"]);
+    assert_eq!(sent(phases), ["4 Opened 1 s1", "610 Resolved 1 s1"]);
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn incident_2_a_cause_that_changes_is_an_update() {
         (400, well()),
     ];
     assert_eq!(
-        told(phases),
+        sent(phases),
         ["4 Opened 2 pool", "70 Updated 1 s1", "76 Opened 1 s2", "210 Resolved 1 s1", "310 Resolved 1 s2"]
     );
 }
@@ -158,7 +158,7 @@ fn incident_2_a_cause_that_changes_is_an_update() {
 fn incident_2_a_schedule_that_failed_before_does_not_keep_a_dead_pool_open() {
     let hidden = Some(Findings::new(vec![dead(0..9)], [(Cause::Failing, 1)]));
     let phases = [(10, sees([failing(1)])), (100, hidden), (200, sees([failing(1)]))];
-    assert_eq!(told(phases), ["4 Opened 1 s1", "14 Opened 9 pool", "110 Resolved 9 pool"]);
+    assert_eq!(sent(phases), ["4 Opened 1 s1", "14 Opened 9 pool", "110 Resolved 9 pool"]);
 }
 
 #[test]
@@ -166,14 +166,14 @@ fn incident_2_a_backlog_that_drains_is_no_news() {
     let overdue = |member: u64| cause(Cause::Overdue, &format!("s{member}"), member..member + 1);
     let drain = (0..10).map(|turn| (130 + 30 * turn as i64, sees((turn * 10..100).map(overdue))));
     let phases = [(100, sees([dead(0..100)]))].into_iter().chain(drain).chain([(500, well())]);
-    assert_eq!(told(phases), ["4 Opened 100 pool", "410 Resolved 100 pool"]);
+    assert_eq!(sent(phases), ["4 Opened 100 pool", "410 Resolved 100 pool"]);
 }
 
 #[test]
 fn incident_3_many_causes_of_a_kind_are_one_incident() {
     let phases = [(100, sees((0..300).map(failing))), (200, sees((0..301).map(failing))), (300, well())];
     assert_eq!(
-        told(phases),
+        sent(phases),
         [
             "4 Opened 300 s0 (and 299 more causes)",
             "104 Opened 1 s300",
@@ -181,7 +181,7 @@ fn incident_3_many_causes_of_a_kind_are_one_incident() {
             "210 Resolved 1 s300",
         ]
     );
-    let one_by_one = told((1..40).map(|count| (10 * count as i64, sees((0..count).map(failing)))));
+    let one_by_one = sent((1..40).map(|count| (10 * count as i64, sees((0..count).map(failing)))));
     assert_eq!(one_by_one.iter().filter(|line| line.contains("Opened")).count(), INCIDENTS_MAX + 1);
     assert!(one_by_one.last().unwrap().contains("s20 (and 18 more causes)"), "{one_by_one:?}");
 }
@@ -191,9 +191,9 @@ fn a_cause_that_can_wait_wakes_nobody_and_hides_no_urgent_one() {
     let paused = || sees([cause(Cause::LongPause, "paused", 1..2)]);
     let phases = || [(100, paused()), (200, sees([failing(1)])), (400, paused()), (500, well())];
     let pager = Wishes { urgent_only: true, remind: Some(Duration::from_secs(150)), ..Wishes::default() };
-    assert_eq!(told_by(pager, phases()), ["104 Opened 1 s1", "410 Resolved 1 s1"]);
+    assert_eq!(sent_by(pager, phases()), ["104 Opened 1 s1", "410 Resolved 1 s1"]);
     assert_eq!(
-        told(phases()),
+        sent(phases()),
         [
             "4 Opened 1 paused",
             "104 Opened 1 s1",
@@ -220,12 +220,12 @@ fn a_receiver_that_is_away_gets_the_beginning_and_the_end() {
 fn a_flapping_schedule_is_one_incident_that_hides_no_other_trouble() {
     let flaps = (0..32).flat_map(|turn| [(turn * 40 + 20, sees([failing(1)])), (turn * 40 + 40, well())]);
     assert_eq!(
-        told_after(Duration::from_secs(60), Wishes::default(), flaps.chain([(1400, sees([dead(1..2)]))])),
+        sent_after(Duration::from_secs(60), Wishes::default(), flaps.chain([(1400, sees([dead(1..2)]))])),
         ["4 Opened 1 s1", "1284 Opened 1 pool", "1320 Resolved 1 s1"]
     );
     let owing = || sees([cause(Cause::NotServed, "s1", 1..2)]);
     let flaps = (0..9).flat_map(|turn| [(turn * 200 + 100, sees([failing(1)])), (turn * 200 + 200, owing())]);
-    assert_eq!(told(flaps), ["4 Opened 1 s1"]);
+    assert_eq!(sent(flaps), ["4 Opened 1 s1"]);
 }
 
 const UNKNOWN: &str = "ops/pay may or may not have done the work: the result is unknown";
@@ -235,7 +235,7 @@ fn incident_4_new_unknown_runs_open_an_incident_that_ends_by_itself() {
     let phases =
         [(20, lost([0])), (30, lost([0, 20])), (200, lost([0, 20, 30])), (300, lost([0])), (400, well())];
     assert_eq!(
-        told(phases),
+        sent(phases),
         [
             format!("4 Opened 1 {UNKNOWN}"),
             format!("64 Opened 1 {UNKNOWN} (2 runs)"),
@@ -253,10 +253,10 @@ fn incident_4_a_full_channel_still_opens_one() {
         seen.found.extend((0..u64::from(count)).map(failing));
         (i64::from(count) * 70, Some(seen))
     };
-    let lines = told((1..=25).map(phase));
+    let lines = sent((1..=25).map(phase));
     let count = |words: &str| lines.iter().filter(|line| line.contains(words)).count();
     assert_eq!(count("Opened 1 ops/pay"), 25);
-    assert_eq!(count("Resolved 1 merged"), 25 - unknown::TOLD_MAX);
+    assert_eq!(count("Resolved 1 merged"), 25 - unknown::ANNOUNCED_MAX);
 }
 
 #[test]
@@ -271,16 +271,16 @@ fn incident_4_an_incident_of_an_older_leader_covers_only_the_runs_before_its_mes
 }
 
 #[test]
-fn new_debts_are_told_with_their_count_ever_more_rarely() {
+fn new_owed_periods_are_announced_with_their_count_ever_more_rarely() {
     let owing = |count: u32| {
         let mut finding = failing(1);
-        finding.work.unserved_count = count.into();
+        finding.work.owed_count = count.into();
         finding.work.newest_at = UnixMillis(count.into());
         sees([finding])
     };
     let minutely = (1..=45).map(|count| (i64::from(count) * 60, owing(count)));
     assert_eq!(
-        told(minutely.chain([(40_000, owing(45)), (40_100, owing(46))])),
+        sent(minutely.chain([(40_000, owing(45)), (40_100, owing(46))])),
         [
             "4 Opened 1 s1",
             "304 Updated 1 s1; 6 owed periods so far",
@@ -308,10 +308,10 @@ fn deadline(kind: Cause, awaited: &str) -> Finding {
 fn tolerated_failures_open_nothing_and_hide_no_deadline() {
     let wishes = Wishes { after_failures: 3, ..Wishes::default() };
     let phases = [(100, sees([failed(2)])), (200, sees([failed(3)])), (300, well())];
-    assert_eq!(told_by(wishes, phases), ["104 Opened 1 s1", "210 Resolved 1 s1"]);
+    assert_eq!(sent_by(wishes, phases), ["104 Opened 1 s1", "210 Resolved 1 s1"]);
     let phases = [(100, sees([failed(1), deadline(Cause::AtRisk, "s1")]))];
-    assert_eq!(told_by(wishes, phases), ["4 Opened 1 s2 AtRisk: s1"]);
-    assert_eq!(told_by(wishes, [(100, lost([0]))]).len(), 1);
+    assert_eq!(sent_by(wishes, phases), ["4 Opened 1 s2 AtRisk: s1"]);
+    assert_eq!(sent_by(wishes, [(100, lost([0]))]).len(), 1);
 }
 
 #[test]
@@ -323,10 +323,10 @@ fn incident_5_a_failed_head_and_its_deadline_are_one_incident_until_both_are_ove
         (700, well()),
     ];
     assert_eq!(
-        told(phases),
+        sent(phases),
         ["4 Opened 1 s1; s2 AtRisk", "100 Updated 1 s1; s2 NotDone", "610 Resolved 1 s1; s2 NotDone"]
     );
-    assert_eq!(told([(100, sees([failed(1), deadline(Cause::AtRisk, "s3")]))]).len(), 2);
+    assert_eq!(sent([(100, sees([failed(1), deadline(Cause::AtRisk, "s3")]))]).len(), 2);
 }
 
 #[test]
@@ -349,14 +349,14 @@ fn incident_5_the_first_risk_and_the_first_miss_are_news_after_a_relapse() {
     let flap = |at: i64| [(at, well()), (at + 100, both(Cause::AtRisk)), (at + 200, both(Cause::NotDone))];
     let phases = [(10, sees([failed(1)]))].into_iter().chain(flap(100)).chain(flap(400));
     assert_eq!(
-        told_after(REST, Wishes::default(), phases),
+        sent_after(REST, Wishes::default(), phases),
         ["4 Opened 1 s1", "100 Updated 1 s1; s2 AtRisk", "200 Updated 1 s1; s2 NotDone"]
     );
     let own = |kind| sees([deadline(kind, "s1")]);
     let flap = |at: i64| [(at, well()), (at + 100, own(Cause::AtRisk)), (at + 200, own(Cause::NotDone))];
     let phases = [(10, own(Cause::AtRisk))].into_iter().chain(flap(100)).chain(flap(400));
     assert_eq!(
-        told_after(REST, Wishes::default(), phases),
+        sent_after(REST, Wishes::default(), phases),
         ["4 Opened 1 s2 AtRisk: s1", "260 Updated 1 s2 NotDone: s1"]
     );
 }
@@ -371,14 +371,14 @@ fn a_resting_incident_takes_no_other_schedule_and_no_other_cause() {
             (100, unproven(Cause::NoExecutor, 1)),
             (200, sees([new])),
         ];
-        assert_eq!(told_after(REST, Wishes::default(), phases), ["4 Opened 1 pool", "104 Opened 1 pool"]);
+        assert_eq!(sent_after(REST, Wishes::default(), phases), ["4 Opened 1 pool", "104 Opened 1 pool"]);
     }
 }
 
 #[test]
-fn resting_incidents_have_places_of_their_own() {
+fn resting_incidents_have_a_limit_of_their_own() {
     let phases = (1..=25).map(|turn| (20 * turn as i64, sees([failing(turn)])));
-    let lines = told_after(REST, Wishes::default(), phases);
+    let lines = sent_after(REST, Wishes::default(), phases);
     let count = |words: &str| lines.iter().filter(|line| line.contains(words)).count();
     assert_eq!((count("Opened"), count("Resolved")), (25, 24 - RESTING_MAX));
 }
@@ -386,7 +386,7 @@ fn resting_incidents_have_places_of_their_own() {
 #[test]
 fn incident_1_a_rest_outlasts_a_time_without_sight_but_does_not_end_in_it() {
     let phases = [(10, sees([failing(1)])), (900, well()), (1100, None), (1200, well())];
-    assert_eq!(told_after(REST, Wishes::default(), phases), ["4 Opened 1 s1", "1108 Resolved 1 s1"]);
+    assert_eq!(sent_after(REST, Wishes::default(), phases), ["4 Opened 1 s1", "1108 Resolved 1 s1"]);
 }
 
 /// A memory with the opening of second 4 in its outbox.
@@ -408,7 +408,7 @@ fn an_ending_is_read_rarely_and_an_unheard_incident_does_not_rest() {
         let reads = std::cell::Cell::new(0);
         let ending = |_: &Incident, _: &Notice| {
             reads.set(reads.get() + 1);
-            Ending { text: String::new(), quiet_for: REST }
+            IncidentEnd { text: String::new(), quiet_for: REST }
         };
         for now in (10_000..1_100_000).step_by(2000).map(UnixMillis) {
             decide(&mut memory, Wishes::default(), well().as_ref(), now);
@@ -423,7 +423,7 @@ fn an_ending_is_read_rarely_and_an_unheard_incident_does_not_rest() {
 }
 
 #[test]
-fn a_debt_that_an_older_leader_has_told_is_no_news() {
+fn owed_work_that_an_older_leader_has_announced_is_no_news() {
     let mut finding = failing(1);
     finding.work.newest_at = UnixMillis(1);
     let seen = sees([finding]);
@@ -461,7 +461,7 @@ fn incident_6_an_error_that_an_older_leader_has_keyed_by_its_text_opens_no_secon
     let alike =
         |key: &str, pattern: &str| Finding { pattern: pattern.into(), ..cause(Cause::Failing, key, 1..3) };
     let phases = [(10, sees([alike("db:5432", "")])), (200, sees([alike("db:#", "db:#")]))];
-    assert_eq!(told(phases), ["4 Opened 2 db:5432"]);
+    assert_eq!(sent(phases), ["4 Opened 2 db:5432"]);
 }
 
 #[test]
@@ -470,7 +470,7 @@ fn one_repair_is_advised_only_within_a_namespace() {
         let scope = crate::repairable::Scope { namespace: Some(namespace), schedule: None, selector: "" };
         Finding { repair_all: Some(scope.repair()), ..failing(1) }
     };
-    let step = |other| worded(&[&owing("shop"), &owing(other)], Notice::default()).next_step;
+    let step = |other| describe(&[&owing("shop"), &owing(other)], Notice::default()).next_step;
     assert!(step("shop").contains("belfry repair -N shop "));
     assert!(step("ops").contains("`belfry report -N -`"));
 }

@@ -14,11 +14,11 @@ use belfry_core::{Run, RunId, State, UnixMillis};
 use belfry_internal::{ChannelMemory, Incident};
 use belfry_proto::v1::concern::Cause;
 
-use super::{UPDATE_EVERY, begun, pack, resolution, unpack};
+use super::{UPDATE_EVERY, new_incident, pack, resolution, unpack};
 use crate::now::{Findings, cause_of};
 
 /// Told incidents about UNKNOWN runs. They do not compete with other incidents for room.
-pub(super) const TOLD_MAX: usize = 20;
+pub(super) const ANNOUNCED_MAX: usize = 20;
 
 /// An incident with more runs forgets the settled ones, which only its resolution needs.
 const REMEMBERED_MAX: usize = 64;
@@ -30,7 +30,7 @@ const GAPS: [Duration; 5] =
     [Duration::ZERO, UPDATE_EVERY, Duration::from_mins(5), Duration::from_mins(20), Duration::from_hours(1)];
 
 /// Reports whether an incident is about UNKNOWN runs.
-pub(super) fn is_about(incident: &Incident) -> bool {
+pub(super) fn is_about_runs(incident: &Incident) -> bool {
     cause_of(&incident.key) == Cause::UnknownOutcome
 }
 
@@ -45,61 +45,65 @@ pub(super) fn is_being_repaired(state: &State, incident: &Incident) -> bool {
 }
 
 /// Gives the runs that no message has covered to one incident that is not told yet.
-pub(super) fn share(memory: &mut ChannelMemory, uid: u64, seen: &Findings, now: UnixMillis) {
-    let mut new: BTreeSet<_> = seen.unsettled.iter().map(|run| run.run_id.0).collect();
-    let mut told = Vec::new();
-    for (place, incident) in memory.incidents.iter_mut().enumerate() {
-        if !is_about(incident) || incident.told_count == 0 {
+pub(super) fn assign_runs(memory: &mut ChannelMemory, uid: u64, judgement: &Findings, now: UnixMillis) {
+    let mut new: BTreeSet<_> = judgement.unsettled.iter().map(|run| run.run_id.0).collect();
+    let mut announced = Vec::new();
+    for (index, incident) in memory.incidents.iter_mut().enumerate() {
+        if !is_about_runs(incident) || incident.told_count == 0 {
             continue;
         }
         if incident.runs.is_empty() {
-            incident.runs = pack(&covered(incident, seen));
+            incident.runs = pack(&runs_of_level_7(incident, judgement));
         }
         let left: Vec<_> = unpack(&incident.runs).filter(|run| new.remove(run)).collect();
         if !left.is_empty() {
-            told.push(place);
+            announced.push(index);
             if incident.runs.len() > REMEMBERED_MAX {
                 incident.runs = pack(&left);
             }
         }
     }
-    if told.len() > TOLD_MAX {
-        merge(memory, told[0], told[1], now);
+    if announced.len() > ANNOUNCED_MAX {
+        merge(memory, announced[0], announced[1], now);
     }
-    if let Some(untold) = memory.incidents.iter_mut().find(|it| is_about(it) && it.told_count == 0) {
-        untold.runs = pack(&new);
-    } else if let Some(first) = seen.unknown(&new).first() {
+    if let Some(unannounced) = memory.incidents.iter_mut().find(|it| is_about_runs(it) && it.told_count == 0)
+    {
+        unannounced.runs = pack(&new);
+    } else if let Some(first) = judgement.of_unknown_runs(&new).first() {
         let thread = format!("{uid}-{}-{}", now.0, memory.incidents.len());
-        let incident = begun(Cause::UnknownOutcome.as_str_name(), &[first], thread, now);
+        let incident = new_incident(Cause::UnknownOutcome.as_str_name(), &[first], thread, now);
         memory.incidents.push(Incident { runs: pack(&new), ..incident });
     }
 }
 
 /// Reports whether the incident that is not told yet may open. It waits a minute after any other, because the leases of
 /// one executor expire one by one. One of its schedules must also be past its [gap](GAPS).
-pub(super) fn may_open(incidents: &[Incident], seen: &Findings, now: UnixMillis) -> bool {
-    let Some(untold) = incidents.iter().find(|it| is_about(it) && it.told_count == 0) else { return false };
-    let mut told = Vec::new();
-    for incident in incidents.iter().filter(|it| is_about(it) && it.told_count > 0) {
+pub(super) fn may_open(incidents: &[Incident], judgement: &Findings, now: UnixMillis) -> bool {
+    let Some(unannounced) = incidents.iter().find(|it| is_about_runs(it) && it.told_count == 0) else {
+        return false;
+    };
+    let mut announced = Vec::new();
+    for incident in incidents.iter().filter(|it| is_about_runs(it) && it.told_count > 0) {
         let age = now.since(UnixMillis(incident.opened_unix_ms));
         if age < UPDATE_EVERY {
             return false;
         }
-        told.push((age, unpack(&incident.members).collect::<BTreeSet<_>>()));
+        announced.push((age, unpack(&incident.members).collect::<BTreeSet<_>>()));
     }
-    let runs: BTreeSet<_> = unpack(&untold.runs).collect();
-    seen.unsettled.iter().filter(|run| runs.contains(&run.run_id.0)).any(|run| {
-        let own = || told.iter().filter(|(_, members)| members.contains(&run.id.0));
+    let runs: BTreeSet<_> = unpack(&unannounced.runs).collect();
+    judgement.unsettled.iter().filter(|run| runs.contains(&run.run_id.0)).any(|run| {
+        let own = || announced.iter().filter(|(_, members)| members.contains(&run.id.0));
         let gap = GAPS[own().count().min(GAPS.len() - 1)];
         own().all(|(age, _)| *age >= gap)
     })
 }
 
 /// The runs of an incident that a leader of feature level 7 has stored: those that were lost before its last message.
-fn covered(incident: &Incident, seen: &Findings) -> BTreeSet<u64> {
+fn runs_of_level_7(incident: &Incident, judgement: &Findings) -> BTreeSet<u64> {
     let members: BTreeSet<_> = unpack(&incident.members).collect();
-    let told_at = UnixMillis(incident.last.as_ref().map_or(0, |last| last.unix_ms));
-    let runs = seen.unsettled.iter().filter(|run| run.since <= told_at && members.contains(&run.id.0));
+    let announced_at = UnixMillis(incident.last.as_ref().map_or(0, |last| last.unix_ms));
+    let runs =
+        judgement.unsettled.iter().filter(|run| run.since <= announced_at && members.contains(&run.id.0));
     runs.map(|run| run.run_id.0).collect()
 }
 

@@ -25,11 +25,11 @@ pub struct LateArchive {
     /// The time since which it is behind, if that is known.
     pub(super) since: Option<UnixMillis>,
     exported_at: UnixMillis,
-    trouble: Trouble,
+    trouble: ArchiveTrouble,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Trouble {
+enum ArchiveTrouble {
     /// It has lost records.
     Loss,
     /// Its backlog nears the limit of rows.
@@ -52,11 +52,11 @@ impl LateArchive {
             .any(|track| track.gap.is_some_and(|gap| gap.count.is_some()));
         let backlog = state.end_of_archives().runs.saturating_sub(archive.runs.next.max(archive.first_entry));
         let (trouble, since) = if has_gap || archive.lost_at.is_some_and(|at| now.since(at) < LOSS_NOTICE) {
-            (Trouble::Loss, archive.lost_at)
+            (ArchiveTrouble::Loss, archive.lost_at)
         } else if now.since(exported_at) > SILENCE_MAX {
-            (Trouble::Silence, Some(exported_at))
+            (ArchiveTrouble::Silence, Some(exported_at))
         } else if archive.runs.gap.is_none() && backlog.min(state.rows_under(archive)) > rows_max as u64 / 2 {
-            (Trouble::Backlog, None)
+            (ArchiveTrouble::Backlog, None)
         } else {
             return None;
         };
@@ -67,16 +67,16 @@ impl LateArchive {
     pub fn text(&self) -> String {
         let (name, exported) = (short_archive(&self.name), time(self.exported_at));
         match self.trouble {
-            Trouble::Loss => {
+            ArchiveTrouble::Loss => {
                 format!(
                     "Archive {name} has lost records, which its files mark as a gap. Its last export was at {exported}"
                 )
             }
-            Trouble::Backlog => format!(
+            ArchiveTrouble::Backlog => format!(
                 "Archive {name} is behind by half of retention.rows_max, and loses runs once the ledger is full. \
                  Its last export was at {exported}"
             ),
-            Trouble::Silence => {
+            ArchiveTrouble::Silence => {
                 format!("Archive {name} has not been exported since {exported}, and retention waits for it")
             }
         }
@@ -84,10 +84,10 @@ impl LateArchive {
 
     pub(super) fn steps(&self) -> Vec<pb::Step> {
         let export = match self.trouble {
-            Trouble::Loss | Trouble::Backlog => {
+            ArchiveTrouble::Loss | ArchiveTrouble::Backlog => {
                 "Check that its export runs. If it does, run it more often, or with --follow"
             }
-            Trouble::Silence => "Start its export again, into the same folder",
+            ArchiveTrouble::Silence => "Start its export again, into the same folder",
         };
         let (namespace, name) = (names::namespace_of(&self.name), names::last_segment(&self.name));
         let delete = format!("belfry archive delete {name} -N {namespace}");

@@ -11,23 +11,23 @@ use belfry_timing::format_duration;
 use pb::concern::{Card, Cause};
 use pb::step::Action;
 
+use super::affected_work::AffectedWork;
 use super::facts::{Facts, Limit, Suspect};
 use super::held_up::NAMED_MAX;
-use super::judge::{Affected, Why};
+use super::judge::{Affected, Problem};
 use super::words;
-use super::work::Work;
 use crate::names::short;
 use crate::owed::EXIT_CODE;
 use crate::words::{NOTHING_FIRES, reason_in_words, time};
-use crate::{OwedWork, Owing, steps};
+use crate::{OwedKind, OwedWork, steps};
 
 /// The card of a cause whose remedy is `steps`.
-pub(super) fn of(why: &Why, affected: &Affected<'_>, steps: &[pb::Step], facts: &Facts) -> Card {
-    let mut card = wording(why, affected);
-    card.primary_step = primary(steps);
+pub(super) fn of(problem: &Problem, affected: &Affected<'_>, steps: &[pb::Step], facts: &Facts) -> Card {
+    let mut card = wording(problem, affected);
+    card.primary_step = primary_step(steps);
 
     let declared = affected.declared();
-    if let Some(title) = title(why) {
+    if let Some(title) = title(problem) {
         card.title = title;
     } else if declared.len() > 1 {
         card.title = format!("{} schedules", declared.len());
@@ -49,32 +49,36 @@ pub(super) fn of(why: &Why, affected: &Affected<'_>, steps: &[pb::Step], facts: 
         }
     }
 
-    let names: BTreeSet<_> = affected.waiting.iter().flat_map(|it| &it.names).collect();
+    let names: BTreeSet<_> = affected.held_up.iter().flat_map(|it| &it.names).collect();
     card.held_up = names.into_iter().take(NAMED_MAX).cloned().collect();
     (card.held_up_count, card.held_up_partial) = affected.held_up_count();
     card
 }
 
 /// For each cause, the places of the others that explain it. Only a deadline has any (CARD-2).
-pub(super) fn explanations(found: &[(Why, Affected<'_>)]) -> Vec<BTreeSet<usize>> {
-    let is_deadline = |why: &Why| matches!(why.cause(), Cause::AtRisk | Cause::NotDone);
-    if !found.iter().any(|(why, _)| is_deadline(why)) {
-        return vec![BTreeSet::new(); found.len()];
+pub(super) fn explanations(problems: &[(Problem, Affected<'_>)]) -> Vec<BTreeSet<usize>> {
+    let is_deadline = |problem: &Problem| matches!(problem.cause(), Cause::AtRisk | Cause::NotDone);
+    if !problems.iter().any(|(problem, _)| is_deadline(problem)) {
+        return vec![BTreeSet::new(); problems.len()];
     }
-    let urgent = |(why, affected): &(Why, Affected<'_>)| {
-        if why.can_wait() { BTreeSet::new() } else { Work::of(why.cause(), affected).subjects }
+    let urgent = |(problem, affected): &(Problem, Affected<'_>)| {
+        if problem.can_wait() {
+            BTreeSet::new()
+        } else {
+            AffectedWork::of(problem.cause(), affected).subjects
+        }
     };
-    let subjects: Vec<_> = found.iter().map(urgent).collect();
-    let causes = || (0..found.len()).filter(|place| !is_deadline(&found[*place].0));
-    let heads = |place: usize| -> Option<BTreeSet<usize>> {
-        let awaited = is_deadline(&found[place].0).then_some(&subjects[place])?;
+    let subjects: Vec<_> = problems.iter().map(urgent).collect();
+    let causes = || (0..problems.len()).filter(|index| !is_deadline(&problems[*index].0));
+    let causes_of = |index: usize| -> Option<BTreeSet<usize>> {
+        let awaited = is_deadline(&problems[index].0).then_some(&subjects[index])?;
         awaited.iter().map(|subject| causes().find(|cause| subjects[*cause].contains(subject))).collect()
     };
-    (0..found.len()).map(|place| heads(place).unwrap_or_default()).collect()
+    (0..problems.len()).map(|index| causes_of(index).unwrap_or_default()).collect()
 }
 
 /// The sentence about a deadline on the card of its cause.
-pub(super) fn deadline(affected: &Affected<'_>) -> Option<String> {
+pub(super) fn deadline_sentence(affected: &Affected<'_>) -> Option<String> {
     let (name, suspect) = affected.named().next()?;
     let late = suspect?.late.as_ref()?;
     let due = late.predicate.split(": ").next()?;
@@ -91,13 +95,13 @@ pub(super) fn past(owed: &OwedWork, steps: &[pb::Step]) -> Card {
     Card {
         title: short(&owed.schedule),
         schedule: owed.schedule.clone(),
-        primary_step: primary(steps),
-        ..owed(owed, 0)
+        primary_step: primary_step(steps),
+        ..of_owed(owed, 0)
     }
 }
 
 /// The first step that gets work done, or else the first one that shows more. A step that drops work is never primary.
-fn primary(steps: &[pb::Step]) -> Option<pb::Step> {
+fn primary_step(steps: &[pb::Step]) -> Option<pb::Step> {
     let rank = |step: &pb::Step| match step.action() {
         Action::Repair
         | Action::RepairStale
@@ -115,70 +119,73 @@ fn primary(steps: &[pb::Step]) -> Option<pb::Step> {
 }
 
 /// The title of a cause that does not lie with its schedules.
-fn title(why: &Why) -> Option<String> {
-    Some(match why {
-        Why::NoLeader | Why::NoRow => "The cluster".to_owned(),
-        Why::Limit { limit: Limit::NamespaceRuns { namespace, .. }, .. } => format!("Namespace {namespace}"),
-        Why::NoFittingExecutor { need } => format!("Pool {}", need.pool),
-        Why::NoExecutor { pool }
-        | Why::NoExecutorOfNamespace { pool, .. }
-        | Why::Away { pool }
-        | Why::ExecutorsBusy { pool }
-        | Why::InPool { pool }
-        | Why::Limit { pool, limit: Limit::PoolPaused { .. } | Limit::PoolSlots(_) } => {
+fn title(problem: &Problem) -> Option<String> {
+    Some(match problem {
+        Problem::NoLeader | Problem::LeaderBehind => "The cluster".to_owned(),
+        Problem::Limit { limit: Limit::NamespaceRuns { namespace, .. }, .. } => {
+            format!("Namespace {namespace}")
+        }
+        Problem::NoFittingExecutor { need } => format!("Pool {}", need.pool),
+        Problem::NoExecutor { pool }
+        | Problem::NoExecutorOfNamespace { pool, .. }
+        | Problem::AwayFromRoster { pool }
+        | Problem::ExecutorsBusy { pool }
+        | Problem::OverdueInPool { pool }
+        | Problem::Limit { pool, limit: Limit::PoolPaused { .. } | Limit::PoolSlots(_) } => {
             format!("Pool {pool}")
         }
-        Why::NodeAway { node, .. }
-        | Why::ClockOff { node, .. }
-        | Why::DiskLow { node, .. }
-        | Why::DiskSlow { node, .. } => {
+        Problem::NodeAway { node, .. }
+        | Problem::ClockOff { node, .. }
+        | Problem::DiskLow { node, .. }
+        | Problem::DiskSlow { node, .. } => {
             format!("Node {node}")
         }
-        Why::Cluster(notice) => {
-            notice.node().map_or_else(|| "The cluster".to_owned(), |node| format!("Node {node}"))
+        Problem::Cluster(cluster) => {
+            cluster.node().map_or_else(|| "The cluster".to_owned(), |node| format!("Node {node}"))
         }
-        Why::SettingsDiffer(differences) => format!("Node {}", differences.node),
-        Why::SetNotInForce(set) => format!("Owner {}", set.owner),
-        Why::ArchiveBehind(archive) => format!("Archive {}", crate::names::short_archive(&archive.name)),
-        Why::ChannelFailing { channel, .. } => format!("Channel {}", short(channel)),
-        Why::CalendarEnding { calendar, .. } => format!("Calendar {}", short(calendar)),
-        Why::TokenExpiring { account, .. } => format!("Account {account}"),
-        Why::Dropped(dropped) => short(&dropped.resource),
+        Problem::SettingsDiffer(differences) => format!("Node {}", differences.node),
+        Problem::SetNotInForce(set) => format!("Owner {}", set.owner),
+        Problem::ArchiveBehind(archive) => format!("Archive {}", crate::names::short_archive(&archive.name)),
+        Problem::ChannelFailing { channel, .. } => format!("Channel {}", short(channel)),
+        Problem::CalendarEnding { calendar, .. } => format!("Calendar {}", short(calendar)),
+        Problem::TokenExpiring { account, .. } => format!("Account {account}"),
+        Problem::SettingsDropped(dropped) => short(&dropped.resource),
         _of_schedules => return None,
     })
 }
 
 /// The state, the sentence and the quote.
-fn wording(why: &Why, affected: &Affected<'_>) -> Card {
+fn wording(problem: &Problem, affected: &Affected<'_>) -> Card {
     let suspect = affected.named().find_map(|(_, suspect)| suspect);
     let whole = |state: &str| {
-        plain(state, &(words::text(why, affected) + affected.refusal.as_deref().unwrap_or_default()))
+        plain(state, &(words::text(problem, affected) + affected.refusal.as_deref().unwrap_or_default()))
     };
-    match why {
-        Why::NoLeader => plain("No leader", &format!("Without a leader, {NOTHING_FIRES}")),
-        Why::NoRow => whole("Behind"),
-        Why::NoExecutor { .. }
-        | Why::NoFittingExecutor { .. }
-        | Why::NoExecutorOfNamespace { .. }
-        | Why::Away { .. } => whole("No executor"),
-        Why::Limit { limit: Limit::PoolPaused { actor, reason }, .. } => {
+    match problem {
+        Problem::NoLeader => plain("No leader", &format!("Without a leader, {NOTHING_FIRES}")),
+        Problem::LeaderBehind => whole("Behind"),
+        Problem::NoExecutor { .. }
+        | Problem::NoFittingExecutor { .. }
+        | Problem::NoExecutorOfNamespace { .. }
+        | Problem::AwayFromRoster { .. } => whole("No executor"),
+        Problem::Limit { limit: Limit::PoolPaused { actor, reason }, .. } => {
             quoting(plain("Paused", "Its runs wait until it is resumed"), actor, reason)
         }
-        Why::Limit { .. } | Why::ExecutorsBusy { .. } => whole("No free slot"),
-        Why::InPool { .. } => whole("Overdue"),
-        Why::Vanished { executor } => unknown(affected, executor),
-        Why::PausedByFailures { reason, .. } => {
+        Problem::Limit { .. } | Problem::ExecutorsBusy { .. } => whole("No free slot"),
+        Problem::OverdueInPool { .. } => whole("Overdue"),
+        Problem::UnknownRuns { executor } => of_unknown_runs(affected, executor),
+        Problem::PausedByFailures { reason, .. } => {
             let card = plain("Paused by failures", &format!("It paused itself: {reason}"));
             with_error(card, suspect.and_then(|it| it.owed.as_ref()))
         }
-        Why::CannotStart { .. } | Why::Alike { cause: Cause::CannotStart, .. } => {
-            let message = suspect.and_then(|it| it.not_started.as_ref()).map_or("", |it| &it.message);
+        Problem::CannotStart { .. } | Problem::Alike { cause: Cause::CannotStart, .. } => {
+            let message = suspect.and_then(|it| it.blocked_run.as_ref()).map_or("", |it| &it.message);
             quoting(plain("Cannot start", "Executors take the work and cannot start it"), "", message)
         }
-        Why::Late { cause, .. } | Why::Alike { cause: cause @ (Cause::NotDone | Cause::AtRisk), .. } => {
-            suspect.map(|it| late(*cause, it, affected)).unwrap_or_default()
+        Problem::Late { cause, .. }
+        | Problem::Alike { cause: cause @ (Cause::NotDone | Cause::AtRisk), .. } => {
+            suspect.map(|it| of_late(*cause, it, affected)).unwrap_or_default()
         }
-        Why::Alike { cause, .. } => {
+        Problem::Alike { cause, .. } => {
             let card = if *cause == Cause::Failing {
                 plain("Failed", "They fail with the same error")
             } else {
@@ -186,65 +193,69 @@ fn wording(why: &Why, affected: &Affected<'_>) -> Card {
             };
             with_error(card, suspect.and_then(|it| it.owed.as_ref()))
         }
-        Why::OwedWork { .. } => {
-            let card = suspect.and_then(|it| Some(owed(it.owed.as_ref()?, it.failures_in_a_row)));
+        Problem::OwedWork { .. } => {
+            let card = suspect.and_then(|it| Some(of_owed(it.owed.as_ref()?, it.failures_in_a_row)));
             let mut card = card.unwrap_or_default();
             if suspect.is_some_and(|it| it.pause.is_some()) {
                 card.text += " The schedule is paused.";
             }
             card
         }
-        Why::DoneTwice { .. } => {
+        Problem::DoneTwice { .. } => {
             plain("Done twice", "The work began again before its first attempt was known")
         }
-        Why::Frozen { .. } => plain("Frozen", "It owes each period, and a freeze has skipped some"),
-        Why::Merged { .. } => {
+        Problem::Frozen { .. } => plain("Frozen", "It owes each period, and a freeze has skipped some"),
+        Problem::Merged { .. } => {
             plain("Merged", "It owes each period, and its policies merged some into later runs")
         }
-        Why::Stale { .. } if suspect.and_then(|it| it.stale.as_ref()).is_some_and(|it| it.has_broken_off) => {
+        Problem::Stale { .. }
+            if suspect.and_then(|it| it.stale.as_ref()).is_some_and(|it| it.has_broken_off) =>
+        {
             plain("Stale", "The work was done, then a rerun of it broke off")
         }
-        Why::Stale { .. } => {
+        Problem::Stale { .. } => {
             plain("Stale", "Work began before the upstream work for its time was done or redone")
         }
-        Why::KeptOff { .. } => whole("Roster full"),
-        Why::Overdue { is_behind: true, .. } => {
+        Problem::RosterFull { .. } => whole("Roster full"),
+        Problem::Overdue { is_behind: true, .. } => {
             plain("Overdue", "A run waits, because an earlier one is not over")
         }
-        Why::Overdue { is_behind: false, .. } => plain("Overdue", "A run has not begun in time"),
-        Why::After { other, .. } => {
-            plain("Overdue", &format!("It waits for work of {} that is not under way", short(other)))
+        Problem::Overdue { is_behind: false, .. } => plain("Overdue", "A run has not begun in time"),
+        Problem::WaitsForUpstream { upstream, .. } => {
+            plain("Overdue", &format!("It waits for work of {} that is not under way", short(upstream)))
         }
-        Why::SuccessMissed { .. } => plain("No success", "It has not succeeded for longer than expected"),
-        Why::Ahead => whole("Ahead of the clock"),
-        Why::Skipped { .. } => plain("Skipped", "It misses its deadline, because upstream work was excused"),
-        Why::Slow { expected, .. } => {
+        Problem::SuccessMissed { .. } => plain("No success", "It has not succeeded for longer than expected"),
+        Problem::ClockWasAhead => whole("Ahead of the clock"),
+        Problem::Skipped { .. } => {
+            plain("Skipped", "It misses its deadline, because upstream work was excused")
+        }
+        Problem::Slow { expected, .. } => {
             plain("Slow", &format!("It has been running for longer than {}", format_duration(*expected)))
         }
-        Why::NodeAway { .. } => whole("No answer"),
-        Why::ClockOff { .. } => whole("Clock off"),
-        Why::DiskLow { .. } => whole("Disk low"),
-        Why::DiskSlow { .. } => whole("Disk slow"),
-        Why::ChannelFailing { error, .. } => {
+        Problem::NodeAway { .. } => whole("No answer"),
+        Problem::ClockOff { .. } => whole("Clock off"),
+        Problem::DiskLow { .. } => whole("Disk low"),
+        Problem::DiskSlow { .. } => whole("Disk slow"),
+        Problem::ChannelFailing { error, .. } => {
             quoting(plain("Failing", "It cannot deliver its messages"), "", error)
         }
-        Why::Cluster(notice) => whole(notice.state()),
-        Why::SettingsDiffer(_) => whole("Settings differ"),
-        Why::SetNotInForce(_) => whole("Not in force"),
-        Why::ArchiveBehind(_) => whole("Behind"),
-        Why::Dropped(_) => whole("Settings lost"),
-        Why::CalendarEnding { has_ended, .. } => whole(if *has_ended { "Ended" } else { "Ends soon" }),
-        Why::TokenExpiring { has_expired, .. } => {
+        Problem::Cluster(cluster) => whole(cluster.state()),
+        Problem::SettingsDiffer(_) => whole("Settings differ"),
+        Problem::SetNotInForce(_) => whole("Not in force"),
+        Problem::ArchiveBehind(_) => whole("Behind"),
+        Problem::SettingsDropped(_) => whole("Settings lost"),
+        Problem::CalendarEnding { has_ended, .. } => whole(if *has_ended { "Ended" } else { "Ends soon" }),
+        Problem::TokenExpiring { has_expired, .. } => {
             whole(if *has_expired { "Expired" } else { "Expires soon" })
         }
-        Why::OpenHandOver { .. } => whole("Open hand-over"),
-        Why::LongPause { actor, reason } => {
+        Problem::OpenHandOver { .. } => whole("Open hand-over"),
+        Problem::LongPause { actor, reason } => {
             quoting(plain("Paused", "Paused for more than a day, with no end time"), actor, reason)
         }
     }
 }
 
-fn unknown(affected: &Affected<'_>, executor: &str) -> Card {
+fn of_unknown_runs(affected: &Affected<'_>, executor: &str) -> Card {
     let runs = match affected.unsettled.as_slice() {
         [only] => format!("The run of {}", time(only.run.0)),
         all => format!("{} runs", all.len()),
@@ -253,7 +264,7 @@ fn unknown(affected: &Affected<'_>, executor: &str) -> Card {
     plain("Unknown", &format!("{runs} may or may not have done the work{on}"))
 }
 
-fn late(cause: Cause, example: &Suspect, affected: &Affected<'_>) -> Card {
+fn of_late(cause: Cause, example: &Suspect, affected: &Affected<'_>) -> Card {
     let state = if cause == Cause::NotDone { "Deadline missed" } else { "Deadline at risk" };
     let subject = if affected.schedules.len() == 1 {
         "It".to_owned()
@@ -264,7 +275,7 @@ fn late(cause: Cause, example: &Suspect, affected: &Affected<'_>) -> Card {
     plain(state, &format!("{subject} {predicate}"))
 }
 
-fn owed(owed: &OwedWork, failures_in_a_row: u32) -> Card {
+fn of_owed(owed: &OwedWork, failures_in_a_row: u32) -> Card {
     let ending = owed.run.as_ref().map(|run| run.state);
     let state = match (owed.cause, ending) {
         _ if owed.canceller().is_some() => "Cancelled".to_owned(),
@@ -275,7 +286,7 @@ fn owed(owed: &OwedWork, failures_in_a_row: u32) -> Card {
     };
     let at = time(owed.at);
     let text = match owed.count {
-        _ if owed.owing == Owing::PossiblyDone => format!("It is not known which work up to {at} was done"),
+        _ if owed.kind == OwedKind::PossiblyDone => format!("It is not known which work up to {at} was done"),
         0 => format!("The manual run of {at} failed"),
         1 => format!("The run of {at} is owed"),
         count => {

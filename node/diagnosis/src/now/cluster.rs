@@ -59,7 +59,7 @@ impl Cluster {
 
 /// One such cause.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Notice {
+pub(super) enum ClusterProblem {
     WentBack { set_back: SetBack, lies_ahead: bool },
     WentBackUnrecorded,
     Paused,
@@ -69,7 +69,7 @@ pub(super) enum Notice {
     ZoneDataOld { version: &'static str, published_at: UnixMillis },
 }
 
-impl Notice {
+impl ClusterProblem {
     /// All that hold now, each with its beginning if that is known.
     pub(super) fn all(facts: &Facts) -> impl Iterator<Item = (Self, Option<UnixMillis>)> {
         let (Cluster { recovery, snapshot_age_max, has_unrecorded_set_back, held, zone_data }, now) =
@@ -84,7 +84,7 @@ impl Notice {
         ];
         let certificates = facts.nodes.iter().filter_map(move |node| Self::of_certificate(node, now));
         let due = by_age.into_iter().flatten().chain(certificates).filter(move |(_, since)| *since <= now);
-        due.map(|(notice, since)| (notice, Some(since)))
+        due.map(|(problem, since)| (problem, Some(since)))
             .chain(recovery.set_back.map(|set_back| {
                 (
                     Self::WentBack { set_back, lies_ahead: set_back.until > now },
@@ -97,10 +97,10 @@ impl Notice {
 
     fn of_certificate(node: &Node, now: UnixMillis) -> Option<(Self, UnixMillis)> {
         let valid = node.certificate.as_ref().filter(|_| !node.is_away)?;
-        let notice = CERTIFICATE_NOTICE.min(valid.end.since(valid.start) / 6);
+        let warn_for = CERTIFICATE_NOTICE.min(valid.end.since(valid.start) / 6);
         Some((
             Self::Certificate { node: node.id, ends_at: valid.end, has_ended: valid.end < now },
-            valid.end.minus(notice),
+            valid.end.minus(warn_for),
         ))
     }
 
@@ -198,7 +198,9 @@ impl Notice {
             Self::WentBackUnrecorded => {
                 vec![advice("Upgrade all nodes, and raise the level", "belfry cluster raise-level")]
             }
-            Self::WentBack { .. } => vec![changes(), steps::vouch("-N -"), resume("Then end this warning")],
+            Self::WentBack { .. } => {
+                vec![changes(), steps::repair_restored("-N -"), resume("Then end this warning")]
+            }
             Self::Paused => vec![changes(), resume("Then let the runs start")],
             Self::BackupsStopped { .. } => vec![
                 advice("Check the timer or the CronJob that saves snapshots", "journalctl -u belfry-backup"),
@@ -232,7 +234,7 @@ mod tests {
             ..Node::default()
         }];
         let facts = Facts { now, cluster: cluster.clone(), nodes, ..Facts::default() };
-        Notice::all(&facts).map(|(notice, _)| (notice.cause(), notice.can_wait())).collect()
+        ClusterProblem::all(&facts).map(|(problem, _)| (problem.cause(), problem.can_wait())).collect()
     }
 
     #[test]
@@ -260,7 +262,11 @@ mod tests {
         let cluster =
             Cluster { recovery: Recovery { set_back, ..Recovery::default() }, ..Cluster::default() };
         let text = |now| {
-            Notice::all(&Facts { now, cluster: cluster.clone(), ..Facts::default() }).next().unwrap().0.text()
+            ClusterProblem::all(&Facts { now, cluster: cluster.clone(), ..Facts::default() })
+                .next()
+                .unwrap()
+                .0
+                .text()
         };
         assert!(text(day(1)).contains("every instant is skipped") && !text(day(30)).contains("skipped"));
     }

@@ -22,16 +22,19 @@ pub struct Counted {
 /// such as nodes or channels.
 pub fn counts(facts: &Facts) -> BTreeMap<Counted, u64> {
     let mut all = BTreeMap::<Counted, BTreeSet<String>>::new();
-    for (why, affected) in judge::judge(facts) {
+    for (problem, affected) in judge::judge(facts) {
         let mut subjects: Vec<_> = affected.declared().into_iter().map(str::to_owned).collect();
         if subjects.is_empty() {
-            subjects.push(why.subject());
+            subjects.push(problem.subject());
         }
         for subject in subjects {
             let namespace =
                 if subject.starts_with("namespaces/") { names::namespace_of(&subject) } else { "" };
-            let counted =
-                Counted { namespace: namespace.to_owned(), cause: why.cause(), is_urgent: !why.can_wait() };
+            let counted = Counted {
+                namespace: namespace.to_owned(),
+                cause: problem.cause(),
+                is_urgent: !problem.can_wait(),
+            };
             all.entry(counted).or_default().insert(subject);
         }
     }

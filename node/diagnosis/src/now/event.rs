@@ -8,7 +8,7 @@ use belfry_proto::v1 as pb;
 
 use super::facts::{Facts, Suspect, Unsettled};
 use super::held_up::ChainSearch;
-use super::judge::{self, Affected, Why};
+use super::judge::{self, Affected, Problem};
 use crate::{OwedWork, names, steps};
 
 /// The concern about a run that ended without success. `None` if its work is done or dismissed by now.
@@ -26,15 +26,15 @@ pub fn of_ended(state: &State, schedule: &Schedule, run: &Run) -> Option<pb::Con
     } else {
         let (periods, instant) =
             (state.periods(schedule.id), Window::of_range(run.nominal_at, run.nominal_at.next()));
-        let debt = periods.ending_in(instant).find(|span| span.kind.is_owed())?;
-        OwedWork::of_period(state, schedule, &debt, run.nominal_at)
+        let stretch = periods.ending_in(instant).find(|span| span.kind.is_owed())?;
+        OwedWork::of_period(state, schedule, &stretch, run.nominal_at)
     };
     Some(judge::past(&owed))
 }
 
 /// The concern about the debts of a schedule that need a person.
 pub fn of_owed_work(state: &State, schedule: &Schedule) -> Option<pb::Concern> {
-    OwedWork::pressing(state, schedule, &state.periods(schedule.id)).as_ref().map(judge::past)
+    OwedWork::needing_attention(state, schedule, &state.periods(schedule.id)).as_ref().map(judge::past)
 }
 
 /// The concern about a run that takes longer than expected, or took longer.
@@ -43,7 +43,7 @@ pub fn of_slow(schedule: &Schedule, run: &Run) -> Option<pb::Concern> {
     let run_name = names::run_name(&schedule.key, run);
     let mut affected = Affected::default();
     affected.add(name.clone(), None, Some((run.nominal_at, run_name.clone())), run.created_at);
-    let concern = judge::concern(&Why::Slow { schedule: name.clone(), expected }, &affected);
+    let concern = judge::concern(&Problem::Slow { schedule: name.clone(), expected }, &affected);
     if matches!(run.state, RunState::Running(_)) {
         return Some(concern);
     }
@@ -60,7 +60,7 @@ pub fn of_unwell(
     executors: Option<&[pb::ExecutorStatus]>,
     (now, freeze): (UnixMillis, Freeze),
 ) -> Option<pb::Concern> {
-    judge::greatest_concern(
+    judge::main_concern(
         &Suspect::of(state, schedule, (now, freeze), &mut ChainSearch::for_one(), &mut 0),
         executors,
         now,

@@ -1,6 +1,6 @@
 //! The facts from which [`judge`](super::judge) finds what needs a person, and the way in which the ledger shows them.
 
-use super::irregular::{Doubled, Frozen, Merged};
+use super::irregular_periods::{DoubledWork, FrozenPeriods, MergedPeriods};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,15 +14,15 @@ use belfry_core::run::{RunState, Series};
 use belfry_core::{Definition, Feature, Generation, Run, RunId, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
+use super::all_clear::{self, ExcusedOrOpen};
 use super::archives::LateArchive;
 use super::cluster::Cluster;
-use super::done::Late;
 use super::held_up::{ChainSearch, HeldUp};
+use super::lateness::Late;
 use super::stopped_repair::StoppedRepair;
-use super::undone::{self, Undone};
 use crate::dropped::Dropped;
 use crate::range::{USUAL_RANGE, is_overdue};
-use crate::stale::Stale;
+use crate::stale::StaleRuns;
 use crate::words::clipped;
 use crate::{OwedWork, names, owed};
 
@@ -176,15 +176,15 @@ pub struct Suspect {
     /// True if it is judged only because a run in the view waits for it.
     pub(super) is_outside: bool,
     pub(super) need: Need,
-    pub(super) waits: Option<Waits>,
+    pub(super) waiting: Option<WaitingRun>,
     /// The way out for that run, if it waits for the executors of a former definition.
-    pub(super) replacement: Option<Box<belfry_proto::v1::Step>>,
+    pub(super) replace_step: Option<Box<belfry_proto::v1::Step>>,
     /// The way out for that run, if its service was rolled back.
-    pub(super) roll_back: Option<Box<pb::Step>>,
+    pub(super) roll_back_step: Option<Box<pb::Step>>,
     /// The first instant without a row, if that is overdue.
     pub(super) no_row_since: Option<UnixMillis>,
-    pub(super) pause: Option<Paused>,
-    pub(super) not_started: Option<NotStarted>,
+    pub(super) pause: Option<SchedulePause>,
+    pub(super) blocked_run: Option<BlockedRun>,
     /// The work for which it needs a person.
     pub(super) owed: Option<OwedWork>,
     /// The periods that the report of the last day counts against it.
@@ -201,35 +201,35 @@ pub struct Suspect {
     pub(super) owed_at: Option<UnixMillis>,
     /// True if that report counts a run or a success as late.
     pub(super) is_late: bool,
-    pub(super) slow: Option<Slow>,
-    pub(super) stale: Option<Stale>,
-    pub(super) doubled: Option<Doubled>,
-    pub(super) merged: Option<Merged>,
-    pub(super) frozen: Option<Frozen>,
+    pub(super) slow: Option<SlowRun>,
+    pub(super) stale: Option<StaleRuns>,
+    pub(super) doubled: Option<DoubledWork>,
+    pub(super) merged: Option<MergedPeriods>,
+    pub(super) frozen: Option<FrozenPeriods>,
     pub(super) late: Option<Late>,
     /// A run that will not be done by its limit, because it was skipped.
     pub(super) skipped: Option<NamedRun>,
-    pub(super) undone: Undone,
+    pub(super) excused_or_open: ExcusedOrOpen,
     pub(super) success_missed_at: Option<UnixMillis>,
     pub(super) ahead_until: Option<UnixMillis>,
-    pub(super) doubts: Doubts,
+    pub(super) lingering: Lingering,
     /// The schedules whose runs wait for it.
     pub(super) holds_up: Arc<HeldUp>,
 }
 
 /// Signs that a former cause of a schedule is not over, although it is no cause now.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Doubts {
+pub(super) struct Lingering {
     /// A run has waited for long, or could not start, and is not over.
-    pub(super) waits: bool,
+    pub(super) has_waiting_run: bool,
     /// Its work was not done, and a run has yet to show that this has changed.
-    pub(super) work: bool,
+    pub(super) may_owe: bool,
     /// The result of a run is unknown.
-    pub(super) outcome: bool,
+    pub(super) has_unknown_run: bool,
     /// Its last run ended without doing its work, so it is not done although it is over.
-    pub(super) done: bool,
+    pub(super) is_not_done: bool,
     /// A window is stale, although its rerun may be under way.
-    pub(super) stale: bool,
+    pub(super) is_stale: bool,
 }
 
 /// The executors that can run a schedule.
@@ -247,7 +247,7 @@ pub(super) type NamedRun = (UnixMillis, String);
 
 /// A run that waits to begin.
 #[derive(Clone, Debug)]
-pub(super) struct Waits {
+pub(super) struct WaitingRun {
     pub(super) run: NamedRun,
     /// The first instant that it stands for.
     pub(super) since: UnixMillis,
@@ -255,9 +255,9 @@ pub(super) struct Waits {
     pub(super) may_begin: bool,
     pub(super) is_overdue: bool,
     /// The schedule that it waits for, and that raises no alert for that.
-    pub(super) after: Option<String>,
+    pub(super) silent_upstream: Option<String>,
     /// True if the whole cluster is paused.
-    pub(super) is_paused: bool,
+    pub(super) is_cluster_paused: bool,
     /// The limit that keeps it from beginning.
     pub(super) limit: Option<Limit>,
 }
@@ -273,9 +273,9 @@ pub(super) enum Limit {
 
 /// The pause of a schedule.
 #[derive(Clone, Debug)]
-pub(super) struct Paused {
+pub(super) struct SchedulePause {
     /// The schedule to resume.
-    pub(super) with: String,
+    pub(super) resume_target: String,
     pub(super) since: UnixMillis,
     pub(super) has_end: bool,
     /// True if Belfry paused it after failures.
@@ -288,7 +288,7 @@ pub(super) struct Paused {
 
 /// A run that executors took and could not start.
 #[derive(Clone, Debug)]
-pub(super) struct NotStarted {
+pub(super) struct BlockedRun {
     pub(super) run: NamedRun,
     /// The first time that it could not start.
     pub(super) since: UnixMillis,
@@ -297,7 +297,7 @@ pub(super) struct NotStarted {
 
 /// A run that takes longer than expected.
 #[derive(Clone, Debug)]
-pub(super) struct Slow {
+pub(super) struct SlowRun {
     pub(super) since: UnixMillis,
     pub(super) run: NamedRun,
     pub(super) expected: Duration,
@@ -340,27 +340,27 @@ impl Suspect {
         let judgement = liveness::judge(state, schedule.id, (now, freeze), looked_at);
         let overdue = judgement.get(Fault::Overdue);
         let is_held = |run: &Run| freeze == Freeze::Frozen && run.series() == Series::Timing;
-        let waiting = longest_waiting(state, schedule.id).filter(|(_, run)| !is_held(run));
+        let longest = longest_waiting(state, schedule.id).filter(|(_, run)| !is_held(run));
         *looked_at += 1;
-        let waits = waiting.map(|(since, run)| Waits {
-            run: named(schedule, run),
+        let waiting = longest.map(|(since, run)| WaitingRun {
+            run: named_run(schedule, run),
             since,
             may_begin: state.waits_for_executor(run),
             is_overdue: overdue.is_some_and(|overdue| overdue.run.is_some()),
-            after: (state.waits_of(run).iter().find(|wait| !state.is_explained(wait)))
+            silent_upstream: (state.waits_of(run).iter().find(|wait| !state.is_explained(wait)))
                 .and_then(|wait| Some(names::schedule_name(&state.schedule(wait.schedule)?.key))),
-            is_paused: state.recovery().is_paused,
-            limit: limit(state, schedule, schedule.definition_of(run.generation)),
+            is_cluster_paused: state.recovery().is_paused,
+            limit: reached_limit(state, schedule, schedule.definition_of(run.generation)),
         });
-        let generation = waiting.map_or(schedule.generation, |(_, run)| run.generation);
+        let generation = longest.map_or(schedule.generation, |(_, run)| run.generation);
         let mut need = Need::of(schedule, generation);
-        if waiting.is_some_and(|(_, run)| state.followed_at(run).is_some()) {
+        if longest.is_some_and(|(_, run)| state.followed_at(run).is_some()) {
             belfry_schedule::SIGNED_FOLLOW.clone_into(&mut need.handler);
         }
         let slow = judgement.get(Fault::Slow).and_then(|slow| {
             let run = state.run(slow.run?)?;
             let expected = schedule.definition.liveness.warn_after.unwrap_or_default();
-            Some(Slow { since: slow.at, run: named(schedule, run), expected })
+            Some(SlowRun { since: slow.at, run: named_run(schedule, run), expected })
         });
         let pause = schedule.pause.as_ref().filter(|pause| pause.holds(now));
         // The report counts overdue runs also where alerts are turned off.
@@ -378,30 +378,32 @@ impl Suspect {
                 && (is_stopped || state.waits_for_executor(run))
                 && now.since(waits_since(state, run)) >= super::GRACE
         };
-        let outcome = state.unknown_runs(schedule.id).next().is_some();
-        let mut doubts = Doubts {
-            waits: false,
-            work: outcome && was_troubled,
-            outcome,
-            done: outcome || was_troubled,
-            stale: !schedule.stale_windows().is_empty(),
+        let has_unknown_run = state.unknown_runs(schedule.id).next().is_some();
+        let mut lingering = Lingering {
+            has_waiting_run: false,
+            may_owe: has_unknown_run && was_troubled,
+            has_unknown_run,
+            is_not_done: has_unknown_run || was_troubled,
+            is_stale: !schedule.stale_windows().is_empty(),
         };
         for run in state.active_runs(schedule.id).take(ROWS_MAX) {
-            doubts.waits |= is_kept_waiting(run) || state.blocked(run.id).is_some();
-            doubts.work |= was_troubled || run.is_remedy();
+            lingering.has_waiting_run |= is_kept_waiting(run) || state.blocked(run.id).is_some();
+            lingering.may_owe |= was_troubled || run.is_remedy();
         }
         let mut suspect = Self {
             id: schedule.id,
             name: names::schedule_name(&schedule.key),
             is_outside: false,
             need,
-            waits,
-            replacement: waiting.and_then(|(_, run)| crate::steps::replace(state, run)).map(Box::new),
-            roll_back: waiting.and_then(|_| crate::steps::use_other_version(state, schedule)).map(Box::new),
+            waiting,
+            replace_step: longest.and_then(|(_, run)| crate::steps::for_stranded(state, run)).map(Box::new),
+            roll_back_step: longest
+                .and_then(|_| crate::steps::use_other_version(state, schedule))
+                .map(Box::new),
             no_row_since: overdue.filter(|overdue| overdue.run.is_none()).and(schedule.next_fire_at),
-            pause: pause.map(|pause| Paused {
+            pause: pause.map(|pause| SchedulePause {
                 since: pause.paused_at,
-                with: crate::items::paused_with(state, &schedule.key),
+                resume_target: crate::items::paused_with(state, &schedule.key),
                 has_end: pause.until.is_some(),
                 is_automatic: pause.is_automatic(),
                 hand_over: pause.holds_at(now).iter().find_map(|hold| {
@@ -410,8 +412,8 @@ impl Suspect {
                 actor: pause.actor.clone(),
                 reason: clipped(&pause.reason),
             }),
-            not_started: not_started(state, schedule, now).filter(|_| freeze == Freeze::Open),
-            owed: OwedWork::pressing(state, schedule, &periods),
+            blocked_run: blocked_run(state, schedule, now).filter(|_| freeze == Freeze::Open),
+            owed: OwedWork::needing_attention(state, schedule, &periods),
             reported: OwedWork::of(state, schedule, &reported),
             owes_each: owed::owes_each(schedule),
             stopped_repair: None,
@@ -425,20 +427,20 @@ impl Suspect {
             owed_at: periods
                 .spans(Window::ALL)
                 .filter(|span| span.kind.is_owed())
-                .map(|debt| debt.booked_at)
+                .map(|owed| owed.booked_at)
                 .max(),
             is_late,
             slow,
-            stale: Stale::of(state, schedule),
-            doubled: Doubled::of(state, schedule),
-            merged: Merged::of(state, schedule, now),
-            frozen: Frozen::of(schedule, now),
+            stale: StaleRuns::of(state, schedule),
+            doubled: DoubledWork::of(state, schedule),
+            merged: MergedPeriods::of(state, schedule, now),
+            frozen: FrozenPeriods::of(schedule, now),
             late: Late::of(state, schedule, (now, freeze), looked_at),
-            skipped: undone::skipped(state, schedule, now),
-            undone: Undone::of(state, schedule, &periods, now),
+            skipped: all_clear::skipped(state, schedule, now),
+            excused_or_open: ExcusedOrOpen::of(state, schedule, &periods, now),
             success_missed_at: judgement.get(Fault::SuccessMissed).map(|missed| missed.at),
             ahead_until: judgement.get(Fault::Ahead).map(|ahead| ahead.at),
-            doubts,
+            lingering,
             holds_up: Arc::default(),
         };
         if suspect.owed.is_some() || suspect.stale.is_some() {
@@ -446,7 +448,7 @@ impl Suspect {
         }
         // A link that only waits for its chain has no cause of its own, and would use up the search.
         if suspect.may_have_cause() || state.open_runs(schedule.id).next().is_some() {
-            suspect.holds_up = chains.behind(state, schedule.id);
+            suspect.holds_up = chains.held_up_by(state, schedule.id);
         }
         suspect
     }
@@ -454,9 +456,9 @@ impl Suspect {
     fn may_have_cause(&self) -> bool {
         self.is_late
             || self.failures_in_a_row > 0
-            || self.waits.is_some()
+            || self.waiting.is_some()
             || self.pause.is_some()
-            || self.not_started.is_some()
+            || self.blocked_run.is_some()
             || self.owed.is_some()
             || self.reported.is_some()
             || self.late.is_some()
@@ -471,21 +473,23 @@ impl Suspect {
     pub fn add_obstacle(&mut self, state: &State, schedule: &Schedule, run: &Run, obstacle: &str) {
         let RunState::Running(lease) = &run.state else { return };
         let since = state.blocked(run.id).map_or(lease.begun_at, |blocked| blocked.since);
-        if self.not_started.as_ref().is_none_or(|known| since < known.since) {
-            self.not_started =
-                Some(NotStarted { run: named(schedule, run), since, message: clipped(obstacle) });
+        if self.blocked_run.as_ref().is_none_or(|known| since < known.since) {
+            self.blocked_run =
+                Some(BlockedRun { run: named_run(schedule, run), since, message: clipped(obstacle) });
         }
     }
 
     /// Reports whether a run that may begin has waited for so long that its cause is told.
     pub(super) fn has_waited(&self, now: UnixMillis) -> bool {
-        self.waits.as_ref().is_some_and(|waits| waits.may_begin && now.since(waits.since) >= super::GRACE)
+        self.waiting
+            .as_ref()
+            .is_some_and(|waiting| waiting.may_begin && now.since(waiting.since) >= super::GRACE)
     }
 
     /// Takes its waiting runs for no cause if its owner is among those whose set is about to switch. That serves or ends them.
     pub fn await_switch(&mut self, state: &State, owners: &[belfry_core::ScheduleKey]) {
         let owner = state.schedule(self.id).and_then(|schedule| state.owner_of(schedule));
-        self.waits.take_if(|_| owner.is_some_and(|owner| owners.contains(&owner.key)));
+        self.waiting.take_if(|_| owner.is_some_and(|owner| owners.contains(&owner.key)));
     }
 }
 
@@ -493,7 +497,7 @@ impl Suspect {
 pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     let Schedule { counters, pause, definition, .. } = schedule;
     let counts =
-        |debt: &Stretch| debt.is_latest || owed::owes_each(schedule) || debt.booked_at > last_day(now).start;
+        |owed: &Stretch| owed.is_latest || owed::owes_each(schedule) || owed.booked_at > last_day(now).start;
     let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches).rev();
     let may_owe = stored.any(|stretch| stretch.kind.is_owed() && counts(stretch))
         || (!state.has(Feature::Coverage) && counters.has_trouble());
@@ -504,10 +508,10 @@ pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     };
     let has_work = may_owe
         || schedule.has_marks()
-        || Merged::of(state, schedule, now).is_some()
-        || Frozen::of(schedule, now).is_some()
+        || MergedPeriods::of(state, schedule, now).is_some()
+        || FrozenPeriods::of(schedule, now).is_some()
         || is_awaited()
-        || undone::skipped(state, schedule, now).is_some();
+        || all_clear::skipped(state, schedule, now).is_some();
     // A run may wait for the executors of a former definition, or without alerts.
     let may_wait = !schedule.rare().retired.is_empty()
         || (definition.liveness.disabled && state.active_counts(schedule.id).0 > 0);
@@ -533,12 +537,12 @@ impl Unsettled {
             id: schedule.id,
             run_id: run.id,
             schedule: names::schedule_name(&schedule.key),
-            run: named(schedule, run),
+            run: named_run(schedule, run),
             executor: name.map_or_else(String::new, ToString::to_string),
             can_repair: crate::steps::can_repair(state, schedule),
             is_outside: false,
             since: run.state.ended_at()?,
-            holds_up: chains.behind(state, schedule.id),
+            holds_up: chains.held_up_by(state, schedule.id),
         })
     }
 
@@ -566,7 +570,7 @@ fn longest_waiting(state: &State, id: ScheduleId) -> Option<(UnixMillis, &Run)> 
 }
 
 /// The run that executors have tried to start for the longest time.
-fn not_started(state: &State, schedule: &Schedule, now: UnixMillis) -> Option<NotStarted> {
+fn blocked_run(state: &State, schedule: &Schedule, now: UnixMillis) -> Option<BlockedRun> {
     let is_tried = |run: &&Run| match &run.state {
         RunState::Running(lease) => now.since(lease.begun_at) < TRY_FOR,
         RunState::Due { .. } | RunState::Ended { .. } => state.ready().contains(&run.id),
@@ -574,16 +578,17 @@ fn not_started(state: &State, schedule: &Schedule, now: UnixMillis) -> Option<No
     let tried = state.active_runs(schedule.id).take(ROWS_MAX).filter(is_tried);
     let (since, run) =
         tried.filter_map(|run| Some((state.blocked(run.id)?.since, run))).min_by_key(|(since, _)| *since)?;
-    Some(NotStarted { run: named(schedule, run), since, message: clipped(&state.report(run.id)?.message) })
+    Some(BlockedRun {
+        run: named_run(schedule, run),
+        since,
+        message: clipped(&state.report(run.id)?.message),
+    })
 }
 
-fn limit(state: &State, schedule: &Schedule, definition: &Definition) -> Option<Limit> {
+fn reached_limit(state: &State, schedule: &Schedule, definition: &Definition) -> Option<Limit> {
     let pool = state.pool(&definition.pool);
-    if let Some(verdict) = pool.and_then(|pool| pool.paused.as_ref()) {
-        return Some(Limit::PoolPaused {
-            actor: verdict.actor.to_string(),
-            reason: clipped(&verdict.reason),
-        });
+    if let Some(pause) = pool.and_then(|pool| pool.paused.as_ref()) {
+        return Some(Limit::PoolPaused { actor: pause.actor.to_string(), reason: clipped(&pause.reason) });
     }
     if let Some(max) = schedule.items_running_max().filter(|_| state.room_in_group(schedule) == Some(0)) {
         return Some(Limit::ItemRuns { group: names::schedule_name(&schedule.key.declared()), max });
@@ -598,6 +603,6 @@ fn limit(state: &State, schedule: &Schedule, definition: &Definition) -> Option<
     is_full.then(|| Limit::NamespaceRuns { namespace: namespace.to_string(), max })
 }
 
-pub(super) fn named(schedule: &Schedule, run: &Run) -> NamedRun {
+pub(super) fn named_run(schedule: &Schedule, run: &Run) -> NamedRun {
     (run.nominal_at, names::run_name(&schedule.key, run))
 }

@@ -7,17 +7,17 @@ use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 use pb::step::Action;
 
-use super::facts::{Doubts, Facts, Unsettled};
-use super::judge::{self, Affected, Why};
+use super::affected_work::AffectedWork;
+use super::facts::{Facts, Lingering, Unsettled};
+use super::judge::{self, Affected, Problem};
 use super::words;
-use super::work::Work;
 use crate::causes::traits;
 use crate::names::namespace_of;
 use crate::repairable::Scope;
 use crate::{items, steps};
 
 /// Sets the members that are nodes apart from those that are schedules.
-const NODE: u64 = 1 << 63;
+const NODE_BIT: u64 = 1 << 63;
 
 /// One judgement.
 #[derive(Clone, Debug, Default)]
@@ -28,53 +28,56 @@ pub struct Findings {
     pub(crate) unsettled: Vec<Unsettled>,
     /// The members that have a cause of a family, or have yet to show that it is over.
     unwell: BTreeSet<(Cause, u64)>,
-    view: View,
+    view: ChannelView,
 }
 
 /// The part of its namespace that a channel watches.
 #[derive(Clone, Debug, Default)]
-struct View {
+struct ChannelView {
     selector: String,
     /// The short names of its schedules that wait in a chain. Empty without a selector.
     waiting: BTreeMap<ScheduleId, String>,
 }
 
-impl View {
+impl ChannelView {
     /// The end of a sentence that has counted the schedules that wait for a cause: the names of the channel's own.
-    fn own_waiting(&self, affected: &Affected<'_>) -> String {
-        let waits = |id: &ScheduleId| affected.waiting.iter().any(|it| it.schedules.contains(id));
+    fn own_held_up_clause(&self, affected: &Affected<'_>) -> String {
+        let waits = |id: &ScheduleId| affected.held_up.iter().any(|it| it.schedules.contains(id));
         let names: Vec<_> =
             self.waiting.iter().filter(|(id, _)| waits(id)).map(|(_, name)| &**name).collect();
         if names.is_empty() {
             return String::new();
         }
-        let lead = if names.len() as u64 == affected.held_up_count().0 { ":" } else { ", among them" };
-        format!("{lead} {}", items::listed(names.into_iter()))
+        let intro = if names.len() as u64 == affected.held_up_count().0 { ":" } else { ", among them" };
+        format!("{intro} {}", items::listed(names.into_iter()))
     }
 }
 
 impl Findings {
     /// A judgement of some causes, and of the members that have yet to show that a cause is over.
-    pub fn new(found: Vec<Finding>, doubts: impl IntoIterator<Item = (Cause, u64)>) -> Self {
+    pub fn new(found: Vec<Finding>, lingering: impl IntoIterator<Item = (Cause, u64)>) -> Self {
         let certain =
             found.iter().flat_map(|it| it.members.iter().map(|member| (it.concern.cause(), *member)));
         let mut unwell: BTreeSet<_> =
-            certain.chain(doubts).map(|(cause, member)| (family(cause), member)).collect();
+            certain.chain(lingering).map(|(cause, member)| (family(cause), member)).collect();
         // The clock of a node that is away cannot be read.
         let away = found.iter().filter(|finding| finding.concern.cause() == Cause::NodeAway);
         unwell.extend(away.flat_map(|finding| &finding.members).map(|node| (Cause::ClockOff, *node)));
-        Self { found, unsettled: Vec::new(), unwell, view: View::default() }
+        Self { found, unsettled: Vec::new(), unwell, view: ChannelView::default() }
     }
 
     /// The causes of some runs, as far as their outcome is unknown: one for each executor.
-    pub(crate) fn unknown(&self, runs: &BTreeSet<u64>) -> Vec<Finding> {
-        let mut causes = BTreeMap::<Why, Affected<'_>>::new();
+    pub(crate) fn of_unknown_runs(&self, runs: &BTreeSet<u64>) -> Vec<Finding> {
+        let mut causes = BTreeMap::<Problem, Affected<'_>>::new();
         for run in self.unsettled.iter().filter(|run| runs.contains(&run.run_id.0)) {
-            causes.entry(Why::Vanished { executor: run.executor.clone() }).or_default().add_unsettled(run);
+            causes
+                .entry(Problem::UnknownRuns { executor: run.executor.clone() })
+                .or_default()
+                .add_unsettled(run);
         }
         let mut found = Vec::new();
-        for (why, affected) in &causes {
-            let mut finding = Finding::of(why, affected, &self.view);
+        for (problem, affected) in &causes {
+            let mut finding = Finding::of(problem, affected, &self.view);
             if affected.unsettled.len() > affected.declared().len() {
                 finding.concern.text += &format!(" ({} runs)", affected.unsettled.len());
             }
@@ -121,58 +124,59 @@ pub struct Finding {
     pub members: BTreeSet<u64>,
     /// The repair of its namespace, if its schedules share one and that is the next step for all of them.
     pub repair_all: Option<pb::Step>,
-    pub(crate) work: Work,
+    pub(crate) work: AffectedWork,
 }
 
 /// Judges the facts. `None` if they cannot show that a cause has begun or is over, because executors are not known.
 pub fn findings(facts: &Facts) -> Option<Findings> {
     facts.executors.as_ref()?;
-    let doubts = facts.suspects.iter().flat_map(|suspect| {
-        let Doubts { waits, work, outcome, done, stale } = suspect.doubts;
-        let work = work || suspect.owed.is_some() || suspect.success_missed_at.is_some();
+    let lingering = facts.suspects.iter().flat_map(|suspect| {
+        let Lingering { has_waiting_run, may_owe, has_unknown_run, is_not_done, is_stale } =
+            suspect.lingering;
+        let may_owe = may_owe || suspect.owed.is_some() || suspect.success_missed_at.is_some();
         let all = [
-            (waits, Cause::NoExecutor),
-            (work, Cause::Failing),
-            (outcome, Cause::UnknownOutcome),
-            (done, Cause::NotDone),
-            (stale, Cause::StaleRuns),
+            (has_waiting_run, Cause::NoExecutor),
+            (may_owe, Cause::Failing),
+            (has_unknown_run, Cause::UnknownOutcome),
+            (is_not_done, Cause::NotDone),
+            (is_stale, Cause::StaleRuns),
         ];
         all.into_iter().filter(|(holds, _)| *holds).map(|(_, cause)| (cause, suspect.id.0))
     });
     let causes = judge::judge(facts);
-    let view = View { selector: facts.selector.clone(), waiting: facts.waiting.clone() };
-    let found = causes.iter().map(|(why, affected)| Finding::of(why, affected, &view)).collect();
-    Some(Findings { unsettled: facts.unsettled.clone(), view, ..Findings::new(found, doubts) })
+    let view = ChannelView { selector: facts.selector.clone(), waiting: facts.waiting.clone() };
+    let found = causes.iter().map(|(problem, affected)| Finding::of(problem, affected, &view)).collect();
+    Some(Findings { unsettled: facts.unsettled.clone(), view, ..Findings::new(found, lingering) })
 }
 
 impl Finding {
-    fn of(why: &Why, affected: &Affected<'_>, view: &View) -> Self {
-        let mut concern = judge::concern(why, affected);
-        concern.text += &view.own_waiting(affected);
+    fn of(problem: &Problem, affected: &Affected<'_>, view: &ChannelView) -> Self {
+        let mut concern = judge::concern(problem, affected);
+        concern.text += &view.own_held_up_clause(affected);
         if affected.schedules.len() > 1 {
             // Upholds ATTENTION-3: a message has one sentence, so it gets the steps of that schedule only.
-            concern.steps = words::steps(why, affected).into_iter().next().unwrap_or_default();
+            concern.steps = words::steps(problem, affected).into_iter().next().unwrap_or_default();
         }
         let suspects = || affected.schedules.values().flatten();
         let mut members: BTreeSet<_> = suspects().map(|suspect| suspect.id.0).collect();
         members.extend(affected.unsettled.iter().map(|run| run.id.0));
-        let detail = match why {
-            Why::Alike { message, .. }
-            | Why::OpenHandOver { command: message }
-            | Why::LongPause { reason: message, .. } => message.as_str(),
-            Why::NoFittingExecutor { need } => &need.handler,
-            Why::Dropped(dropped) => &dropped.parts,
+        let detail = match problem {
+            Problem::Alike { message, .. }
+            | Problem::OpenHandOver { command: message }
+            | Problem::LongPause { reason: message, .. } => message.as_str(),
+            Problem::NoFittingExecutor { need } => &need.handler,
+            Problem::SettingsDropped(dropped) => &dropped.parts,
             // Without members it does not keep the urgent incident about the same deadline open.
-            Why::Skipped { .. } => {
+            Problem::Skipped { .. } => {
                 members.clear();
                 "skipped"
             }
-            Why::KeptOff { .. } => "roster",
-            Why::NodeAway { node, .. }
-            | Why::ClockOff { node, .. }
-            | Why::DiskLow { node, .. }
-            | Why::DiskSlow { node, .. } => {
-                members.insert(NODE | node);
+            Problem::RosterFull { .. } => "roster",
+            Problem::NodeAway { node, .. }
+            | Problem::ClockOff { node, .. }
+            | Problem::DiskLow { node, .. }
+            | Problem::DiskSlow { node, .. } => {
+                members.insert(NODE_BIT | node);
                 ""
             }
             _named_by_its_subject => "",
@@ -185,14 +189,14 @@ impl Finding {
         let scope =
             Scope { namespace: namespaces.first().copied(), schedule: None, selector: &view.selector };
         let mut repair_all = is_one_repair.then(|| scope.repair());
-        if let (Why::Vanished { .. }, Some(step)) = (why, &mut repair_all) {
+        if let (Problem::UnknownRuns { .. }, Some(step)) = (problem, &mut repair_all) {
             step.text = steps::ask_for_verdicts("");
         }
         Self {
             repair_all,
-            pattern: pattern(why, affected).unwrap_or_default(),
+            pattern: pattern(problem, affected).unwrap_or_default(),
             key: format!("{} {} {detail}", concern.cause().as_str_name(), concern.subject),
-            work: Work::of(concern.cause(), affected),
+            work: AffectedWork::of(concern.cause(), affected),
             run: shown_run(&concern, affected).unwrap_or_default(),
             concern,
             members,
@@ -200,16 +204,16 @@ impl Finding {
     }
 }
 
-fn pattern(why: &Why, affected: &Affected<'_>) -> Option<String> {
-    if !matches!(why.cause(), Cause::Failing | Cause::CannotStart) {
+fn pattern(problem: &Problem, affected: &Affected<'_>) -> Option<String> {
+    if !matches!(problem.cause(), Cause::Failing | Cause::CannotStart) {
         return None;
     }
-    let mut each = affected.schedules.values().flatten().map(|suspect| judge::alike(why, suspect));
-    let shared = match why {
-        Why::Alike { .. } => why.clone(),
+    let mut each = affected.schedules.values().flatten().map(|suspect| judge::alike(problem, suspect));
+    let shared = match problem {
+        Problem::Alike { .. } => problem.clone(),
         _of_one_schedule => each.next()?.filter(|first| each.all(|other| other.as_ref() == Some(first)))?,
     };
-    let Why::Alike { message, .. } = shared else { return None };
+    let Problem::Alike { message, .. } = shared else { return None };
     Some(message)
 }
 

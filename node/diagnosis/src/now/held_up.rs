@@ -40,19 +40,19 @@ impl ChainSearch {
         Self { steps_left: 200, last: None }
     }
 
-    pub(super) fn behind(&mut self, state: &State, id: ScheduleId) -> Arc<HeldUp> {
+    pub(super) fn held_up_by(&mut self, state: &State, id: ScheduleId) -> Arc<HeldUp> {
         let id = state.declared(id);
-        if let Some((last, found)) = &self.last
+        if let Some((last, held_up)) = &self.last
             && *last == id
         {
-            return found.clone();
+            return held_up.clone();
         }
         let schedules = state.held_up_by(id, &mut self.steps_left);
         let is_partial = self.steps_left == 0 && state.dependents(id).next().is_some();
         let named = schedules.iter().take(NAMED_MAX).filter_map(|id| state.schedule(*id));
         let names = named.map(|it| schedule_name(&it.key)).collect();
-        let found = Arc::new(HeldUp { schedules, names, is_partial });
-        self.last = Some((id, found.clone()));
-        found
+        let held_up = Arc::new(HeldUp { schedules, names, is_partial });
+        self.last = Some((id, held_up.clone()));
+        held_up
     }
 }

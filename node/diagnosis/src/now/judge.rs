@@ -16,15 +16,15 @@ use belfry_schedule::each::declared;
 use pb::concern::Cause;
 
 use super::archives::LateArchive;
-use super::cluster::Notice;
+use super::cluster::ClusterProblem;
 use super::executors::{can_run, fits, refusal};
-use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Unsettled, Waits, needs_slow_disks};
+use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Unsettled, WaitingRun, needs_slow_disks};
 use super::held_up::HeldUp;
-use super::settings::Differences;
+use super::settings::DifferingSettings;
 use super::{card, words};
 use crate::causes::traits;
 use crate::dropped::Dropped;
-use crate::{OwedWork, Owing, likeness, names, steps, wire};
+use crate::{OwedKind, OwedWork, error_pattern, names, steps, wire};
 
 /// Schedules and runs that a concern names.
 const NAMED_MAX: usize = 5;
@@ -49,10 +49,10 @@ const CALENDAR_NOTICE: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// A cause with what distinguishes it from others of its kind.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Why {
+pub(super) enum Problem {
     NoLeader,
     /// Instants have no rows.
-    NoRow,
+    LeaderBehind,
     /// No executor takes runs of this pool.
     NoExecutor {
         pool: String,
@@ -67,18 +67,18 @@ pub(super) enum Why {
         namespace: String,
     },
     /// Executors on rosters are away, and the pool has others.
-    Away {
+    AwayFromRoster {
         pool: String,
     },
     /// Runs of this executor have an unknown outcome.
-    Vanished {
+    UnknownRuns {
         executor: String,
     },
     PausedByFailures {
         schedule: String,
         reason: String,
     },
-    /// Several schedules have this cause with the same message. For an error, that is its [pattern](likeness).
+    /// Several schedules have this cause with the same message. For an error, that is its [pattern](error_pattern).
     Alike {
         cause: Cause,
         message: String,
@@ -106,7 +106,7 @@ pub(super) enum Why {
         schedule: String,
     },
     /// A limit keeps these executors off the roster of a schedule.
-    KeptOff {
+    RosterFull {
         schedule: String,
         executors: String,
     },
@@ -119,7 +119,7 @@ pub(super) enum Why {
         pool: String,
     },
     /// Executors are not known here.
-    InPool {
+    OverdueInPool {
         pool: String,
     },
     /// A run of this schedule is overdue. `is_behind` another one.
@@ -128,14 +128,14 @@ pub(super) enum Why {
         is_behind: bool,
     },
     /// A run of this schedule is overdue, because it waits for another schedule.
-    After {
+    WaitsForUpstream {
         schedule: String,
-        other: String,
+        upstream: String,
     },
     SuccessMissed {
         schedule: String,
     },
-    Ahead,
+    ClockWasAhead,
     /// A run is not done in time, or is expected not to be.
     Late {
         cause: Cause,
@@ -171,15 +171,15 @@ pub(super) enum Why {
         sync: Duration,
         is_needed: bool,
     },
-    Cluster(Notice),
-    SettingsDiffer(Differences),
+    Cluster(ClusterProblem),
+    SettingsDiffer(DifferingSettings),
     ArchiveBehind(LateArchive),
     SetNotInForce(super::StrandedSet),
     ChannelFailing {
         channel: String,
         error: String,
     },
-    Dropped(Dropped),
+    SettingsDropped(Dropped),
     CalendarEnding {
         calendar: String,
         last_day: String,
@@ -217,7 +217,7 @@ pub(super) struct Affected<'a> {
     items: Option<String>,
     pub(super) since: Option<UnixMillis>,
     /// The schedules whose runs wait for them.
-    pub(super) waiting: Vec<&'a HeldUp>,
+    pub(super) held_up: Vec<&'a HeldUp>,
 }
 
 impl<'a> Affected<'a> {
@@ -238,16 +238,21 @@ impl<'a> Affected<'a> {
 
     pub(super) fn add_unsettled(&mut self, run: &'a Unsettled) {
         self.add(run.schedule.clone(), None, Some(run.run.clone()), run.since);
-        self.waiting.push(&run.holds_up);
+        self.held_up.push(&run.holds_up);
         self.unsettled.push(run);
     }
 
-    fn add_found(&mut self, suspect: &'a Suspect, (why, run, since): Found, executors: Executors<'_>) {
+    fn add_symptom(
+        &mut self,
+        suspect: &'a Suspect,
+        (problem, run, since): Symptom,
+        executors: Executors<'_>,
+    ) {
         self.add(suspect.name.clone(), Some(suspect), run, since);
-        self.waiting.push(&suspect.holds_up);
-        let is_missing = match &why {
-            Why::OwedWork { .. } => {
-                let is_missed = suspect.owed.as_ref().is_some_and(|one| one.owing == Owing::Missed);
+        self.held_up.push(&suspect.holds_up);
+        let is_missing = match &problem {
+            Problem::OwedWork { .. } => {
+                let is_missed = suspect.owed.as_ref().is_some_and(|one| one.kind == OwedKind::Missed);
                 is_missed && no_executor(suspect, executors).is_some()
             }
             _other => true,
@@ -255,7 +260,7 @@ impl<'a> Affected<'a> {
         if is_missing {
             self.needs.insert(&suspect.need);
         }
-        if why.cause() == Cause::NoExecutor && self.refusal.is_none() {
+        if problem.cause() == Cause::NoExecutor && self.refusal.is_none() {
             let namespace = names::namespace_of(&suspect.name);
             self.refusal = refusal(executors.unwrap_or_default(), &suspect.need, namespace);
         }
@@ -268,10 +273,10 @@ impl<'a> Affected<'a> {
 
     /// The number of schedules that wait in a chain, and whether there may be more.
     pub(super) fn held_up_count(&self) -> (u64, bool) {
-        let mut found = self.waiting.clone();
-        found.dedup_by(|one, next| std::ptr::eq(*one, *next));
-        let schedules: BTreeSet<_> = found.iter().flat_map(|it| &it.schedules).collect();
-        (schedules.len() as u64, found.iter().any(|it| it.is_partial))
+        let mut searches = self.held_up.clone();
+        searches.dedup_by(|one, next| std::ptr::eq(*one, *next));
+        let schedules: BTreeSet<_> = searches.iter().flat_map(|it| &it.schedules).collect();
+        (schedules.len() as u64, searches.iter().any(|it| it.is_partial))
     }
 
     /// The first schedules, beginning with the example.
@@ -282,19 +287,19 @@ impl<'a> Affected<'a> {
     }
 
     /// Chooses the schedule that will end last, or the one with the newest run if the steps are about runs (ATTENTION-3).
-    fn choose_example(&mut self, why: &Why) {
-        self.example = match why {
-            Why::Late { .. } | Why::Alike { cause: Cause::NotDone | Cause::AtRisk, .. } => {
+    fn choose_example(&mut self, problem: &Problem) {
+        self.example = match problem {
+            Problem::Late { .. } | Problem::Alike { cause: Cause::NotDone | Cause::AtRisk, .. } => {
                 let suspects = self.schedules.values().flatten();
                 let last = suspects.min_by_key(|it| Reverse(it.late.as_ref().map(|late| late.end)));
                 last.map(|suspect| suspect.name.clone())
             }
-            Why::Slow { .. }
-            | Why::CannotStart { .. }
-            | Why::Overdue { .. }
-            | Why::After { .. }
-            | Why::Vanished { .. }
-            | Why::Skipped { .. } => {
+            Problem::Slow { .. }
+            | Problem::CannotStart { .. }
+            | Problem::Overdue { .. }
+            | Problem::WaitsForUpstream { .. }
+            | Problem::UnknownRuns { .. }
+            | Problem::Skipped { .. } => {
                 let newest = self.runs.first().and_then(|Reverse((_, run))| run.rsplit_once("/runs/"));
                 newest.map(|(schedule, _)| schedule.to_owned())
             }
@@ -303,22 +308,22 @@ impl<'a> Affected<'a> {
     }
 }
 
-impl Why {
+impl Problem {
     /// Moves a cause of one schedule to another schedule. Other causes stay as they are.
-    fn about(mut self, name: &str) -> Self {
-        if let Why::PausedByFailures { schedule, .. }
-        | Why::OwedWork { schedule, .. }
-        | Why::Stale { schedule, .. }
-        | Why::DoneTwice { schedule }
-        | Why::Merged { schedule }
-        | Why::Frozen { schedule }
-        | Why::CannotStart { schedule }
-        | Why::Overdue { schedule, .. }
-        | Why::After { schedule, .. }
-        | Why::SuccessMissed { schedule }
-        | Why::Late { schedule, .. }
-        | Why::Skipped { schedule }
-        | Why::Slow { schedule, .. } = &mut self
+    fn with_schedule(mut self, name: &str) -> Self {
+        if let Problem::PausedByFailures { schedule, .. }
+        | Problem::OwedWork { schedule, .. }
+        | Problem::Stale { schedule, .. }
+        | Problem::DoneTwice { schedule }
+        | Problem::Merged { schedule }
+        | Problem::Frozen { schedule }
+        | Problem::CannotStart { schedule }
+        | Problem::Overdue { schedule, .. }
+        | Problem::WaitsForUpstream { schedule, .. }
+        | Problem::SuccessMissed { schedule }
+        | Problem::Late { schedule, .. }
+        | Problem::Skipped { schedule }
+        | Problem::Slow { schedule, .. } = &mut self
         {
             name.clone_into(schedule);
         }
@@ -327,50 +332,59 @@ impl Why {
 
     pub(super) fn cause(&self) -> Cause {
         match self {
-            Why::NoLeader => Cause::NoLeader,
-            Why::NoRow | Why::InPool { .. } | Why::Overdue { .. } | Why::After { .. } => Cause::Overdue,
-            Why::NoExecutor { .. } | Why::NoFittingExecutor { .. } | Why::NoExecutorOfNamespace { .. } => {
-                Cause::NoExecutor
+            Problem::NoLeader => Cause::NoLeader,
+            Problem::LeaderBehind
+            | Problem::OverdueInPool { .. }
+            | Problem::Overdue { .. }
+            | Problem::WaitsForUpstream { .. } => Cause::Overdue,
+            Problem::NoExecutor { .. }
+            | Problem::NoFittingExecutor { .. }
+            | Problem::NoExecutorOfNamespace { .. } => Cause::NoExecutor,
+            Problem::AwayFromRoster { .. } => Cause::NoExecutor,
+            Problem::UnknownRuns { .. } => Cause::UnknownOutcome,
+            Problem::PausedByFailures { .. } => Cause::PausedByFailures,
+            Problem::Alike { cause, .. } | Problem::OwedWork { cause, .. } | Problem::Late { cause, .. } => {
+                *cause
             }
-            Why::Away { .. } => Cause::NoExecutor,
-            Why::Vanished { .. } => Cause::UnknownOutcome,
-            Why::PausedByFailures { .. } => Cause::PausedByFailures,
-            Why::Alike { cause, .. } | Why::OwedWork { cause, .. } | Why::Late { cause, .. } => *cause,
-            Why::CannotStart { .. } | Why::KeptOff { .. } => Cause::CannotStart,
-            Why::Limit { limit: Limit::PoolPaused { .. }, .. } => Cause::PoolPaused,
-            Why::Limit { limit: Limit::PoolSlots(_), .. } | Why::ExecutorsBusy { .. } => Cause::NoSlot,
-            Why::Limit { limit: Limit::NamespaceRuns { .. } | Limit::ItemRuns { .. }, .. } => Cause::Overdue,
-            Why::SuccessMissed { .. } => Cause::SuccessMissed,
-            Why::Ahead => Cause::Ahead,
-            Why::Stale { .. } => Cause::StaleRuns,
-            Why::DoneTwice { .. } => Cause::DoneTwice,
-            Why::Merged { .. } => Cause::MergedPeriods,
-            Why::Frozen { .. } => Cause::FrozenPeriods,
-            Why::Skipped { .. } => Cause::NotDone,
-            Why::Slow { .. } => Cause::Slow,
-            Why::NodeAway { .. } => Cause::NodeAway,
-            Why::ClockOff { .. } => Cause::ClockOff,
-            Why::DiskLow { .. } => Cause::DiskLow,
-            Why::DiskSlow { .. } => Cause::DiskSlow,
-            Why::ChannelFailing { .. } => Cause::ChannelFailing,
-            Why::Cluster(notice) => notice.cause(),
-            Why::SettingsDiffer(_) => Cause::SettingsDiffer,
-            Why::SetNotInForce(_) => Cause::SetNotInForce,
-            Why::ArchiveBehind(_) => Cause::ArchiveBehind,
-            Why::Dropped(_) => Cause::SettingsDropped,
-            Why::CalendarEnding { .. } => Cause::CalendarEnding,
-            Why::TokenExpiring { .. } => Cause::TokenExpiring,
-            Why::OpenHandOver { .. } => Cause::OpenHandOver,
-            Why::LongPause { .. } => Cause::LongPause,
+            Problem::CannotStart { .. } | Problem::RosterFull { .. } => Cause::CannotStart,
+            Problem::Limit { limit: Limit::PoolPaused { .. }, .. } => Cause::PoolPaused,
+            Problem::Limit { limit: Limit::PoolSlots(_), .. } | Problem::ExecutorsBusy { .. } => {
+                Cause::NoSlot
+            }
+            Problem::Limit { limit: Limit::NamespaceRuns { .. } | Limit::ItemRuns { .. }, .. } => {
+                Cause::Overdue
+            }
+            Problem::SuccessMissed { .. } => Cause::SuccessMissed,
+            Problem::ClockWasAhead => Cause::Ahead,
+            Problem::Stale { .. } => Cause::StaleRuns,
+            Problem::DoneTwice { .. } => Cause::DoneTwice,
+            Problem::Merged { .. } => Cause::MergedPeriods,
+            Problem::Frozen { .. } => Cause::FrozenPeriods,
+            Problem::Skipped { .. } => Cause::NotDone,
+            Problem::Slow { .. } => Cause::Slow,
+            Problem::NodeAway { .. } => Cause::NodeAway,
+            Problem::ClockOff { .. } => Cause::ClockOff,
+            Problem::DiskLow { .. } => Cause::DiskLow,
+            Problem::DiskSlow { .. } => Cause::DiskSlow,
+            Problem::ChannelFailing { .. } => Cause::ChannelFailing,
+            Problem::Cluster(cluster) => cluster.cause(),
+            Problem::SettingsDiffer(_) => Cause::SettingsDiffer,
+            Problem::SetNotInForce(_) => Cause::SetNotInForce,
+            Problem::ArchiveBehind(_) => Cause::ArchiveBehind,
+            Problem::SettingsDropped(_) => Cause::SettingsDropped,
+            Problem::CalendarEnding { .. } => Cause::CalendarEnding,
+            Problem::TokenExpiring { .. } => Cause::TokenExpiring,
+            Problem::OpenHandOver { .. } => Cause::OpenHandOver,
+            Problem::LongPause { .. } => Cause::LongPause,
         }
     }
 
     pub(super) fn can_wait(&self) -> bool {
         match self {
-            Why::NodeAway { is_led, .. } => *is_led,
-            Why::Cluster(notice) => notice.can_wait(),
-            Why::Skipped { .. } => true,
-            Why::OwedWork { can_wait, .. } | Why::Stale { can_wait, .. } => *can_wait,
+            Problem::NodeAway { is_led, .. } => *is_led,
+            Problem::Cluster(cluster) => cluster.can_wait(),
+            Problem::Skipped { .. } => true,
+            Problem::OwedWork { can_wait, .. } | Problem::Stale { can_wait, .. } => *can_wait,
             other => traits(other.cause()).can_wait,
         }
     }
@@ -378,57 +392,59 @@ impl Why {
     /// The place in the order of urgency. Causes that stop all schedules follow the missing leader.
     fn rank(&self) -> u8 {
         match self {
-            Why::NoRow | Why::NodeAway { is_led: false, .. } => traits(Cause::NoLeader).rank + 1,
+            Problem::LeaderBehind | Problem::NodeAway { is_led: false, .. } => {
+                traits(Cause::NoLeader).rank + 1
+            }
             other => traits(other.cause()).rank,
         }
     }
 
     pub(super) fn subject(&self) -> String {
         match self {
-            Why::NoLeader
-            | Why::NoRow
-            | Why::Ahead
-            | Why::Alike { .. }
-            | Why::OpenHandOver { .. }
-            | Why::LongPause { .. } => String::new(),
-            Why::Limit { limit: Limit::NamespaceRuns { namespace, .. }, .. } => {
+            Problem::NoLeader
+            | Problem::LeaderBehind
+            | Problem::ClockWasAhead
+            | Problem::Alike { .. }
+            | Problem::OpenHandOver { .. }
+            | Problem::LongPause { .. } => String::new(),
+            Problem::Limit { limit: Limit::NamespaceRuns { namespace, .. }, .. } => {
                 names::namespace_name(namespace)
             }
-            Why::Limit { limit: Limit::ItemRuns { group, .. }, .. } => group.clone(),
-            Why::NoExecutor { pool }
-            | Why::Away { pool }
-            | Why::NoFittingExecutor { need: Need { pool, .. } }
-            | Why::NoExecutorOfNamespace { pool, .. }
-            | Why::Limit { pool, .. }
-            | Why::ExecutorsBusy { pool }
-            | Why::InPool { pool } => pool.clone(),
-            Why::Vanished { executor } => executor.clone(),
-            Why::PausedByFailures { schedule, .. }
-            | Why::OwedWork { schedule, .. }
-            | Why::Stale { schedule, .. }
-            | Why::DoneTwice { schedule }
-            | Why::Merged { schedule }
-            | Why::Frozen { schedule }
-            | Why::CannotStart { schedule }
-            | Why::Overdue { schedule, .. }
-            | Why::After { schedule, .. }
-            | Why::SuccessMissed { schedule }
-            | Why::Late { schedule, .. }
-            | Why::Skipped { schedule }
-            | Why::KeptOff { schedule, .. }
-            | Why::Slow { schedule, .. } => schedule.clone(),
-            Why::NodeAway { node, .. }
-            | Why::ClockOff { node, .. }
-            | Why::SettingsDiffer(Differences { node, .. })
-            | Why::DiskLow { node, .. }
-            | Why::DiskSlow { node, .. } => node.to_string(),
-            Why::Cluster(notice) => notice.node().map(|node| node.to_string()).unwrap_or_default(),
-            Why::ChannelFailing { channel, .. } => channel.clone(),
-            Why::SetNotInForce(set) => set.name(),
-            Why::ArchiveBehind(archive) => archive.name.clone(),
-            Why::Dropped(dropped) => dropped.resource.clone(),
-            Why::CalendarEnding { calendar, .. } => calendar.clone(),
-            Why::TokenExpiring { account, .. } => names::account_name(account),
+            Problem::Limit { limit: Limit::ItemRuns { group, .. }, .. } => group.clone(),
+            Problem::NoExecutor { pool }
+            | Problem::AwayFromRoster { pool }
+            | Problem::NoFittingExecutor { need: Need { pool, .. } }
+            | Problem::NoExecutorOfNamespace { pool, .. }
+            | Problem::Limit { pool, .. }
+            | Problem::ExecutorsBusy { pool }
+            | Problem::OverdueInPool { pool } => pool.clone(),
+            Problem::UnknownRuns { executor } => executor.clone(),
+            Problem::PausedByFailures { schedule, .. }
+            | Problem::OwedWork { schedule, .. }
+            | Problem::Stale { schedule, .. }
+            | Problem::DoneTwice { schedule }
+            | Problem::Merged { schedule }
+            | Problem::Frozen { schedule }
+            | Problem::CannotStart { schedule }
+            | Problem::Overdue { schedule, .. }
+            | Problem::WaitsForUpstream { schedule, .. }
+            | Problem::SuccessMissed { schedule }
+            | Problem::Late { schedule, .. }
+            | Problem::Skipped { schedule }
+            | Problem::RosterFull { schedule, .. }
+            | Problem::Slow { schedule, .. } => schedule.clone(),
+            Problem::NodeAway { node, .. }
+            | Problem::ClockOff { node, .. }
+            | Problem::SettingsDiffer(DifferingSettings { node, .. })
+            | Problem::DiskLow { node, .. }
+            | Problem::DiskSlow { node, .. } => node.to_string(),
+            Problem::Cluster(cluster) => cluster.node().map(|node| node.to_string()).unwrap_or_default(),
+            Problem::ChannelFailing { channel, .. } => channel.clone(),
+            Problem::SetNotInForce(set) => set.name(),
+            Problem::ArchiveBehind(archive) => archive.name.clone(),
+            Problem::SettingsDropped(dropped) => dropped.resource.clone(),
+            Problem::CalendarEnding { calendar, .. } => calendar.clone(),
+            Problem::TokenExpiring { account, .. } => names::account_name(account),
         }
     }
 }
@@ -436,78 +452,79 @@ impl Why {
 /// The connected and the refused executors, if they are known.
 type Executors<'a> = Option<&'a [pb::ExecutorStatus]>;
 
-type Found = (Why, Option<NamedRun>, UnixMillis);
+type Symptom = (Problem, Option<NamedRun>, UnixMillis);
 
 /// Everything that needs a person, the most urgent first.
 pub fn concerns(facts: &Facts) -> Vec<pb::Concern> {
-    judge(facts).iter().map(|(why, affected)| concern(why, affected)).collect()
+    judge(facts).iter().map(|(problem, affected)| concern(problem, affected)).collect()
 }
 
 /// The greatest cause of one schedule.
-pub(crate) fn greatest_concern(
+pub(crate) fn main_concern(
     suspect: &Suspect,
     executors: Executors<'_>,
     now: UnixMillis,
 ) -> Option<pb::Concern> {
-    let found = greatest(suspect, executors, now).or_else(|| slow(suspect))?;
-    let (why, mut affected) = (found.0.clone(), Affected::default());
-    affected.add_found(suspect, found, executors);
-    Some(concern(&why, &affected))
+    let symptom = main_symptom(suspect, executors, now).or_else(|| slow(suspect))?;
+    let (problem, mut affected) = (symptom.0.clone(), Affected::default());
+    affected.add_symptom(suspect, symptom, executors);
+    Some(concern(&problem, &affected))
 }
 
-pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
+pub(super) fn judge(facts: &Facts) -> Vec<(Problem, Affected<'_>)> {
     let executors = facts.executors.as_deref();
-    let mut all = BTreeMap::<Why, Affected<'_>>::new();
+    let mut all = BTreeMap::<Problem, Affected<'_>>::new();
     if !facts.is_led {
-        all.entry(Why::NoLeader).or_default();
+        all.entry(Problem::NoLeader).or_default();
     }
-    for (why, since) in
+    for (problem, since) in
         of_nodes(facts).chain(of_channels(facts)).chain(of_calendars(facts)).chain(of_tokens(facts))
     {
-        all.entry(why).or_default().since = since;
+        all.entry(problem).or_default().since = since;
     }
-    let found = facts.suspects.iter().flat_map(|suspect| {
-        let found = slow(suspect)
+    let symptoms = facts.suspects.iter().flat_map(|suspect| {
+        let own = slow(suspect)
             .into_iter()
             .chain(late(suspect))
             .chain(stale(suspect))
             .chain(irregular(suspect))
-            .chain(greatest(suspect, executors, facts.now));
-        found.map(move |found| (suspect, alike(&found.0, suspect), found))
+            .chain(main_symptom(suspect, executors, facts.now));
+        own.map(move |symptom| (suspect, alike(&symptom.0, suspect), symptom))
     });
-    let found: Vec<_> = found.collect();
-    let mut sharing = BTreeMap::<Why, BTreeSet<&str>>::new();
-    for (suspect, alike) in found.iter().filter_map(|(suspect, alike, _)| Some((*suspect, alike.clone()?))) {
+    let symptoms: Vec<_> = symptoms.collect();
+    let mut sharing = BTreeMap::<Problem, BTreeSet<&str>>::new();
+    for (suspect, alike) in symptoms.iter().filter_map(|(suspect, alike, _)| Some((*suspect, alike.clone()?)))
+    {
         sharing.entry(alike).or_default().insert(declared(&suspect.name));
     }
-    for (suspect, alike, found) in found {
-        let own = || found.0.clone().about(declared(&suspect.name));
-        let why = alike.filter(|alike| sharing[alike].len() > 1).unwrap_or_else(own);
-        all.entry(why).or_default().add_found(suspect, found, executors);
+    for (suspect, alike, symptom) in symptoms {
+        let own = || symptom.0.clone().with_schedule(declared(&suspect.name));
+        let problem = alike.filter(|alike| sharing[alike].len() > 1).unwrap_or_else(own);
+        all.entry(problem).or_default().add_symptom(suspect, symptom, executors);
     }
     for (schedule, executors) in facts.kept_off.clone() {
-        let why = Why::KeptOff { schedule: schedule.clone(), executors };
-        all.entry(why).or_default().schedules.insert(schedule, None);
+        let problem = Problem::RosterFull { schedule: schedule.clone(), executors };
+        all.entry(problem).or_default().schedules.insert(schedule, None);
     }
-    for (notice, since) in Notice::all(facts) {
-        let affected = all.entry(Why::Cluster(notice)).or_default();
+    for (cluster, since) in ClusterProblem::all(facts) {
+        let affected = all.entry(Problem::Cluster(cluster)).or_default();
         affected.since = affected.since.or(since);
     }
-    for differences in Differences::among(&facts.nodes) {
-        all.entry(Why::SettingsDiffer(differences)).or_default();
+    for differences in DifferingSettings::among(&facts.nodes) {
+        all.entry(Problem::SettingsDiffer(differences)).or_default();
     }
     for set in &facts.sets {
-        all.entry(Why::SetNotInForce(set.clone())).or_default().since = Some(set.since);
+        all.entry(Problem::SetNotInForce(set.clone())).or_default().since = Some(set.since);
     }
     for archive in &facts.archives {
-        all.entry(Why::ArchiveBehind(archive.clone())).or_default().since = archive.since;
+        all.entry(Problem::ArchiveBehind(archive.clone())).or_default().since = archive.since;
     }
     for dropped in &facts.dropped {
-        all.entry(Why::Dropped(dropped.clone())).or_default().since = Some(dropped.at);
+        all.entry(Problem::SettingsDropped(dropped.clone())).or_default().since = Some(dropped.at);
     }
     for run in &facts.unsettled {
-        let why = Why::Vanished { executor: run.executor.clone() };
-        all.entry(why).or_default().add_unsettled(run);
+        let problem = Problem::UnknownRuns { executor: run.executor.clone() };
+        all.entry(problem).or_default().add_unsettled(run);
     }
     for affected in all.values_mut().filter(|_| !facts.groups.is_empty()) {
         let declared = affected.declared();
@@ -516,33 +533,36 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
         affected.items =
             group.map(|(group, summary)| format!(". Items of {}: {summary}", names::short(group)));
     }
-    for (why, affected) in &mut all {
-        affected.choose_example(why);
+    for (problem, affected) in &mut all {
+        affected.choose_example(problem);
     }
     let mut all: Vec<_> = all.into_iter().collect();
     // Equal causes: first those that affect more schedules, then the older ones.
-    all.sort_by_key(|(why, affected)| {
-        (why.can_wait(), why.rank(), Reverse(affected.schedules.len()), affected.since)
+    all.sort_by_key(|(problem, affected)| {
+        (problem.can_wait(), problem.rank(), Reverse(affected.schedules.len()), affected.since)
     });
     all
 }
 
-pub(super) fn concern(why: &Why, affected: &Affected<'_>) -> pb::Concern {
-    let groups = words::steps(why, affected);
+pub(super) fn concern(problem: &Problem, affected: &Affected<'_>) -> pb::Concern {
+    let groups = words::steps(problem, affected);
     // The cause of several items is told by the first one.
-    let told = affected.named().next().map_or_else(|| why.clone(), |(first, _)| why.clone().about(first));
+    let of_example = affected
+        .named()
+        .next()
+        .map_or_else(|| problem.clone(), |(first, _)| problem.clone().with_schedule(first));
     let further = [&affected.refusal, &affected.items].into_iter().flatten();
     pb::Concern {
-        cause: why.cause().into(),
-        subject: why.subject(),
-        text: further.fold(words::text(&told, affected), |text, more| text + more)
-            + &words::waiting(affected),
+        cause: problem.cause().into(),
+        subject: problem.subject(),
+        text: further.fold(words::text(&of_example, affected), |text, more| text + more)
+            + &words::held_up_clause(affected),
         remedy: groups.first().map(|steps| crate::words::steps(steps)).unwrap_or_default(),
         since: affected.since.map(wire::timestamp),
         schedule_count: affected.schedules.len() as u64,
         schedules: affected.named().map(|(name, _)| name.to_owned()).collect(),
         runs: affected.runs.iter().map(|Reverse((_, name))| name.clone()).collect(),
-        can_wait: why.can_wait(),
+        can_wait: problem.can_wait(),
         steps: groups.concat(),
         card: None,
     }
@@ -550,11 +570,11 @@ pub(super) fn concern(why: &Why, affected: &Affected<'_>) -> pb::Concern {
 
 /// The concern about periods that need nobody any more.
 pub(super) fn past(owed: &OwedWork) -> pb::Concern {
-    let steps = steps::serve(owed);
+    let steps = steps::for_owed(owed);
     pb::Concern {
         cause: owed.cause.into(),
         subject: owed.schedule.clone(),
-        text: words::owed(owed, 0),
+        text: words::owed_sentence(owed, 0),
         remedy: crate::words::steps(&steps),
         since: Some(wire::timestamp(owed.since)),
         schedule_count: 1,
@@ -566,7 +586,7 @@ pub(super) fn past(owed: &OwedWork) -> pb::Concern {
     }
 }
 
-fn of_nodes(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {
+fn of_nodes(facts: &Facts) -> impl Iterator<Item = (Problem, Option<UnixMillis>)> {
     let Facts { now, is_led, .. } = *facts;
     let voters = facts.nodes.iter().filter(|node| node.votes);
     let (all, away) = (voters.clone().count(), voters.filter(|node| node.is_away).count());
@@ -575,210 +595,225 @@ fn of_nodes(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {
     facts.nodes.iter().flat_map(move |node| {
         let away = node.is_away.then(|| {
             let (address, is_surplus) = (node.address.clone(), node.votes && would_gain);
-            let why = Why::NodeAway { node: node.id, address, is_last_spare, is_surplus, is_led };
-            (why, node.silent_for.map(|silent| now.minus(silent)))
+            let problem = Problem::NodeAway { node: node.id, address, is_last_spare, is_surplus, is_led };
+            (problem, node.silent_for.map(|silent| now.minus(silent)))
         });
-        let clock = node.clock_ahead_ms.map(|ahead_ms| (Why::ClockOff { node: node.id, ahead_ms }, None));
-        let disk = node.low_disk_bytes.map(|free_bytes| (Why::DiskLow { node: node.id, free_bytes }, None));
+        let clock = node.clock_ahead_ms.map(|ahead_ms| (Problem::ClockOff { node: node.id, ahead_ms }, None));
+        let disk =
+            node.low_disk_bytes.map(|free_bytes| (Problem::DiskLow { node: node.id, free_bytes }, None));
         let is_needed = node.votes && needs_slow_disks(&facts.nodes);
         let slow = node.slow_sync.filter(|_| !node.is_away);
-        let slow = slow.map(|sync| (Why::DiskSlow { node: node.id, sync, is_needed }, None));
+        let slow = slow.map(|sync| (Problem::DiskSlow { node: node.id, sync, is_needed }, None));
         [away, clock, disk, slow].into_iter().flatten()
     })
 }
 
-fn of_channels(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {
+fn of_channels(facts: &Facts) -> impl Iterator<Item = (Problem, Option<UnixMillis>)> {
     let failing = facts.channels.iter();
     failing.filter(|channel| channel.is_refused || facts.now.since(channel.since) >= CHANNEL_GRACE).map(
         |channel| {
             (
-                Why::ChannelFailing { channel: channel.name.clone(), error: channel.error.clone() },
+                Problem::ChannelFailing { channel: channel.name.clone(), error: channel.error.clone() },
                 Some(channel.since),
             )
         },
     )
 }
 
-fn of_calendars(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {
+fn of_calendars(facts: &Facts) -> impl Iterator<Item = (Problem, Option<UnixMillis>)> {
     facts.calendars.iter().filter_map(|it| {
         let (since, has_ended) = (it.ends_at.minus(CALENDAR_NOTICE), it.ends_at <= facts.now);
-        let why =
-            || Why::CalendarEnding { calendar: it.name.clone(), last_day: it.last_day.clone(), has_ended };
-        (since <= facts.now).then(|| (why(), Some(since)))
+        let problem = || Problem::CalendarEnding {
+            calendar: it.name.clone(),
+            last_day: it.last_day.clone(),
+            has_ended,
+        };
+        (since <= facts.now).then(|| (problem(), Some(since)))
     })
 }
 
-fn of_tokens(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {
+fn of_tokens(facts: &Facts) -> impl Iterator<Item = (Problem, Option<UnixMillis>)> {
     facts.tokens.iter().filter_map(|token| {
         let (at, since) = (token.expires_at, token.expires_at.minus(TOKEN_NOTICE));
         let is_near = (since..at.plus(TOKEN_NOTICE)).contains(&facts.now);
-        let why = || Why::TokenExpiring { account: token.account.clone(), at, has_expired: at <= facts.now };
-        (is_near && at.since(token.created_at) >= 2 * TOKEN_NOTICE).then(|| (why(), Some(since)))
+        let problem =
+            || Problem::TokenExpiring { account: token.account.clone(), at, has_expired: at <= facts.now };
+        (is_near && at.since(token.created_at) >= 2 * TOKEN_NOTICE).then(|| (problem(), Some(since)))
     })
 }
 
-fn slow(suspect: &Suspect) -> Option<Found> {
+fn slow(suspect: &Suspect) -> Option<Symptom> {
     let slow = suspect.slow.as_ref()?;
-    let why = Why::Slow { schedule: suspect.name.clone(), expected: slow.expected };
-    Some((why, Some(slow.run.clone()), slow.since))
+    let problem = Problem::Slow { schedule: suspect.name.clone(), expected: slow.expected };
+    Some((problem, Some(slow.run.clone()), slow.since))
 }
 
-fn irregular(suspect: &Suspect) -> impl Iterator<Item = Found> {
+fn irregular(suspect: &Suspect) -> impl Iterator<Item = Symptom> {
     let schedule = || suspect.name.clone();
-    let doubled =
-        suspect.doubled.as_ref().map(|it| (Why::DoneTwice { schedule: schedule() }, it.run.clone(), it.at));
+    let doubled = suspect
+        .doubled
+        .as_ref()
+        .map(|it| (Problem::DoneTwice { schedule: schedule() }, it.run.clone(), it.at));
     let merged = suspect
         .merged
         .as_ref()
-        .map(|it| (Why::Merged { schedule: schedule() }, Some(it.run.clone()), it.run.0));
+        .map(|it| (Problem::Merged { schedule: schedule() }, Some(it.run.clone()), it.run.0));
     let frozen =
-        suspect.frozen.as_ref().map(|it| (Why::Frozen { schedule: it.schedule.clone() }, None, it.first));
+        suspect.frozen.as_ref().map(|it| (Problem::Frozen { schedule: it.schedule.clone() }, None, it.first));
     doubled.into_iter().chain(merged).chain(frozen)
 }
 
 /// Under `latest`, an old period wakes nobody.
-fn stale(suspect: &Suspect) -> Option<Found> {
+fn stale(suspect: &Suspect) -> Option<Symptom> {
     let stale = suspect.stale.as_ref()?;
-    let why = Why::Stale { schedule: suspect.name.clone(), can_wait: !suspect.owes_each };
-    Some((why, stale.run.clone().map(|run| (stale.first, run)), stale.first))
+    let problem = Problem::Stale { schedule: suspect.name.clone(), can_wait: !suspect.owes_each };
+    Some((problem, stale.run.clone().map(|run| (stale.first, run)), stale.first))
 }
 
-fn late(suspect: &Suspect) -> Option<Found> {
+fn late(suspect: &Suspect) -> Option<Symptom> {
     let Some(late) = &suspect.late else {
         let run = suspect.skipped.as_ref()?;
-        return Some((Why::Skipped { schedule: suspect.name.clone() }, Some(run.clone()), run.0));
+        return Some((Problem::Skipped { schedule: suspect.name.clone() }, Some(run.clone()), run.0));
     };
-    Some((Why::Late { cause: late.cause, schedule: suspect.name.clone() }, late.run.clone(), late.since))
+    Some((Problem::Late { cause: late.cause, schedule: suspect.name.clone() }, late.run.clone(), late.since))
 }
 
 /// The greatest cause from which a schedule suffers (ATTENTION-1).
-fn greatest(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Option<Found> {
+fn main_symptom(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Option<Symptom> {
     let name = || suspect.name.clone();
     let owed = || {
         let OwedWork { cause, since, .. } = suspect.owed.as_ref()?;
         // A person who pauses a schedule does not expect its latest period to be served before the resume.
         let can_wait = suspect.pause.is_some() && !suspect.owes_each;
-        Some((Why::OwedWork { cause: *cause, schedule: name(), can_wait }, unserved_run(suspect), *since))
+        Some((Problem::OwedWork { cause: *cause, schedule: name(), can_wait }, owed_run(suspect), *since))
     };
-    let not_started = || {
-        let wait = suspect.not_started.as_ref().filter(|wait| now.since(wait.since) >= GRACE)?;
+    let blocked_run = || {
+        let blocked = suspect.blocked_run.as_ref().filter(|blocked| now.since(blocked.since) >= GRACE)?;
         // Without an executor, or in a paused pool, the run is not tried any more.
-        let is_paused = suspect
-            .waits
-            .as_ref()
-            .is_some_and(|waits| waits.is_paused || matches!(waits.limit, Some(Limit::PoolPaused { .. })));
+        let is_paused = suspect.waiting.as_ref().is_some_and(|waiting| {
+            waiting.is_cluster_paused || matches!(waiting.limit, Some(Limit::PoolPaused { .. }))
+        });
         if suspect.has_waited(now) && (is_paused || no_executor(suspect, executors).is_some()) {
             return None;
         }
-        Some((Why::CannotStart { schedule: name() }, Some(wait.run.clone()), wait.since))
+        Some((Problem::CannotStart { schedule: name() }, Some(blocked.run.clone()), blocked.since))
     };
     if let Some(pause) = &suspect.pause {
         let reason = pause.reason.clone();
         if pause.is_automatic {
             return Some((
-                Why::PausedByFailures { schedule: name(), reason },
-                unserved_run(suspect),
+                Problem::PausedByFailures { schedule: name(), reason },
+                owed_run(suspect),
                 pause.since,
             ));
         }
         if let Some((command, since)) = pause.hand_over.clone()
             && now.since(since) > OPEN_HAND_OVER
         {
-            return Some((Why::OpenHandOver { command }, None, since));
+            return Some((Problem::OpenHandOver { command }, None, since));
         }
         let is_long = !pause.has_end && now.since(pause.since) > LONG_PAUSE;
         let long =
-            is_long.then(|| (Why::LongPause { actor: pause.actor.clone(), reason }, None, pause.since));
+            is_long.then(|| (Problem::LongPause { actor: pause.actor.clone(), reason }, None, pause.since));
         // Triggers and repeats pass a pause.
-        let waits = suspect.waits.as_ref().filter(|waits| waits.may_begin);
-        let waits = waits.and_then(|waits| of_wait(suspect, waits, executors, now));
-        return not_started().or(waits).or_else(owed).or(long);
+        let waiting = suspect.waiting.as_ref().filter(|waiting| waiting.may_begin);
+        let waiting = waiting.and_then(|waiting| of_wait(suspect, waiting, executors, now));
+        return blocked_run().or(waiting).or_else(owed).or(long);
     }
-    let no_row = suspect.no_row_since.map(|since| (Why::NoRow, None, since));
-    let waits = || suspect.waits.as_ref().and_then(|waits| of_wait(suspect, waits, executors, now));
-    let ahead = || suspect.ahead_until.map(|_| (Why::Ahead, None, now));
+    let no_row = suspect.no_row_since.map(|since| (Problem::LeaderBehind, None, since));
+    let waiting = || suspect.waiting.as_ref().and_then(|waiting| of_wait(suspect, waiting, executors, now));
+    let ahead = || suspect.ahead_until.map(|_| (Problem::ClockWasAhead, None, now));
     let missed = || {
         let at = suspect.success_missed_at?;
         // Runs with a short start deadline expire before anybody sees them wait.
-        let why = no_executor(suspect, executors).unwrap_or_else(|| Why::SuccessMissed { schedule: name() });
-        Some((why, None, at))
+        let problem =
+            no_executor(suspect, executors).unwrap_or_else(|| Problem::SuccessMissed { schedule: name() });
+        Some((problem, None, at))
     };
-    no_row.or_else(not_started).or_else(waits).or_else(ahead).or_else(owed).or_else(missed)
+    no_row.or_else(blocked_run).or_else(waiting).or_else(ahead).or_else(owed).or_else(missed)
 }
 
-fn unserved_run(suspect: &Suspect) -> Option<NamedRun> {
+fn owed_run(suspect: &Suspect) -> Option<NamedRun> {
     let owed = suspect.owed.as_ref()?;
     Some((owed.at, owed.run.as_ref()?.name.clone()))
 }
 
 /// The cause for which a run waits.
-fn of_wait(suspect: &Suspect, waits: &Waits, executors: Executors<'_>, now: UnixMillis) -> Option<Found> {
+fn of_wait(
+    suspect: &Suspect,
+    waiting: &WaitingRun,
+    executors: Executors<'_>,
+    now: UnixMillis,
+) -> Option<Symptom> {
     let pool = || suspect.need.pool.clone();
-    let found = |why| Some((why, Some(waits.run.clone()), waits.since));
+    let symptom = |problem| Some((problem, Some(waiting.run.clone()), waiting.since));
     let has_waited = suspect.has_waited(now);
-    if waits.is_paused && (has_waited || waits.is_overdue) {
-        return found(Why::Cluster(Notice::Paused));
+    if waiting.is_cluster_paused && (has_waited || waiting.is_overdue) {
+        return symptom(Problem::Cluster(ClusterProblem::Paused));
     }
-    if has_waited && let Some(limit @ Limit::PoolPaused { .. }) = &waits.limit {
-        return found(Why::Limit { pool: pool(), limit: limit.clone() });
+    if has_waited && let Some(limit @ Limit::PoolPaused { .. }) = &waiting.limit {
+        return symptom(Problem::Limit { pool: pool(), limit: limit.clone() });
     }
-    if (has_waited || waits.is_overdue && waits.may_begin)
-        && let Some(why) = no_executor(suspect, executors)
+    if (has_waited || waiting.is_overdue && waiting.may_begin)
+        && let Some(problem) = no_executor(suspect, executors)
     {
-        return found(why);
+        return symptom(problem);
     }
-    if !waits.is_overdue {
+    if !waiting.is_overdue {
         return None;
     }
-    if let Some(other) = &waits.after {
-        return found(Why::After { schedule: suspect.name.clone(), other: other.clone() });
+    if let Some(upstream) = &waiting.silent_upstream {
+        return symptom(Problem::WaitsForUpstream {
+            schedule: suspect.name.clone(),
+            upstream: upstream.clone(),
+        });
     }
-    if !waits.may_begin {
+    if !waiting.may_begin {
         // The run before it is told already if it is slow.
-        let why = Why::Overdue { schedule: suspect.name.clone(), is_behind: true };
-        return found(why).filter(|_| suspect.slow.is_none());
+        let problem = Problem::Overdue { schedule: suspect.name.clone(), is_behind: true };
+        return symptom(problem).filter(|_| suspect.slow.is_none());
     }
     let namespace = names::namespace_of(&suspect.name);
     let has_room =
         |executor: &pb::ExecutorStatus| fits(executor, &suspect.need, namespace) && executor.credits > 0;
-    found(match (&waits.limit, executors) {
-        (Some(limit), _) => Why::Limit { pool: pool(), limit: limit.clone() },
-        (None, None) => Why::InPool { pool: pool() },
-        (None, Some(executors)) if !executors.iter().any(has_room) => Why::ExecutorsBusy { pool: pool() },
-        (None, Some(_)) => Why::Overdue { schedule: suspect.name.clone(), is_behind: false },
+    symptom(match (&waiting.limit, executors) {
+        (Some(limit), _) => Problem::Limit { pool: pool(), limit: limit.clone() },
+        (None, None) => Problem::OverdueInPool { pool: pool() },
+        (None, Some(executors)) if !executors.iter().any(has_room) => Problem::ExecutorsBusy { pool: pool() },
+        (None, Some(_)) => Problem::Overdue { schedule: suspect.name.clone(), is_behind: false },
     })
 }
 
 /// The cause of runs that no connected executor takes.
-fn no_executor(suspect: &Suspect, executors: Executors<'_>) -> Option<Why> {
+fn no_executor(suspect: &Suspect, executors: Executors<'_>) -> Option<Problem> {
     let (executors, need, namespace) = (executors?, &suspect.need, names::namespace_of(&suspect.name));
     if executors.iter().any(|executor| fits(executor, need, namespace)) {
         return None;
     }
     let of_pool = || executors.iter().filter(|executor| executor.pool == need.pool && !executor.draining);
     Some(if of_pool().any(|executor| can_run(executor, need)) {
-        Why::NoExecutorOfNamespace { pool: need.pool.clone(), namespace: namespace.to_owned() }
+        Problem::NoExecutorOfNamespace { pool: need.pool.clone(), namespace: namespace.to_owned() }
     } else if of_pool().next().is_some() && matches!(need.taker, Taker::Named(_)) {
-        Why::Away { pool: need.pool.clone() }
+        Problem::AwayFromRoster { pool: need.pool.clone() }
     } else if of_pool().next().is_some() {
-        Why::NoFittingExecutor { need: need.clone() }
+        Problem::NoFittingExecutor { need: need.clone() }
     } else {
-        Why::NoExecutor { pool: need.pool.clone() }
+        Problem::NoExecutor { pool: need.pool.clone() }
     })
 }
 
 /// The cause that a schedule shares with others that have a like message (ATTENTION-2).
-pub(super) fn alike(why: &Why, suspect: &Suspect) -> Option<Why> {
-    let message = match why {
-        Why::OwedWork { cause: Cause::Failing, can_wait: false, .. } => {
+pub(super) fn alike(problem: &Problem, suspect: &Suspect) -> Option<Problem> {
+    let message = match problem {
+        Problem::OwedWork { cause: Cause::Failing, can_wait: false, .. } => {
             suspect.owed.as_ref()?.run.as_ref()?.pattern.clone()
         }
-        Why::OwedWork { can_wait: false, .. } => {
-            format!("their runs are {}", words::fate(suspect.owed.as_ref()?)?)
+        Problem::OwedWork { can_wait: false, .. } => {
+            format!("their runs are {}", words::run_outcome(suspect.owed.as_ref()?)?)
         }
-        Why::Late { cause, .. } => words::are_late(*cause).to_owned(),
-        Why::CannotStart { .. } => likeness::pattern(&suspect.not_started.as_ref()?.message),
+        Problem::Late { cause, .. } => words::are_late(*cause).to_owned(),
+        Problem::CannotStart { .. } => error_pattern::pattern(&suspect.blocked_run.as_ref()?.message),
         _other => return None,
     };
-    (!message.is_empty()).then(|| Why::Alike { cause: why.cause(), message })
+    (!message.is_empty()).then(|| Problem::Alike { cause: problem.cause(), message })
 }

@@ -3,26 +3,26 @@
 //! - CLEAR-1: all is clear only if the leader judged everything in question, no concern is urgent, and the report of the
 //!   last day is clean.
 
+mod affected_work;
+mod all_clear;
 mod archives;
 mod card;
 mod cluster;
 mod counts;
-mod done;
 pub mod event;
 mod executors;
 mod facts;
 mod findings;
 mod held_up;
-mod irregular;
+mod irregular_periods;
 mod judge;
+mod lateness;
 mod next_deadline;
-mod sets;
 mod settings;
 mod stopped_repair;
-mod undone;
+mod stranded_sets;
 mod upstream;
 mod words;
-mod work;
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -31,11 +31,10 @@ use std::cmp::Reverse;
 
 use belfry_proto::v1 as pb;
 
+pub(crate) use self::all_clear::has_excused;
 pub use self::archives::LateArchive;
 pub use self::cluster::{Cluster, HeldLevel};
 pub use self::counts::{Counted, counts};
-pub use self::done::Late;
-pub(crate) use self::done::Outlook;
 pub(crate) use self::executors::fits;
 pub use self::executors::{refusal_for, takes_namespace, takes_runs_of};
 pub(crate) use self::facts::Need;
@@ -46,13 +45,14 @@ pub use self::facts::{
 pub use self::findings::{Finding, Findings, findings};
 pub(crate) use self::findings::{cause_of, family};
 pub use self::held_up::ChainSearch;
-pub(crate) use self::judge::greatest_concern;
+pub(crate) use self::judge::main_concern;
 pub use self::judge::{GRACE, concerns};
+pub use self::lateness::Late;
+pub(crate) use self::lateness::Outlook;
 pub use self::next_deadline::NextDeadline;
-pub use self::sets::{RunningSet, StrandedSet};
 pub use self::settings::DIGEST;
 pub(crate) use self::stopped_repair::StoppedRepair;
-pub(crate) use self::undone::has_excused;
+pub use self::stranded_sets::{RunningSet, StrandedSet};
 pub use self::upstream::{Upstream, is_held_up};
 use crate::words::counted;
 
@@ -67,59 +67,56 @@ pub(crate) const PARTIAL: &str = "Not every schedule was checked. `belfry report
 
 /// The concerns, and the verdict (CLEAR-1).
 pub fn attention(facts: &Facts) -> pb::Attention {
-    let found = judge::judge(facts);
-    let urgent = found.iter().filter(|(why, _)| !why.can_wait()).count();
+    let problems = judge::judge(facts);
+    let urgent = problems.iter().filter(|(problem, _)| !problem.can_wait()).count();
     let unjudged = unjudged(facts);
     let reported = || facts.suspects.iter().filter_map(|suspect| Some((suspect, suspect.reported.as_ref()?)));
-    let unserved_count: u64 = reported().map(|(_, owed)| owed.count).sum();
-    let unserved_schedule_count = reported().count() as u64;
+    let owed_count: u64 = reported().map(|(_, owed)| owed.count).sum();
+    let owing_count = reported().count() as u64;
     let is_late = facts.is_behind || facts.suspects.iter().any(|suspect| suspect.is_late);
-    let all_clear = urgent == 0 && unjudged.is_empty() && unserved_schedule_count == 0 && !is_late;
+    let all_clear = urgent == 0 && unjudged.is_empty() && owing_count == 0 && !is_late;
 
     let mut past: Vec<_> = reported().filter(|(suspect, _)| suspect.owed.is_none()).collect();
     past.sort_by_key(|(_, owed)| Reverse(owed.last));
-    let shown = &found[..found.len().min(CONCERNS_MAX)];
+    let shown = &problems[..problems.len().min(CONCERNS_MAX)];
     let explanations = card::explanations(shown);
-    let headline = match urgent - explanations.iter().filter(|heads| !heads.is_empty()).count() {
+    let headline = match urgent - explanations.iter().filter(|causes| !causes.is_empty()).count() {
         0 if unjudged.is_empty() => "Nothing needs attention now".to_owned(),
         0 => "This answer is incomplete".to_owned(),
         urgent => format!("{} you", counted(urgent as u64, "thing needs", "things need")),
     };
     let summary = if all_clear {
-        undone::summary(facts)
-    } else if unserved_schedule_count > 0 {
+        all_clear::summary(facts)
+    } else if owing_count > 0 {
         let (periods, verb) =
-            (counted(unserved_count, "period", "periods"), if unserved_count == 1 { "is" } else { "are" });
+            (counted(owed_count, "period", "periods"), if owed_count == 1 { "is" } else { "are" });
         let least = if reported().any(|(_, owed)| owed.may_be_more) { "At least " } else { "" };
-        format!(
-            "{least}{periods} of {} {verb} not done.",
-            counted(unserved_schedule_count, "schedule", "schedules")
-        )
+        format!("{least}{periods} of {} {verb} not done.", counted(owing_count, "schedule", "schedules"))
     } else if is_late {
         "Some runs are late.".to_owned()
     } else {
         String::new()
     };
     let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-    let with_card = |(place, (why, affected)): (usize, &(judge::Why, judge::Affected<'_>))| {
-        let concern = judge::concern(why, affected);
-        let mut card = card::of(why, affected, &concern.steps, facts);
-        card.redundant = !explanations[place].is_empty();
-        let deadlines = shown.iter().zip(&explanations).filter(|(_, heads)| heads.contains(&place));
-        card.text.extend(deadlines.filter_map(|((_, late), _)| card::deadline(late)));
+    let with_card = |(index, (problem, affected)): (usize, &(judge::Problem, judge::Affected<'_>))| {
+        let concern = judge::concern(problem, affected);
+        let mut card = card::of(problem, affected, &concern.steps, facts);
+        card.redundant = !explanations[index].is_empty();
+        let deadlines = shown.iter().zip(&explanations).filter(|(_, causes)| causes.contains(&index));
+        card.text.extend(deadlines.filter_map(|((_, late), _)| card::deadline_sentence(late)));
         pb::Concern { card: Some(Box::new(card)), ..concern }
     };
     pb::Attention {
         concerns: shown.iter().enumerate().map(with_card).collect(),
-        further_count: count(found.len().saturating_sub(CONCERNS_MAX)),
+        further_count: count(problems.len().saturating_sub(CONCERNS_MAX)),
         urgent_count: count(urgent),
         past_concerns: past.into_iter().take(PAST_MAX).map(|(_, owed)| judge::past(owed)).collect(),
         all_clear,
         headline,
         summary,
         unjudged,
-        unserved_count,
-        unserved_schedule_count,
+        unserved_count: owed_count,
+        unserved_schedule_count: owing_count,
         ..Default::default()
     }
 }

@@ -10,7 +10,7 @@ use belfry_core::{RunId, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::next_deadline::Stage;
 
-use super::done::{JUDGED_MAX, Stand, Work, limit_of, limit_of_instant};
+use super::lateness::{JUDGED_MAX, OpenWork, Phase, deadline_of, deadline_of_instant};
 use crate::{names, wire};
 
 /// A deadline that has not passed. Earlier ones sort first.
@@ -38,14 +38,14 @@ impl NextDeadline {
             return None;
         }
         let open = state.active_runs(schedule.id).take(JUDGED_MAX).filter_map(|run| {
-            let due_at = limit_of(state, schedule, run, (now, freeze), looked_at)?;
+            let due_at = deadline_of(state, schedule, run, (now, freeze), looked_at)?;
             Some(Self { due_at, schedule: schedule.id, instant: run.nominal_at, run: Some(run.id) })
         });
         if let Some(earliest) = open.filter(|it| it.due_at >= now).min() {
             return Some(earliest);
         }
         let instant = state.next_instant(schedule)?;
-        let due_at = limit_of_instant(schedule, instant)?;
+        let due_at = deadline_of_instant(schedule, instant)?;
         (due_at >= now).then_some(Self { due_at, schedule: schedule.id, instant, run: None })
     }
 
@@ -53,7 +53,7 @@ impl NextDeadline {
     pub fn forecast(self, state: &State, now: UnixMillis) -> Option<pb::NextDeadline> {
         let schedule = state.schedule(state.declared(self.schedule))?;
         let run = self.run.and_then(|id| state.run(id));
-        let mut work = Work::of(state, schedule, self.instant, run, now).unwrap_or_default();
+        let mut work = OpenWork::of(state, schedule, self.instant, run, now).unwrap_or_default();
         let mut blockers = BTreeMap::new();
         unblock(&mut work, self.due_at, now, &mut blockers);
         let end = work.known_end(now);
@@ -72,13 +72,13 @@ impl NextDeadline {
 
 /// Lets all stuck work begin now, and notes the last time at which it can begin.
 fn unblock(
-    work: &mut Work,
+    work: &mut OpenWork,
     due_at: UnixMillis,
     now: UnixMillis,
     blockers: &mut BTreeMap<String, UnixMillis>,
 ) {
     let begin_by = due_at.minus(work.usual.unwrap_or_default());
-    if matches!(work.stand, Stand::Stuck(..)) {
+    if matches!(work.phase, Phase::Stuck(..)) {
         work.not_before = now;
         let noted = blockers.entry(work.schedule.clone()).or_insert(begin_by);
         *noted = begin_by.min(*noted);
@@ -89,7 +89,7 @@ fn unblock(
 }
 
 /// The longest way to the end of some work, upstream first.
-fn stages(work: &Work, now: UnixMillis) -> Vec<Stage> {
+fn stages(work: &OpenWork, now: UnixMillis) -> Vec<Stage> {
     let upstream = work.waits_for.iter().max_by_key(|it| it.end(now));
     let mut found = upstream.map(|it| stages(it, now)).unwrap_or_default();
     let end = work.end(now);

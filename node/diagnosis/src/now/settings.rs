@@ -13,13 +13,13 @@ const NAMED_MAX: usize = 5;
 
 /// The settings in which one node differs.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct Differences {
+pub(super) struct DifferingSettings {
     pub(super) node: u64,
-    settings: Vec<Difference>,
+    settings: Vec<DifferingSetting>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-struct Difference {
+struct DifferingSetting {
     key: String,
     own: String,
     usual: String,
@@ -27,7 +27,7 @@ struct Difference {
     other: u64,
 }
 
-impl Differences {
+impl DifferingSettings {
     /// Compares each node with the value that most nodes have. Among equal numbers, that of the first node counts. Nodes that
     /// do not know a key have no say in it.
     pub(super) fn among(nodes: &[Node]) -> Vec<Self> {
@@ -37,7 +37,7 @@ impl Differences {
                 holders.entry(key).or_default().entry(value).or_default().push(node.id);
             }
         }
-        let mut all = BTreeMap::<u64, Vec<Difference>>::new();
+        let mut all = BTreeMap::<u64, Vec<DifferingSetting>>::new();
         for (key, values) in holders {
             let Some((usual, others)) =
                 values.iter().max_by_key(|(_, nodes)| (nodes.len(), Reverse(nodes[0])))
@@ -45,7 +45,7 @@ impl Differences {
                 continue;
             };
             for (own, nodes) in values.iter().filter(|(own, _)| *own != usual) {
-                let difference = Difference {
+                let difference = DifferingSetting {
                     key: key.into(),
                     own: (*own).into(),
                     usual: (*usual).into(),
@@ -58,10 +58,11 @@ impl Differences {
     }
 
     pub(super) fn text(&self) -> String {
-        let clause = |Difference { key, own, usual, other }: &Difference| match own.starts_with(DIGEST) {
-            true => format!("{key} is not that of node {other}"),
-            false => format!("{key} is {own}, and {usual} on node {other}"),
-        };
+        let clause =
+            |DifferingSetting { key, own, usual, other }: &DifferingSetting| match own.starts_with(DIGEST) {
+                true => format!("{key} is not that of node {other}"),
+                false => format!("{key} is {own}, and {usual} on node {other}"),
+            };
         let mut clauses: Vec<_> = self.settings.iter().take(NAMED_MAX).map(clause).collect();
         let further: Vec<_> = self.settings.iter().skip(NAMED_MAX).map(|it| it.key.as_str()).collect();
         if !further.is_empty() {
@@ -84,7 +85,7 @@ mod tests {
             Node { id, settings: std::sync::Arc::new(settings.collect()), ..Node::default() }
         };
         let nodes: Vec<_> = (1..).zip(nodes).map(node).collect();
-        Differences::among(&nodes).iter().map(Differences::text).collect()
+        DifferingSettings::among(&nodes).iter().map(DifferingSettings::text).collect()
     }
 
     #[test]

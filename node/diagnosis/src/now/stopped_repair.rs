@@ -6,7 +6,7 @@ use belfry_core::schedule::BELFRY;
 use belfry_core::{Schedule, State, UnixMillis};
 
 use crate::names::{self, short};
-use crate::owed::told;
+use crate::owed::error_text;
 use crate::words::{by, clipped};
 
 /// The part of such a repair that was for one schedule.
@@ -34,7 +34,7 @@ impl StoppedRepair {
         let last = state.run_at(schedule.id, newest.cursor, Series::Backfill(newest.id));
         let has_failed = |ending| matches!(ending, Ending::Failed(_) | Ending::TimedOut);
         let failed = last.filter(|run| stop.actor == BELFRY && run.state.ending().is_some_and(has_failed));
-        let error = failed.and_then(|run| state.report(run.id)).map(told).filter(|it| !it.is_empty());
+        let error = failed.and_then(|run| state.report(run.id)).map(error_text).filter(|it| !it.is_empty());
         Some(Self {
             schedule: names::schedule_name(&schedule.key),
             started_at: newest.created.at,

@@ -5,10 +5,12 @@ use std::time::Duration;
 use belfry_core::UnixMillis;
 use belfry_proto::v1 as pb;
 
-use super::facts::{Facts, Limit, NamedRun, Need, Node, NotStarted, Paused, Slow, Suspect, Unsettled, Waits};
+use super::facts::{
+    BlockedRun, Facts, Limit, NamedRun, Need, Node, SchedulePause, SlowRun, Suspect, Unsettled, WaitingRun,
+};
 use super::{FailingChannel, LastToken, attention, concerns as judge, findings};
-use crate::owed::Ended;
-use crate::{OwedWork, Owing};
+use crate::owed::EndedRun;
+use crate::{OwedKind, OwedWork};
 
 const MINUTE: i64 = 60_000;
 const NOW: UnixMillis = UnixMillis(10_000 * MINUTE);
@@ -27,12 +29,12 @@ fn suspect(name: &str) -> Suspect {
         id: belfry_core::ScheduleId(name.bytes().map(u64::from).sum()),
         name: format!("namespaces/ops/schedules/{name}"),
         need: Need { pool: "default".into(), handler: "command".into(), ..Default::default() },
-        replacement: None,
-        roll_back: None,
-        waits: None,
+        replace_step: None,
+        roll_back_step: None,
+        waiting: None,
         no_row_since: None,
         pause: None,
-        not_started: None,
+        blocked_run: None,
         owed: None,
         reported: None,
         owes_each: false,
@@ -49,11 +51,11 @@ fn suspect(name: &str) -> Suspect {
         frozen: None,
         late: None,
         skipped: None,
-        undone: Default::default(),
+        excused_or_open: Default::default(),
         is_outside: false,
         success_missed_at: None,
         ahead_until: None,
-        doubts: Default::default(),
+        lingering: Default::default(),
         holds_up: Default::default(),
     }
 }
@@ -62,41 +64,45 @@ fn suspect(name: &str) -> Suspect {
 fn waiting(name: &str, pool: &str, minutes: i64) -> Suspect {
     let mut suspect = suspect(name);
     suspect.need.pool = pool.into();
-    suspect.waits = Some(Waits {
-        is_paused: false,
+    suspect.waiting = Some(WaitingRun {
+        is_cluster_paused: false,
         run: run(name),
         since: ago(minutes),
         may_begin: true,
         is_overdue: minutes > 5,
-        after: None,
+        silent_upstream: None,
         limit: None,
     });
     suspect
 }
 
 fn limited(limit: Limit, suspect: Suspect) -> Suspect {
-    let waits = suspect.waits.map(|waits| Waits { limit: Some(limit), ..waits });
-    Suspect { waits, ..suspect }
+    let waiting = suspect.waiting.map(|waiting| WaitingRun { limit: Some(limit), ..waiting });
+    Suspect { waiting, ..suspect }
 }
 
 /// A schedule whose latest period is owed.
-fn owing(name: &str, owing: Owing, ended: Ended) -> Suspect {
-    let ended = Ended { name: run(name).1, ..ended };
+fn owing(name: &str, owing: OwedKind, ended: EndedRun) -> Suspect {
+    let ended = EndedRun { name: run(name).1, ..ended };
     let owed = OwedWork::one(&format!("namespaces/ops/schedules/{name}"), ago(30), owing, Some(ended));
     Suspect { owed: Some(owed.clone()), reported: Some(owed), ..suspect(name) }
 }
 
 fn failing(name: &str, message: &str) -> Suspect {
     let is_bare = message.starts_with("exit code") && !message.contains(':');
-    let pattern = if is_bare { String::new() } else { crate::likeness::pattern(message) };
-    let ended = Ended { state: pb::run::State::Failed, message: message.into(), pattern, ..Ended::default() };
-    Suspect { failures_in_a_row: 3, ..owing(name, Owing::Failed, ended) }
+    let pattern = if is_bare { String::new() } else { crate::error_pattern::pattern(message) };
+    let ended =
+        EndedRun { state: pb::run::State::Failed, message: message.into(), pattern, ..EndedRun::default() };
+    Suspect { failures_in_a_row: 3, ..owing(name, OwedKind::Failed, ended) }
 }
 
 fn expired(name: &str) -> Suspect {
-    let ended =
-        Ended { state: pb::run::State::Expired, reason: pb::run::Reason::StartDeadline, ..Ended::default() };
-    owing(name, Owing::Missed, ended)
+    let ended = EndedRun {
+        state: pb::run::State::Expired,
+        reason: pb::run::Reason::StartDeadline,
+        ..EndedRun::default()
+    };
+    owing(name, OwedKind::Missed, ended)
 }
 
 fn actions(concern: &pb::Concern) -> Vec<&str> {
@@ -115,7 +121,7 @@ fn facts(suspects: Vec<Suspect>) -> Facts {
 }
 
 /// Each concern as a line: its cause, its subject, the number of schedules, and the sentence.
-fn told(facts: &Facts) -> Vec<String> {
+fn lines(facts: &Facts) -> Vec<String> {
     let line = |concern: &pb::Concern| {
         let pb::Concern { subject, schedule_count, text, .. } = concern;
         format!("{} {subject:?} {schedule_count}: {text}", concern.cause().as_str_name())
@@ -140,14 +146,16 @@ fn late_schedules_share_one_cause_and_a_failure_does_not_end_it() {
         };
         Suspect { late: Some(late), ..suspect(name) }
     };
-    let failed =
-        Suspect { doubts: super::facts::Doubts { done: true, ..Default::default() }, ..suspect("c") };
+    let failed = Suspect {
+        lingering: super::facts::Lingering { is_not_done: true, ..Default::default() },
+        ..suspect("c")
+    };
     let (id, suspects) = (failed.id.0, vec![late("a"), late("b"), failed]);
-    let seen =
+    let judgement =
         findings(&Facts { is_led: true, executors: Some(vec![]), suspects, ..Facts::default() }).unwrap();
-    let texts: Vec<_> = seen.found.iter().map(|finding| finding.concern.text.as_str()).collect();
+    let texts: Vec<_> = judgement.found.iter().map(|finding| finding.concern.text.as_str()).collect();
     assert_eq!(texts, ["2 schedules are not done in time. For example, a is late"]);
-    assert!(seen.is_unwell("AT_RISK", id) && seen.is_unwell("NOT_DONE", id));
+    assert!(judgement.is_unwell("AT_RISK", id) && judgement.is_unwell("NOT_DONE", id));
 }
 
 #[test]
@@ -168,26 +176,26 @@ fn attention_2_a_pool_without_executors_is_one_concern() {
 }
 
 #[test]
-fn attention_1_a_schedule_is_named_under_its_greatest_cause() {
+fn attention_1_a_schedule_is_named_under_its_main_cause() {
     let everything = Suspect {
         success_missed_at: Some(ago(9)),
         owed: failing("a", "").owed,
         ..waiting("a", "mainframe", 23)
     };
     assert_eq!(
-        told(&facts(vec![everything])),
+        lines(&facts(vec![everything])),
         ["NO_EXECUTOR \"mainframe\" 1: ops/a waits for an executor: none takes runs of pool mainframe"]
     );
     // A run that is slow is the reason why the next one waits.
     let mut behind = waiting("a", "default", 23);
-    behind.waits.as_mut().unwrap().may_begin = false;
+    behind.waiting.as_mut().unwrap().may_begin = false;
     assert_eq!(
-        told(&facts(vec![behind.clone()])),
+        lines(&facts(vec![behind.clone()])),
         ["OVERDUE \"namespaces/ops/schedules/a\" 1: ops/a has not begun in time: an earlier run is not over"]
     );
-    behind.slow = Some(Slow { since: ago(3), run: run("a"), expected: Duration::from_secs(600) });
+    behind.slow = Some(SlowRun { since: ago(3), run: run("a"), expected: Duration::from_secs(600) });
     assert_eq!(
-        told(&facts(vec![behind])),
+        lines(&facts(vec![behind])),
         ["SLOW \"namespaces/ops/schedules/a\" 1: ops/a has been running for longer than 10m"]
     );
 }
@@ -215,18 +223,18 @@ fn an_executor_that_drains_takes_nothing() {
 }
 
 #[test]
-fn limits_are_told_once_a_run_is_overdue_and_pauses_of_pools_at_once() {
+fn limits_are_reported_once_a_run_is_overdue_and_pauses_of_pools_at_once() {
     let paused = Limit::PoolPaused { actor: "ann".into(), reason: "migration".into() };
     let full = Limit::PoolSlots(4);
     let namespace = Limit::NamespaceRuns { namespace: "ops".into(), max: 9 };
     let young = |limit: &Limit| limited(limit.clone(), waiting("a", "default", 1));
     assert_eq!(
-        told(&facts(vec![young(&paused), young(&full), young(&namespace)])),
+        lines(&facts(vec![young(&paused), young(&full), young(&namespace)])),
         ["POOL_PAUSED \"default\" 1: ops/a waits for pool default, which is paused by ann: migration"]
     );
     let old = |limit: &Limit, name: &str| limited(limit.clone(), waiting(name, "default", 9));
     assert_eq!(
-        told(&facts(vec![old(&full, "a"), old(&full, "b"), old(&namespace, "c")])),
+        lines(&facts(vec![old(&full, "a"), old(&full, "b"), old(&namespace, "c")])),
         [
             "NO_SLOT \"default\" 2: 2 schedules wait for a slot of pool default, and all 4 are in use",
             "OVERDUE \"namespaces/ops\" 1: ops/c waits for namespace ops, which may run 9 at once",
@@ -240,7 +248,7 @@ fn executors_may_be_busy_or_unknown_or_innocent() {
     let busy = Facts { executors: Some(vec![executor("default", 0)]), ..facts(overdue()) };
     let unknown = Facts { executors: None, ..facts(overdue()) };
     assert_eq!(
-        [told(&busy), told(&unknown), told(&facts(overdue()))].concat(),
+        [lines(&busy), lines(&unknown), lines(&facts(overdue()))].concat(),
         [
             "NO_SLOT \"default\" 1: ops/a waits for a free slot in pool default, and all its executors are busy",
             "OVERDUE \"default\" 1: ops/a waits for an executor or a free slot in pool default",
@@ -260,7 +268,7 @@ fn schedules_that_fail_with_one_message_have_one_cause() {
         failing("e", "no space left"),
     ];
     assert_eq!(
-        told(&facts(failing)),
+        lines(&facts(failing)),
         [
             "FAILING \"\" 2: 2 schedules fail with the same error: connection refused: db-1",
             "FAILING \"namespaces/ops/schedules/c\" 1: ops/c FAILED, 3 runs in a row: exit code 1",
@@ -274,8 +282,8 @@ fn schedules_that_fail_with_one_message_have_one_cause() {
 fn a_pause_is_a_concern_if_it_seems_forgotten() {
     let paused = |name: &str, days: i64, has_end: bool, is_automatic: bool| {
         let (actor, reason) = ("ann".into(), "migration".into());
-        let pause = Paused {
-            with: suspect(name).name,
+        let pause = SchedulePause {
+            resume_target: suspect(name).name,
             since: ago(days * 24 * 60 + 1),
             has_end,
             is_automatic,
@@ -293,13 +301,13 @@ fn a_pause_is_a_concern_if_it_seems_forgotten() {
         paused("by-itself", 0, false, true),
     ];
     let concerns = judge(&facts(suspects));
-    let told: Vec<_> = concerns.iter().map(|concern| (concern.text.as_str(), concern.can_wait)).collect();
+    let lines: Vec<_> = concerns.iter().map(|concern| (concern.text.as_str(), concern.can_wait)).collect();
     let long = "2 schedules have been paused by ann for more than a day, with no end time: migration";
-    assert_eq!(told, [("ops/by-itself paused itself: migration", false), (long, true)]);
+    assert_eq!(lines, [("ops/by-itself paused itself: migration", false), (long, true)]);
 }
 
 #[test]
-fn runs_with_an_unknown_outcome_are_told_by_executor() {
+fn unknown_runs_are_grouped_by_executor() {
     let lost = |schedule: &str, at: i64, executor: &str| Unsettled {
         holds_up: Default::default(),
         id: belfry_core::ScheduleId(0),
@@ -336,7 +344,7 @@ fn runs_with_an_unknown_outcome_are_told_by_executor() {
 }
 
 #[test]
-fn nodes_are_told_last_and_nobody_to_lead_first() {
+fn nodes_come_last_and_a_missing_leader_first() {
     let node = |id: u64| Node { id, address: format!("n{id}:7400"), votes: true, ..Default::default() };
     let away = Node { is_away: true, silent_for: Some(Duration::from_secs(60)), ..node(3) };
     let off = Node { clock_ahead_ms: Some(-812), ..node(2) };
@@ -347,14 +355,14 @@ fn nodes_are_told_last_and_nobody_to_lead_first() {
         "CLOCK_OFF \"2\" 0: The clock of node 2 is 812ms behind the others",
     ];
     let failing = "FAILING \"namespaces/ops/schedules/a\" 1: ops/a FAILED, 3 runs in a row";
-    assert_eq!(told(&led), [&[failing], of_nodes.as_slice()].concat());
+    assert_eq!(lines(&led), [&[failing], of_nodes.as_slice()].concat());
     assert_eq!(judge(&led)[1].since.map(|since| since.seconds * 1000), Some(ago(1).0));
     let alone = Facts { is_led: false, ..led };
     let first = [
         "NO_LEADER \"\" 0: No leader is known: nothing fires until a majority of nodes are up and connected",
         "NODE_AWAY \"3\" 0: Node 3 (n3:7400) does not answer, and the cluster has no leader",
     ];
-    assert_eq!(told(&alone)[..2], first);
+    assert_eq!(lines(&alone)[..2], first);
     assert!(!judge(&alone)[1].can_wait, "without a leader, a dead node cannot wait until the morning");
 }
 
@@ -416,11 +424,11 @@ fn expired_runs_of_a_pool_without_executors_blame_the_pool() {
 }
 
 #[test]
-fn instants_without_rows_and_ledgers_ahead_of_the_clock_are_told_together() {
+fn instants_without_rows_and_ledgers_ahead_of_the_clock_are_one_concern_each() {
     let behind = |name: &str| Suspect { no_row_since: Some(ago(9)), ..suspect(name) };
     let ahead = |name: &str| Suspect { ahead_until: Some(UnixMillis(NOW.0 + MINUTE)), ..suspect(name) };
     assert_eq!(
-        told(&facts(vec![behind("a"), ahead("b"), behind("c"), ahead("d")])),
+        lines(&facts(vec![behind("a"), ahead("b"), behind("c"), ahead("d")])),
         [
             "OVERDUE \"\" 2: The leader is behind: 2 schedules have not fired",
             "AHEAD \"\" 2: A clock was ahead: 2 schedules start nothing until the time that it showed",
@@ -450,10 +458,10 @@ fn a_lost_run_says_why_and_is_run_again_and_never_triggered() {
 }
 
 #[test]
-fn a_pause_does_not_hide_a_debt() {
+fn a_pause_does_not_hide_owed_work() {
     let (actor, reason) = ("ann".into(), "migration".into());
-    let pause = Paused {
-        with: String::new(),
+    let pause = SchedulePause {
+        resume_target: String::new(),
         since: ago(1),
         has_end: true,
         is_automatic: false,
@@ -474,15 +482,15 @@ fn a_pause_does_not_hide_a_debt() {
 fn runs_that_cannot_start_are_a_cause_after_ten_seconds() {
     let held = |name: &str, seconds: i64| {
         let since = UnixMillis(NOW.0 - seconds * 1000);
-        let not_started = NotStarted { run: run(name), since, message: "the registry is down".into() };
-        Suspect { not_started: Some(not_started), ..suspect(name) }
+        let blocked_run = BlockedRun { run: run(name), since, message: "the registry is down".into() };
+        Suspect { blocked_run: Some(blocked_run), ..suspect(name) }
     };
     assert_eq!(
-        told(&facts(vec![held("a", 10), held("b", 9)])),
+        lines(&facts(vec![held("a", 10), held("b", 9)])),
         ["CANNOT_START \"namespaces/ops/schedules/a\" 1: ops/a cannot start: the registry is down"]
     );
     assert_eq!(
-        told(&facts(vec![held("a", 10), held("b", 60)])),
+        lines(&facts(vec![held("a", 10), held("b", 60)])),
         ["CANNOT_START \"\" 2: 2 schedules cannot start: the registry is down"]
     );
 }
@@ -531,7 +539,7 @@ fn a_channel_is_a_cause_once_it_is_refused_or_has_failed_for_a_minute() {
     };
     let channels = vec![channel("away", 1, false), channel("blip", 0, false), channel("gone", 0, true)];
     assert_eq!(
-        told(&Facts { channels, ..facts(vec![]) }),
+        lines(&Facts { channels, ..facts(vec![]) }),
         [
             "CHANNEL_FAILING \"namespaces/ops/channels/away\" 0: Channel ops/away cannot deliver its messages: 410 Gone",
             "CHANNEL_FAILING \"namespaces/ops/channels/gone\" 0: Channel ops/gone cannot deliver its messages: 410 Gone",
@@ -594,9 +602,9 @@ fn a_finding_keeps_its_key_while_its_words_change() {
 fn findings_have_all_members_and_need_known_executors() {
     let mut suspects: Vec<_> = ["a", "b", "c", "d", "e", "f"].map(|name| waiting(name, "dead", 1)).into();
     suspects[0].owed = failing("a", "").owed;
-    let seen = findings(&facts(suspects.clone())).unwrap();
-    assert_eq!((seen.found.len(), seen.found[0].members.len()), (1, 6));
-    let still_fails = |suspect: &Suspect| seen.is_unwell("FAILING", suspect.id.0);
+    let judgement = findings(&facts(suspects.clone())).unwrap();
+    assert_eq!((judgement.found.len(), judgement.found[0].members.len()), (1, 6));
+    let still_fails = |suspect: &Suspect| judgement.is_unwell("FAILING", suspect.id.0);
     assert!(still_fails(&suspects[0]) && !still_fails(&suspects[1]), "the dead pool hides a failure");
     assert!(findings(&Facts { executors: None, ..facts(suspects) }).is_none());
 }
@@ -630,10 +638,10 @@ fn not_done(name: &str, end: UnixMillis, steps: Vec<pb::Step>) -> Suspect {
 #[test]
 fn attention_3_sentence_output_and_step_have_one_subject() {
     let slow = |name: &str| {
-        let slow = Slow { since: NOW, run: run(name), expected: Duration::from_secs(1) };
+        let slow = SlowRun { since: NOW, run: run(name), expected: Duration::from_secs(1) };
         Suspect { slow: Some(slow), ..suspect(name) }
     };
-    let running = not_done("v@a", NOW, crate::steps::running(&run("v@a").1));
+    let running = not_done("v@a", NOW, crate::steps::for_running(&run("v@a").1));
     let waiting = not_done("v@b", NOW.next(), vec![crate::steps::see_wait(&run("v@b").1)]);
     for (suspects, subject) in [
         (vec![failing("v@a", "full"), failing("v@b", "locked")], "v@a"),
@@ -675,7 +683,7 @@ fn only_failures_that_a_later_run_makes_up_for_are_tolerable() {
 #[test]
 fn a_deadline_has_the_subject_of_the_failure_that_it_waits_for() {
     let head = failing("a", "");
-    let late = not_done("b", NOW, crate::steps::serve(head.owed.as_ref().unwrap()));
+    let late = not_done("b", NOW, crate::steps::for_owed(head.owed.as_ref().unwrap()));
     let found = findings(&facts(vec![head, late])).unwrap().found;
     assert_eq!(found[0].work.subjects.len(), 1);
     assert_eq!(found[0].work.subjects, found[1].work.subjects);
@@ -704,7 +712,7 @@ fn card_1_a_message_stands_apart_from_the_sentence() {
 fn the_card_of_several_items_repairs_them_all() {
     let item = |name: &str| {
         let mut item = failing(name, "disk full");
-        item.owed = item.owed.map(|it| OwedWork { has_repair: true, presses: true, ..it });
+        item.owed = item.owed.map(|it| OwedWork { has_repair: true, needs_attention: true, ..it });
         item
     };
     let command = |suspects| only_card(suspects).primary_step.unwrap().command;

@@ -21,16 +21,16 @@ const FOLLOWED_MAX: usize = 8;
 #[derive(Debug, Default)]
 pub struct Upstream {
     next: BTreeSet<ScheduleId>,
-    found: BTreeMap<ScheduleId, InTheWay>,
+    awaited: BTreeMap<ScheduleId, Obstacles>,
     /// The schedules whose items were added.
     groups: BTreeSet<ScheduleId>,
 }
 
 /// The ended work of a schedule that a run waits for.
 #[derive(Clone, Copy, Debug, Default)]
-struct InTheWay {
-    debt: bool,
-    unknown_run: bool,
+struct Obstacles {
+    has_owed_work: bool,
+    has_unknown_run: bool,
 }
 
 /// Reports whether a run of a schedule may be waiting for an upstream schedule.
@@ -76,23 +76,23 @@ impl Upstream {
 
     /// The schedules that were found. Some may be inside the view.
     pub fn schedules(&self) -> impl ExactSizeIterator<Item = ScheduleId> {
-        self.found.keys().copied()
+        self.awaited.keys().copied()
     }
 
     /// Reports whether a run waits for a schedule.
     pub fn has(&self, id: ScheduleId) -> bool {
-        self.found.contains_key(&id)
+        self.awaited.contains_key(&id)
     }
 
     /// Reports whether a run waits for the verdict on a run of a schedule.
     pub fn needs_verdict(&self, id: ScheduleId) -> bool {
-        self.found.get(&id).is_some_and(|it| it.unknown_run)
+        self.awaited.get(&id).is_some_and(|it| it.has_unknown_run)
     }
 
     /// Drops the facts about a schedule outside the view that hold up no run.
     pub fn narrow(&self, mut suspect: Suspect) -> Suspect {
-        let is_debt_awaited = self.found.get(&suspect.id).is_some_and(|it| it.debt);
-        suspect.owed.take_if(|owed| !is_debt_awaited && owed.cause != Cause::Failing);
+        let is_owed_work_awaited = self.awaited.get(&suspect.id).is_some_and(|it| it.has_owed_work);
+        suspect.owed.take_if(|owed| !is_owed_work_awaited && owed.cause != Cause::Failing);
         Suspect {
             is_outside: true,
             reported: None,
@@ -101,7 +101,7 @@ impl Upstream {
             stale: None,
             skipped: None,
             success_missed_at: None,
-            undone: Default::default(),
+            excused_or_open: Default::default(),
             ..suspect
         }
     }
@@ -110,8 +110,8 @@ impl Upstream {
         if !self.has(id) {
             self.next.insert(id);
         }
-        let found = self.found.entry(id).or_default();
-        found.debt |= matches!(wait.obstacle, Obstacle::Owed { .. });
-        found.unknown_run |= wait.obstacle == Obstacle::Unknown;
+        let obstacles = self.awaited.entry(id).or_default();
+        obstacles.has_owed_work |= matches!(wait.obstacle, Obstacle::Owed { .. });
+        obstacles.has_unknown_run |= wait.obstacle == Obstacle::Unknown;
     }
 }

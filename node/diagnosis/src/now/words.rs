@@ -8,16 +8,16 @@ use belfry_schedule::each::SEPARATOR;
 use pb::concern::Cause;
 
 use super::facts::{Limit, Need, Suspect};
-use super::judge::{Affected, Why};
+use super::judge::{Affected, Problem};
 use crate::names::short;
 use crate::words::{NOTHING_FIRES, by, counted, reason_in_words, time};
-use crate::{OwedWork, Owing, items, steps};
+use crate::{OwedKind, OwedWork, items, steps};
 
 /// Kinds of executors that a concern asks to start: as many as a person reads.
 const KINDS_MAX: usize = 3;
 
 /// The cause in one sentence.
-pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
+pub(super) fn text(problem: &Problem, affected: &Affected<'_>) -> String {
     let declared = affected.declared();
     let count = declared.len() as u64;
     let only = declared.first().filter(|_| count == 1).map(|name| short(name));
@@ -27,52 +27,54 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
     };
     let suspect = affected.named().find_map(|(_, suspect)| suspect);
     let late = || suspect.and_then(|it| Some(it.late.as_ref()?.text.clone())).unwrap_or_default();
-    match why {
-        Why::NoLeader => format!("No leader is known: {NOTHING_FIRES}"),
-        Why::NoRow => {
+    match problem {
+        Problem::NoLeader => format!("No leader is known: {NOTHING_FIRES}"),
+        Problem::LeaderBehind => {
             format!(
                 "The leader is behind: {}",
                 counted(count, "schedule has not fired", "schedules have not fired")
             )
         }
-        Why::NoExecutor { pool } => {
+        Problem::NoExecutor { pool } => {
             format!("{} for an executor: none takes runs of pool {pool}", wait())
         }
-        Why::NoFittingExecutor { need: Need { pool, handler, has_params, labels, taker } } => {
+        Problem::NoFittingExecutor { need: Need { pool, handler, has_params, labels, taker } } => {
             let recent = if *taker == Taker::Any { "" } else { ", of a release that supports items" };
             let labels: String = labels.iter().map(|(key, value)| format!(" and {key}={value}")).collect();
             let params = if *has_params { crate::words::TAKES_PARAMS } else { "" };
             format!("{} for an executor with {handler}{labels}{params}{recent}: pool {pool} has none", wait())
         }
-        Why::NoExecutorOfNamespace { pool, namespace } => {
+        Problem::NoExecutorOfNamespace { pool, namespace } => {
             format!("{} for an executor: those of pool {pool} take no runs of namespace {namespace}", wait())
         }
-        Why::Away { .. } => {
-            let away = away(affected);
+        Problem::AwayFromRoster { .. } => {
+            let away = absent_executors(affected);
             let which = if away.len() == 1 { "an executor that is" } else { "executors that are" };
             format!("{} for {which} away: {}", wait(), items::listed(away.into_iter()))
         }
-        Why::Limit { limit: Limit::ItemRuns { max, .. }, .. } => {
+        Problem::Limit { limit: Limit::ItemRuns { max, .. }, .. } => {
             format!("{} for its own items, of which {max} may run at once", wait())
         }
-        Why::Vanished { executor } => {
+        Problem::UnknownRuns { executor } => {
             let on = if executor.is_empty() { String::new() } else { format!(" on {executor}") };
             let runs = only.unwrap_or_else(|| format!("Runs of {}", counted(count, "schedule", "schedules")));
             format!("{runs} may or may not have done the work{on}: the result is unknown")
         }
-        Why::PausedByFailures { schedule, reason } => format!("{} paused itself: {reason}", short(schedule)),
-        Why::Alike { cause: Cause::Failing, .. } => {
+        Problem::PausedByFailures { schedule, reason } => {
+            format!("{} paused itself: {reason}", short(schedule))
+        }
+        Problem::Alike { cause: Cause::Failing, .. } => {
             let run = suspect.and_then(|it| it.owed.as_ref()?.run.as_ref());
             format!(
                 "{count} schedules fail with the same error{}",
                 after_colon(run.map_or("", |it| &it.message))
             )
         }
-        Why::Alike { cause: Cause::CannotStart, .. } => {
-            let wait = suspect.and_then(|it| it.not_started.as_ref());
-            format!("{count} schedules cannot start{}", after_colon(wait.map_or("", |it| &it.message)))
+        Problem::Alike { cause: Cause::CannotStart, .. } => {
+            let blocked = suspect.and_then(|it| it.blocked_run.as_ref());
+            format!("{count} schedules cannot start{}", after_colon(blocked.map_or("", |it| &it.message)))
         }
-        Why::Late { cause, .. } => {
+        Problem::Late { cause, .. } => {
             let items = || affected.schedules.keys().filter_map(|name| Some(name.split_once(SEPARATOR)?.1));
             match (items().count(), &only) {
                 (count @ 2.., Some(group)) => {
@@ -82,62 +84,66 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
                 _ => late(),
             }
         }
-        Why::Alike { cause: Cause::NotDone | Cause::AtRisk, message } => {
+        Problem::Alike { cause: Cause::NotDone | Cause::AtRisk, message } => {
             format!("{count} schedules {message}. For example, {}", late())
         }
-        Why::Alike { message, .. } => format!("{count} schedules have owed periods: {message}"),
-        Why::OwedWork { .. } => suspect
-            .and_then(|suspect| Some(owed(suspect.owed.as_ref()?, suspect.failures_in_a_row)))
+        Problem::Alike { message, .. } => format!("{count} schedules have owed periods: {message}"),
+        Problem::OwedWork { .. } => suspect
+            .and_then(|suspect| Some(owed_sentence(suspect.owed.as_ref()?, suspect.failures_in_a_row)))
             .unwrap_or_default(),
-        Why::CannotStart { schedule } => {
-            let message = suspect.and_then(|suspect| suspect.not_started.as_ref()).map(|one| &*one.message);
+        Problem::CannotStart { schedule } => {
+            let message = suspect.and_then(|suspect| suspect.blocked_run.as_ref()).map(|one| &*one.message);
             format!("{} cannot start{}", short(schedule), after_colon(message.unwrap_or_default()))
         }
-        Why::KeptOff { schedule, executors } => {
+        Problem::RosterFull { schedule, executors } => {
             format!("{} does not run on {executors}: {}", short(schedule), items::IS_FULL)
         }
-        Why::Limit { pool, limit: Limit::PoolPaused { actor, reason } } => {
+        Problem::Limit { pool, limit: Limit::PoolPaused { actor, reason } } => {
             format!("{} for pool {pool}, which is paused{}: {reason}", wait(), by(actor))
         }
-        Why::Limit { pool, limit: Limit::PoolSlots(slots) } => {
+        Problem::Limit { pool, limit: Limit::PoolSlots(slots) } => {
             format!("{} for a slot of pool {pool}, and all {slots} are in use", wait())
         }
-        Why::Limit { limit: Limit::NamespaceRuns { namespace, max }, .. } => {
+        Problem::Limit { limit: Limit::NamespaceRuns { namespace, max }, .. } => {
             format!("{} for namespace {namespace}, which may run {max} at once", wait())
         }
-        Why::ExecutorsBusy { pool } => {
+        Problem::ExecutorsBusy { pool } => {
             format!("{} for a free slot in pool {pool}, and all its executors are busy", wait())
         }
-        Why::InPool { pool } => format!("{} for an executor or a free slot in pool {pool}", wait()),
-        Why::Overdue { schedule, is_behind: true } => {
+        Problem::OverdueInPool { pool } => {
+            format!("{} for an executor or a free slot in pool {pool}", wait())
+        }
+        Problem::Overdue { schedule, is_behind: true } => {
             format!("{} has not begun in time: an earlier run is not over", short(schedule))
         }
-        Why::Overdue { schedule, is_behind: false } => format!("{} has not begun in time", short(schedule)),
-        Why::After { schedule, other } => {
+        Problem::Overdue { schedule, is_behind: false } => {
+            format!("{} has not begun in time", short(schedule))
+        }
+        Problem::WaitsForUpstream { schedule, upstream } => {
             format!(
                 "{} has not begun in time: it waits for work of {} that is not under way",
                 short(schedule),
-                short(other)
+                short(upstream)
             )
         }
-        Why::SuccessMissed { schedule } => {
+        Problem::SuccessMissed { schedule } => {
             format!("{} has not succeeded for longer than expected", short(schedule))
         }
-        Why::Ahead => {
+        Problem::ClockWasAhead => {
             let start = counted(count, "schedule starts", "schedules start");
             format!("A clock was ahead: {start} nothing until the time that it showed")
         }
-        Why::Skipped { schedule } => {
+        Problem::Skipped { schedule } => {
             format!(
                 "{} misses its deadline: its run was skipped, because upstream work was excused",
                 short(schedule)
             )
         }
-        Why::Slow { schedule, expected } => {
+        Problem::Slow { schedule, expected } => {
             let expected = belfry_timing::format_duration(*expected);
             format!("{} has been running for longer than {expected}", short(schedule))
         }
-        Why::NodeAway { node, address, is_last_spare, is_surplus, is_led } => {
+        Problem::NodeAway { node, address, is_last_spare, is_surplus, is_led } => {
             let next = match (is_led, is_last_spare) {
                 (false, _) => ", and the cluster has no leader",
                 (true, true) => ": nothing fires if another one fails",
@@ -147,45 +153,47 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
                 if *is_surplus { ". Without its vote the others would survive one more failure" } else { "" };
             format!("Node {node} ({address}) does not answer{next}{surplus}")
         }
-        Why::ClockOff { node, ahead_ms } => {
+        Problem::ClockOff { node, ahead_ms } => {
             let side = if *ahead_ms > 0 { "ahead of" } else { "behind" };
             format!("The clock of node {node} is {}ms {side} the others", ahead_ms.unsigned_abs())
         }
-        Why::DiskLow { node, free_bytes } => {
+        Problem::DiskLow { node, free_bytes } => {
             format!("Node {node} has {} MiB of disk left, and stops when the disk is full", free_bytes >> 20)
         }
-        Why::DiskSlow { node, sync, is_needed } => {
+        Problem::DiskSlow { node, sync, is_needed } => {
             let effect = if *is_needed { "which makes runs late" } else { "but runs do not wait for it" };
             format!("The disk of node {node} takes {}ms for a sync, {effect}", sync.as_millis())
         }
-        Why::ChannelFailing { channel, error } => {
+        Problem::ChannelFailing { channel, error } => {
             format!("Channel {} cannot deliver its messages: {error}", short(channel))
         }
-        Why::Cluster(notice) => notice.text(),
-        Why::SettingsDiffer(differences) => differences.text(),
-        Why::SetNotInForce(set) => set.text(),
-        Why::ArchiveBehind(archive) => archive.text(),
-        Why::Dropped(dropped) => dropped.text(),
-        Why::DoneTwice { .. } => suspect.and_then(|it| Some(it.doubled.as_ref()?.text())).unwrap_or_default(),
-        Why::Frozen { .. } => suspect.and_then(|it| Some(it.frozen.as_ref()?.text())).unwrap_or_default(),
-        Why::Merged { .. } => suspect.and_then(|it| Some(it.merged.as_ref()?.text())).unwrap_or_default(),
-        Why::Stale { .. } => suspect.and_then(|it| Some(it.stale.as_ref()?.text())).unwrap_or_default(),
-        Why::CalendarEnding { calendar, last_day, has_ended } => {
+        Problem::Cluster(cluster) => cluster.text(),
+        Problem::SettingsDiffer(differences) => differences.text(),
+        Problem::SetNotInForce(set) => set.text(),
+        Problem::ArchiveBehind(archive) => archive.text(),
+        Problem::SettingsDropped(dropped) => dropped.text(),
+        Problem::DoneTwice { .. } => {
+            suspect.and_then(|it| Some(it.doubled.as_ref()?.text())).unwrap_or_default()
+        }
+        Problem::Frozen { .. } => suspect.and_then(|it| Some(it.frozen.as_ref()?.text())).unwrap_or_default(),
+        Problem::Merged { .. } => suspect.and_then(|it| Some(it.merged.as_ref()?.text())).unwrap_or_default(),
+        Problem::Stale { .. } => suspect.and_then(|it| Some(it.stale.as_ref()?.text())).unwrap_or_default(),
+        Problem::CalendarEnding { calendar, last_day, has_ended } => {
             let ends = if *has_ended { "ended" } else { "ends" };
             format!(
                 "Calendar {} {ends} on {last_day}: it has no days for its schedules after that",
                 short(calendar)
             )
         }
-        Why::TokenExpiring { account, at, has_expired } => {
+        Problem::TokenExpiring { account, at, has_expired } => {
             let expires = if *has_expired { "expired" } else { "expires" };
             format!("The last token of account {account} {expires} at {}", time(*at))
         }
-        Why::OpenHandOver { command } => {
+        Problem::OpenHandOver { command } => {
             let held = counted(count, "schedule is", "schedules are");
             format!("{held} in a hand-over that has not finished, so the work may not run at all: {command}")
         }
-        Why::LongPause { actor, reason } => {
+        Problem::LongPause { actor, reason } => {
             let paused = counted(count, "schedule has been paused", "schedules have been paused");
             format!("{paused}{} for more than a day, with no end time: {reason}", by(actor))
         }
@@ -198,7 +206,7 @@ pub(super) fn are_late(cause: Cause) -> &'static str {
 }
 
 /// The end of a cause's sentence: the schedules that wait in a chain. Empty if none does.
-pub(super) fn waiting(affected: &Affected<'_>) -> String {
+pub(super) fn held_up_clause(affected: &Affected<'_>) -> String {
     let it = if affected.schedules.len() == 1 { "it" } else { "them" };
     let (count, is_partial) = affected.held_up_count();
     let least = if is_partial { "at least " } else { "" };
@@ -209,7 +217,7 @@ pub(super) fn waiting(affected: &Affected<'_>) -> String {
 }
 
 /// The sentence about the unserved periods of one schedule.
-pub(super) fn owed(owed: &OwedWork, failures_in_a_row: u32) -> String {
+pub(super) fn owed_sentence(owed: &OwedWork, failures_in_a_row: u32) -> String {
     let (schedule, at) = (short(&owed.schedule), time(owed.at));
     if let Some(person) = owed.canceller() {
         return format!(
@@ -226,18 +234,18 @@ pub(super) fn owed(owed: &OwedWork, failures_in_a_row: u32) -> String {
         return format!("{schedule} {}{often}{}", run.state.as_str_name(), after_colon(&run.message));
     }
     let periods = counted(owed.count, "owed period", "owed periods");
-    let what = match (fate(owed), owed.owing) {
-        (Some(fate), _) => format!("the run of {at} is {fate}"),
-        (None, Owing::Failed) => format!("the run of {at} failed"),
-        (None, Owing::Missed) => format!("no run began for {at}"),
-        (None, Owing::PossiblyDone) => format!("it is not known which work up to {at} was done"),
+    let what = match (run_outcome(owed), owed.kind) {
+        (Some(run_outcome), _) => format!("the run of {at} is {run_outcome}"),
+        (None, OwedKind::Failed) => format!("the run of {at} failed"),
+        (None, OwedKind::Missed) => format!("no run began for {at}"),
+        (None, OwedKind::PossiblyDone) => format!("it is not known which work up to {at} was done"),
     };
     let least = if owed.may_be_more { "at least " } else { "" };
     format!("{schedule} has {least}{periods}: {what}")
 }
 
 /// The state of the run of an unserved period, with its reason.
-pub(super) fn fate(owed: &OwedWork) -> Option<String> {
+pub(super) fn run_outcome(owed: &OwedWork) -> Option<String> {
     let run = owed.run.as_ref()?;
     let why = reason_in_words(run.reason.into()).unwrap_or(&run.message);
     let why = if why.is_empty() { String::new() } else { format!(" ({why})") };
@@ -245,20 +253,20 @@ pub(super) fn fate(owed: &OwedWork) -> Option<String> {
 }
 
 /// The steps against a cause: one group for all of its schedules, or one for each schedule or run.
-pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
+pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
     let runs = || affected.runs.iter().map(|run| run.0.1.as_str());
     let see_wait = || runs().take(1).map(steps::see_wait);
     let each = |of: &dyn Fn(&str, Option<&Suspect>) -> Vec<pb::Step>| {
         affected.named().map(|(name, suspect)| of(name, suspect)).collect()
     };
-    let serve = |suspect: Option<&Suspect>| {
-        suspect.and_then(|suspect| suspect.owed.as_ref()).map(steps::serve).unwrap_or_default()
+    let for_owed = |suspect: Option<&Suspect>| {
+        suspect.and_then(|suspect| suspect.owed.as_ref()).map(steps::for_owed).unwrap_or_default()
     };
-    let all = match why {
-        Why::Vanished { .. } => return for_unknown(affected),
-        Why::PausedByFailures { .. } => {
+    let all = match problem {
+        Problem::UnknownRuns { .. } => return for_unknown(affected),
+        Problem::PausedByFailures { .. } => {
             return each(&|name, suspect| {
-                let mut all = serve(suspect);
+                let mut all = for_owed(suspect);
                 // A repair lifts this pause.
                 if !all.iter().any(|step| step.action() == pb::step::Action::Repair) {
                     all.push(steps::resume(name));
@@ -266,32 +274,32 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
                 all
             });
         }
-        Why::CannotStart { .. } | Why::Alike { cause: Cause::CannotStart, .. } => {
+        Problem::CannotStart { .. } | Problem::Alike { cause: Cause::CannotStart, .. } => {
             return runs().map(|run| vec![steps::inspect(run, steps::REMOVE_OBSTACLE, "why")]).collect();
         }
-        Why::Late { .. } | Why::Alike { cause: Cause::NotDone | Cause::AtRisk, .. } => {
+        Problem::Late { .. } | Problem::Alike { cause: Cause::NotDone | Cause::AtRisk, .. } => {
             return each(&|_, suspect| {
                 suspect.and_then(|it| Some(it.late.as_ref()?.steps.clone())).unwrap_or_default()
             });
         }
-        Why::Alike { .. } if is_all_restored(affected) => {
+        Problem::Alike { .. } if is_all_restored(affected) => {
             let namespaces: BTreeSet<_> =
                 affected.schedules.keys().map(|name| crate::names::namespace_of(name)).collect();
             let only = namespaces.first().filter(|_| namespaces.len() == 1);
             let selection = format!("-N {}", only.unwrap_or(&"-"));
-            vec![steps::vouch(&selection), steps::vouch_as_done(&selection)]
+            vec![steps::repair_restored(&selection), steps::record_restored_as_done(&selection)]
         }
-        Why::OwedWork { .. } | Why::Alike { .. } => {
-            let mut groups: Vec<Vec<_>> = each(&|_, suspect| serve(suspect));
+        Problem::OwedWork { .. } | Problem::Alike { .. } => {
+            let mut groups: Vec<Vec<_>> = each(&|_, suspect| for_owed(suspect));
             if let Some(first) = groups.first_mut() {
-                first.splice(..0, start(affected, None));
-                repair_upstream_items(why, affected, first);
+                first.splice(..0, start_executors(affected, None));
+                repair_upstream_items(problem, affected, first);
             }
             return groups;
         }
-        Why::SuccessMissed { .. } => return each(&|name, _| vec![steps::see_runs(name)]),
-        Why::Ahead => return each(&|name, _| steps::create_again(name)),
-        Why::Stale { .. } => {
+        Problem::SuccessMissed { .. } => return each(&|name, _| vec![steps::see_runs(name)]),
+        Problem::ClockWasAhead => return each(&|name, _| steps::create_again(name)),
+        Problem::Stale { .. } => {
             let mut groups: Vec<Vec<_>> = each(&|_, suspect| {
                 suspect.and_then(|it| Some(it.stale.as_ref()?.steps())).unwrap_or_default()
             });
@@ -301,101 +309,110 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             }
             return groups;
         }
-        Why::DoneTwice { .. } => {
+        Problem::DoneTwice { .. } => {
             return each(&|_, suspect| {
                 suspect.and_then(|it| Some(it.doubled.as_ref()?.steps())).unwrap_or_default()
             });
         }
-        Why::Frozen { .. } => {
+        Problem::Frozen { .. } => {
             let first = affected.named().find_map(|(_, suspect)| suspect?.frozen.as_ref());
-            first.map(super::irregular::Frozen::steps).unwrap_or_default()
+            first.map(super::irregular_periods::FrozenPeriods::steps).unwrap_or_default()
         }
-        Why::Merged { .. } => {
+        Problem::Merged { .. } => {
             let first = affected.named().find_map(|(_, suspect)| suspect?.merged.as_ref());
-            first.map(super::irregular::Merged::steps).unwrap_or_default()
+            first.map(super::irregular_periods::MergedPeriods::steps).unwrap_or_default()
         }
-        Why::Slow { .. } => return runs().map(steps::running).collect(),
+        Problem::Slow { .. } => return runs().map(steps::for_running).collect(),
         // The command stays in the sentence: it is a user's text.
-        Why::OpenHandOver { .. } => {
+        Problem::OpenHandOver { .. } => {
             vec![steps::advice("Give that import again on its host. It makes up for the time in between", "")]
         }
-        Why::LongPause { .. } => {
-            let pause = |suspect: Option<&Suspect>| Some(steps::resume(&suspect?.pause.as_ref()?.with));
+        Problem::LongPause { .. } => {
+            let pause =
+                |suspect: Option<&Suspect>| Some(steps::resume(&suspect?.pause.as_ref()?.resume_target));
             let mut groups: Vec<Vec<_>> = each(&|_, suspect| pause(suspect).into_iter().collect());
             groups.dedup();
             return groups;
         }
-        Why::NoLeader => vec![steps::advice(
+        Problem::NoLeader => vec![steps::advice(
             "Start the nodes that do not answer, or fix their network",
             "belfry cluster status",
         )],
-        Why::Skipped { .. } => {
+        Problem::Skipped { .. } => {
             runs().take(1).map(|run| steps::inspect(run, "See why it was skipped", "why")).collect()
         }
-        Why::NoRow => vec![steps::see_leader()],
-        Why::NoExecutor { .. } => start(affected, None),
-        Why::NoFittingExecutor { .. } => {
-            let roll_back = affected.named().find_map(|(_, suspect)| suspect?.roll_back.as_deref().cloned());
-            start(affected, None).into_iter().chain(roll_back).collect()
+        Problem::LeaderBehind => vec![steps::see_leader()],
+        Problem::NoExecutor { .. } => start_executors(affected, None),
+        Problem::NoFittingExecutor { .. } => {
+            let roll_back_step =
+                affected.named().find_map(|(_, suspect)| suspect?.roll_back_step.as_deref().cloned());
+            start_executors(affected, None).into_iter().chain(roll_back_step).collect()
         }
-        Why::Away { .. } => {
-            let forget = format!("belfry executor forget {}", away(affected).first().unwrap_or(&"NAME"));
+        Problem::AwayFromRoster { .. } => {
+            let forget =
+                format!("belfry executor forget {}", absent_executors(affected).first().unwrap_or(&"NAME"));
             vec![
                 steps::advice("Start the executor under the same name, and it makes up for its runs", ""),
                 steps::advice("If it is gone for good, take it off the rosters", forget),
             ]
         }
-        Why::Limit { limit: Limit::ItemRuns { group, .. }, .. } => {
+        Problem::Limit { limit: Limit::ItemRuns { group, .. }, .. } => {
             let set = format!("belfry schedule set {} --each-max …", short(group));
             vec![steps::advice("Let more items run at once, or allow more time with --start-grace", set)]
         }
-        Why::KeptOff { schedule, .. } => vec![
+        Problem::RosterFull { schedule, .. } => vec![
             steps::see_namespace(crate::names::namespace_of(schedule)),
             steps::advice("Take executors that are gone off the rosters", "belfry executor forget NAME"),
         ],
-        Why::NoExecutorOfNamespace { namespace, .. } => start(affected, Some(namespace)),
-        Why::Limit { pool, limit: Limit::PoolPaused { .. } } => vec![steps::resume_pool(pool)],
-        Why::Limit { pool, limit: Limit::PoolSlots(_) } => {
+        Problem::NoExecutorOfNamespace { namespace, .. } => start_executors(affected, Some(namespace)),
+        Problem::Limit { pool, limit: Limit::PoolPaused { .. } } => vec![steps::resume_pool(pool)],
+        Problem::Limit { pool, limit: Limit::PoolSlots(_) } => {
             see_wait().chain([steps::widen_pool(pool)]).collect()
         }
-        Why::Limit { limit: Limit::NamespaceRuns { namespace, .. }, .. } => {
+        Problem::Limit { limit: Limit::NamespaceRuns { namespace, .. }, .. } => {
             see_wait().chain([steps::see_namespace(namespace)]).collect()
         }
-        Why::ExecutorsBusy { .. } => see_wait().chain(start(affected, None)).collect(),
-        Why::InPool { .. } | Why::Overdue { .. } | Why::After { .. } => see_wait().collect(),
-        Why::Cluster(notice) => notice.steps(),
-        Why::NodeAway { node, is_surplus: true, .. } => vec![
+        Problem::ExecutorsBusy { .. } => see_wait().chain(start_executors(affected, None)).collect(),
+        Problem::OverdueInPool { .. } | Problem::Overdue { .. } | Problem::WaitsForUpstream { .. } => {
+            see_wait().collect()
+        }
+        Problem::Cluster(cluster) => cluster.steps(),
+        Problem::NodeAway { node, is_surplus: true, .. } => vec![
             steps::advice(
                 "If another node has replaced it, remove it",
                 format!("belfry cluster remove {node}"),
             ),
             steps::advice("Otherwise start the node, or fix its network", ""),
         ],
-        Why::NodeAway { node, is_led, .. } => {
+        Problem::NodeAway { node, is_led, .. } => {
             let remove = format!("belfry cluster remove {node}");
             // Members change only under a leader.
             let remove =
                 is_led.then(|| steps::advice("If it is gone for good, remove it and add another", remove));
             [steps::advice("Start the node, or fix its network", "")].into_iter().chain(remove).collect()
         }
-        Why::ClockOff { .. } => vec![steps::advice("Fix the time service on that machine", "timedatectl")],
-        Why::DiskLow { .. } => vec![steps::advice("Free some space on its disk, or enlarge the disk", "")],
-        Why::DiskSlow { .. } => vec![
+        Problem::ClockOff { .. } => {
+            vec![steps::advice("Fix the time service on that machine", "timedatectl")]
+        }
+        Problem::DiskLow { .. } => {
+            vec![steps::advice("Free some space on its disk, or enlarge the disk", "")]
+        }
+        Problem::DiskSlow { .. } => vec![
             steps::advice("Look for other writers or a throttled volume on that machine", "iostat -x 1"),
             steps::advice("Give the node a faster disk, or one of its own", ""),
         ],
-        Why::ChannelFailing { channel, .. } => {
+        Problem::ChannelFailing { channel, .. } => {
             let test = format!("belfry channel test {}", short(channel));
             vec![steps::advice("Fix the receiver or the channel, then test it", test)]
         }
-        Why::SettingsDiffer(_) => vec![steps::advice(
+        Problem::SettingsDiffer(_) => vec![steps::advice(
             "Compare the values of the nodes, make them equal, and restart the nodes that you have changed",
             "belfry node --config FILE --print-config",
         )],
-        Why::SetNotInForce(set) => set.steps(),
-        Why::ArchiveBehind(archive) => archive.steps(),
-        Why::Dropped(dropped) => vec![dropped.remedy()],
-        Why::CalendarEnding { calendar, .. } => vec![
+        Problem::SetNotInForce(set) => set.steps(),
+        Problem::ArchiveBehind(archive) => archive.steps(),
+        Problem::SettingsDropped(dropped) => vec![dropped.remedy()],
+        Problem::CalendarEnding { calendar, .. } => vec![
             steps::advice(
                 "Add a newer file, with the same filters as before",
                 format!("belfry calendar import {} FILE --merge", short(calendar)),
@@ -405,12 +422,12 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
                 format!("belfry calendar set {} --add-day DAY --until DATE", short(calendar)),
             ),
         ],
-        Why::TokenExpiring { account, .. } => {
+        Problem::TokenExpiring { account, .. } => {
             let token = format!("belfry account token {account}");
             vec![steps::advice("If the account is still in use, give it a new token", token)]
         }
     };
-    let replacements = affected.named().filter_map(|(_, suspect)| suspect?.replacement.as_deref().cloned());
+    let replacements = affected.named().filter_map(|(_, suspect)| suspect?.replace_step.as_deref().cloned());
     vec![all.into_iter().chain(replacements).collect()]
 }
 
@@ -435,8 +452,8 @@ fn for_unknown(affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
 }
 
 /// Widens the repair of one item to all, if several hold up the view. The repair of the view does not reach them.
-fn repair_upstream_items(why: &Why, affected: &Affected<'_>, first: &mut [pb::Step]) {
-    let Why::OwedWork { schedule, .. } = why else { return };
+fn repair_upstream_items(problem: &Problem, affected: &Affected<'_>, first: &mut [pb::Step]) {
+    let Problem::OwedWork { schedule, .. } = problem else { return };
     let outside = affected.schedules.values().flatten().filter(|suspect| suspect.is_outside);
     if outside.count() > 1
         && let Some(step) = first.iter_mut().find(|step| step.action() == pb::step::Action::Repair)
@@ -446,7 +463,7 @@ fn repair_upstream_items(why: &Why, affected: &Affected<'_>, first: &mut [pb::St
 }
 
 /// The names of the executors on rosters that are missing.
-fn away<'a>(affected: &Affected<'a>) -> BTreeSet<&'a str> {
+fn absent_executors<'a>(affected: &Affected<'a>) -> BTreeSet<&'a str> {
     let name = |need: &&'a Need| match &need.taker {
         Taker::Named(name) => Some(name.as_str()),
         Taker::Any | Taker::KnowsItems => None,
@@ -455,7 +472,7 @@ fn away<'a>(affected: &Affected<'a>) -> BTreeSet<&'a str> {
 }
 
 /// Starts one executor of each kind that is missing. A refused one comes first.
-fn start(affected: &Affected<'_>, namespace: Option<&str>) -> Vec<pb::Step> {
+fn start_executors(affected: &Affected<'_>, namespace: Option<&str>) -> Vec<pb::Step> {
     let start = |need: &&Need| steps::start_executor(&need.pool, &need.handler, &need.labels, namespace);
     let mut ways: Vec<_> = affected.needs.iter().map(start).collect();
     ways.dedup();

@@ -3,15 +3,15 @@
 use belfry_core::UnixMillis;
 use belfry_proto::v1 as pb;
 use pb::fact::{Kind, Wait};
-use pb::period::{Cause as Excuse, State as Period};
+use pb::period::{Cause as PeriodCause, State as Period};
 use pb::run::{Reason, State};
 use pb::run_explanation::Finding;
 
 use crate::causes::traits;
 use crate::names::{self, last_segment, short};
-use crate::owed::Ended;
+use crate::owed::EndedRun;
 use crate::words::{self, time};
-use crate::{OwedWork, Owing, deadline, steps, wire};
+use crate::{OwedKind, OwedWork, deadline, steps, wire};
 
 /// The advice for a skipped run of a triggered chain, unless a repair names the failed run.
 const REPAIR_UPSTREAM: &str = "If a run before it has failed, repair that one: the chain then continues";
@@ -23,7 +23,7 @@ pub fn complete(answer: &mut pb::RunExplanation) {
 
 /// Adds the headline, the sentences of the facts, and the steps.
 pub fn complete_by(state: &belfry_core::State, answer: &mut pb::RunExplanation) {
-    let repairs = super::repairs::steps(state, answer, standing(answer));
+    let repairs = super::repairs::steps(state, answer, final_run(answer));
     complete_with(answer, repairs);
     if wait(&answer.facts).is_some_and(|fact| fact.wait() == Wait::ExecutorWithHandler)
         && let Ok(key) = names::parse_schedule(&answer.schedule, usize::MAX)
@@ -38,7 +38,7 @@ fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>
     for fact in &mut answer.facts {
         fact.sentence = words::fact::sentence(fact);
     }
-    answer.headline = headline(answer) + &of_period(answer).unwrap_or_default();
+    answer.headline = headline(answer) + &period_sentence(answer).unwrap_or_default();
     // Without its rows, a period that a person has settled would read like one that simply ran.
     if answer.finding() == Finding::Dropped
         && let Some(last) = answer.facts.iter().rfind(|fact| fact.kind() == Kind::Audited)
@@ -50,7 +50,7 @@ fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>
         let lateness = deadline::in_words(missed.duration);
         answer.headline.push_str(&format!(" The work ended {lateness} after its deadline."));
     }
-    let mut own = match (standing(answer), fact(answer, Kind::Deleted)) {
+    let mut own = match (final_run(answer), fact(answer, Kind::Deleted)) {
         (Some(run), Some(_)) => on_run_of_deleted(run),
         (Some(run), None) => on_run(answer, run),
         (None, _) => on_finding(answer),
@@ -62,9 +62,9 @@ fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>
                 || (has_repair && step.action() == pb::step::Action::Settle)
                 || step.text == REPAIR_UPSTREAM
         };
-        let place = own.iter().position(is_former).unwrap_or(0);
+        let index = own.iter().position(is_former).unwrap_or(0);
         own.retain(|step| !is_former(step));
-        own.splice(place..place, repairs);
+        own.splice(index..index, repairs);
     }
     let ahead = fact(answer, Kind::Ahead).map(|_| steps::create_again(&answer.schedule));
     // This answer is the one that such a step asks for.
@@ -81,14 +81,14 @@ fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>
 
 /// Reports whether a concern of the schedule bears on the explained run or instant.
 pub fn bears_on(concern: &pb::Concern, answer: &pb::RunExplanation) -> bool {
-    let run = standing(answer);
+    let run = final_run(answer);
     let is_named = run.is_some_and(|run| concern.runs.contains(&run.name));
     let waits = answer.finding() == Finding::NoRow || run.is_some_and(|run| run.state() == State::Due);
     let owed = answer.period.as_ref().filter(|period| period.owing);
     let is_owed =
         owed.is_some_and(|period| concern.steps.iter().any(|step| dismisses(step, period.end_time)));
     let is_stale = concern.cause() == pb::concern::Cause::StaleRuns
-        && answer.period.as_ref().is_some_and(|period| period.cause() == Excuse::Stale);
+        && answer.period.as_ref().is_some_and(|period| period.cause() == PeriodCause::Stale);
     let is_merged = concern.cause() == pb::concern::Cause::MergedPeriods
         && answer.run.as_ref().is_some_and(|run| run.state() == State::Merged);
     is_named || is_owed || is_stale || is_merged || (waits && traits(concern.cause()).holds_up)
@@ -110,7 +110,7 @@ fn includes(one: &pb::Step, other: &pb::Step) -> bool {
 }
 
 /// The run that stands for the instant in the end.
-fn standing(answer: &pb::RunExplanation) -> Option<&pb::Run> {
+fn final_run(answer: &pb::RunExplanation) -> Option<&pb::Run> {
     answer.stands_for.as_ref().or(answer.run.as_ref())
 }
 
@@ -125,7 +125,7 @@ fn completed_after(answer: &pb::RunExplanation) -> Option<u32> {
 
 fn headline(answer: &pb::RunExplanation) -> String {
     let schedule = short(&answer.schedule);
-    let both = |at| wire::instant(at).map(|at| both_clocks(at, &answer.time_zone));
+    let both = |at| wire::instant(at).map(|at| in_both_zones(at, &answer.time_zone));
     let time = both(answer.time).unwrap_or_else(|| "that time".to_owned());
     let is = |run: &pb::Run| format!("{} is {}", short(&run.name), run.state().as_str_name());
     match (answer.finding(), &answer.run, &answer.stands_for) {
@@ -169,11 +169,11 @@ fn headline(answer: &pb::RunExplanation) -> String {
 }
 
 /// A sentence on the period, unless the state of the run says it all.
-fn of_period(answer: &pb::RunExplanation) -> Option<String> {
+fn period_sentence(answer: &pb::RunExplanation) -> Option<String> {
     let period = answer.period.as_ref()?;
-    let is_plain = match standing(answer).map(pb::Run::state) {
+    let is_plain = match final_run(answer).map(pb::Run::state) {
         Some(State::Due | State::Running) => true,
-        Some(State::Succeeded) => !period.owing && period.cause() != Excuse::Stale,
+        Some(State::Succeeded) => !period.owing && period.cause() != PeriodCause::Stale,
         Some(State::Unknown) => period.state() == Period::Unknown,
         Some(_) | None => false,
     };
@@ -183,7 +183,7 @@ fn of_period(answer: &pb::RunExplanation) -> Option<String> {
 }
 
 /// An instant in UTC, and in the zone of the schedule if that is another one.
-fn both_clocks(at: UnixMillis, zone: &str) -> String {
+fn in_both_zones(at: UnixMillis, zone: &str) -> String {
     let zone = belfry_timing::TimeZone::parse(zone).ok().filter(|_| zone != "UTC");
     match zone {
         Some(zone) => format!("{} ({})", time(at), belfry_timing::format_clock(at.0, &zone)),
@@ -194,7 +194,7 @@ fn both_clocks(at: UnixMillis, zone: &str) -> String {
 /// The steps for a run of a deleted schedule, which cannot run again.
 fn on_run_of_deleted(run: &pb::Run) -> Vec<pb::Step> {
     match run.state() {
-        State::Running => steps::running(&run.name),
+        State::Running => steps::for_running(&run.name),
         State::Failed | State::TimedOut => vec![steps::see_output(&run.name)],
         State::Unknown => vec![steps::settle(&run.name, &run.executor_name)],
         State::Due
@@ -212,8 +212,8 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
     let resume = fact(answer, Kind::Paused).map(|_| steps::resume(schedule));
     let is_extra = answer.period.is_none() && run.window_start_time == run.nominal_time;
     let mut all = match run.state() {
-        State::Succeeded | State::Merged | State::Unspecified => return on_debt(answer),
-        State::Running => return steps::running(&run.name),
+        State::Succeeded | State::Merged | State::Unspecified => return on_owed(answer),
+        State::Running => return steps::for_running(&run.name),
         State::Unknown => vec![steps::settle(&run.name, &run.executor_name)],
         State::Due => {
             let blocked =
@@ -226,7 +226,7 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
         State::Skipped if is_extra && run.reason() == Reason::AfterExcused => {
             vec![steps::advice(REPAIR_UPSTREAM, "")]
         }
-        _ if answer.period.as_ref().is_some_and(is_answered) => return Vec::new(),
+        _ if answer.period.as_ref().is_some_and(needs_no_run) => return Vec::new(),
         State::Failed | State::TimedOut | State::Expired | State::Skipped | State::Cancelled => {
             let freeze = fact(answer, Kind::FreezeEnds).filter(|_| run.reason() == Reason::Blackout);
             let freeze = freeze.map(|freeze| steps::see_freeze(schedule, &freeze.text));
@@ -238,44 +238,48 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
 }
 
 /// Reports whether a period calls for no run: it is served, held, dismissed, or waits to be settled (STEP-2).
-fn is_answered(period: &pb::Period) -> bool {
+fn needs_no_run(period: &pb::Period) -> bool {
     let is_given_up =
-        period.cause() == Excuse::Dismissed || (period.state() == Period::Blurred && !period.owing);
+        period.cause() == PeriodCause::Dismissed || (period.state() == Period::Blurred && !period.owing);
     is_given_up || matches!(period.state(), Period::Served | Period::Open | Period::Unknown)
 }
 
 /// The steps for a run that ended without success.
 fn on_ended(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
     match &answer.period {
-        Some(period) if period.owing => on_debt(answer),
+        Some(period) if period.owing => on_owed(answer),
         Some(_) => vec![steps::repeat(&run.name, "If you still need its work, run it")],
         // A trigger has no period, and an older node sends none.
         None => {
             let at = wire::instant(run.nominal_time).unwrap_or_default();
-            let ended = Some(Ended { name: run.name.clone(), ..Ended::default() });
-            let one = OwedWork::one(&answer.schedule, at, Owing::of(run.state(), run.reason()), ended);
-            steps::serve(&OwedWork { has_coverage: false, ..one })
+            let ended = Some(EndedRun { name: run.name.clone(), ..EndedRun::default() });
+            let one = OwedWork::one(&answer.schedule, at, OwedKind::of(run.state(), run.reason()), ended);
+            steps::for_owed(&OwedWork { has_coverage: false, ..one })
         }
     }
 }
 
 /// The steps for the period of an explanation, if it is a debt.
-fn on_debt(answer: &pb::RunExplanation) -> Vec<pb::Step> {
+fn on_owed(answer: &pb::RunExplanation) -> Vec<pb::Step> {
     let Some(period) = answer.period.as_ref().filter(|period| period.owing) else { return Vec::new() };
     let [start, at] = [period.start_time, period.end_time].map(|at| wire::instant(at).unwrap_or_default());
-    let (owing, first) = match period.cause() {
-        Excuse::Failed => (Owing::Failed, at),
-        Excuse::Missed => (Owing::Missed, at),
-        _blurred => (Owing::PossiblyDone, start.next()),
+    let (kind, first) = match period.cause() {
+        PeriodCause::Failed => (OwedKind::Failed, at),
+        PeriodCause::Missed => (OwedKind::Missed, at),
+        _possibly_done => (OwedKind::PossiblyDone, start.next()),
     };
-    let run = (!period.run.is_empty()).then(|| Ended { name: period.run.clone(), ..Ended::default() });
-    steps::serve(&OwedWork { stretch: (first, at), first, ..OwedWork::one(&answer.schedule, at, owing, run) })
+    let run = (!period.run.is_empty()).then(|| EndedRun { name: period.run.clone(), ..EndedRun::default() });
+    steps::for_owed(&OwedWork {
+        stretch: (first, at),
+        first,
+        ..OwedWork::one(&answer.schedule, at, kind, run)
+    })
 }
 
 /// The steps for a run that waits. Empty if only time helps.
 pub(crate) fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<pb::Step> {
     let holders = facts.iter().filter(|fact| fact.kind() == Kind::Holder);
-    let mut all: Vec<_> = holders.flat_map(|holder| steps::running(&holder.run)).collect();
+    let mut all: Vec<_> = holders.flat_map(|holder| steps::for_running(&holder.run)).collect();
     let Some(waits) = wait(facts) else { return all };
     let namespace = (waits.wait() == Wait::ExecutorOfNamespace).then(|| names::namespace_of(schedule));
     let start = || steps::start_executor(&waits.pool, &waits.handler, &waits.executor_labels, namespace);
@@ -340,7 +344,7 @@ fn on_finding(answer: &pb::RunExplanation) -> Vec<pb::Step> {
         Finding::NotYet => fact(answer, Kind::Paused).map(|_| steps::resume(schedule)).into_iter().collect(),
         Finding::NoRow => vec![steps::see_leader()],
         Finding::AfterSchedule => vec![steps::see_runs(schedule)],
-        Finding::Dropped | Finding::BeforeSchedule => on_debt(answer),
+        Finding::Dropped | Finding::BeforeSchedule => on_owed(answer),
         Finding::Row | Finding::Unspecified => Vec::new(),
     }
 }

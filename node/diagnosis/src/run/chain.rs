@@ -12,7 +12,7 @@ use crate::names;
 use crate::words::time;
 
 /// Links that one explanation tells.
-const TOLD_MAX: usize = 32;
+const WAITS_MAX: usize = 32;
 
 /// Schedules that one answer names as left out.
 const LEFT_OUT_MAX: usize = 100;
@@ -24,23 +24,23 @@ pub(super) fn waits(state: &State, run: &Run) -> Vec<pb::Fact> {
         state.waits_of(run).into_iter().map(|wait| (None, wait)).collect::<Vec<_>>(),
     );
     next.reverse();
-    while let Some((through, wait)) = next.pop().filter(|_| facts.len() < TOLD_MAX) {
-        let Some(other) = state.schedule(wait.schedule) else { continue };
+    while let Some((through, wait)) = next.pop().filter(|_| facts.len() < WAITS_MAX) {
+        let Some(upstream) = state.schedule(wait.schedule) else { continue };
         let (awaited, condition) = awaited(state, &wait);
         let by_way_of = through.map_or_else(String::new, |name| format!(", through {name},"));
-        let group = other.item().and_then(|_| state.schedule_named(&other.key.declared()));
+        let group = upstream.item().and_then(|_| state.schedule_named(&upstream.key.declared()));
         let items = group.and_then(|group| crate::items::counts(state, group));
         let items =
             items.map_or_else(String::new, |items| format!(", and for all other items ({})", items.summary));
         facts.push(pb::Fact {
-            text: format!("waits{by_way_of} for {}, {condition}{items}", other.key.name),
-            run: awaited.map_or_else(String::new, |run| names::run_name(&other.key, run)),
+            text: format!("waits{by_way_of} for {}, {condition}{items}", upstream.key.name),
+            run: awaited.map_or_else(String::new, |run| names::run_name(&upstream.key, run)),
             state: awaited.map(|run| names::run_state(&run.state)).unwrap_or_default().into(),
             wait: pb::fact::Wait::After.into(),
             ..fact(Kind::WaitsFor)
         });
         let further = awaited.map(|run| state.waits_of(run)).unwrap_or_default();
-        next.extend(further.into_iter().rev().map(|wait| (Some(&other.key.name), wait)));
+        next.extend(further.into_iter().rev().map(|wait| (Some(&upstream.key.name), wait)));
     }
     facts
 }
@@ -82,11 +82,11 @@ pub fn left_out(state: &State, head: &ScheduleKey, action: &Action) -> Vec<Strin
         let more = if has_more { ", with the schedules that have its instants" } else { "" };
         format!("{} is left out{more}: {why}", schedule.key.name)
     };
-    let mut told: Vec<_> = all.iter().take(LEFT_OUT_MAX).map(sentence).collect();
+    let mut sentences: Vec<_> = all.iter().take(LEFT_OUT_MAX).map(sentence).collect();
     if all.len() > LEFT_OUT_MAX {
-        told.push(format!("{} schedules are left out in all", all.len()));
+        sentences.push(format!("{} schedules are left out in all", all.len()));
     }
-    told
+    sentences
 }
 
 /// The names of the schedules that a trigger does not wait for.

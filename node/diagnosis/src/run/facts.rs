@@ -43,7 +43,7 @@ pub(crate) fn holder(state: &State, run: &Run) -> Option<pb::Fact> {
 /// Puts facts in order (FACT-1). One without a time of its own belongs to the one before it.
 pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
     let mut last = (i64::MIN, 0);
-    let place = |fact: pb::Fact| {
+    let with_key = |fact: pb::Fact| {
         let part = match fact.kind() {
             Kind::Offered | Kind::WaitsFor | Kind::Holder | Kind::OlderDefinition => 1,
             Kind::MayBegin
@@ -90,9 +90,9 @@ pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
         }
         (part, if part == 0 { last } else { (0, 0) }, fact)
     };
-    let mut placed: Vec<_> = facts.into_iter().map(place).collect();
-    placed.sort_by_key(|(part, time, _)| (*part, *time));
-    placed.into_iter().map(|(_, _, fact)| fact).collect()
+    let mut keyed: Vec<_> = facts.into_iter().map(with_key).collect();
+    keyed.sort_by_key(|(part, time, _)| (*part, *time));
+    keyed.into_iter().map(|(_, _, fact)| fact).collect()
 }
 
 /// Everything about a row.
@@ -118,17 +118,17 @@ pub fn is_kept(facts: &[pb::Fact]) -> bool {
 }
 
 fn origin(schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
-    let by_somebody = |kind| pb::Fact { actor: run.rare.actor.to_string(), ..at(kind, run.created_at) };
+    let by_actor = |kind| pb::Fact { actor: run.rare.actor.to_string(), ..at(kind, run.created_at) };
     let mut facts = match run.trigger {
         Trigger::Timer | Trigger::CatchUp => vec![at(Kind::Nominal, run.nominal_at)],
-        Trigger::Manual => vec![by_somebody(Kind::Triggered)],
-        Trigger::Resume => vec![by_somebody(Kind::Resumed)],
+        Trigger::Manual => vec![by_actor(Kind::Triggered)],
+        Trigger::Resume => vec![by_actor(Kind::Resumed)],
         Trigger::Repeat => vec![
             at(Kind::Nominal, run.nominal_at),
             pb::Fact {
                 run: names::repeated_name(&schedule.key, run).unwrap_or_default(),
                 text: run.rare.repeats.as_ref().map_or_else(String::new, |run| run.reason.to_string()),
-                ..by_somebody(Kind::Repeated)
+                ..by_actor(Kind::Repeated)
             },
         ],
         Trigger::Backfill(id) => vec![

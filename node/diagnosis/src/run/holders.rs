@@ -63,7 +63,7 @@ pub fn pause_of_pool(state: &State, run: &Run, wait: Wait) -> Option<String> {
     let ObjectKind::Pool(pool) = &state.object(&ObjectName::Pool(pool.as_str().into()))?.kind else {
         return None;
     };
-    let verdict = pool.paused.as_ref()?;
-    let since = belfry_timing::format_time(verdict.at.0);
-    Some(format!(" by {} since {since}: {}", verdict.actor, verdict.reason))
+    let pause = pool.paused.as_ref()?;
+    let since = belfry_timing::format_time(pause.at.0);
+    Some(format!(" by {} since {since}: {}", pause.actor, pause.reason))
 }

@@ -13,7 +13,7 @@ pub fn covering<'a>(state: &'a State, run: &Run) -> Option<&'a Run> {
     match state.state_of_window(run)? {
         PeriodKind::Done => state.done_by(run),
         PeriodKind::Open => state.held_by(run),
-        _unserved => None,
+        _not_done => None,
     }
 }
 
@@ -23,9 +23,9 @@ pub fn period(state: &State, schedule: &Schedule, at: UnixMillis, run: Option<&R
     let window_start_at = Window::of_range(at, at.next()).start;
     let moment = Run { window_start_at, ..Run::due(RunId::default(), schedule, at, Trigger::Timer, at) };
     let subject = run.unwrap_or(&moment);
-    let account = state.periods(schedule.id);
-    let owed = account.spans(subject.window()).filter(|span| span.kind.is_failed_or_missed()).last();
-    if let Some((window, kind)) = owed.and_then(|span| account.period_at(span.end)) {
+    let coverage = state.periods(schedule.id);
+    let owed = coverage.spans(subject.window()).filter(|span| span.kind.is_failed_or_missed()).last();
+    if let Some((window, kind)) = owed.and_then(|span| coverage.period_at(span.end)) {
         return Some(periods::with_run(
             periods::period(window, kind),
             state,
@@ -33,7 +33,8 @@ pub fn period(state: &State, schedule: &Schedule, at: UnixMillis, run: Option<&R
         ));
     }
     let found = periods::of_run(state, subject)?;
-    let whole = account.spans(Window::ALL).find(|span| span.kind.is_possibly_done() && span.window().has(at));
+    let whole =
+        coverage.spans(Window::ALL).find(|span| span.kind.is_possibly_done() && span.window().has(at));
     Some(match (whole.filter(|_| found.state() == pb::period::State::Blurred), run) {
         (Some(whole), _) => periods::stretch(&whole),
         (None, Some(_)) => found,

@@ -16,13 +16,13 @@ const FOLLOWED_MAX: usize = 32;
 pub(super) fn steps(
     state: &State,
     answer: &pb::RunExplanation,
-    standing: Option<&pb::Run>,
+    final_run: Option<&pb::Run>,
 ) -> Option<Vec<pb::Step>> {
     if !state.has(Feature::Repairs) {
         return None;
     }
     let schedule = state.schedule_named(&names::parse_schedule(&answer.schedule, usize::MAX).ok()?)?;
-    let run = standing.and_then(|run| {
+    let run = final_run.and_then(|run| {
         let (_, key) = names::parse_run(&run.name, usize::MAX).ok()?;
         state.run_at(schedule.id, key.nominal_at, key.series)
     });
@@ -50,12 +50,12 @@ fn for_unknown(state: &State, schedule: &Schedule, run: &Run) -> pb::Step {
 /// The repairs of the failed triggers behind which a run of their chain was skipped.
 fn for_skipped(state: &State, schedule: &Schedule, at: UnixMillis) -> Vec<pb::Step> {
     let mut all = Vec::new();
-    let mut seen = BTreeSet::new();
+    let mut visited = BTreeSet::new();
     let mut next = vec![schedule];
-    while seen.len() < FOLLOWED_MAX
+    while visited.len() < FOLLOWED_MAX
         && let Some(schedule) = next.pop()
     {
-        if !seen.insert(schedule.id) {
+        if !visited.insert(schedule.id) {
             continue;
         }
         if state.failed_trigger(schedule).is_some_and(|run| run.nominal_at == at) {
@@ -71,15 +71,15 @@ fn for_skipped(state: &State, schedule: &Schedule, at: UnixMillis) -> Vec<pb::St
 /// The repairs of the debts and UNKNOWN runs that a run waits for, and of the runs on the way that wait for former executors.
 fn for_waiting(state: &State, run: &Run) -> Vec<pb::Step> {
     let mut all = Vec::new();
-    let mut seen = BTreeSet::new();
+    let mut visited = BTreeSet::new();
     let mut next = vec![run];
-    while seen.len() < FOLLOWED_MAX
+    while visited.len() < FOLLOWED_MAX
         && let Some(run) = next.pop()
     {
-        if !seen.insert(run.id) {
+        if !visited.insert(run.id) {
             continue;
         }
-        all.extend(steps::replace(state, run));
+        all.extend(steps::for_stranded(state, run));
         for wait in state.waits_of(run) {
             match wait.obstacle {
                 Obstacle::Open(other) => next.extend(state.run(other)),

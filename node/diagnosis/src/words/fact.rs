@@ -8,7 +8,7 @@ use crate::names::{last_segment, short};
 use crate::{deadline, wire};
 
 /// Characters of a message in the sentence of a fact.
-const SAID_CHARS_MAX: usize = 300;
+const MESSAGE_CHARS_MAX: usize = 300;
 
 /// A fact as a sentence. Its time stands before it, so "then" means that time.
 pub(crate) fn sentence(fact: &pb::Fact) -> String {
@@ -20,29 +20,29 @@ pub(crate) fn sentence(fact: &pb::Fact) -> String {
     // The message of the command handler only repeats the exit code.
     let is_silent =
         fact.text.is_empty() || fact.exit_code.is_some_and(|code| fact.text == format!("exit code {code}"));
-    let says = if is_silent { String::new() } else { format!(": {}", on_one_line(&fact.text)) };
+    let message = if is_silent { String::new() } else { format!(": {}", on_one_line(&fact.text)) };
     let exit = fact.exit_code.map(|code| format!(" with exit code {code}")).unwrap_or_default();
     let run = last_segment(&fact.run);
     let executor = if fact.executor_name.is_empty() { &fact.executor } else { &fact.executor_name };
-    let about = match fact.kind() {
+    let prefix = match fact.kind() {
         Kind::Offered | Kind::WaitsFor | Kind::Merged | Kind::Holder | Kind::Repeated => String::new(),
         _other if fact.run.is_empty() => String::new(),
         _other => format!("[{run}] "),
     };
-    let said = match fact.kind() {
+    let sentence = match fact.kind() {
         Kind::Created => "The schedule was created.".to_owned(),
         Kind::Nominal if !fact.text.is_empty() => format!("This instant falls in {}.", fact.text),
         Kind::Nominal => "Its timing includes this instant.".to_owned(),
         Kind::Triggered => format!("{actor} triggered it by hand."),
         Kind::Resumed => format!("{actor} resumed the schedule and asked for one run for the pause."),
-        Kind::Repeated if run.is_empty() => format!("{actor} asked for this run{says}."),
-        Kind::Repeated => format!("{actor} asked to repeat {run}{says}."),
+        Kind::Repeated if run.is_empty() => format!("{actor} asked for this run{message}."),
+        Kind::Repeated => format!("{actor} asked to repeat {run}{message}."),
         Kind::Audited => format!("{actor} {}.", on_one_line(&fact.text)),
         Kind::Passed => format!("As a trigger, it does not wait for {}.", fact.text),
         Kind::Backfilled => format!("Backfill {} created the run.", fact.text),
         Kind::Spread => format!("Its spread moves its start to {late} after its nominal time."),
         Kind::Recorded => match duration {
-            Some(late) if !fact.text.is_empty() => format!("It was recorded {late} late{says}."),
+            Some(late) if !fact.text.is_empty() => format!("It was recorded {late} late{message}."),
             Some(late) => {
                 format!(
                     "It was recorded {late} late: the cluster had no leader, or the leader could not write."
@@ -58,7 +58,7 @@ pub(crate) fn sentence(fact: &pb::Fact) -> String {
             )
         }
         Kind::Held => format!("It could not begin at once: {reason}."),
-        Kind::Paused => format!("{actor} paused the schedule{says}."),
+        Kind::Paused => format!("{actor} paused the schedule{message}."),
         Kind::Offered | Kind::WaitsFor if run.is_empty() => format!("It {}.", fact.text),
         Kind::Offered | Kind::WaitsFor => format!("It {} ({run}).", fact.text),
         Kind::Begun => format!(
@@ -66,16 +66,16 @@ pub(crate) fn sentence(fact: &pb::Fact) -> String {
             fact.attempt, fact.fencing_token
         ),
         Kind::Blocked => format!(
-            "Its work could not start in {}{says}.",
+            "Its work could not start in {}{message}.",
             super::counted(fact.count.into(), "try", "tries")
         ),
-        Kind::CancelAsked => format!("{actor} asked to cancel it{says}."),
-        Kind::AttemptEnded => format!("Attempt {} ended{exit}{says}; another one follows.", fact.attempt),
+        Kind::CancelAsked => format!("{actor} asked to cancel it{message}."),
+        Kind::AttemptEnded => format!("Attempt {} ended{exit}{message}; another one follows.", fact.attempt),
         Kind::Ended => {
             let state = fact.state().as_str_name();
             let why = match reason_in_words(fact.reason) {
-                Some(reason) if says.is_empty() => format!(": {reason}"),
-                _ => says,
+                Some(reason) if message.is_empty() => format!(": {reason}"),
+                _ => message,
             };
             match duration {
                 Some(after) => format!("It ended {state}{exit} after {after}{why}."),
@@ -89,7 +89,7 @@ pub(crate) fn sentence(fact: &pb::Fact) -> String {
             format!("It was merged into newer runs, and finally into {run}: {reason}.")
         }
         Kind::Merged => format!("It was merged into {run}: {reason}."),
-        Kind::Resolved => format!("{actor} settled it as {}{says}.", fact.state().as_str_name()),
+        Kind::Resolved => format!("{actor} settled it as {}{message}.", fact.state().as_str_name()),
         Kind::Deleted => "The schedule was deleted.".to_owned(),
         Kind::LeftOut => fact.text.clone(),
         Kind::Retired => "The schedule was retired: its owner no longer declares it.".to_owned(),
@@ -131,11 +131,11 @@ pub(crate) fn sentence(fact: &pb::Fact) -> String {
             format!("A fact that this release of belfry does not know (kind {}).", fact.kind)
         }
     };
-    about + &said
+    prefix + &sentence
 }
 
 fn on_one_line(text: &str) -> String {
-    super::cut(&text.split_whitespace().collect::<Vec<_>>().join(" "), SAID_CHARS_MAX)
+    super::cut(&text.split_whitespace().collect::<Vec<_>>().join(" "), MESSAGE_CHARS_MAX)
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ pub const NOTHING_FIRES: &str = "nothing fires until a majority of nodes are up 
 pub const TAKES_PARAMS: &str = " that takes parameters (those of older releases do not)";
 
 /// Characters of a message or a reason in the sentence of a cause.
-const TOLD_CHARS_MAX: usize = 120;
+const QUOTED_CHARS_MAX: usize = 120;
 
 /// A step as one line, with its command between backquotes.
 pub fn step(step: &pb::Step) -> String {
@@ -45,7 +45,7 @@ pub(crate) fn time(at: UnixMillis) -> String {
 
 /// The first line of a text, cut to the length that a sentence bears.
 pub(crate) fn clipped(text: &str) -> String {
-    cut(text.lines().next().unwrap_or_default().trim(), TOLD_CHARS_MAX)
+    cut(text.lines().next().unwrap_or_default().trim(), QUOTED_CHARS_MAX)
 }
 
 fn cut(line: &str, chars_max: usize) -> String {

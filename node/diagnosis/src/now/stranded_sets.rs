@@ -39,11 +39,11 @@ pub struct StrandedSet {
     highest: u64,
     /// The kept version that equals the set.
     kept: Option<u64>,
-    trouble: Trouble,
+    trouble: SetTrouble,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Trouble {
+enum SetTrouble {
     Refused(String),
     /// It was declared with this version, which is not the highest.
     Ignored(u64),
@@ -61,7 +61,7 @@ impl StrandedSet {
         running: &[RunningSet],
         now: UnixMillis,
     ) -> Option<Self> {
-        let found = |trouble, since, kept| Self {
+        let stranded = |trouble, since, kept| Self {
             owner: key.clone(),
             since,
             in_force: owner.map_or(0, |owner| owner.version),
@@ -70,13 +70,13 @@ impl StrandedSet {
             trouble,
         };
         if let Some((why, since)) = running.iter().find_map(|set| Some((set.refusal.clone()?, set.since))) {
-            return Some(found(Trouble::Refused(why), since, None));
+            return Some(stranded(SetTrouble::Refused(why), since, None));
         }
         let owner = owner?;
         // Beside executors of the set in force, an ignored set is that of an old process.
-        let is_served = running.iter().any(|set| Some(set.digest) == owner.digest());
-        if let Some(Ignored { version, since, kept }) = owner.standing.ignored.filter(|_| !is_served) {
-            return Some(found(Trouble::Ignored(version), since, kept));
+        let has_executors = running.iter().any(|set| Some(set.digest) == owner.digest());
+        if let Some(Ignored { version, since, kept }) = owner.standing.ignored.filter(|_| !has_executors) {
+            return Some(stranded(SetTrouble::Ignored(version), since, kept));
         }
         let (in_force, others): (Vec<_>, Vec<_>) =
             running.iter().partition(|set| Some(set.digest) == owner.digest());
@@ -85,10 +85,10 @@ impl StrandedSet {
         match in_force.first() {
             Some(own) => {
                 let since = own.since.max(other.since);
-                (now.since(since) >= MIXED_FOR).then(|| found(Trouble::Mixed, since, kept))
+                (now.since(since) >= MIXED_FOR).then(|| stranded(SetTrouble::Mixed, since, kept))
             }
             None => (!owner.follows_executors() && now.since(other.since) >= HELD_FOR)
-                .then(|| found(Trouble::Held, other.since, kept)),
+                .then(|| stranded(SetTrouble::Held, other.since, kept)),
         }
     }
 
@@ -102,19 +102,19 @@ impl StrandedSet {
         let other =
             self.kept.map_or_else(|| "another set".to_owned(), |version| format!("version {version}"));
         match &self.trouble {
-            Trouble::Refused(why) => {
+            SetTrouble::Refused(why) => {
                 format!("The schedules that the executors of {owner} declare are not in force: {why}")
             }
-            Trouble::Ignored(version) => format!(
+            SetTrouble::Ignored(version) => format!(
                 "{owner} has declared other schedules than those in force (version {in_force}), and they were ignored, \
                  because their version {version} is not new"
             ),
-            Trouble::Held => {
+            SetTrouble::Held => {
                 format!(
                     "The executors of {owner} declare {other}, but a command or a declaration keeps version {in_force} in force"
                 )
             }
-            Trouble::Mixed => format!(
+            SetTrouble::Mixed => format!(
                 "Executors of {owner} have declared {other} for over a day, beside those of version {in_force}, which is in force"
             ),
         }
@@ -128,13 +128,13 @@ impl StrandedSet {
         let meant =
             self.kept.map(|kept| use_version("If those schedules are meant to run, put them in force", kept));
         match self.trouble {
-            Trouble::Refused(_) => {
+            SetTrouble::Refused(_) => {
                 vec![steps::advice(
                     "Do what that message says. The set then comes into force without a deploy",
                     "",
                 )]
             }
-            Trouble::Ignored(_) => vec![
+            SetTrouble::Ignored(_) => vec![
                 meant.unwrap_or_else(|| {
                     steps::advice(
                         format!("If they are meant to run, declare them with a version above {highest}"),
@@ -143,13 +143,13 @@ impl StrandedSet {
                 }),
                 use_version("If an old process has only restarted, confirm the version in force", *in_force),
             ],
-            Trouble::Held => vec![
+            SetTrouble::Held => vec![
                 meant.unwrap_or_else(|| {
                     steps::advice("If their schedules are meant to run, restart one of them", "")
                 }),
                 look,
             ],
-            Trouble::Mixed => vec![
+            SetTrouble::Mixed => vec![
                 look,
                 steps::advice(
                     "Stop the processes of the old release. Give each program an owner of its own",
@@ -186,8 +186,8 @@ mod tests {
             refusal: None,
         };
         let running: Vec<_> = versions.iter().map(running).collect();
-        let found = StrandedSet::of(&owner.key, Some(&owner), &running, UnixMillis(minutes * 60_000))?;
-        Some((found.text(), found.steps().remove(0).command))
+        let stranded = StrandedSet::of(&owner.key, Some(&owner), &running, UnixMillis(minutes * 60_000))?;
+        Some((stranded.text(), stranded.steps().remove(0).command))
     }
 
     #[test]

@@ -12,11 +12,11 @@ use super::stopped_repair::StoppedRepair;
 
 /// The work behind one cause.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Work {
+pub(crate) struct AffectedWork {
     /// The time of its newest debt, slow run or missed deadline.
     pub(crate) newest_at: UnixMillis,
     /// The periods that need a person, or those that the report of the last day counts if they are more.
-    pub(crate) unserved_count: u64,
+    pub(crate) owed_count: u64,
     /// The most failures in a row of its schedules, if a channel may tolerate all of them.
     pub(crate) tolerable_failures: Option<u32>,
     /// The resource names of its runs, and of its schedules that owe work. A deadline has those that it waits for.
@@ -27,7 +27,7 @@ pub(crate) struct Work {
     pub(crate) stopped_repairs: Vec<StoppedRepair>,
 }
 
-impl Work {
+impl AffectedWork {
     pub(super) fn of(cause: Cause, affected: &Affected<'_>) -> Self {
         let mut work = Self::default();
         work.subjects
@@ -55,15 +55,15 @@ impl Work {
         match (family(cause), suspect) {
             (Cause::Failing, Suspect { owed: Some(owed), reported, owed_at, .. }) => {
                 self.newest_at = self.newest_at.max(owed.since).max(owed_at.unwrap_or_default());
-                self.unserved_count += owed.count.max(reported.as_ref().map_or(0, |it| it.count));
+                self.owed_count += owed.count.max(reported.as_ref().map_or(0, |it| it.count));
                 self.subjects.insert(suspect.name.clone());
             }
             (Cause::Slow, Suspect { slow: Some(slow), .. }) => {
                 self.newest_at = self.newest_at.max(slow.since);
                 self.subjects.insert(slow.run.1.clone());
             }
-            (Cause::NoExecutor, Suspect { waits: Some(waits), .. }) => {
-                self.subjects.insert(waits.run.1.clone());
+            (Cause::NoExecutor, Suspect { waiting: Some(waiting), .. }) => {
+                self.subjects.insert(waiting.run.1.clone());
             }
             (Cause::NotDone, Suspect { late: Some(late), .. }) => {
                 if cause == Cause::NotDone {
@@ -82,6 +82,6 @@ impl Work {
 ///
 /// The run of 02:00 fails, and that of 03:00 expires. The failures in a row may stay at one for ever, so it is told now.
 fn is_tolerable(suspect: &Suspect) -> bool {
-    let is_newest_debt = suspect.owed.as_ref().is_some_and(|it| it.at == it.last);
-    suspect.may_recover && is_newest_debt && suspect.pause.is_none() && suspect.success_missed_at.is_none()
+    let is_newest_owed = suspect.owed.as_ref().is_some_and(|it| it.at == it.last);
+    suspect.may_recover && is_newest_owed && suspect.pause.is_none() && suspect.success_missed_at.is_none()
 }

@@ -66,11 +66,11 @@ const TRAILERS: [&str; 8] = [
 ///
 /// The error is the last line that is not indented, with the lines after it. Stack frames do not count.
 pub(crate) fn of_command(exit: &str, newest_first: impl Iterator<Item = String>) -> String {
-    let is_telling = |line: &String| {
+    let is_informative = |line: &String| {
         line.contains(char::is_alphabetic) && !TRAILERS.iter().any(|it| line.trim_start().starts_with(it))
     };
     let mut patterns = Vec::new();
-    for line in newest_first.filter(is_telling).take(LINES_MAX) {
+    for line in newest_first.filter(is_informative).take(LINES_MAX) {
         patterns.push(pattern(&line));
         if !line.starts_with(char::is_whitespace) {
             break;
@@ -232,10 +232,10 @@ fn is_among(word: &str, list: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// The pairs of `likeness.txt` under a sign that are judged otherwise.
+    /// The pairs of `error_pattern.txt` under a sign that are judged otherwise.
     fn misjudged(sign: &str, are_alike: bool) -> Vec<[String; 2]> {
         let rows: Vec<_> =
-            include_str!("likeness.txt").lines().filter_map(|it| it.strip_prefix(sign)).collect();
+            include_str!("error_pattern.txt").lines().filter_map(|it| it.strip_prefix(sign)).collect();
         assert!(rows.len() > 20);
         let of = |text: String| of_command("exit code 1", text.rsplit("\\n").map(str::to_owned));
         let pairs = rows.into_iter().map(|row| {

@@ -7,37 +7,37 @@ use belfry_core::coverage::{PeriodKind, Periods, Stretch};
 use belfry_core::run::{Ending, RunState, Series};
 use belfry_core::{Schedule, State, UnixMillis};
 
-use super::facts::{Facts, NamedRun, ROWS_MAX, last_day, named, waits_since};
+use super::facts::{Facts, NamedRun, ROWS_MAX, last_day, named_run, waits_since};
 use crate::words::counted;
 
 /// Such work of one schedule.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Undone {
+pub(super) struct ExcusedOrOpen {
     /// The number of excused periods of the last day.
     pub(super) excused: u64,
     pub(super) is_waiting: bool,
     pub(super) is_running: bool,
 }
 
-impl Undone {
+impl ExcusedOrOpen {
     pub(super) fn of(state: &State, schedule: &Schedule, periods: &Periods, now: UnixMillis) -> Self {
         let excused = periods.ending_in(last_day(now)).filter(|span| is_given_up(schedule, span));
-        let mut undone = Self { excused: excused.map(|span| u64::from(span.count)).sum(), ..Self::default() };
-        undone.is_waiting = super::is_held_up(state, schedule);
+        let mut work = Self { excused: excused.map(|span| u64::from(span.count)).sum(), ..Self::default() };
+        work.is_waiting = super::is_held_up(state, schedule);
         for run in state.active_runs(schedule.id).take(ROWS_MAX) {
             if matches!(run.state, RunState::Running(_)) {
-                undone.is_running = true;
-            } else if !undone.is_waiting {
-                undone.is_waiting = run.attempt.0 > 0 || now.since(waits_since(state, run)) >= super::GRACE;
+                work.is_running = true;
+            } else if !work.is_waiting {
+                work.is_waiting = run.attempt.0 > 0 || now.since(waits_since(state, run)) >= super::GRACE;
             }
         }
-        undone
+        work
     }
 }
 
 /// The summary of an all-clear (CLEAR-2).
 pub(super) fn summary(facts: &Facts) -> String {
-    let all = || facts.suspects.iter().map(|suspect| suspect.undone);
+    let all = || facts.suspects.iter().map(|suspect| suspect.excused_or_open);
     let excused: u64 = all().map(|it| it.excused).sum();
     let first = if facts.suspects.iter().any(|suspect| suspect.is_making_up) {
         "Runs that make up for missed or failed work have not finished yet."
@@ -77,8 +77,8 @@ pub(crate) fn has_excused(state: &State, schedule: &Schedule, from: UnixMillis) 
 
 /// Reports whether a stretch had work that was excused. A run after `:failed` has none while there is no failure.
 fn is_given_up(schedule: &Schedule, stretch: &Stretch) -> bool {
-    let is_standby = schedule.definition.links().iter().any(|link| link.when == When::Failed);
-    let is_needless = is_standby && stretch.kind == PeriodKind::Cancelled;
+    let runs_after_failure = schedule.definition.links().iter().any(|link| link.when == When::Failed);
+    let is_needless = runs_after_failure && stretch.kind == PeriodKind::Cancelled;
     stretch.kind.is_excused() && stretch.kind != PeriodKind::Before && !is_needless
 }
 
@@ -97,5 +97,5 @@ pub(super) fn skipped(state: &State, schedule: &Schedule, now: UnixMillis) -> Op
     {
         return None;
     }
-    Some(named(schedule, state.run_at(schedule.id, newest.end, Series::Timing)?))
+    Some(named_run(schedule, state.run_at(schedule.id, newest.end, Series::Timing)?))
 }

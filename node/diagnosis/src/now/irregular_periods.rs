@@ -8,14 +8,14 @@ use belfry_core::run::Series;
 use belfry_core::{Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
-use super::facts::{NamedRun, ROWS_MAX, last_day, named};
+use super::facts::{NamedRun, ROWS_MAX, last_day, named_run};
 use crate::names::{self, short};
 use crate::words::{counted, time};
 use crate::{owed, steps};
 
 /// The work of one schedule that may have been done twice.
 #[derive(Clone, Debug)]
-pub(super) struct Doubled {
+pub(super) struct DoubledWork {
     schedule: String,
     count: usize,
     is_deleted: bool,
@@ -25,7 +25,7 @@ pub(super) struct Doubled {
     pub(super) run: Option<NamedRun>,
 }
 
-impl Doubled {
+impl DoubledWork {
     pub(super) fn of(state: &State, schedule: &Schedule) -> Option<Self> {
         let at = schedule.doubled().next()?;
         let run =
@@ -35,7 +35,7 @@ impl Doubled {
             count: schedule.doubled().count(),
             is_deleted: schedule.is_deleted(),
             at,
-            run: run.map(|run| named(schedule, run)),
+            run: run.map(|run| named_run(schedule, run)),
         })
     }
 
@@ -63,7 +63,7 @@ impl Doubled {
 
 /// The runs of the last day that stood for several periods, although their schedule owes each.
 #[derive(Clone, Debug)]
-pub(super) struct Merged {
+pub(super) struct MergedPeriods {
     schedule: String,
     /// Number of the periods without a run of their own.
     count: u64,
@@ -71,7 +71,7 @@ pub(super) struct Merged {
     pub(super) run: NamedRun,
 }
 
-impl Merged {
+impl MergedPeriods {
     /// Reports whether a schedule may have such runs. An author who names one policy that merges has asked for them.
     pub(super) fn is_possible(schedule: &Schedule) -> bool {
         let policies = &schedule.definition.policies;
@@ -90,7 +90,7 @@ impl Merged {
         let recent = rows.take_while(|run| last_day(now).has(run.nominal_at));
         let mut merged =
             recent.filter(|run| run.merged_count > 0 && run.attempt.0 > 0 && !run.is_remedy()).peekable();
-        let run = named(schedule, merged.peek()?);
+        let run = named_run(schedule, merged.peek()?);
         let count = merged.map(|run| u64::from(run.merged_count)).sum();
         Some(Self { schedule: names::schedule_name(&schedule.key.declared()), count, run })
     }
@@ -123,7 +123,7 @@ impl Merged {
 
 /// The recent periods that a freeze has skipped, although their schedule owes each.
 #[derive(Clone, Debug)]
-pub(super) struct Frozen {
+pub(super) struct FrozenPeriods {
     /// The schedule, also for an item.
     pub(super) schedule: String,
     count: u64,
@@ -131,13 +131,13 @@ pub(super) struct Frozen {
     pub(super) first: UnixMillis,
 }
 
-impl Frozen {
+impl FrozenPeriods {
     /// Time for which a skipped period is a cause. Most freezes end sooner.
-    const TOLD_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
+    const REPORTED_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 
     pub(super) fn of(schedule: &Schedule, now: UnixMillis) -> Option<Self> {
         let stretches = &schedule.coverage().filter(|_| owed::owes_each(schedule))?.stretches;
-        let recent = stretches.iter().rev().take_while(|it| now.since(it.end) < Self::TOLD_FOR);
+        let recent = stretches.iter().rev().take_while(|it| now.since(it.end) < Self::REPORTED_FOR);
         let frozen =
             recent.filter(|it| it.kind == PeriodKind::Frozen).map(|it| (u64::from(it.count), it.first));
         let (count, first) = frozen.reduce(|newer, older| (newer.0 + older.0, older.1))?;

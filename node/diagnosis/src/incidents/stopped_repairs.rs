@@ -11,7 +11,7 @@ use belfry_core::UnixMillis;
 use belfry_proto::v1::concern::Cause;
 use belfry_schedule::each::declared;
 
-use super::{Open, UPDATE_EVERY};
+use super::{OpenIncident, UPDATE_EVERY};
 use crate::names::short;
 use crate::now::StoppedRepair;
 
@@ -19,25 +19,25 @@ use crate::now::StoppedRepair;
 const REMEMBERED_MAX: usize = 32;
 
 /// The place of a cause whose repair has ended early, and that repair, if no message has told it.
-pub(super) fn untold<'a>(open: &Open<'a>) -> Option<(usize, &'a StoppedRepair)> {
+pub(super) fn unannounced<'a>(open: &OpenIncident<'a>) -> Option<(usize, &'a StoppedRepair)> {
     // The failure of a repair may be what has opened the incident.
     let from = UnixMillis(open.incident.opened_unix_ms).minus(UPDATE_EVERY);
-    let told = &open.incident.stopped_repairs;
-    let is_news = |it: &&StoppedRepair| it.stopped_at >= from && !told.contains(&it.started_at.0);
-    if told.len() >= REMEMBERED_MAX {
+    let announced = &open.incident.stopped_repairs;
+    let is_news = |it: &&StoppedRepair| it.stopped_at >= from && !announced.contains(&it.started_at.0);
+    if announced.len() >= REMEMBERED_MAX {
         return None;
     }
-    let mut found = open.found.iter().copied().enumerate();
-    found.find_map(|(place, finding)| Some((place, finding.work.stopped_repairs.iter().find(is_news)?)))
+    let mut findings = open.findings.iter().copied().enumerate();
+    findings.find_map(|(index, finding)| Some((index, finding.work.stopped_repairs.iter().find(is_news)?)))
 }
 
 /// The sentence about such a repair, and its failed run. It counts as told from now on, and its cause moves to the front.
-pub(super) fn tell(open: &mut Open<'_>) -> Option<(String, Option<String>)> {
-    let (place, repair) = untold(open)?;
+pub(super) fn announce(open: &mut OpenIncident<'_>) -> Option<(String, Option<String>)> {
+    let (index, repair) = unannounced(open)?;
     open.incident.stopped_repairs.push(repair.started_at.0);
-    open.found[..=place].rotate_right(1);
-    let owing = open.found.iter().filter(|it| it.work.unserved_count > 0);
-    let count: u64 = owing.clone().map(|it| it.work.unserved_count).sum();
+    open.findings[..=index].rotate_right(1);
+    let owing = open.findings.iter().filter(|it| it.work.owed_count > 0);
+    let count: u64 = owing.clone().map(|it| it.work.owed_count).sum();
     let schedules: BTreeSet<_> = owing.flat_map(|it| &it.work.subjects).map(|it| declared(it)).collect();
     let of = match schedules.first() {
         Some(only) if schedules.len() == 1 => short(only),
@@ -45,7 +45,7 @@ pub(super) fn tell(open: &mut Open<'_>) -> Option<(String, Option<String>)> {
         None => short(declared(&repair.schedule)),
     };
     let left = match count {
-        0 if open.found[0].concern.cause() == Cause::StaleRuns => format!("work of {of} is still stale"),
+        0 if open.findings[0].concern.cause() == Cause::StaleRuns => format!("work of {of} is still stale"),
         0 => format!("work of {of} is still owed"),
         1 => format!("1 period of {of} is still owed"),
         count => format!("{count} periods of {of} are still owed"),

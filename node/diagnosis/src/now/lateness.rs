@@ -49,33 +49,33 @@ pub struct Late {
 
 /// Work that is not done, with all that must end before it can begin.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Work {
+pub(super) struct OpenWork {
     /// The resource name of its schedule.
     pub(super) schedule: String,
     instant: UnixMillis,
-    pub(super) stand: Stand,
+    pub(super) phase: Phase,
     pub(super) not_before: UnixMillis,
     pub(super) usual: Option<Duration>,
-    pub(super) waits_for: Vec<Work>,
+    pub(super) waits_for: Vec<OpenWork>,
 }
 
 /// The state of work. A run is given by its resource name.
 #[derive(Clone, Debug, Default)]
-pub(super) enum Stand {
+pub(super) enum Phase {
     /// Its instant has no row yet.
     #[default]
-    Ahead,
+    NoRow,
     Waiting(String),
     /// The run, and the begin of its attempt.
     Running(String, UnixMillis),
     /// Items that are not over, and the number that may run at once.
-    Rolling(usize, u32),
+    QueuedItems(usize, u32),
     /// It is not under way: a clause that says why, and the remedy.
     Stuck(String, Vec<pb::Step>),
 }
 
 /// Reads work from the ledger.
-struct Reader<'a> {
+struct WorkReader<'a> {
     state: &'a State,
     now: UnixMillis,
     /// Pieces of work that it may still follow.
@@ -93,21 +93,21 @@ impl Late {
     ) -> Option<Self> {
         let within = schedule.done_within()?;
         let runs = state.active_runs(schedule.id).take(WORK_MAX);
-        let limited =
-            runs.filter_map(|run| Some((limit_of(state, schedule, run, (now, freeze), looked_at)?, run)));
-        let mut limited: Vec<_> = limited.collect();
-        limited.sort_by_key(|(due_at, _)| *due_at);
-        let mut reader = Reader { state, now, left: 0, looked_at };
-        let late = |work: Work, due_at: UnixMillis, run: Option<&Run>| {
+        let with_deadline =
+            runs.filter_map(|run| Some((deadline_of(state, schedule, run, (now, freeze), looked_at)?, run)));
+        let mut with_deadline: Vec<_> = with_deadline.collect();
+        with_deadline.sort_by_key(|(due_at, _)| *due_at);
+        let mut reader = WorkReader { state, now, left: 0, looked_at };
+        let late = |work: OpenWork, due_at: UnixMillis, run: Option<&Run>| {
             let due = || deadline::clock(state, schedule, due_at);
-            let ((cause, text), first) = (work.judge(due_at, due, now)?, work.first(now));
-            let steps = match &first.stand {
-                Stand::Ahead | Stand::Rolling(..) => vec![steps::see_runs(&first.schedule)],
-                Stand::Waiting(run) => vec![steps::see_wait(run)],
-                Stand::Running(run, _) => steps::running(run),
-                Stand::Stuck(_, steps) => steps.clone(),
+            let ((cause, text), bottleneck) = (work.judge(due_at, due, now)?, work.bottleneck(now));
+            let steps = match &bottleneck.phase {
+                Phase::NoRow | Phase::QueuedItems(..) => vec![steps::see_runs(&bottleneck.schedule)],
+                Phase::Waiting(run) => vec![steps::see_wait(run)],
+                Phase::Running(run, _) => steps::for_running(run),
+                Phase::Stuck(_, steps) => steps.clone(),
             };
-            let since = if cause == Cause::NotDone { due_at } else { first.instant.min(now) };
+            let since = if cause == Cause::NotDone { due_at } else { bottleneck.instant.min(now) };
             let named = run.map(|run| (run.nominal_at, names::run_name(&schedule.key, run)));
             Some(Self {
                 cause,
@@ -120,30 +120,33 @@ impl Late {
                 steps,
             })
         };
-        for (due_at, run) in limited.into_iter().take(JUDGED_MAX) {
+        for (due_at, run) in with_deadline.into_iter().take(JUDGED_MAX) {
             reader.left = WORK_MAX;
             if let Some(late) = late(reader.run(schedule, run), due_at, Some(run)) {
                 return Some(late);
             }
         }
         reader.left = WORK_MAX;
-        if is_stopped(schedule, (now, freeze)) || is_standby(schedule) {
+        if is_stopped(schedule, (now, freeze)) || runs_after_failure(schedule) {
             return None;
         }
         if schedule.is_group() {
             // Each item is judged by itself. Only their queue is a matter of the group.
             schedule.items_running_max()?;
-            let work =
-                reader.items(schedule, schedule.watermark, Wanted { when: When::Ended, is_lenient: true })?;
+            let work = reader.items(
+                schedule,
+                schedule.watermark,
+                LinkNeed { when: When::Ended, is_lenient: true },
+            )?;
             let due_at = work.instant.plus(within);
-            let is_queued = matches!(work.first(now).stand, Stand::Rolling(..)) && now <= due_at;
+            let is_queued = matches!(work.bottleneck(now).phase, Phase::QueuedItems(..)) && now <= due_at;
             return is_queued.then(|| late(work, due_at, None))?;
         }
         // The work that the next instant will wait for may be late already.
         schedule.definition.chain.as_ref()?;
-        let work = reader.ahead(schedule, state.next_instant(schedule)?);
+        let work = reader.without_row(schedule, state.next_instant(schedule)?);
         let due_at = work.instant.plus(within);
-        (!matches!(work.first(now).stand, Stand::Ahead)).then(|| late(work, due_at, None))?
+        (!matches!(work.bottleneck(now).phase, Phase::NoRow)).then(|| late(work, due_at, None))?
     }
 }
 
@@ -160,14 +163,14 @@ impl Outlook {
     pub(crate) fn of_open(state: &State, schedule: &Schedule, moment: (UnixMillis, Freeze)) -> Option<Self> {
         let oldest = |of: &Schedule| {
             let runs = state.active_runs(of.id).take(WORK_MAX);
-            runs.filter_map(|run| Some((limit_of(state, of, run, moment, &mut 0)?, run.id))).min()
+            runs.filter_map(|run| Some((deadline_of(state, of, run, moment, &mut 0)?, run.id))).min()
         };
         if !schedule.is_group() {
             return Self::of_run(state, schedule, state.run(oldest(schedule)?.1)?, moment);
         }
         let (due_at, run) = state.items_under(schedule).filter_map(oldest).min()?;
         let run = state.run(run)?;
-        let work = Work::of(state, schedule, run.nominal_at, Some(run), moment.0);
+        let work = OpenWork::of(state, schedule, run.nominal_at, Some(run), moment.0);
         Some(Self { due_at, ends_at: work.and_then(|work| work.known_end(moment.0)) })
     }
 
@@ -178,8 +181,8 @@ impl Outlook {
         run: &Run,
         moment: (UnixMillis, Freeze),
     ) -> Option<Self> {
-        let due_at = limit_of(state, schedule, run, moment, &mut 0)?;
-        let mut reader = Reader { state, now: moment.0, left: WORK_MAX, looked_at: &mut 0 };
+        let due_at = deadline_of(state, schedule, run, moment, &mut 0)?;
+        let mut reader = WorkReader { state, now: moment.0, left: WORK_MAX, looked_at: &mut 0 };
         Some(Self { due_at, ends_at: reader.run(schedule, run).known_end(moment.0) })
     }
 
@@ -190,14 +193,14 @@ impl Outlook {
         instant: UnixMillis,
         now: UnixMillis,
     ) -> Option<Self> {
-        let due_at = limit_of_instant(schedule, instant)?;
-        let mut reader = Reader { state, now, left: WORK_MAX, looked_at: &mut 0 };
-        Some(Self { due_at, ends_at: reader.ahead(schedule, instant).known_end(now) })
+        let due_at = deadline_of_instant(schedule, instant)?;
+        let mut reader = WorkReader { state, now, left: WORK_MAX, looked_at: &mut 0 };
+        Some(Self { due_at, ends_at: reader.without_row(schedule, instant).known_end(now) })
     }
 }
 
 /// The limit of a run that is not over, if it has one.
-pub(super) fn limit_of(
+pub(super) fn deadline_of(
     state: &State,
     schedule: &Schedule,
     run: &Run,
@@ -208,7 +211,7 @@ pub(super) fn limit_of(
     let is_held = is_stopped(schedule, moment)
         && run.series() == Series::Timing
         && matches!(run.state, RunState::Due { .. });
-    if is_held || (is_standby(schedule) && !state.waits_of(run).is_empty()) {
+    if is_held || (runs_after_failure(schedule) && !state.waits_of(run).is_empty()) {
         return None;
     }
     let due_at = first_instant(state, run, looked_at)?.plus(within);
@@ -218,8 +221,8 @@ pub(super) fn limit_of(
 }
 
 /// The limit of an instant that has no row yet, if it has one.
-pub(super) fn limit_of_instant(schedule: &Schedule, instant: UnixMillis) -> Option<UnixMillis> {
-    if is_standby(schedule) || schedule.pause.as_ref().is_some_and(|pause| pause.covers(instant)) {
+pub(super) fn deadline_of_instant(schedule: &Schedule, instant: UnixMillis) -> Option<UnixMillis> {
+    if runs_after_failure(schedule) || schedule.pause.as_ref().is_some_and(|pause| pause.covers(instant)) {
         return None;
     }
     Some(instant.plus(schedule.done_within()?))
@@ -230,45 +233,45 @@ fn is_stopped(schedule: &Schedule, (now, freeze): (UnixMillis, Freeze)) -> bool 
 }
 
 /// Reports whether a schedule runs after a failure. Its runs are not needed as long as they wait.
-fn is_standby(schedule: &Schedule) -> bool {
+fn runs_after_failure(schedule: &Schedule) -> bool {
     schedule.definition.links().iter().any(|link| link.when == When::Failed)
 }
 
 /// The result that a run needs of a schedule, and whether a later success will do.
 #[derive(Clone, Copy)]
-struct Wanted {
+struct LinkNeed {
     when: When,
     is_lenient: bool,
 }
 
-impl Wanted {
-    fn of(schedule: &Schedule, other: &Schedule, when: When) -> Self {
-        Self { when, is_lenient: !owes_each(schedule) && !owes_each(other) }
+impl LinkNeed {
+    fn of(schedule: &Schedule, upstream: &Schedule, when: When) -> Self {
+        Self { when, is_lenient: !owes_each(schedule) && !owes_each(upstream) }
     }
 }
 
-impl Reader<'_> {
-    fn work(&mut self, schedule: &Schedule, instant: UnixMillis, stand: Stand) -> Work {
+impl WorkReader<'_> {
+    fn work(&mut self, schedule: &Schedule, instant: UnixMillis, phase: Phase) -> OpenWork {
         (self.left, *self.looked_at) = (self.left.saturating_sub(1), *self.looked_at + 1);
         let (usual, schedule) = (self.state.usual_duration(schedule), names::schedule_name(&schedule.key));
-        Work { schedule, instant, stand, usual, ..Work::default() }
+        OpenWork { schedule, instant, phase, usual, ..OpenWork::default() }
     }
 
     /// A run that is not over.
-    fn run(&mut self, schedule: &Schedule, run: &Run) -> Work {
+    fn run(&mut self, schedule: &Schedule, run: &Run) -> OpenWork {
         let (state, name) = (self.state, names::run_name(&schedule.key, run));
         if let RunState::Running(lease) = &run.state {
-            return self.work(schedule, run.nominal_at, Stand::Running(name, lease.begun_at));
+            return self.work(schedule, run.nominal_at, Phase::Running(name, lease.begun_at));
         }
-        let mut work = self.work(schedule, run.nominal_at, Stand::Waiting(name));
+        let mut work = self.work(schedule, run.nominal_at, Phase::Waiting(name));
         work.not_before = run.not_before();
         if let Some(pause) = &schedule.pause
             && pause.holds(self.now)
             && run.series() == Series::Timing
         {
             let why = format!("{} is paused", names::short(&work.schedule));
-            work.stand =
-                Stand::Stuck(why, vec![steps::resume(&crate::items::paused_with(self.state, &schedule.key))]);
+            work.phase =
+                Phase::Stuck(why, vec![steps::resume(&crate::items::paused_with(self.state, &schedule.key))]);
             work.not_before = pause.until.unwrap_or(NEVER);
         }
         if self.left == 0 {
@@ -279,40 +282,45 @@ impl Reader<'_> {
         let earlier = state.open_runs(schedule.id).find(is_running).filter(|_| is_alone);
         work.waits_for.extend(earlier.map(|earlier| self.run(schedule, earlier)));
         let waits = state.waits_of(run);
-        for (other, when) in state.named_by(schedule) {
-            let is_for_it =
-                |wait: &&Wait| state.schedule(wait.schedule).is_some_and(|it| it.key.is_within(&other.key));
+        for (upstream, when) in state.named_by(schedule) {
+            let is_for_it = |wait: &&Wait| {
+                state.schedule(wait.schedule).is_some_and(|it| it.key.is_within(&upstream.key))
+            };
             if let Some(wait) = waits.iter().find(is_for_it) {
-                work.waits_for.extend(self.awaited(other, wait.at, Wanted::of(schedule, other, when)));
+                work.waits_for.extend(self.awaited(
+                    upstream,
+                    wait.at,
+                    LinkNeed::of(schedule, upstream, when),
+                ));
             }
         }
         work
     }
 
     /// The run of an instant that has no row yet.
-    fn ahead(&mut self, schedule: &Schedule, instant: UnixMillis) -> Work {
-        let mut work = Work { not_before: instant, ..self.work(schedule, instant, Stand::Ahead) };
-        for (other, when) in self.state.named_by(schedule) {
-            work.waits_for.extend(self.awaited(other, instant, Wanted::of(schedule, other, when)));
+    fn without_row(&mut self, schedule: &Schedule, instant: UnixMillis) -> OpenWork {
+        let mut work = OpenWork { not_before: instant, ..self.work(schedule, instant, Phase::NoRow) };
+        for (upstream, when) in self.state.named_by(schedule) {
+            work.waits_for.extend(self.awaited(upstream, instant, LinkNeed::of(schedule, upstream, when)));
         }
         work
     }
 
     /// The newest work of a schedule up to a moment, unless that is done.
-    fn awaited(&mut self, schedule: &Schedule, until: UnixMillis, wanted: Wanted) -> Option<Work> {
+    fn awaited(&mut self, schedule: &Schedule, until: UnixMillis, need: LinkNeed) -> Option<OpenWork> {
         let (state, next) = (self.state, self.state.next_instant(schedule));
         if self.left == 0 {
             return None;
         } else if let Some(next) = next.filter(|next| *next <= until) {
-            return Some(self.ahead(schedule, next));
+            return Some(self.without_row(schedule, next));
         } else if schedule.is_group() {
-            return self.items(schedule, until, wanted);
+            return self.items(schedule, until, need);
         }
         let (periods, at) = (state.periods(schedule.id), until.min(schedule.handed_until));
         let span = periods.spans(Window::of_range(at, at.next())).next()?;
-        let is_owed = span.kind.is_owed() && wanted.when == When::Succeeded;
+        let is_owed = span.kind.is_owed() && need.when == When::Succeeded;
         let name = names::schedule_name(&schedule.key);
-        let (stand, not_before) = if span.kind == PeriodKind::Open {
+        let (phase, not_before) = if span.kind == PeriodKind::Open {
             return Some(
                 self.run(schedule, state.active_runs(schedule.id).find(|run| run.window().has(at))?),
             );
@@ -322,30 +330,30 @@ impl Reader<'_> {
             let can_repair = steps::can_repair(state, schedule);
             let step =
                 run.map(|run| steps::for_unknown(&names::run_name(&schedule.key, run), "", can_repair));
-            (Stand::Stuck(why, step.into_iter().collect()), NEVER)
-        } else if !is_owed || wanted.is_lenient && !span.is_latest {
+            (Phase::Stuck(why, step.into_iter().collect()), NEVER)
+        } else if !is_owed || need.is_lenient && !span.is_latest {
             return None;
         } else if let Some(later) = state.active_runs(schedule.id).find(|run| !run.has_own_values())
-            && wanted.is_lenient
+            && need.is_lenient
         {
             return Some(self.run(schedule, later));
         } else {
             let owed = OwedWork::of_period(state, schedule, &span, at);
-            let stand = Stand::Stuck(super::words::owed(&owed, 0), steps::serve(&owed));
-            (stand, next.filter(|_| wanted.is_lenient).unwrap_or(NEVER))
+            let phase = Phase::Stuck(super::words::owed_sentence(&owed, 0), steps::for_owed(&owed));
+            (phase, next.filter(|_| need.is_lenient).unwrap_or(NEVER))
         };
-        Some(Work { not_before, ..self.work(schedule, at, stand) })
+        Some(OpenWork { not_before, ..self.work(schedule, at, phase) })
     }
 
     /// The items of a schedule that are not done: the one that ends last, and their queue under `--each-max`.
-    fn items(&mut self, group: &Schedule, until: UnixMillis, wanted: Wanted) -> Option<Work> {
+    fn items(&mut self, group: &Schedule, until: UnixMillis, need: LinkNeed) -> Option<OpenWork> {
         let (state, now, left) = (self.state, self.now, self.left);
         let (mut last, mut count, mut needed) = (None::<(UnixMillis, &Schedule)>, 0, Duration::ZERO);
         for item in state.items_under(group) {
             (self.left, *self.looked_at) = (1, *self.looked_at + 1);
-            let Some(work) = self.awaited(item, until, wanted) else { continue };
+            let Some(work) = self.awaited(item, until, need) else { continue };
             let end = work.end(now);
-            if matches!(work.stand, Stand::Waiting(_) | Stand::Running(..)) {
+            if matches!(work.phase, Phase::Waiting(_) | Phase::Running(..)) {
                 (count, needed) = (count + 1, needed + end.since(now.max(work.not_before)));
             }
             if last.is_none_or(|(last, _)| end > last) {
@@ -353,15 +361,22 @@ impl Reader<'_> {
             }
         }
         self.left = left;
-        let last = self.awaited(last?.1, until, wanted)?;
+        let last = self.awaited(last?.1, until, need)?;
         let Some(max) = group.items_running_max() else { return Some(last) };
-        let (schedule, stand) = (names::schedule_name(&group.key), Stand::Rolling(count, max));
+        let (schedule, phase) = (names::schedule_name(&group.key), Phase::QueuedItems(count, max));
         let not_before = now.plus(needed / max.max(1));
-        Some(Work { schedule, instant: last.instant, stand, not_before, usual: None, waits_for: vec![last] })
+        Some(OpenWork {
+            schedule,
+            instant: last.instant,
+            phase,
+            not_before,
+            usual: None,
+            waits_for: vec![last],
+        })
     }
 }
 
-impl Work {
+impl OpenWork {
     /// The work of a schedule for an instant. `run` is its open run, or that of one of its items.
     pub(super) fn of(
         state: &State,
@@ -370,20 +385,20 @@ impl Work {
         run: Option<&Run>,
         now: UnixMillis,
     ) -> Option<Self> {
-        let mut reader = Reader { state, now, left: WORK_MAX, looked_at: &mut 0 };
+        let mut reader = WorkReader { state, now, left: WORK_MAX, looked_at: &mut 0 };
         match run {
             Some(_) if schedule.is_group() => {
-                reader.items(schedule, instant, Wanted { when: When::Succeeded, is_lenient: false })
+                reader.items(schedule, instant, LinkNeed { when: When::Succeeded, is_lenient: false })
             }
             Some(run) => Some(reader.run(schedule, run)),
-            None => Some(reader.ahead(schedule, instant)),
+            None => Some(reader.without_row(schedule, instant)),
         }
     }
 
     /// The expected end (DONE-2).
     pub(super) fn end(&self, now: UnixMillis) -> UnixMillis {
         let usual = self.usual.unwrap_or_default();
-        if let Stand::Running(_, begun_at) = self.stand {
+        if let Phase::Running(_, begun_at) = self.phase {
             // A run that is over its usual duration needs as much again as it is over, up to a whole further run.
             return now.plus(usual.abs_diff(now.since(begun_at)).min(usual));
         }
@@ -398,14 +413,14 @@ impl Work {
     }
 
     fn has_durations(&self) -> bool {
-        let is_known = self.usual.is_some() || matches!(self.stand, Stand::Rolling(..));
+        let is_known = self.usual.is_some() || matches!(self.phase, Phase::QueuedItems(..));
         is_known && self.waits_for.iter().all(Self::has_durations)
     }
 
     /// The work at the head of the longest way to this one.
-    fn first(&self, now: UnixMillis) -> &Self {
+    fn bottleneck(&self, now: UnixMillis) -> &Self {
         let last = self.waits_for.iter().max_by_key(|work| work.end(now));
-        last.filter(|work| work.end(now) >= self.not_before).map_or(self, |work| work.first(now))
+        last.filter(|work| work.end(now) >= self.not_before).map_or(self, |work| work.bottleneck(now))
     }
 
     /// The cause and its sentence, if the work is not expected to be done by `due_at`. `due` writes that time.
@@ -416,11 +431,12 @@ impl Work {
         now: UnixMillis,
     ) -> Option<(Cause, String)> {
         let end = Some(self.end(now)).filter(|end| *end > due_at)?;
-        let (name, due, first) = (names::short(&self.schedule), due(), self.first(now));
-        let why = if let Stand::Stuck(why, _) = &first.stand { why.clone() } else { self.delay(now) };
+        let (name, due, bottleneck) = (names::short(&self.schedule), due(), self.bottleneck(now));
+        let why =
+            if let Phase::Stuck(why, _) = &bottleneck.phase { why.clone() } else { self.delay_clause(now) };
         Some(if now > due_at {
             (Cause::NotDone, format!("{name} was due at {due} and is not done: {why}"))
-        } else if matches!(first.stand, Stand::Stuck(..)) {
+        } else if matches!(bottleneck.phase, Phase::Stuck(..)) {
             (Cause::AtRisk, format!("{name} is due at {due} and will miss that without help: {why}"))
         } else {
             let late = roughly(end.since(due_at));
@@ -435,30 +451,30 @@ impl Work {
             Some(end) => format!(" and is expected to end at {}", time(end)),
             None => String::new(),
         };
-        format!("{is} due at {}{end}: {}", time(due_at), self.delay(now))
+        format!("{is} due at {}{end}: {}", time(due_at), self.delay_clause(now))
     }
 
     /// The state of the work at the head of the longest way, as a clause. Upholds CARD-1: it quotes no message.
-    fn delay(&self, now: UnixMillis) -> String {
-        let first = self.first(now);
-        let subject = match (std::ptr::eq(first, self), first.schedule == self.schedule) {
+    fn delay_clause(&self, now: UnixMillis) -> String {
+        let bottleneck = self.bottleneck(now);
+        let subject = match (std::ptr::eq(bottleneck, self), bottleneck.schedule == self.schedule) {
             (true, _) => "it".to_owned(),
             (false, true) => "an earlier run".to_owned(),
-            (false, false) => names::short(&first.schedule),
+            (false, false) => names::short(&bottleneck.schedule),
         };
-        match (&first.stand, first.usual.map(roughly)) {
-            (Stand::Stuck(..), _) => format!("{subject} needs attention first"),
-            (Stand::Rolling(count, max), _) => {
+        match (&bottleneck.phase, bottleneck.usual.map(roughly)) {
+            (Phase::Stuck(..), _) => format!("{subject} needs attention first"),
+            (Phase::QueuedItems(count, max), _) => {
                 format!("{subject} has {count} items left, of which {max} may run at once")
             }
-            (Stand::Running(_, at), Some(usual)) => {
+            (Phase::Running(_, at), Some(usual)) => {
                 format!("{subject} has run for {}, usually {usual}", roughly(now.since(*at)))
             }
-            (Stand::Running(..), None) => format!("{subject} is still running"),
-            (Stand::Ahead | Stand::Waiting(_), Some(usual)) => {
+            (Phase::Running(..), None) => format!("{subject} is still running"),
+            (Phase::NoRow | Phase::Waiting(_), Some(usual)) => {
                 format!("{subject} has yet to run, and usually takes {usual}")
             }
-            (Stand::Ahead | Stand::Waiting(_), None) => format!("{subject} has yet to run"),
+            (Phase::NoRow | Phase::Waiting(_), None) => format!("{subject} has yet to run"),
         }
     }
 }
@@ -477,33 +493,33 @@ mod tests {
         UnixMillis(0).plus(Duration::from_mins(minute))
     }
 
-    fn work(name: &str, usual: Option<u64>, waits_for: Vec<Work>) -> Work {
+    fn work(name: &str, usual: Option<u64>, waits_for: Vec<OpenWork>) -> OpenWork {
         let schedule = format!("namespaces/n/schedules/{name}");
-        Work { schedule, usual: usual.map(Duration::from_mins), waits_for, ..Work::default() }
+        OpenWork { schedule, usual: usual.map(Duration::from_mins), waits_for, ..OpenWork::default() }
     }
 
     /// Work that began at minute 0.
-    fn running(name: &str, usual: Option<u64>) -> Work {
-        Work { stand: Stand::Running(String::new(), at(0)), ..work(name, usual, vec![]) }
+    fn running(name: &str, usual: Option<u64>) -> OpenWork {
+        OpenWork { phase: Phase::Running(String::new(), at(0)), ..work(name, usual, vec![]) }
     }
 
     /// The judgement at a minute of work that is due at minute 180.
-    fn said(work: &Work, minute: u64) -> Option<String> {
+    fn judged(work: &OpenWork, minute: u64) -> Option<String> {
         let (cause, text) = work.judge(at(180), || "six".to_owned(), at(minute))?;
         Some(format!("{} {text}", cause.as_str_name()))
     }
 
     #[test]
-    fn the_warning_names_the_head_of_the_longest_way() {
+    fn the_warning_names_the_bottleneck() {
         let load = work("load", Some(100), vec![running("extract", Some(20))]);
         let publish = work("publish", Some(30), vec![running("rates", Some(60)), load]);
-        assert_eq!(said(&publish, 35), None);
+        assert_eq!(judged(&publish, 35), None);
         assert_eq!(
-            said(&publish, 70).unwrap(),
+            judged(&publish, 70).unwrap(),
             "AT_RISK n/publish is due at six and will end about 40m later: n/extract has run for 1h10m, usually 20m"
         );
         assert!(
-            said(&publish, 181)
+            judged(&publish, 181)
                 .unwrap()
                 .starts_with("NOT_DONE n/publish was due at six and is not done: n/extract")
         );
@@ -512,18 +528,18 @@ mod tests {
     #[test]
     fn a_run_a_little_over_its_usual_duration_is_no_risk() {
         let run = running("load", Some(120));
-        assert_eq!([119, 121, 150].map(|minute| said(&run, minute)), [None, None, None]);
-        assert!(said(&run, 155).unwrap().ends_with("about 10m later: it has run for 2h35m, usually 2h"));
+        assert_eq!([119, 121, 150].map(|minute| judged(&run, minute)), [None, None, None]);
+        assert!(judged(&run, 155).unwrap().ends_with("about 10m later: it has run for 2h35m, usually 2h"));
     }
 
     #[test]
-    fn done_2_without_a_usual_duration_only_the_limit_counts() {
+    fn done_2_without_a_usual_duration_only_the_deadline_counts() {
         let waiting = work("publish", None, vec![running("extract", None)]);
-        assert_eq!(said(&waiting, 180), None);
-        assert!(said(&waiting, 181).unwrap().ends_with("is not done: n/extract is still running"));
-        let backing_off = Work { not_before: at(170), ..work("load", Some(20), vec![]) };
+        assert_eq!(judged(&waiting, 180), None);
+        assert!(judged(&waiting, 181).unwrap().ends_with("is not done: n/extract is still running"));
+        let backing_off = OpenWork { not_before: at(170), ..work("load", Some(20), vec![]) };
         assert!(
-            said(&backing_off, 1).unwrap().ends_with("10m later: it has yet to run, and usually takes 20m")
+            judged(&backing_off, 1).unwrap().ends_with("10m later: it has yet to run, and usually takes 20m")
         );
     }
 }
