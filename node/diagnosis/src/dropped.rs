@@ -71,9 +71,10 @@ impl Dropped {
             let owners = state.owners_from(&ScheduleKey::new(key.namespace.clone(), ""));
             let mut owners = owners.take_while(|owner| owner.key.namespace == key.namespace);
             let owner = owners.find(|owner| owner.member(&key.name).is_some())?;
-            let lasts = sees(&key.namespace) && state.schedule_named(&key).is_none();
+            if !sees(&key.namespace) || state.schedule_named(&key).is_some() {
+                return None;
+            }
             Some(Self { owner: Some((owner.key.clone(), owner.version)), ..Self::by(change)? })
-                .filter(|_| lasts)
         };
         let lasts = |change: &Change| {
             if let Ok(key) = names::parse_schedule(&change.note.resource, usize::MAX) {
@@ -87,7 +88,8 @@ impl Dropped {
         };
         let lasting = |change: &Change| match change.note.dropped.as_str() {
             DECLARATION => deleted(change),
-            _settings => lasts(change).then(|| Self::by(change))?,
+            _settings if lasts(change) => Self::by(change),
+            _restored => None,
         };
         let within = state
             .dropping_changes(prefix.into())

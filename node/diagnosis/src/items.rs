@@ -119,7 +119,9 @@ pub fn roster_name(executor: &pb::ExecutorStatus) -> Option<&str> {
 /// Reports whether an executor takes the runs of a schedule, whatever its name is. The labels are `with_labels` or ignored.
 pub fn serves(group: &Schedule, with_labels: bool) -> impl Fn(&pb::ExecutorStatus) -> bool + use<'_> {
     let mut need = Need::of(group, group.generation);
-    need.labels.retain(|_, _| with_labels);
+    if !with_labels {
+        need.labels.clear();
+    }
     move |executor| executor.refusal.is_empty() && crate::now::fits(executor, &need, &group.key.namespace)
 }
 

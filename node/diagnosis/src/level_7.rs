@@ -81,8 +81,8 @@ impl Lowering<'_> {
 
     /// The verdicts and repeats that a repair stands for.
     fn former_steps(self, step: &pb::Step, about: Option<(&str, UnixMillis)>) -> Vec<pb::Step> {
-        let key =
-            names::parse_schedule(&step.subject, usize::MAX).ok().filter(|_| step.action() == Action::Repair);
+        let is_repair = step.action() == Action::Repair;
+        let key = if is_repair { names::parse_schedule(&step.subject, usize::MAX).ok() } else { None };
         let at = about
             .filter(|(schedule, _)| *schedule == step.subject)
             .map(|(_, at)| at)

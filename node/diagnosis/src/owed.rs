@@ -229,14 +229,15 @@ fn instants(span: &Stretch) -> (UnixMillis, UnixMillis) {
 impl EndedRun {
     fn of(state: &State, schedule: &Schedule, run: &Run) -> Self {
         // The reason of a run that began is that of its late start.
-        let reason = run.reason().filter(|_| run.state.lease().is_none() || run.rare.resolution.is_some());
+        let is_of_end = run.state.lease().is_none() || run.rare.resolution.is_some();
+        let reason = if is_of_end { run.reason() } else { None };
         let is_cancelled = matches!(
             run.state.ending(),
             Some(Ending::Cancelled(Reason::CancelRequested | Reason::BackfillCancelled))
         );
-        let cancel = run.rare.cancel.as_ref().filter(|_| is_cancelled).map(|it| &it.verdict);
+        let cancel = if is_cancelled { run.rare.cancel.as_ref().map(|it| &it.verdict) } else { None };
         let ended_by = run.rare.resolution.as_deref().or(cancel).map(|it| clipped(&it.actor));
-        let error = state.report(run.id).filter(|_| ended_by.is_none());
+        let error = if ended_by.is_none() { state.report(run.id) } else { None };
         Self {
             pattern: error.map(|it| pattern_of_run(schedule, run, it)).unwrap_or_default(),
             ended_by,
@@ -254,9 +255,9 @@ pub(crate) fn error_text(report: &Report) -> String {
     let message = clipped(&report.message);
     let output = String::from_utf8_lossy(&report.output_tail);
     let last = output.lines().rev().map(without_colours).find(|line| !line.trim().is_empty());
-    match last.filter(|_| message.starts_with(EXIT_CODE)) {
-        Some(line) => format!("{message}: {}", clipped(&line)),
-        None => message,
+    match last {
+        Some(line) if message.starts_with(EXIT_CODE) => format!("{message}: {}", clipped(&line)),
+        Some(_) | None => message,
     }
 }
 

@@ -474,8 +474,10 @@ pub fn complete(report: &mut pb::ScheduleReport) {
             let (cause, steps) = by_kind(schedule, one, delete_time.is_some());
             (one.cause, one.steps) = (cause.into(), steps);
         }
-        let resume = Some(steps::resume(schedule)).filter(|resume| !one.steps.contains(resume));
-        one.steps.extend(resume.filter(|_| *paused && delete_time.is_none()));
+        let resume = steps::resume(schedule);
+        if *paused && delete_time.is_none() && !one.steps.contains(&resume) {
+            one.steps.push(resume);
+        }
     }
 }
 
@@ -605,8 +607,8 @@ fn discrepancy(
 /// Names the executor of an UNKNOWN run, which is the place to look.
 fn executor_clause(run: &Run) -> Option<String> {
     let is_unknown = matches!(run.state.ending(), Some(Ending::Unknown(_)));
-    let name = &run.state.lease().filter(|_| is_unknown)?.executor_name;
-    (!name.is_empty()).then(|| format!("it was on {name}"))
+    let name = &run.state.lease()?.executor_name;
+    (is_unknown && !name.is_empty()).then(|| format!("it was on {name}"))
 }
 
 /// Length of a message: one line of a report.

@@ -41,7 +41,8 @@ pub struct Waiting {
 impl Waiting {
     /// The facts that the state has. `None` unless the run waits.
     pub fn of(state: &State, run: &Run, now: UnixMillis) -> Option<Self> {
-        let schedule = state.schedule(run.schedule).filter(|_| matches!(run.state, RunState::Due { .. }))?;
+        let RunState::Due { .. } = run.state else { return None };
+        let schedule = state.schedule(run.schedule)?;
         Some(Self {
             run: run.clone(),
             facts: facts::of(state, schedule, run, now),
@@ -120,12 +121,13 @@ impl Draft {
     pub fn finish(mut self) -> pb::RepairStatus {
         for (part, waiting) in &mut self.parts {
             // A paused part has its text already. The run that it has made is the lesser obstacle.
-            match waiting.as_ref().filter(|_| part.text.is_empty()).map(|it| (it, it.reason())) {
-                Some((_, None)) => part.set_state(Status::Running),
-                Some((waiting, Some(fact))) => {
-                    (part.text, part.steps) = (words::fact::sentence(fact), waiting.steps());
+            if part.text.is_empty()
+                && let Some(waiting) = waiting
+            {
+                match waiting.reason() {
+                    Some(fact) => (part.text, part.steps) = (words::fact::sentence(fact), waiting.steps()),
+                    None => part.set_state(Status::Running),
                 }
-                None => {}
             }
         }
         let mut status = self.status;
@@ -147,7 +149,7 @@ impl Draft {
         };
         let mut summary =
             format!("{} of {} succeeded.", status.succeeded_count, counted(status.run_count, "run", "runs"));
-        let wait = first(Status::Waiting).filter(|_| state == Status::Waiting);
+        let wait = if state == Status::Waiting { first(Status::Waiting) } else { None };
         for part in [first(Status::Failed), first(Status::Stopped), wait].into_iter().flatten() {
             summary = format!("{summary} {}", about(&part.schedule, &part.text));
         }
@@ -209,7 +211,7 @@ fn shown(state: &State, part: &Part<'_>) -> pb::repair_status::Part {
         state: state.into(),
         run_count: backfill.expected,
         succeeded_count: backfill.counts.succeeded,
-        run: run.filter(|_| state != Status::Completed).unwrap_or_default(),
+        run: if state == Status::Completed { String::new() } else { run.unwrap_or_default() },
         text,
         steps,
     }

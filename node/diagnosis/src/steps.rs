@@ -380,7 +380,7 @@ pub(crate) fn remedy(owed: &OwedWork) -> Step {
 pub(crate) fn for_owed(owed: &OwedWork) -> Vec<Step> {
     let OwedWork { schedule, kind, first, last, count, .. } = owed;
     let run = owed.run.as_ref().map(|run| run.name.as_str());
-    let mut steps: Vec<_> = run.filter(|_| *kind == OwedKind::Failed).map(see_output).into_iter().collect();
+    let mut steps = if *kind == OwedKind::Failed { Vec::from_iter(run.map(see_output)) } else { Vec::new() };
     if owed.is_deleted {
         return steps;
     }

@@ -81,7 +81,10 @@ impl Elections {
         if former.is_some() {
             self.lost_at = now;
         }
-        let Some(leader) = leader.filter(|_| leader != former) else { return };
+        if leader == former {
+            return;
+        }
+        let Some(leader) = leader else { return };
         let text = match (self.sentences.is_empty(), now.since(self.lost_at).as_secs()) {
             (true, _) => {
                 format!(

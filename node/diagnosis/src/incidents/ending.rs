@@ -182,7 +182,10 @@ fn still_owed<'a>(schedules: impl Iterator<Item = &'a Schedule>, since: UnixMill
             owing.insert(schedule.key.declared());
         }
     }
-    let (first, last) = owing.first().zip(owing.last()).filter(|_| count > 0)?;
+    if count == 0 {
+        return None;
+    }
+    let (first, last) = owing.first().zip(owing.last())?;
     let selection = if owing.len() <= NAMED_MAX {
         owing.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
     } else {

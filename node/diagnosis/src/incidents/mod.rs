@@ -425,7 +425,7 @@ impl OpenIncident<'_> {
         if self.has_changed {
             // A backlog that drains is no news.
             let count = self.findings.iter().map(|finding| finding.members.len() as u64).sum();
-            let since = incident.changed_unix_ms.filter(|_| count >= incident.changed_count);
+            let since = if count >= incident.changed_count { incident.changed_unix_ms } else { None };
             let Some(since) = since else {
                 (incident.changed_unix_ms, incident.changed_count) = (Some(now.0), count);
                 return;

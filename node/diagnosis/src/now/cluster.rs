@@ -74,7 +74,7 @@ impl ClusterProblem {
     pub(super) fn all(facts: &Facts) -> impl Iterator<Item = (Self, Option<UnixMillis>)> {
         let (Cluster { recovery, snapshot_age_max, has_unrecorded_set_back, held, zone_data }, now) =
             (facts.cluster.clone(), facts.now);
-        let saved_at = recovery.snapshot_saved_at.filter(|_| !snapshot_age_max.is_zero());
+        let saved_at = if snapshot_age_max.is_zero() { None } else { recovery.snapshot_saved_at };
         let by_age = [
             saved_at.map(|saved_at| (Self::BackupsStopped { saved_at }, saved_at.plus(snapshot_age_max))),
             held.map(|held| (Self::LevelHeld(held), held.since.plus(TRIAL_MAX))),
@@ -96,7 +96,10 @@ impl ClusterProblem {
     }
 
     fn of_certificate(node: &Node, now: UnixMillis) -> Option<(Self, UnixMillis)> {
-        let valid = node.certificate.as_ref().filter(|_| !node.is_away)?;
+        if node.is_away {
+            return None;
+        }
+        let valid = node.certificate.as_ref()?;
         let warn_for = CERTIFICATE_NOTICE.min(valid.end.since(valid.start) / 6);
         Some((
             Self::Certificate { node: node.id, ends_at: valid.end, has_ended: valid.end < now },

@@ -412,7 +412,7 @@ impl Suspect {
                 actor: pause.actor.clone(),
                 reason: clipped(&pause.reason),
             }),
-            blocked_run: blocked_run(state, schedule, now).filter(|_| freeze == Freeze::Open),
+            blocked_run: if freeze == Freeze::Open { blocked_run(state, schedule, now) } else { None },
             owed: OwedWork::needing_attention(state, schedule, &periods),
             reported: OwedWork::of(state, schedule, &reported),
             owes_each: owed::owes_each(schedule),
@@ -489,7 +489,9 @@ impl Suspect {
     /// Takes its waiting runs for no cause if its owner is among those whose set is about to switch. That serves or ends them.
     pub fn await_switch(&mut self, state: &State, owners: &[belfry_core::ScheduleKey]) {
         let owner = state.schedule(self.id).and_then(|schedule| state.owner_of(schedule));
-        self.waiting.take_if(|_| owner.is_some_and(|owner| owners.contains(&owner.key)));
+        if owner.is_some_and(|owner| owners.contains(&owner.key)) {
+            self.waiting = None;
+        }
     }
 }
 
@@ -590,7 +592,9 @@ fn reached_limit(state: &State, schedule: &Schedule, definition: &Definition) ->
     if let Some(pause) = pool.and_then(|pool| pool.paused.as_ref()) {
         return Some(Limit::PoolPaused { actor: pause.actor.to_string(), reason: clipped(&pause.reason) });
     }
-    if let Some(max) = schedule.items_running_max().filter(|_| state.room_in_group(schedule) == Some(0)) {
+    if let Some(max) = schedule.items_running_max()
+        && state.room_in_group(schedule) == Some(0)
+    {
         return Some(Limit::ItemRuns { group: names::schedule_name(&schedule.key.declared()), max });
     }
     let slots = pool.and_then(|pool| pool.slots);

@@ -136,7 +136,10 @@ impl FrozenPeriods {
     const REPORTED_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 
     pub(super) fn of(schedule: &Schedule, now: UnixMillis) -> Option<Self> {
-        let stretches = &schedule.coverage().filter(|_| owed::owes_each(schedule))?.stretches;
+        if !owed::owes_each(schedule) {
+            return None;
+        }
+        let stretches = &schedule.coverage()?.stretches;
         let recent = stretches.iter().rev().take_while(|it| now.since(it.end) < Self::REPORTED_FOR);
         let frozen =
             recent.filter(|it| it.kind == PeriodKind::Frozen).map(|it| (u64::from(it.count), it.first));

@@ -526,12 +526,14 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Problem, Affected<'_>)> {
         let problem = Problem::UnknownRuns { executor: run.executor.clone() };
         all.entry(problem).or_default().add_unsettled(run);
     }
-    for affected in all.values_mut().filter(|_| !facts.groups.is_empty()) {
-        let declared = affected.declared();
-        let group =
-            declared.first().filter(|_| declared.len() == 1).and_then(|it| facts.groups.get_key_value(*it));
-        affected.items =
-            group.map(|(group, summary)| format!(". Items of {}: {summary}", names::short(group)));
+    if !facts.groups.is_empty() {
+        for affected in all.values_mut() {
+            let declared = affected.declared();
+            let only = if declared.len() == 1 { declared.first() } else { None };
+            let group = only.and_then(|it| facts.groups.get_key_value(*it));
+            affected.items =
+                group.map(|(group, summary)| format!(". Items of {}: {summary}", names::short(group)));
+        }
     }
     for (problem, affected) in &mut all {
         affected.choose_example(problem);
@@ -602,7 +604,7 @@ fn of_nodes(facts: &Facts) -> impl Iterator<Item = (Problem, Option<UnixMillis>)
         let disk =
             node.low_disk_bytes.map(|free_bytes| (Problem::DiskLow { node: node.id, free_bytes }, None));
         let is_needed = node.votes && needs_slow_disks(&facts.nodes);
-        let slow = node.slow_sync.filter(|_| !node.is_away);
+        let slow = if node.is_away { None } else { node.slow_sync };
         let slow = slow.map(|sync| (Problem::DiskSlow { node: node.id, sync, is_needed }, None));
         [away, clock, disk, slow].into_iter().flatten()
     })
@@ -771,7 +773,7 @@ fn of_wait(
     if !waiting.may_begin {
         // The run before it is told already if it is slow.
         let problem = Problem::Overdue { schedule: suspect.name.clone(), is_behind: true };
-        return symptom(problem).filter(|_| suspect.slow.is_none());
+        return if suspect.slow.is_none() { symptom(problem) } else { None };
     }
     let namespace = names::namespace_of(&suspect.name);
     let has_room =

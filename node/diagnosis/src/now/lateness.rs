@@ -140,13 +140,13 @@ impl Late {
             )?;
             let due_at = work.instant.plus(within);
             let is_queued = matches!(work.bottleneck(now).phase, Phase::QueuedItems(..)) && now <= due_at;
-            return is_queued.then(|| late(work, due_at, None))?;
+            return if is_queued { late(work, due_at, None) } else { None };
         }
         // The work that the next instant will wait for may be late already.
         schedule.definition.chain.as_ref()?;
         let work = reader.without_row(schedule, state.next_instant(schedule)?);
         let due_at = work.instant.plus(within);
-        (!matches!(work.bottleneck(now).phase, Phase::NoRow)).then(|| late(work, due_at, None))?
+        if matches!(work.bottleneck(now).phase, Phase::NoRow) { None } else { late(work, due_at, None) }
     }
 }
 
@@ -279,8 +279,9 @@ impl WorkReader<'_> {
         }
         let is_alone = schedule.definition.policies.overlap.running_max() == 1;
         let is_running = |other: &&Run| matches!(other.state, RunState::Running(_)) && !other.rare.beside;
-        let earlier = state.open_runs(schedule.id).find(is_running).filter(|_| is_alone);
-        work.waits_for.extend(earlier.map(|earlier| self.run(schedule, earlier)));
+        if is_alone && let Some(earlier) = state.open_runs(schedule.id).find(is_running) {
+            work.waits_for.push(self.run(schedule, earlier));
+        }
         let waits = state.waits_of(run);
         for (upstream, when) in state.named_by(schedule) {
             let is_for_it = |wait: &&Wait| {
@@ -340,7 +341,7 @@ impl WorkReader<'_> {
         } else {
             let owed = OwedWork::of_period(state, schedule, &span, at);
             let phase = Phase::Stuck(super::words::owed_sentence(&owed, 0), steps::for_owed(&owed));
-            (phase, next.filter(|_| need.is_lenient).unwrap_or(NEVER))
+            (phase, if need.is_lenient { next.unwrap_or(NEVER) } else { NEVER })
         };
         Some(OpenWork { not_before, ..self.work(schedule, at, phase) })
     }

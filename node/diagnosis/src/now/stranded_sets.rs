@@ -75,7 +75,7 @@ impl StrandedSet {
         let owner = owner?;
         // Beside executors of the set in force, an ignored set is that of an old process.
         let has_executors = running.iter().any(|set| Some(set.digest) == owner.digest());
-        if let Some(Ignored { version, since, kept }) = owner.standing.ignored.filter(|_| !has_executors) {
+        if !has_executors && let Some(Ignored { version, since, kept }) = owner.standing.ignored {
             return Some(stranded(SetTrouble::Ignored(version), since, kept));
         }
         let (in_force, others): (Vec<_>, Vec<_>) =

@@ -20,7 +20,7 @@ const KINDS_MAX: usize = 3;
 pub(super) fn text(problem: &Problem, affected: &Affected<'_>) -> String {
     let declared = affected.declared();
     let count = declared.len() as u64;
-    let only = declared.first().filter(|_| count == 1).map(|name| short(name));
+    let only = if count == 1 { declared.first().map(|name| short(name)) } else { None };
     let wait = || match &only {
         Some(only) => format!("{only} waits"),
         None => counted(count, "schedule waits", "schedules wait"),
@@ -225,7 +225,9 @@ pub(super) fn owed_sentence(owed: &OwedWork, failures_in_a_row: u32) -> String {
             by(person)
         );
     }
-    if let Some(run) = owed.run.as_ref().filter(|_| owed.cause == Cause::Failing) {
+    if owed.cause == Cause::Failing
+        && let Some(run) = &owed.run
+    {
         let often = if failures_in_a_row > 1 {
             format!(", {failures_in_a_row} runs in a row")
         } else {
@@ -285,7 +287,7 @@ pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::S
         Problem::Alike { .. } if is_all_restored(affected) => {
             let namespaces: BTreeSet<_> =
                 affected.schedules.keys().map(|name| crate::names::namespace_of(name)).collect();
-            let only = namespaces.first().filter(|_| namespaces.len() == 1);
+            let only = if namespaces.len() == 1 { namespaces.first() } else { None };
             let selection = format!("-N {}", only.unwrap_or(&"-"));
             vec![steps::repair_restored(&selection), steps::record_restored_as_done(&selection)]
         }
@@ -477,8 +479,11 @@ fn start_executors(affected: &Affected<'_>, namespace: Option<&str>) -> Vec<pb::
     let mut ways: Vec<_> = affected.needs.iter().map(start).collect();
     ways.dedup();
     ways.truncate(KINDS_MAX);
-    let refused = affected.needs.first().filter(|_| affected.refusal.is_some());
-    ways.splice(..0, refused.map(|need| steps::admit_executor(&need.pool)));
+    if affected.refusal.is_some()
+        && let Some(need) = affected.needs.first()
+    {
+        ways.insert(0, steps::admit_executor(&need.pool));
+    }
     ways
 }
 

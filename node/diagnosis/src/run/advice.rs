@@ -120,7 +120,7 @@ fn fact(answer: &pb::RunExplanation, kind: Kind) -> Option<&pb::Fact> {
 
 /// The number of runs of a schedule that completed before the time in question.
 fn completed_after(answer: &pb::RunExplanation) -> Option<u32> {
-    fact(answer, Kind::Completed).filter(|_| answer.next_time.is_none()).map(|fact| fact.count)
+    if answer.next_time.is_some() { None } else { fact(answer, Kind::Completed).map(|fact| fact.count) }
 }
 
 fn headline(answer: &pb::RunExplanation) -> String {
@@ -184,10 +184,9 @@ fn period_sentence(answer: &pb::RunExplanation) -> Option<String> {
 
 /// An instant in UTC, and in the zone of the schedule if that is another one.
 fn in_both_zones(at: UnixMillis, zone: &str) -> String {
-    let zone = belfry_timing::TimeZone::parse(zone).ok().filter(|_| zone != "UTC");
-    match zone {
-        Some(zone) => format!("{} ({})", time(at), belfry_timing::format_clock(at.0, &zone)),
-        None => time(at),
+    match belfry_timing::TimeZone::parse(zone) {
+        Ok(local) if zone != "UTC" => format!("{} ({})", time(at), belfry_timing::format_clock(at.0, &local)),
+        Ok(_) | Err(_) => time(at),
     }
 }
 
@@ -228,7 +227,7 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
         }
         _ if answer.period.as_ref().is_some_and(needs_no_run) => return Vec::new(),
         State::Failed | State::TimedOut | State::Expired | State::Skipped | State::Cancelled => {
-            let freeze = fact(answer, Kind::FreezeEnds).filter(|_| run.reason() == Reason::Blackout);
+            let freeze = if run.reason() == Reason::Blackout { fact(answer, Kind::FreezeEnds) } else { None };
             let freeze = freeze.map(|freeze| steps::see_freeze(schedule, &freeze.text));
             freeze.into_iter().chain(on_ended(answer, run)).collect()
         }
@@ -320,7 +319,7 @@ fn on_chain(facts: &[pb::Fact]) -> Vec<pb::Step> {
         State::Due | State::Running => steps::inspect(&fact.run, "Look at the run that it waits for", "why"),
         _ended => steps::repeat(&fact.run, "Run that period again, and the chain continues automatically"),
     };
-    failed.iter().chain(open.last().filter(|_| failed.is_empty())).map(step).collect()
+    if failed.is_empty() { Vec::from_iter(open.last().map(step)) } else { failed.iter().map(step).collect() }
 }
 
 /// The fact that gives the reason why a run waits.

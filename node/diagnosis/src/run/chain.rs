@@ -24,7 +24,9 @@ pub(super) fn waits(state: &State, run: &Run) -> Vec<pb::Fact> {
         state.waits_of(run).into_iter().map(|wait| (None, wait)).collect::<Vec<_>>(),
     );
     next.reverse();
-    while let Some((through, wait)) = next.pop().filter(|_| facts.len() < WAITS_MAX) {
+    while facts.len() < WAITS_MAX
+        && let Some((through, wait)) = next.pop()
+    {
         let Some(upstream) = state.schedule(wait.schedule) else { continue };
         let (awaited, condition) = awaited(state, &wait);
         let by_way_of = through.map_or_else(String::new, |name| format!(", through {name},"));
@@ -97,6 +99,8 @@ pub fn passed(schedule: &Schedule, run: &Run) -> Vec<String> {
         (RunState::Due { held, .. }, None) => *held,
         (RunState::Running(_) | RunState::Ended { .. }, None) => return Vec::new(),
     };
-    let is_alone = run.trigger == Trigger::Manual && reason != Some(Reason::After);
-    schedule.definition.links().iter().filter(|_| is_alone).map(|link| link.schedule.clone()).collect()
+    if run.trigger != Trigger::Manual || reason == Some(Reason::After) {
+        return Vec::new();
+    }
+    schedule.definition.links().iter().map(|link| link.schedule.clone()).collect()
 }

@@ -84,8 +84,10 @@ pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
             | Kind::LedgerStarts => 0,
         };
         // The time of `StandsFor` is that of the oldest instant, not of something that happened.
-        let time = fact.time.as_ref().filter(|_| part == 0 && fact.kind() != Kind::StandsFor);
-        if let Some(time) = time {
+        if part == 0
+            && fact.kind() != Kind::StandsFor
+            && let Some(time) = &fact.time
+        {
             last = (time.seconds, time.nanos);
         }
         (part, if part == 0 { last } else { (0, 0) }, fact)
@@ -274,7 +276,7 @@ fn outcome(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
         RunState::Ended { ending, at: ended_at, lease } => {
             // The fact `Held` has the reason of a late begin.
             let is_of_end = !matches!(ending, Ending::Succeeded | Ending::Failed(None) | Ending::TimedOut);
-            let reason = names::reason_of(run, Some(&report)).filter(|_| is_of_end);
+            let reason = if is_of_end { names::reason_of(run, Some(&report)) } else { None };
             let ended = pb::Fact {
                 state: names::run_state(&run.state).into(),
                 reason: reason.unwrap_or_default().into(),
@@ -302,7 +304,7 @@ fn to_come(schedule: &Schedule, run: &Run, now: UnixMillis) -> Vec<pb::Fact> {
     match &run.state {
         RunState::Due { .. } => {
             let may_begin = Some(run.not_before()).filter(|begin| *begin > now);
-            let deadline = policies.start_deadline.filter(|_| run.attempt.0 == 0);
+            let deadline = if run.attempt.0 == 0 { policies.start_deadline } else { None };
             let deadline = deadline.map(|deadline| run.scheduled_at.plus(deadline));
             let may_begin = may_begin.map(|begin| at(Kind::MayBegin, begin));
             may_begin.into_iter().chain(deadline.map(|deadline| at(Kind::StartDeadline, deadline))).collect()

@@ -35,9 +35,9 @@ pub fn period(state: &State, schedule: &Schedule, at: UnixMillis, run: Option<&R
     let found = periods::of_run(state, subject)?;
     let whole =
         coverage.spans(Window::ALL).find(|span| span.kind.is_possibly_done() && span.window().has(at));
-    Some(match (whole.filter(|_| found.state() == pb::period::State::Blurred), run) {
-        (Some(whole), _) => periods::stretch(&whole),
-        (None, Some(_)) => found,
-        (None, None) => pb::Period { start_time: None, ..found },
+    Some(match whole {
+        Some(whole) if found.state() == pb::period::State::Blurred => periods::stretch(&whole),
+        _ if run.is_some() => found,
+        _ => pb::Period { start_time: None, ..found },
     })
 }
