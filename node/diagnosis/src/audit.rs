@@ -1,4 +1,4 @@
-//! The entries of the audit in words, and those that bear on one instant.
+//! Summarises entries of the audit, and finds the entries that affected one instant.
 
 use belfry_core::change::{Change, NamedRun, Release, Work};
 use belfry_core::coverage::Window;
@@ -12,16 +12,16 @@ use crate::names::{self, RunKey};
 use crate::run::facts::at;
 use crate::words::{counted, time};
 
-/// Schedules, periods and runs that a summary names.
+/// The most schedules, periods or runs in one list of a summary.
 const NAMED_MAX: usize = 3;
 
-/// Entries that the story of one instant names.
+/// The most entries that the explanation of one instant names.
 const FACTS_MAX: usize = 20;
 
-/// Entries that one step of a [`Search`] looks at: about a millisecond.
+/// The most entries that one step of a [`Search`] reads: about a millisecond.
 const READ_PER_STEP: usize = 10_000;
 
-/// The times of two changes may differ by this much from their order: by the clocks of two leaders.
+/// The times of audit entries may be out of order by this much, because the clocks of two leaders can differ.
 pub const ORDERED_WITHIN: std::time::Duration = std::time::Duration::from_secs(3600);
 
 /// Adds the details of an entry to its message, with the work of at most `work_max` schedules.
@@ -74,7 +74,7 @@ fn of_release(release: &Release) -> String {
     text
 }
 
-/// The summary of a repair, a dismissal, a backfill or a verdict. The resource of any other entry says it all.
+/// The summary of a repair, a dismissal, a backfill or a verdict. Empty for other entries, whose resource name is enough.
 fn of_work(change: &Change) -> String {
     let verb = match mode_of(change) {
         Some(Mode::Done) => "recorded as done by hand: ",
@@ -124,28 +124,28 @@ fn listed(mut texts: impl Iterator<Item = String>) -> String {
     }
 }
 
-/// A search of the audit for the things that people did to one instant. It takes a step under each lock.
+/// A search of the audit for all that people did to one instant. It goes step by step, so that no lock is held for long.
 #[derive(Debug)]
 pub struct Search {
     namespace: String,
-    /// The schedule, and that of an item.
+    /// The id of the schedule or item, and that of its group. They are equal unless it is an item.
     ids: [ScheduleId; 2],
     /// Their present and former names.
     names: Vec<String>,
     is_one_off: bool,
     instant: UnixMillis,
-    /// True if a pause has excused the instant.
+    /// True if a pause has excused the instant, until the search has found that pause.
     was_paused: bool,
-    /// The sequence before which the next step looks.
+    /// The next step reads the entries before this sequence number.
     before: u64,
     /// The facts so far, the newest first.
     facts: Vec<pb::Fact>,
-    /// The number of resumes before the instant whose pauses have not been passed yet.
+    /// The number of resumes before the instant whose pauses are yet to be read. Those pauses did not excuse the instant.
     resumes: usize,
 }
 
 impl Search {
-    /// A search for an instant of a schedule or item, in the state of its period.
+    /// Starts a search for an instant of a schedule or item. `period` says whether to look for a pause.
     pub fn new(state: &State, schedule: &Schedule, instant: UnixMillis, period: Option<&pb::Period>) -> Self {
         let former = state.ownership(schedule).into_iter().flat_map(|it| &it.former_names);
         let names = [&schedule.key.name, &schedule.key.declared().name].map(ToString::to_string);
@@ -170,7 +170,7 @@ impl Search {
                 return true;
             }
             self.before = sequence;
-            // Only a pause, or the trigger of a one-off, bears on an instant that has not come.
+            // Only a pause, or the trigger of a one-off, can affect an instant that has not come.
             let is_earlier = change.at.plus(ORDERED_WITHIN) < self.instant;
             if (is_earlier && !self.was_paused && !self.is_one_off) || self.facts.len() == FACTS_MAX {
                 break;
@@ -197,7 +197,7 @@ impl Search {
         }
     }
 
-    /// The words for a change that took up the instant.
+    /// Says what a change did to the instant, such as "cancelled its run". `None` if it did not affect the instant.
     fn action_in_words(&self, change: &Change, is_named: bool) -> Option<String> {
         let is_own = |work: &&Work| self.ids.contains(&work.schedule) || work.name == self.names[0];
         let (mut is_taken_up, mut verdict) = (false, None);
@@ -233,7 +233,7 @@ impl Search {
         Some(verdict.map_or_else(|| did.to_owned(), |verdict| format!("{verdict}, and {did}")))
     }
 
-    /// The facts that those of the rows do not tell, the oldest first.
+    /// Returns the facts that were found and are not among `known`, the oldest first.
     pub fn facts(self, known: &[pb::Fact]) -> Vec<pb::Fact> {
         let is_of_a_person = |fact: &&pb::Fact| {
             use Kind::{CancelAsked, Paused, Repeated, Resolved, Triggered};

@@ -1,4 +1,4 @@
-//! The sentences about a change of a calendar: the coming entries that go, and the fires that move.
+//! Describes the edit of a calendar: the future entries that it removes, and the fires of schedules that it changes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -20,14 +20,14 @@ const CHANGES_MAX: usize = 6;
 /// Number of sentences about fires: half a screen.
 const SENTENCES_MAX: usize = 10;
 
-/// Number of different comparisons, and the questions of each: ten moving fires a day, some milliseconds.
+/// The most comparisons for one edit, and the [`Budget`] of each. It allows ten moved fires a day, and takes some milliseconds.
 const COMPARISONS_MAX: usize = 200;
 const QUESTIONS_MAX: u32 = 100_000;
 
-/// A `max_runs` with more runs left than this is ignored, because counting them would use up the questions.
+/// A `max_runs` with more runs left than this is ignored, because counting them would use up the budget.
 const RUNS_COUNTED_MAX: usize = 1000;
 
-/// The inputs of a comparison: the former timing, the passed occurrences and the runs that are left.
+/// The former timing, the passed occurrences and the runs that are left. Schedules with equal keys share one comparison.
 type ComparisonKey = (String, Vec<u8>, Option<usize>);
 
 /// A change of a calendar, with its effect on the schedules that were added so far.
@@ -37,7 +37,7 @@ pub struct CalendarChange {
     removed: Removed,
     now: UnixMillis,
     compared: HashMap<ComparisonKey, Result<Option<String>, Spent>>,
-    /// The names of schedules by the words about their fires.
+    /// The names of the affected schedules, grouped by the text about their fires.
     changed: BTreeMap<String, Vec<String>>,
     unchecked: Vec<String>,
 }
@@ -78,7 +78,8 @@ impl CalendarChange {
         self.unchecked.push(schedule.to_string());
     }
 
-    /// Puts its sentences before the other notes. A removal that may change fires needs a confirmation.
+    /// Adds its sentences before the other notes of `answer`. Asks for confirmation if the answer is incomplete, or if entries are
+    /// removed and fires change.
     pub fn tell(self, answer: &mut pb::Consequences) {
         let Removed { days, working_days, periods } = &self.removed;
         let kinds = [("days", days), ("working days", working_days), ("periods", periods)];
@@ -118,7 +119,7 @@ impl CalendarChange {
     }
 }
 
-/// The words that follow the name of a schedule, if its fires change.
+/// Describes how the fires of a schedule change, as in "will not fire at …". `None` if they stay.
 fn compare(comparison: Comparison<'_>, runs_left: Option<usize>, now: i64) -> Result<Option<String>, Spent> {
     let budget = &mut Budget::new(QUESTIONS_MAX);
     let zone = comparison.new.time_zone().cloned().unwrap_or_else(TimeZone::utc);

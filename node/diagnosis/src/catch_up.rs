@@ -1,4 +1,4 @@
-//! The least time that the runs of a plan need, by the rates that limit their starts.
+//! Estimates the least time that the runs of a plan need, from the rates that limit their starts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use belfry_core::State;
 use belfry_core::object::Rate;
 
-/// A plan that needs less says nothing about its time.
+/// A shorter time is not mentioned.
 const MENTIONED_MIN: Duration = Duration::from_secs(10);
 
-/// The starts of a plan.
+/// The number of runs that a plan starts, by pool.
 #[derive(Debug, Default)]
 pub struct Starts {
     /// The starts in pools without a rate.
@@ -26,7 +26,7 @@ impl Starts {
         }
     }
 
-    /// A sentence about the rate that takes longest (CATCH-1), with a blank in front, or an empty text.
+    /// A sentence about the rate that delays the plan most (CATCH-1), with a leading space. Empty if the delay is short.
     pub fn sentence(&self, shared_per_second: u32) -> String {
         let each_second = |count| Rate { count, per: Duration::from_secs(1) };
         let own = |rate: &Rate| rate.catch_up_per_second(shared_per_second).map(each_second);
@@ -53,7 +53,7 @@ impl Starts {
     }
 }
 
-/// The time from the first start to the last. The starts of the first period need no wait.
+/// The time from the first start to the last. At 30 a minute, 30 starts need no time, and 31 need a minute.
 fn time_needed((rate, starts): (Rate, u64)) -> Duration {
     let periods = starts.saturating_sub(1) / u64::from(rate.count.max(1));
     rate.per.saturating_mul(u32::try_from(periods).unwrap_or(u32::MAX))

@@ -1,19 +1,18 @@
-//! The table of causes.
+//! The table that says how urgent each cause is.
 
 use belfry_proto::v1::concern::Cause;
 
 /// The properties of a cause.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct CauseTraits {
-    /// The place in the order of urgency. 0 is the most urgent.
+    /// The urgency, where 0 is the highest.
     pub(crate) rank: u8,
-    /// True if everything runs nevertheless.
+    /// True if it need not wake a person, because runs go on.
     pub(crate) can_wait: bool,
     /// True if it explains why runs wait, or why instants have no row.
     pub(crate) holds_up: bool,
 }
 
-/// Looks a cause up.
 pub(crate) fn traits(cause: Cause) -> CauseTraits {
     let (rank, can_wait, holds_up) = match cause {
         Cause::NoLeader => (0, false, true),

@@ -1,4 +1,4 @@
-//! The consequences of a call in words.
+//! Describes the consequences of a call: the work that it starts, redoes or drops, and notes about effects that are easy to miss.
 
 use crate::steps;
 use belfry_core::Definition;
@@ -16,11 +16,11 @@ use crate::owed::owes_each;
 use crate::wire::timestamp;
 use crate::words::{counted, time};
 
-/// Schedules that one consequence lists, and those that its sentence names.
+/// The most schedules that one consequence lists, and the most that its sentence names.
 const LISTED_MAX: usize = 100;
 const NAMED_MAX: usize = 5;
 
-/// Consequences as the contract has them.
+/// Converts the core's forecast of a call to the contract, with a sentence for each kind of effect.
 pub fn told(consequences: &Consequences) -> pb::Consequences {
     let all: Vec<_> = consequences.work.iter().map(|((fate, key), work)| (*fate, key, *work)).collect();
     let mut notes = Vec::new();
@@ -35,7 +35,7 @@ pub fn told(consequences: &Consequences) -> pb::Consequences {
     }
 }
 
-/// The note about the instants that a pause will skip. A forecast fires none.
+/// The note about the instants that a pause will skip. The forecast misses them, because it fires no future instants.
 pub fn of_pause(state: &State, schedule: &Schedule) -> Option<String> {
     let pause = schedule.pause.as_ref()?;
     let next = state.next_instant(schedule).filter(|next| pause.covers(*next))?;
@@ -51,7 +51,7 @@ pub fn of_pause(state: &State, schedule: &Schedule) -> Option<String> {
     Some(note)
 }
 
-/// The starts of the pauses of a schedule that owes each period, or of its items.
+/// The start of each pause of a schedule or its items, for [`of_resume`]. Empty unless the schedule owes each period.
 pub fn pauses_of(state: &State, key: &ScheduleKey) -> Vec<(ScheduleId, UnixMillis)> {
     let schedule = state.schedule_named(key).filter(|it| owes_each(it));
     let all = schedule.into_iter().flat_map(|it| state.items_under(it).chain([it]));
@@ -59,7 +59,7 @@ pub fn pauses_of(state: &State, key: &ScheduleKey) -> Vec<(ScheduleId, UnixMilli
     pauses.filter(|(_, pause)| !pause.is_of_import()).map(|(id, pause)| (id, pause.paused_at)).collect()
 }
 
-/// The note about a resume that doubles or drops work, because it does not know when another scheduler has let go.
+/// The note that resuming an imported schedule may double or drop work. Belfry does not know when the other scheduler stopped.
 pub fn of_hand_over(state: &State, action: &Action) -> Option<String> {
     let Action::ResumeSchedule { key, reason, missed, since: None, .. } = action else { return None };
     let pause = state.schedule_named(key)?.pause.as_ref()?;
@@ -78,7 +78,7 @@ pub fn of_hand_over(state: &State, action: &Action) -> Option<String> {
     })
 }
 
-/// The note about the periods that stay excused once some of [`pauses_of`] have ended, with the command that makes up for them.
+/// The note about the periods that stay excused after a resume, with the command that runs them. `pauses` is from [`pauses_of`].
 pub fn of_resume(pauses: &[(ScheduleId, UnixMillis)], after: &State, key: &ScheduleKey) -> Option<String> {
     let ended = pauses.iter().filter(|(id, _)| after.schedule(*id).is_some_and(|it| it.pause.is_none()));
     let spans = ended.flat_map(|&(id, since)| {
@@ -124,7 +124,7 @@ pub fn of_owes(key: &ScheduleKey, before: &Definition, after: &Definition) -> Op
     Some(format!("The policies of {key} for overlap and misfire change too: {now}."))
 }
 
-/// The note about the debts that a trigger leaves under `--owes each`. Other actions have none.
+/// The note that a trigger leaves owed periods owed, under `--owes each`. `None` for other actions.
 pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
     if let Action::Downstream(inner) = action {
         return of_trigger(state, inner);
@@ -134,7 +134,7 @@ pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
     if !state.has(Feature::Repairs) || !owes_each(schedule) {
         return None;
     }
-    // The trigger of a failed one-off holds its period, which then is no debt.
+    // The trigger of a failed one-off takes over its period, which is then no longer owed.
     let has_owed_time =
         |it: &Schedule| state.has_owed_time(it.id) && state.periods_alone(it.id).owed().all.is_some();
     let owes = state.items_under(schedule).chain([schedule]).any(has_owed_time);
@@ -170,7 +170,7 @@ pub fn of_former_targets(after: &State, action: &Action) -> Vec<String> {
     edited.into_iter().filter_map(note).take(NAMED_MAX).collect()
 }
 
-/// The work of one fate. It has at least one schedule.
+/// Sums up the work with one kind of effect. `all` must not be empty.
 fn effect(all: &[(Fate, &ScheduleKey, Work)]) -> pb::Consequence {
     let count = all.iter().map(|(_, _, work)| work.count).sum();
     let runs = counted(count, "run", "runs");

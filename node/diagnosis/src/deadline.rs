@@ -33,7 +33,7 @@ pub fn status(
     }
 }
 
-/// A late end as the contract has it.
+/// Converts a late end, which is work that succeeded after its deadline, to the contract.
 pub fn missed(end: &LateEnd) -> pb::MissedDeadline {
     pb::MissedDeadline {
         due_time: Some(wire::timestamp(end.due_at)),
@@ -41,7 +41,7 @@ pub fn missed(end: &LateEnd) -> pb::MissedDeadline {
     }
 }
 
-/// The facts about an instant and the run that stands for it. Unless that run is open, they look ahead to `next`.
+/// The facts about deadlines for an explained instant: one that it missed, and the coming one of its open run or else of `next`.
 pub fn facts(
     state: &State,
     schedule: &Schedule,

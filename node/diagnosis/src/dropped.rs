@@ -1,4 +1,4 @@
-//! Settings that a write dropped although its client may not know them (SENDER-3).
+//! Reports *losses*: settings that a write has removed, although its client may be too old to know them (SENDER-3).
 
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use belfry_schedule::level;
 
 use crate::{names, steps, words};
 
-/// A loss is reported for this long, because it may have been meant. A week covers a long weekend.
+/// A loss is reported only for this long, because it may have been intended. A week covers a long weekend.
 const REPORTED_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// Changes that one question looks at, and losses that it names.
+/// The most audit entries that one request reads, and the most losses that it names.
 const LOOKED_AT_MAX: usize = 20_000;
 const NAMED_MAX: usize = 200;
 
-/// The name of the loss if a signed request becomes another target. Its signature is part of a payload, and no field.
+/// The name of the loss if another target replaces a signed request. The signature is in the payload, so it has no field name.
 pub const SIGNATURE: &str = "signature";
 
 /// The name of the loss if a schedule is deleted that its owner declares.
@@ -31,7 +31,7 @@ pub struct Dropped {
     pub parts: String,
     /// The time of the write.
     pub at: UnixMillis,
-    /// The owner whose version in force has the deleted schedule, with that version.
+    /// For a deleted schedule: the owner that still declares it, and the version in force.
     pub owner: Option<(ScheduleKey, u64)>,
 }
 
@@ -49,7 +49,7 @@ impl Dropped {
 
     /// The last loss of a schedule whose settings are still missing.
     pub fn of(state: &State, schedule: &Schedule) -> Option<Self> {
-        // Most clusters have none, and a list asks for each schedule.
+        // Return early. Most clusters have no losses, and a list calls this for each schedule.
         state.dropping_changes(Default::default()).next()?;
         let name = names::schedule_name(&schedule.key);
         let own =
@@ -57,8 +57,8 @@ impl Dropped {
         own.filter(|change| lacks(schedule, change)).last().and_then(Self::by)
     }
 
-    /// The recent losses that last, of the resources whose names begin with `prefix`: those of schedules that `is_about` accepts,
-    /// and those of calendars in the namespaces that `sees` accepts.
+    /// Lists the recent losses that were not undone, of the resources whose names begin with `prefix`. `is_about` selects the
+    /// schedules. `sees` selects the namespaces of calendars and of deleted schedules.
     pub fn all(
         state: &State,
         prefix: &str,

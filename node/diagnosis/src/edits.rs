@@ -1,4 +1,4 @@
-//! The periods that an edit drops or doubles, and links that can never all hold.
+//! Warnings about an edit: periods that it drops or doubles, removed items that owe work, and links that cannot work.
 //!
 //! Windows have no gaps and no overlaps, whatever is edited. But a payment is made once per run, whatever its window is. So
 //! this compares the instants before and after an edit as a person would: by nearness, and by day, week, month or year.
@@ -17,18 +17,18 @@ use crate::items::listed;
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
-/// Number of gaps that tell the pace of a timing. One of them lies beside no weekend or holiday.
+/// The number of gaps between instants that are read to find the pace of a timing. One of them spans no weekend or holiday.
 const GAPS: usize = 4;
 
-/// Number of upstream schedules that one check of links visits. Lists ask for each schedule, under the lock.
+/// The most upstream schedules that one check of links visits. A list checks each of its schedules, under the lock.
 const UPSTREAM_MAX: usize = 64;
 
-/// The facts about a name before an edit of its timing or calendars, or before it is created again.
+/// A schedule before an edit of its timing or calendars, or a deleted schedule before its name is used again.
 #[derive(Clone, Debug)]
 pub struct Before {
-    /// The name.
+    /// The name of the schedule.
     pub key: ScheduleKey,
-    /// The definition of the schedule, or of its deleted namesake.
+    /// The definition that has its timing. That is an upstream schedule's, if it takes its instants from one.
     pub definition: Arc<Definition>,
     is_deleted: bool,
     /// The newest instant that has had a row.
@@ -50,7 +50,7 @@ pub struct After<'a> {
 }
 
 impl Before {
-    /// Reads the schedule of a name, or else its newest deleted namesake.
+    /// Reads the schedule with this name, or else the last deleted one.
     pub fn of(state: &State, key: &ScheduleKey) -> Option<Self> {
         let namesakes = || state.schedule_named(key).into_iter().chain(state.deleted_named(key).next());
         let schedule = namesakes().next()?;
@@ -102,6 +102,7 @@ impl Before {
         notes
     }
 
+    /// The note if `next` falls into a period that has had its run already.
     fn doubled(&self, next: UnixMillis, pace: &Pace) -> Option<String> {
         let last = self.last?;
         let was_expected = self.next.is_some_and(|former| pace.is_one_period(last, former));
@@ -116,7 +117,7 @@ impl Before {
         ))
     }
 
-    /// `lost` was to fire next. `passed` is the last instant of the new timing that does not lie ahead.
+    /// The note if the period of `lost`, which was to fire next, gets no run. `passed` is the new timing's last instant up to now.
     fn dropped(
         &self,
         lost: UnixMillis,
@@ -162,7 +163,7 @@ impl Before {
 struct Pace {
     gap_ms: i64,
     zone: TimeZone,
-    /// The timing itself was edited. A holiday alone may move the run of 1 February into January, and that is no second run.
+    /// True if the timing itself was edited. A holiday alone may move the run of 1 February into January, which doubles nothing.
     has_new_rules: bool,
 }
 
@@ -176,7 +177,7 @@ impl Pace {
     /// The year of an instant, and its day, week or month, if the timing fires about once in each.
     fn unit(&self, at: UnixMillis) -> Option<(i16, i16)> {
         let date: Date = format_local(at.0, &self.zone).get(..10)?.parse().ok()?;
-        // A change of the clocks takes an hour from a day.
+        // Add an hour, because a day has only 23 when summer time starts.
         match (self.gap_ms + HOUR_MS) / DAY_MS {
             1 => Some((date.year(), date.day_of_year())),
             5..=7 => Some((date.iso_week_date().year(), date.iso_week_date().week().into())),

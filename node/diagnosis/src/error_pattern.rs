@@ -1,4 +1,4 @@
-//! Tells whether two errors are alike, so that they count as one cause.
+//! Reduces an error message to a *pattern*. Errors with equal patterns are *alike*, and count as one cause.
 //!
 //! - ALIKE-1: errors that differ only in times, ids, ports or counts have one pattern.
 //! - ALIKE-2: codes, and the names of hosts and tables, stay in the pattern.
@@ -6,10 +6,10 @@
 //! `02:00:07 could not connect to db-1:5432` has the pattern `# could not connect to db-1:#`. A doubtful word stays,
 //! because a second incident does less harm than an error that wakes nobody.
 
-/// Characters of one line that are compared.
+/// The most characters of one line that are compared.
 const LINE_CHARS_MAX: usize = 400;
 
-/// Lines at the end of an output that are compared.
+/// The most lines at the end of an output that are compared.
 const LINES_MAX: usize = 8;
 
 const MASK: char = '#';
@@ -44,10 +44,10 @@ const UNITS: &str = "ns us µs ms s sec m min h d b k kb kib mb mib g gb gib";
 const BEFORE_CODE: &str = "code errcode errorcode exitcode statuscode errno error err status sqlstate sqlcode state \
                            http signal exit exited returned rc msg shard node host server replica db database";
 
-/// Words after which a number is no status of HTTP.
+/// Words after which a number is not an HTTP status.
 const BEFORE_ID: &str = "id pid process port line row attempt after of";
 
-/// Words that end in `s` and are no plural.
+/// Words that end in `s` and are not plurals.
 const NO_PLURALS: &str = "as has is this was does status";
 
 /// Beginnings of lines that follow any error of their program, and so say nothing of its cause.
@@ -88,7 +88,7 @@ pub(crate) fn pattern(message: &str) -> String {
         let (length, is_masked) =
             if is_of_word(first) { piece(&pattern, rest) } else { (first.len_utf8(), false) };
         if is_masked {
-            // A date has more parts in one format than in another.
+            // Merge adjacent masks, because a date has more parts in one format than in another.
             let before = pattern.trim_end_matches([' ', ',', '.', ':', '/', '-', '+']);
             if before.ends_with(MASK) {
                 pattern.truncate(before.len());
@@ -163,7 +163,7 @@ fn is_variable_number(before: &str, number: &str, after: &str) -> bool {
     let has_brackets = before.ends_with(" [");
     let previous = previous.rsplit(|it: char| !it.is_alphabetic()).next().unwrap_or_default();
     let following = after.strip_prefix(' ').unwrap_or_default();
-    // In `status=401 attempts=3`, the next word is a key and no unit.
+    // In `status=401 attempts=3`, the next word is a key and not a unit.
     let is_key = following[leading(following, is_of_word).len()..].starts_with('=');
     let next = if is_key { "" } else { leading(following, char::is_alphabetic) };
     let is_plural = next.ends_with('s')
@@ -193,7 +193,7 @@ fn is_amount(word: &str) -> bool {
 /// Reports whether a word looks drawn at random: a hash, an address in memory, or the id of a request.
 fn is_id(word: &str) -> bool {
     if let Some(digits) = word.strip_prefix("0x") {
-        // Up to 8 digits it may be a code of Windows.
+        // With up to 8 digits it may be a Windows error code.
         return digits.len() > 8;
     }
     let last = word.rsplit('_').next().unwrap_or(word).as_bytes();
@@ -232,7 +232,7 @@ fn is_among(word: &str, list: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// The pairs of `error_pattern.txt` under a sign that are judged otherwise.
+    /// The pairs in `error_pattern.txt` whose rows begin with `sign`, and whose patterns do not compare as `are_alike` says.
     fn misjudged(sign: &str, are_alike: bool) -> Vec<[String; 2]> {
         let rows: Vec<_> =
             include_str!("error_pattern.txt").lines().filter_map(|it| it.strip_prefix(sign)).collect();

@@ -5,7 +5,7 @@ use std::ops::Deref;
 
 use belfry_core::each::Taker;
 
-/// The abilities that an executor has declared. `T` is its holder's type of text.
+/// The abilities that an executor has declared. `T` is the caller's string type.
 pub struct Abilities<'a, T> {
     /// Its pool.
     pub pool: &'a T,
@@ -31,7 +31,7 @@ pub struct Wanted<'a, T> {
     pub handler: &'a T,
     /// The labels that an executor must have.
     pub labels: &'a BTreeMap<T, T>,
-    /// Its namespace. `None` stands for one that no executor names.
+    /// Its namespace. With `None`, only executors that take all namespaces fit.
     pub namespace: Option<&'a str>,
     /// True if it has parameters.
     pub has_params: bool,

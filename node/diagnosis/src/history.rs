@@ -1,4 +1,4 @@
-//! The settings of a schedule's history that another limit overrules.
+//! Warns if another limit of retention overrules the `--keep-for` or `--keep-count` of a schedule.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use belfry_timing::format_duration;
 
 const DAY: u64 = 24 * 3600;
 
-/// The warning for a schedule that makes a row about every `interval`, or only by hand.
+/// The warning for a schedule that makes a row about every `interval`. `interval` is `None` if it runs only by hand.
 pub fn overruled(history: History, keep: &Retention, interval: Option<Duration>) -> Option<String> {
     let rows_within = |age: Duration| Some(age.as_millis().checked_div(interval?.as_millis())? as u64);
     let time_of =
@@ -24,7 +24,7 @@ pub fn overruled(history: History, keep: &Retention, interval: Option<Duration>)
         }
         (Some(age), count) => {
             let (rows, max) = (rows_within(age)?, keep.count_max(history));
-            // Of two settings, one always ends the history first. That is worth a word only if it is far off.
+            // If both are set, one always ends the history first. Warn only if the count keeps less than half of the time.
             (rows > max * if count.is_some() { 2 } else { 1 }).then(|| {
                 format!(
                     "--keep-for {} is overruled: the schedule keeps {max} rows, which is about {}. Add --keep-count {rows}, {archive}",

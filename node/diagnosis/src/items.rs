@@ -1,4 +1,4 @@
-//! The items of a schedule, by their present state.
+//! Counts the items of a schedule by their state, and finds executors that cannot join its roster.
 
 use belfry_core::coverage::PeriodKind;
 use belfry_core::quota::Quota;
@@ -9,7 +9,7 @@ use belfry_schedule::each::declared;
 use crate::now::Need;
 use crate::{names, steps};
 
-/// Items that a summary names for each state.
+/// The most items that a summary names for each state.
 const NAMED_MAX: usize = 5;
 
 /// The reason why executors are [kept off](kept_off) a roster.
@@ -35,7 +35,7 @@ fn item_state(state: &State, item: &Schedule) -> ItemState {
         _ if owes || state.unknown_runs(item.id).next().is_some() => ItemState::Owed,
         (_, 1..) => ItemState::Running,
         (1.., _) => ItemState::Waiting,
-        // A trigger that failed leaves no debt.
+        // A failed trigger leaves no owed period, so only the counter shows it.
         _ if item.counters.consecutive_failures > 0 => ItemState::Owed,
         _ if is_done && item.counters.succeeded > 0 => ItemState::Done,
         _ if item.pause.is_some() => ItemState::Paused,
@@ -83,7 +83,7 @@ pub fn counts(state: &State, group: &Schedule) -> Option<pb::ItemCounts> {
     })
 }
 
-/// The resource name of the schedule whose resume ends the pause of another: its group, if that is paused, too.
+/// The resource name to resume in order to end a pause: that of the item's group if the group is paused, or else its own.
 pub fn paused_with(state: &State, key: &ScheduleKey) -> String {
     let group = state.schedule_named(&key.declared()).filter(|group| group.pause.is_some());
     names::schedule_name(group.map_or(key, |group| &group.key))
@@ -95,7 +95,7 @@ pub fn resume_instead(steps: &mut [pb::Step], group: &str) {
     resumes.filter(|step| declared(&step.subject) == group).for_each(|step| *step = steps::resume(group));
 }
 
-/// The first names, and the number of the others.
+/// Joins the first five names, and counts the others: `a, b, c, d, e and 2 more`.
 pub(crate) fn listed<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
     let first = names.by_ref().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
     match names.count() {
@@ -116,7 +116,7 @@ pub fn roster_name(executor: &pb::ExecutorStatus) -> Option<&str> {
     (executor.knows_items && executor.has_fixed_name && is_item).then_some(name)
 }
 
-/// Reports whether an executor takes the runs of a schedule, whatever its name is. The labels are `with_labels` or ignored.
+/// Returns a test for whether an executor takes the runs of a group, under any name. Labels count only if `with_labels` is true.
 pub fn serves(group: &Schedule, with_labels: bool) -> impl Fn(&pb::ExecutorStatus) -> bool + use<'_> {
     let mut need = Need::of(group, group.generation);
     if !with_labels {

@@ -1,4 +1,4 @@
-//! Tells a channel how late work has ended. Pure functions.
+//! Announces *late ends* to a channel: work that has succeeded, but after its deadline.
 //!
 //! - DONE-4: a channel hears of a late end once: in the resolution of the incident about that work, or else in a message
 //!   that has all late ends since the last one.
@@ -18,22 +18,22 @@ use belfry_proto::v1::concern::Cause;
 use crate::incidents::{Wishes, is_opening_queued, pack, unpack};
 use crate::{deadline, names, steps, words};
 
-/// Time from a late end to its message. The work that catches up after an outage is one message then.
+/// Time from a late end to its message. The work that catches up after an outage then shares one message.
 const GATHER_FOR: Duration = Duration::from_secs(30);
 
 /// Shortest time between two messages.
 const NEWS_EVERY: Duration = Duration::from_mins(5);
 
-/// Time for which further late ends of a schedule are no news: four messages a day.
+/// Further late ends of the same schedule are collected for this long: four messages a day.
 const REPEAT_EVERY: Duration = Duration::from_hours(6);
 
-/// Schedules that are remembered for that time, in about 2 KB. Further ones are no news.
+/// The most schedules that are remembered as late, in about 2 KB. Further ones are treated as if they had been late before.
 const KNOWN_MAX: usize = 1000;
 
-/// Late ends read in one call, which then finishes its log entry: some milliseconds.
+/// One call stops after this many late ends, at the end of their log entry. That takes some milliseconds.
 const READ_MAX: usize = 4096;
 
-/// Reads the new late ends. Call it between a judgement and its decision, which forgets the deadlines that are over.
+/// Reads the new late ends. Call it before [`decide`](crate::incidents::decide), which forgets the deadlines that are over.
 pub fn read(
     memory: &mut ChannelMemory,
     state: &State,
@@ -55,7 +55,7 @@ pub fn read(
     }
 }
 
-/// Adds the words about late ends to the outbox. Call it once the incidents are resolved.
+/// Announces the late ends that are due. Call it after [`resolve`](crate::incidents::resolve), so that resolutions can carry them.
 pub fn tell(memory: &mut ChannelMemory, wishes: Wishes, now: UnixMillis) {
     let Some(mut late) = memory.late.take() else { return };
     add_to_resolutions(&mut late, memory, wishes, now);
@@ -110,7 +110,7 @@ fn gather(
     late.known = pack(known.union(&added));
 }
 
-/// An urgent incident that the channel has been told of.
+/// An urgent incident whose resolution can report late ends.
 struct AnnouncedIncident<'a> {
     thread: &'a str,
     opened_at: UnixMillis,
@@ -141,7 +141,7 @@ impl<'a> AnnouncedIncident<'a> {
     }
 }
 
-/// Merges late ends into the group of their thread. It names news first, and then the greatest lateness.
+/// Merges late ends into the group of their thread. A group names one example: news if it has any, and then the greatest lateness.
 fn add(groups: &mut Vec<LateGroup>, more: LateGroup) {
     let Some(group) = groups.iter_mut().find(|group| group.thread == more.thread) else {
         return groups.push(more);
@@ -154,8 +154,8 @@ fn add(groups: &mut Vec<LateGroup>, more: LateGroup) {
     }
 }
 
-/// Ends the groups whose incidents are over. One gets its own message if it has waited for [`REPEAT_EVERY`], or
-/// if its resolution was dropped or may be summarized.
+/// Appends each group to the resolution of its incident. A group goes into a separate message instead if it has waited for
+/// [`REPEAT_EVERY`], or if the resolution was dropped or may be replaced by a summary.
 fn add_to_resolutions(late: &mut LateMemory, memory: &mut ChannelMemory, wishes: Wishes, now: UnixMillis) {
     for group in std::mem::take(&mut late.groups) {
         let is_its = |notice: &Notice| notice.thread == group.thread;

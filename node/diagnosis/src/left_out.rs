@@ -1,4 +1,4 @@
-//! The work that the plan of a repair leaves out, in words, with the command that takes it along.
+//! Describes the work that the plan of a repair leaves out, with the command that includes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ pub struct Selection<'a> {
     pub names: &'a [String],
     /// The conditions on labels.
     pub selector: &'a str,
-    /// The request has search words or exclusions, which no command takes.
+    /// True if the request has search words or exclusions, which `belfry repair` cannot express.
     pub has_filter: bool,
 }
 
@@ -30,7 +30,7 @@ pub struct Selection<'a> {
 #[derive(Clone, Debug, Default)]
 pub struct Omissions {
     all: BTreeMap<Omission, (Tally, BTreeSet<String>)>,
-    /// The oldest nominal time that the plan takes. A range must hold it, too.
+    /// The oldest nominal time in the plan. A command with a wider range must still include it.
     planned_from: Option<UnixMillis>,
 }
 
@@ -47,7 +47,7 @@ impl Omissions {
         }
     }
 
-    /// One answer for each kind.
+    /// Returns one entry for each kind of omitted work, with the command that includes it, if there is one.
     pub fn told(&self, selection: Selection<'_>, request: &Request) -> Vec<LeftOut> {
         let left_out = |(omission, (tally, names)): (&Omission, &(Tally, BTreeSet<String>))| {
             let mut wider = request.clone();
@@ -91,7 +91,7 @@ impl Omissions {
     }
 }
 
-/// The work of a namespace that the caller may only view.
+/// The entry for a namespace that is left out because the caller may only view it.
 pub fn not_permitted(selection: Selection<'_>, request: &Request, schedules: u64) -> LeftOut {
     let text = format!(
         "the work of {} in {}, which needs an account with the right to run there",
@@ -121,7 +121,7 @@ pub fn sentences(all: &[LeftOut]) -> String {
     all.iter().filter_map(|it| it.step.as_ref()).map(sentence).collect()
 }
 
-/// Some work that is left out, as a noun.
+/// A count of omitted work with its noun, such as `2 stale runs`.
 pub(crate) fn in_words(omission: Omission, count: u64) -> String {
     let (one, many) = match omission {
         Omission::PossiblyDone => ("period that may already be done", "periods that may already be done"),
@@ -138,7 +138,7 @@ pub(crate) fn in_words(omission: Omission, count: u64) -> String {
 }
 
 impl Selection<'_> {
-    /// The arguments of `belfry repair` that select these schedules, if there are such.
+    /// The arguments of `belfry repair` that select these schedules. `None` if no arguments can.
     fn arguments(self) -> Option<String> {
         let mut words: Vec<_> = self.names.iter().map(|name| format!("{}/{name}", self.namespace)).collect();
         words.extend(self.names.is_empty().then(|| format!("-N {}", self.namespace)));

@@ -1,4 +1,4 @@
-//! The steps for a client of feature level 7, which has no `repair`. Its own remedies still work.
+//! Rewrites (*lowers*) steps for a client of feature level 7. It has no `belfry repair`, but can settle, repeat and backfill.
 
 use belfry_core::coverage::Window;
 use belfry_core::{Schedule, State, UnixMillis};
@@ -8,15 +8,15 @@ use pb::step::Action;
 use crate::owed::OwedWork;
 use crate::{names, steps, wire};
 
-/// Items of one schedule that get a step.
+/// The most items of one schedule that get a step.
 const ITEMS_MAX: usize = 5;
 
-/// The fate of a step that needs feature level 8.
+/// The treatment of a step that needs feature level 8.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Newer {
     /// The steps of level 7 take its place.
     Replaced,
-    /// They follow it, because the client may have either level.
+    /// It stays, and the steps of level 7 follow it, because the client may have either level.
     Kept,
 }
 
@@ -25,12 +25,12 @@ pub enum Newer {
 pub struct Lowering<'a> {
     /// The state that the answer was made from.
     pub state: &'a State,
-    /// The fate of the newer steps.
+    /// The treatment of the steps that need level 8.
     pub newer: Newer,
 }
 
 impl Lowering<'_> {
-    /// Lowers the steps of concerns, and the sentence of each that names them.
+    /// Lowers the steps of concerns, and the text in `remedy` that repeats them.
     pub fn concerns(self, concerns: &mut [pb::Concern]) {
         for concern in concerns {
             let steps = std::mem::take(&mut concern.steps);
@@ -79,7 +79,7 @@ impl Lowering<'_> {
         all
     }
 
-    /// The verdicts and repeats that a repair stands for.
+    /// The steps of level 7 that do the work of a repair. `about` is the schedule and the instant that the answer is about.
     fn former_steps(self, step: &pb::Step, about: Option<(&str, UnixMillis)>) -> Vec<pb::Step> {
         let is_repair = step.action() == Action::Repair;
         let key = if is_repair { names::parse_schedule(&step.subject, usize::MAX).ok() } else { None };
@@ -99,7 +99,7 @@ impl Lowering<'_> {
         former
     }
 
-    /// The step for the work of a moment, or else for the work that needs attention.
+    /// The step for the work at `at`, or else for the work that needs attention.
     fn remedy(self, schedule: &Schedule, at: Option<UnixMillis>) -> Option<pb::Step> {
         let state = self.state;
         let is_about = |window: Window| at.is_none_or(|at| window.has(at) || window.end == at);

@@ -1,5 +1,5 @@
-//! Names as users see them: of resources, `namespaces/{namespace}/schedules/{schedule}/runs/{run}`, of
-//! reasons and of events.
+//! Parses and formats resource names, such as `namespaces/{namespace}/schedules/{schedule}/runs/{run}`, and names reasons and events.
+//! The parameter `max` of a parser is the longest segment that it accepts, in bytes.
 //!
 //! The id of a run is its nominal time in UTC: `20261123T020000Z` or `20261123T020000.123Z`. A triggered or
 //! resumed run has `-manual` behind it, a run of the seventh backfill of the cluster `-backfill7`, and a repeat
@@ -22,7 +22,7 @@ const MANUAL: &str = "-manual";
 const BACKFILL: &str = "-backfill";
 const REPEAT: &str = "-repeat";
 
-/// The event of a new debt. It goes only to endpoints that name it.
+/// The webhook event for newly owed work. It goes only to endpoints that name it.
 pub const WORK_OWED: &str = "work.owed";
 
 /// The kinds of webhook events.
@@ -31,7 +31,7 @@ pub fn event_kinds() -> impl Iterator<Item = &'static str> {
     of_runs.into_iter().chain(Fault::ALL.map(Fault::event)).chain(["liveness.recovered", WORK_OWED])
 }
 
-/// The reason why a text is no name.
+/// The reason why a text is not a valid name.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum NameError {
     /// It has other collection words, or another number of segments.
@@ -50,7 +50,7 @@ pub enum NameError {
         "`{text}` is not the id of a run: write its nominal time in UTC, as in 20261123T020000Z, followed by -manual if it was triggered, -backfill7 if backfill 7 made it, or -repeat and its number if it repeats another run"
     )]
     Run {
-        /// As given, cut if it is long.
+        /// The text, cut if it is long.
         text: String,
     },
 }
@@ -60,7 +60,7 @@ pub enum NameError {
 pub struct RunKey {
     /// Its nominal time.
     pub nominal_at: UnixMillis,
-    /// Its part of the ledger.
+    /// Its origin: the timing, a trigger, a backfill or a repeat. This tells runs with the same nominal time apart.
     pub series: Series,
 }
 
@@ -123,12 +123,12 @@ pub fn archive_name(key: &ScheduleKey) -> String {
     format!("namespaces/{}/archives/{}", key.namespace, key.name)
 }
 
-/// The name of an archive as commands take it. One of all namespaces has only its id.
+/// The name of an archive as commands take it. An archive of all namespaces has only its id.
 pub fn short_archive(name: &str) -> String {
     if namespace_of(name) == WILDCARD { last_segment(name).to_owned() } else { short(name) }
 }
 
-/// The id of the schedule in the name of a schedule, a run or a backfill. The wildcard is none.
+/// The id of the schedule in the name of a schedule, a run or a backfill. `None` for the wildcard.
 pub fn schedule_in(name: &str) -> Option<&str> {
     let mut segments = name.split('/').skip(2);
     let is_of_schedule = segments.next() == Some("schedules");
@@ -268,7 +268,7 @@ pub(crate) fn last_segment(name: &str) -> &str {
     name.rsplit('/').next().unwrap_or(name)
 }
 
-/// A key that no other run has, in any cluster. It is the idempotency key, unless the run has taken that over.
+/// A key that no other run has, in any cluster. It is also the idempotency key, unless the run has inherited that from another.
 pub fn own_key(schedule: &Schedule, run: &Run) -> String {
     RunIds::default().key(schedule, run.into())
 }
@@ -288,8 +288,8 @@ pub fn idempotency_key(schedule: &Schedule, run: &Run) -> String {
     RunIds::default().idempotency_key(schedule, run)
 }
 
-/// The reason of a run as the contract has it. Its report tells an executor that does not know the result from a
-/// silent one, and an executor that could not start the work from a missing one.
+/// Converts the reason of a run to the contract. The executor's report refines two cases: RESULT_UNKNOWN if it answered without
+/// knowing the result, and CANNOT_START if it took the run but could not start the work.
 pub fn reason_of(run: &Run, report: Option<&Report>) -> Option<pb::run::Reason> {
     if run.state.is_unknown() && report.is_some_and(|report| report.is_unknown) {
         return Some(pb::run::Reason::ResultUnknown);
@@ -362,7 +362,7 @@ impl From<&Run> for RunKey {
     }
 }
 
-/// Names many runs. Runs of the same instant share their id, so a storm formats it once.
+/// Names many runs, and caches the last id. Thousands of runs for one instant then format their time only once.
 #[derive(Default)]
 pub struct RunIds {
     last: Option<(RunKey, String)>,

@@ -1,7 +1,7 @@
 //! A schedule at one instant, for `GetOverview`: its work, that of its items, and that of its chain.
 //!
 //! The state of work comes from the coverage, and that of a link from the guard. Each function reads one schedule or one
-//! item, so the caller can let go of the state in between.
+//! item, so the caller can release the lock in between.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,10 +16,10 @@ use pb::overview::State as WorkState;
 
 use crate::{names, wire};
 
-/// Rows among which to look for one near an instant. The others are triggers and repeats.
+/// The most rows that are searched for the run of an instant. Triggers and repeats may lie in between.
 const NEAR_MAX: usize = 64;
 
-/// Items whose usual durations stand for all. Each may cost a walk over its rows.
+/// The number of items that are sampled for a usual duration. Each may cost a walk over its rows.
 const SAMPLED_MAX: usize = 9;
 
 /// An instant of a timing, or the time of a trigger.
@@ -27,7 +27,7 @@ const SAMPLED_MAX: usize = 9;
 pub struct Instant {
     /// The nominal time.
     pub at: UnixMillis,
-    /// A trigger has no period, so the coverage says nothing of it.
+    /// True for a trigger. It has no period, so the coverage says nothing about it.
     pub is_trigger: bool,
 }
 
@@ -44,7 +44,7 @@ pub struct Instants<'a> {
 }
 
 impl<'a> Instants<'a> {
-    /// Visits each item once.
+    /// Chooses the schedule or item whose rows are read. This visits each item once.
     pub fn of(state: &'a State, schedule: &Schedule) -> Self {
         let listed = state.items_under(schedule).filter(|item| !item.is_removed());
         Self { state, rows_of: listed.map(|item| item.id).min().unwrap_or(schedule.id) }
@@ -72,7 +72,7 @@ pub enum Side {
     Downstream,
 }
 
-/// The instant of a schedule that belongs to an instant of its neighbour.
+/// Finds the instant of a schedule that corresponds to an instant of its neighbour in a chain.
 ///
 /// `rates` fires at 17:00, and `close` at 18:00 after `rates`. Seen from the 18:00 of `close`, `rates` has 17:00 of that
 /// day. Seen from that 17:00, `close` has 18:00, even before it has a row.
@@ -116,7 +116,7 @@ pub struct Tally {
     took: Option<Duration>,
     /// The upstream schedules that a run waits for, each with the schedule or the item that is in the way.
     awaited: BTreeMap<ScheduleId, ScheduleId>,
-    /// The guard has judged a run, so the other links are met.
+    /// True if the links of a run have been checked, so that those not in `awaited` are met.
     is_judged: bool,
 }
 
@@ -154,7 +154,7 @@ impl Tally {
         Some(work_state)
     }
 
-    /// The sum. The state of an empty tally is unspecified.
+    /// Returns the summed work, in the worst state of any item. The state of an empty tally is unspecified.
     pub fn work(&self, state: &State, schedule: &Schedule) -> pb::overview::Work {
         let mut work = pb::overview::Work {
             schedule: names::schedule_name(&schedule.key),
@@ -177,7 +177,7 @@ impl Tally {
         work
     }
 
-    /// The sum, with the links of its schedule.
+    /// Returns the summed work as a member of a chain, with the state of each link.
     pub fn member(&self, state: &State, schedule: &Schedule) -> pb::overview::Member {
         let link = |(upstream, when): (&Schedule, When)| {
             let awaited = self.awaited.get(&upstream.id).and_then(|id| state.schedule(*id));
@@ -201,7 +201,7 @@ impl Tally {
     }
 }
 
-/// A schedule, and those of some others that wait for it, directly or through each other.
+/// Returns `id`, and the schedules in `among` that are downstream of it, directly or through each other.
 pub fn with_downstream(state: &State, id: ScheduleId, among: &BTreeSet<ScheduleId>) -> Vec<ScheduleId> {
     let mut left = among.clone();
     let mut found = vec![id];

@@ -1,4 +1,7 @@
-//! Reads from the account of a schedule which work is left undone.
+//! Reads the owed work of a schedule from its coverage, with the error of the run that left it owed.
+//!
+//! Not all owed work *needs attention*. A backup fails at 02:00 and succeeds at 03:00. The period of 02:00 stays owed, but needs
+//! attention only under `--owes each`, or while a downstream run waits for it. [`Periods::presses`] decides that.
 
 use belfry_core::coverage::{PeriodKind, Periods, Stretch, Window};
 use belfry_core::definition::Owes;
@@ -16,16 +19,16 @@ pub(crate) const EXIT_CODE: &str = "exit code ";
 /// The way in which a period came to be owed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum OwedKind {
-    /// A run began.
+    /// A run began, and did not succeed.
     Failed,
     /// No run began.
     Missed,
-    /// The account has no details: some of the work may be done.
+    /// The coverage has no details: some of the work may be done.
     PossiblyDone,
 }
 
 impl OwedKind {
-    /// The debt that the row of a run suggests. For triggers, and for answers of older nodes.
+    /// Infers the kind from a run where no period says it: for triggers, and for answers of older nodes.
     pub(crate) fn of(state: pb::run::State, reason: pb::run::Reason) -> Self {
         match (state, reason) {
             (_, pb::run::Reason::Restored) => Self::PossiblyDone,
@@ -35,7 +38,7 @@ impl OwedKind {
     }
 }
 
-/// Periods of one schedule that are not served. One of them stands for the others in sentences and steps.
+/// Owed periods of one schedule. Sentences and steps name one of them, the *example*.
 #[derive(Clone, Debug)]
 pub(crate) struct OwedWork {
     pub(crate) schedule: String,
@@ -44,26 +47,26 @@ pub(crate) struct OwedWork {
     pub(crate) has_coverage: bool,
     /// False below feature level 8.
     pub(crate) has_repair: bool,
-    /// True if these are the debts that need attention, so that their repair needs no range.
+    /// True if all these periods need attention, so that their repair needs no range.
     pub(crate) needs_attention: bool,
     pub(crate) cause: Cause,
-    /// The instant of the period that stands for the others.
+    /// The instant of the example.
     pub(crate) at: UnixMillis,
     pub(crate) kind: OwedKind,
-    /// Its newest run, if the ledger still has one.
+    /// The newest run for the example, if the ledger still has one.
     pub(crate) run: Option<EndedRun>,
-    /// The first and the last instant of the unbroken row of periods around it.
+    /// The first and the last instant of the stretch around the example.
     pub(crate) stretch: (UnixMillis, UnixMillis),
     /// The first and the last instant of all periods.
     pub(crate) first: UnixMillis,
     pub(crate) last: UnixMillis,
     /// The number of periods. 0 for a failed trigger, which has none.
     pub(crate) count: u64,
-    /// True if some of the time is blurred. It counts as one period, and may have more.
+    /// True if some of the time is possibly done. Such a stretch counts as one period, but may have more.
     pub(crate) may_be_more: bool,
-    /// True if the attempt for the period that stands for the others may have done its work.
+    /// True if an attempt for the example may have done its work, although the period is owed.
     pub(crate) may_be_done: bool,
-    /// True if the time that stands for the others has restored periods, for which a person can vouch.
+    /// True if the example's stretch has periods that may have run before a restore. `belfry repair --restored` takes them.
     pub(crate) is_restored: bool,
     pub(crate) since: UnixMillis,
 }
@@ -84,7 +87,7 @@ pub(crate) struct EndedRun {
 }
 
 impl OwedWork {
-    /// One period.
+    /// A single owed period, with defaults for all that only the state knows.
     pub(crate) fn one(schedule: &str, at: UnixMillis, kind: OwedKind, run: Option<EndedRun>) -> Self {
         Self {
             schedule: schedule.to_owned(),
@@ -107,18 +110,18 @@ impl OwedWork {
         }
     }
 
-    /// The person who has cancelled the run that stands for the others.
+    /// The person who has cancelled the run of the example.
     pub(crate) fn canceller(&self) -> Option<&str> {
         self.run.as_ref().filter(|run| run.state == pb::run::State::Cancelled)?.ended_by.as_deref()
     }
 
-    /// The work for which a schedule needs a person.
+    /// The owed periods of a schedule that need attention, or else its failed trigger.
     pub(crate) fn needing_attention(state: &State, schedule: &Schedule, periods: &Periods) -> Option<Self> {
         let stretches: Vec<_> = periods.spans(Window::ALL).filter(|span| periods.presses(span)).collect();
         Self::of(state, schedule, &stretches).or_else(|| Self::of_trigger(state, schedule))
     }
 
-    /// The work that a repair does for one moment of a schedule, if that is owed.
+    /// The period that contains `at`, if it is owed.
     pub(crate) fn at(state: &State, schedule: &Schedule, at: UnixMillis) -> Option<Self> {
         let periods = state.periods(schedule.id);
         let span = periods.spans(Window::ALL).find(|span| span.kind.is_owed() && span.window().has(at))?;
@@ -126,7 +129,7 @@ impl OwedWork {
         Some(Self::of_period(state, schedule, &span, end))
     }
 
-    /// Some debts, oldest first. The newest failure stands for them while the schedule fails, and else the newest debt.
+    /// Sums up owed stretches, oldest first. The example is the newest failure of a failing schedule, or else the newest period.
     pub(crate) fn of(state: &State, schedule: &Schedule, stretches: &[Stretch]) -> Option<Self> {
         let (oldest, newest) = (stretches.first()?, stretches.last()?);
         let example = stretches.iter().rfind(|span| is_failing(schedule, span)).unwrap_or(newest);
@@ -148,7 +151,7 @@ impl OwedWork {
         })
     }
 
-    /// The period of a debt that ends at `at`. Blurred time counts as one period.
+    /// The period of an owed stretch that ends at `at`. A possibly done stretch counts as one period.
     pub(crate) fn of_period(state: &State, schedule: &Schedule, span: &Stretch, at: UnixMillis) -> Self {
         let kind = match span.kind {
             PeriodKind::Failed => OwedKind::Failed,
@@ -173,7 +176,7 @@ impl OwedWork {
         }
     }
 
-    /// The last run of a schedule, if it is a trigger that failed. A success or a dismissal answers it.
+    /// The last run of a schedule, if it is a trigger that failed. A later success or a dismissal clears it.
     pub(crate) fn of_trigger(state: &State, schedule: &Schedule) -> Option<Self> {
         let run = state.failed_trigger(schedule)?;
         let since = run.state.ended_at()?;
@@ -191,9 +194,9 @@ impl OwedWork {
     }
 }
 
-/// Reads the account of a schedule. Adds the work that this takes to `looked_at`.
+/// Reads the coverage of a schedule. Adds the rows and stretches that it reads to `looked_at`.
 pub(crate) fn periods(state: &State, schedule: &Schedule, looked_at: &mut usize) -> Periods {
-    // Below feature level 7 the account is made from the rows.
+    // Below feature level 7 the coverage is computed from the rows.
     let is_computed = !state.has(Feature::Coverage) && schedule.counters.has_trouble();
     *looked_at +=
         if is_computed { usize::try_from(state.row_count(schedule.id)).unwrap_or_default() } else { 0 };
@@ -205,7 +208,7 @@ pub(crate) fn owes_each(schedule: &Schedule) -> bool {
     schedule.definition.liveness.owes == Owes::Each
 }
 
-/// The debts that a report on a range counts, oldest first (REPORT-1).
+/// The owed stretches that a report on a range counts, oldest first (REPORT-1).
 pub(crate) fn reported(schedule: &Schedule, periods: &Periods, range: Window) -> Vec<Stretch> {
     let stretches = periods.spans(Window::ALL).filter(|span| span.kind.is_owed());
     let counted = |span: Stretch| match owes_each(schedule) {
@@ -215,20 +218,20 @@ pub(crate) fn reported(schedule: &Schedule, periods: &Periods, range: Window) ->
     stretches.filter_map(counted).collect()
 }
 
-/// Reports whether a debt is a failure after which no run has succeeded.
+/// Reports whether a stretch has failed, and no run has succeeded since.
 fn is_failing(schedule: &Schedule, span: &Stretch) -> bool {
     let succeeded_at = schedule.counters.last_success.get().map(|(_, at)| at);
     span.kind == PeriodKind::Failed && span.is_latest && succeeded_at.is_none_or(|at| at <= span.booked_at)
 }
 
-/// The first and the last instant of a debt. Blurred time may have an instant at any moment.
+/// The first and the last instant of a stretch. In possibly done time, any moment may be an instant.
 fn instants(span: &Stretch) -> (UnixMillis, UnixMillis) {
     (if span.kind.has_periods() { span.first } else { span.start.next() }, span.end)
 }
 
 impl EndedRun {
     fn of(state: &State, schedule: &Schedule, run: &Run) -> Self {
-        // The reason of a run that began is that of its late start.
+        // If a run began and was not settled, its reason explains a late start and not its end.
         let is_of_end = run.state.lease().is_none() || run.rare.resolution.is_some();
         let reason = if is_of_end { run.reason() } else { None };
         let is_cancelled = matches!(
@@ -261,10 +264,10 @@ pub(crate) fn error_text(report: &Report) -> String {
     }
 }
 
-/// The pattern of the error of a run. The answer `status 503` does not name its host, so the definition adds that.
+/// The pattern of a run's error. For an HTTP target it includes the host, so that `status 503` from two hosts is two causes.
 fn pattern_of_run(schedule: &Schedule, run: &Run, report: &Report) -> String {
     let target = &schedule.definition_of(run.generation).target;
-    // Runs with different timeouts seldom have one cause.
+    // Keep the duration in the message of a timeout. Runs with different timeouts seldom have one cause.
     let is_timeout = run.state.ending() == Some(Ending::TimedOut);
     let pattern = if is_timeout { clipped(&report.message) } else { pattern(report) };
     match belfry_schedule::requested_host(&target.handler, &target.payload) {
@@ -273,7 +276,7 @@ fn pattern_of_run(schedule: &Schedule, run: &Run, report: &Report) -> String {
     }
 }
 
-/// The pattern of that reason. It is made from whole lines, because two errors may differ only at their ends.
+/// The pattern of the error in a report. It uses unclipped lines, because two errors may differ only at their ends.
 fn pattern(report: &Report) -> String {
     if !report.message.starts_with(EXIT_CODE) {
         return error_pattern::pattern(&report.message);

@@ -1,4 +1,4 @@
-//! Declarations and switches of owners in words.
+//! Describes the declarations of owners, and *switches*: another version comes into force because only its executors are left.
 
 use belfry_core::owner::Owner;
 use belfry_core::{State, UnixMillis};
@@ -20,7 +20,7 @@ pub fn changes(declaration: &pb::Declaration) -> impl Iterator<Item = String> {
     changed.chain(effects.map(|effect| effect.text.clone()))
 }
 
-/// The time and the sentence of the switch that has put the set of an owner in force, if one has.
+/// The time and the description of the switch that put the owner's current version in force. `None` if no switch did.
 pub fn switch(state: &State, owner: &Owner) -> Option<(UnixMillis, String)> {
     let (former, at) = owner.standing.switched_from?;
     let mut text = format!(

@@ -1,4 +1,4 @@
-//! The account of a schedule as the contract has it, with its states in words.
+//! Converts the coverage of a schedule to the periods of the contract, each with its state in words.
 
 use belfry_core::coverage::{PeriodKind, Stretch, Window};
 use belfry_core::{Run, State};
@@ -13,13 +13,13 @@ pub fn kind_in_words(kind: PeriodKind) -> &'static str {
     in_contract(kind).2
 }
 
-/// Some periods in a row.
+/// Converts a stretch to one entry, with the number of its periods.
 pub fn stretch(stretch: &Stretch) -> pb::Period {
     let count = if stretch.kind.has_periods() { stretch.count.into() } else { 0 };
     pb::Period { count, ..period(stretch.window(), stretch.kind) }
 }
 
-/// Some periods in a row. Each of the `stale` windows inside served time is an entry of its own.
+/// Converts a stretch. If it is done, each of the `stale` windows in it becomes an entry of its own.
 pub fn with_stale(span: &Stretch, stale: &[Window]) -> Vec<pb::Period> {
     if span.kind != PeriodKind::Done {
         return vec![stretch(span)];
@@ -47,7 +47,7 @@ fn as_stale(done: pb::Period) -> pb::Period {
     pb::Period { cause: Cause::Stale.into(), text, ..done }
 }
 
-/// One period.
+/// Converts one period.
 pub fn period(window: Window, kind: PeriodKind) -> pb::Period {
     let (state, cause, text) = in_contract(kind);
     pb::Period {
@@ -62,7 +62,7 @@ pub fn period(window: Window, kind: PeriodKind) -> pb::Period {
     }
 }
 
-/// A period that names a run.
+/// Adds the name, the actor and the time of a run to a period.
 pub fn with_run(period: pb::Period, state: &State, run: Option<&Run>) -> pb::Period {
     let Some((run, schedule)) = run.and_then(|run| Some((run, state.schedule(run.schedule)?))) else {
         return period;
@@ -75,7 +75,7 @@ pub fn with_run(period: pb::Period, state: &State, run: Option<&Run>) -> pb::Per
     }
 }
 
-/// The window of a run, with the run that served it or holds it. `None` for a trigger that has done nothing.
+/// The window of a run as a period, with the run that has done it or is open for it. `None` for a trigger that has done nothing.
 pub fn of_run(state: &State, run: &Run) -> Option<pb::Period> {
     let kind = state.state_of_window(run)?;
     let other = match kind {

@@ -1,8 +1,11 @@
-//! Counts the outcomes of the instants of one schedule, row by row, newest first.
+//! Builds the report of one schedule for a range of time, as `belfry report` shows it.
 //!
-//! - REPORT-1: the account decides. An instant is clean if its time is served, by any run, or excused. A debt is not
-//!   clean if it lies or was booked in the range, and whatever the range is if the schedule owes each period. Triggered
-//!   runs, backfills and repeats are not expected, but one that is UNKNOWN is not clean until an operator settles it.
+//! A [`Tally`] counts the rows, newest first. Each instant that is not *clean* is a *discrepancy*. [`WrongNow`] adds the current
+//! problems of the schedule, and [`report`](crate::report) judges the reports of all schedules together.
+//!
+//! - REPORT-1: the coverage decides. An instant is clean if its period is done, by any run, or excused. An owed period counts if it
+//!   lies in the range or became owed in it. Under `--owes each` it counts for any range. Triggers, backfills and repeats are not
+//!   expected runs, but an UNKNOWN one is not clean until a person settles it.
 //! - REPORT-2: retention changes counts, and never the verdict.
 
 use std::cmp::Reverse;
@@ -26,10 +29,10 @@ use crate::repairable::Repairable;
 use crate::run::facts::is_of_retry;
 use crate::{OwedKind, OwedWork, deadline, names, steps, wire, words};
 
-/// Limit on listed discrepancies of a schedule. Their number is always complete.
+/// The most discrepancies that are listed for one schedule. All of them are counted.
 pub const TOLD_MAX: usize = 20;
 
-/// The time that an instant may lack its row: an election, and a busy disk.
+/// An instant may lack its row for this long, which is enough for an election and a busy disk.
 pub const ROW_GRACE: Duration = Duration::from_secs(10);
 
 /// The range of a report that names none. The all-clear rests on this report.
@@ -38,7 +41,7 @@ pub const USUAL_RANGE: Duration = Duration::from_secs(24 * 3600);
 /// The rules for a clean instant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Strictness {
-    /// REPORT-1. Open runs are neither clean nor bad.
+    /// The rules of REPORT-1. Open runs are neither clean nor bad.
     Usual,
     /// Every instant must succeed in time, by itself or merged.
     Strict,
@@ -51,17 +54,17 @@ impl Strictness {
     }
 }
 
-/// The judged outcome of an instant.
+/// The outcome of the instant of one row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum RowOutcome {
     Done,
-    /// Prevented on purpose.
+    /// The period is excused, or possibly done and not owed.
     Excused,
     Open,
     Bad,
 }
 
-/// Counts of one schedule.
+/// The report of one schedule while its rows are being counted.
 #[derive(Clone, Debug)]
 pub struct Tally {
     now: UnixMillis,
@@ -70,6 +73,7 @@ pub struct Tally {
     strictness: Strictness,
     expected: u64,
     states: BTreeMap<pb::run::State, u64>,
+    /// The states of the runs that the timing does not expect: triggers, backfills and repeats.
     beside: BTreeMap<pb::run::State, u64>,
     missing: u64,
     late: u64,
@@ -82,9 +86,9 @@ pub struct Tally {
     listed: Vec<pb::Discrepancy>,
     merges: Merges,
     periods: Periods,
-    /// The debts that count, oldest first.
+    /// The owed stretches that this report counts, oldest first.
     owed_time: Vec<Stretch>,
-    /// The newest of their periods, and of the missed deadlines that count.
+    /// The newest discrepancies that do not come from rows: owed periods and missed deadlines.
     listed_extra: Vec<pb::Discrepancy>,
 }
 
@@ -124,7 +128,7 @@ impl Tally {
         }
     }
 
-    /// Reports whether any debt counts.
+    /// Reports whether the report counts any owed period.
     pub fn has_owed_time(&self) -> bool {
         !self.owed_time.is_empty()
     }
@@ -134,8 +138,8 @@ impl Tally {
         Repairable::of(state, schedule, &self.periods, &self.owed_time, is_current)
     }
 
-    /// Counts what no row of the range has to show: debts, missed deadlines, and UNKNOWN runs of other instants.
-    /// Once for each schedule. The ledger has all rows from `ledger_start` on.
+    /// Counts owed periods, missed deadlines, and UNKNOWN runs outside the range. The rows of the range may not show them. Call it
+    /// once for each schedule. The ledger has all rows from `ledger_start` on.
     pub fn beyond_rows(
         &mut self,
         state: &State,
@@ -151,7 +155,7 @@ impl Tally {
             .flat_map(|span| span.periods().rev().map(move |period| (span, period.end)));
         self.listed_extra =
             each.take(TOLD_MAX).map(|(span, at)| of_owed_period(state, schedule, span, at)).collect();
-        // One discrepancy has the steps for all debts.
+        // The discrepancy of the example gets the steps for all owed periods.
         if let Some(all) = OwedWork::of(state, schedule, &self.owed_time) {
             let example =
                 self.listed_extra.iter_mut().find(|one| wire::instant(one.nominal_time) == Some(all.at));
@@ -173,7 +177,7 @@ impl Tally {
             .filter(|span| span.kind.is_failed_or_missed())
             .filter_map(|span| span.ending_in(dropped));
         let periods: u64 = owed_time.map(|span| u64::from(span.count)).sum();
-        // Retention spares a few rows, which count by themselves.
+        // Retention spares a few old rows. Subtract them here, because `row` counts them.
         let rows =
             state.rows_from(schedule.id, dropped.start.next()).take_while(|run| dropped.has(run.nominal_at));
         let is_spared = |run: &&Run| {
@@ -185,7 +189,7 @@ impl Tally {
         self.outcomes.bad += lost;
     }
 
-    /// Counts the late ends whose instant or end lies in the range, as debts count.
+    /// Counts the missed deadlines whose instant or whose end of work lies in the range.
     fn count_late_ends(&mut self, state: &State, schedule: &Schedule, range: Window) {
         let kept = schedule.late_ends();
         let inside: Vec<_> =
@@ -205,14 +209,14 @@ impl Tally {
         }
     }
 
-    /// The debt that counts and has a period with this nominal time.
+    /// The counted owed stretch that has a period with this nominal time.
     fn owed_ending_at(&self, at: UnixMillis) -> Option<&Stretch> {
         let span = self.owed_at(at)?;
         let has_it = span.kind.has_periods() && span.ending_in(Window::of_range(at, at.next())).is_some();
         (has_it || span.end == at).then_some(span)
     }
 
-    /// The debt that counts and covers a moment.
+    /// The counted owed stretch that contains `at`.
     fn owed_at(&self, at: UnixMillis) -> Option<&Stretch> {
         self.owed_time
             .get(self.owed_time.partition_point(|span| span.end < at))
@@ -248,7 +252,7 @@ impl Tally {
             }
             _ if final_run.is_some_and(|run| run.state.ending().is_none()) => RowOutcome::Open,
             Some(PeriodKind::Open) => RowOutcome::Open,
-            // The row knows more than the account.
+            // The coverage has no details here, but the row shows a success.
             Some(PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed | PeriodKind::Before) | None
                 if has_succeeded =>
             {
@@ -292,7 +296,7 @@ impl Tally {
             let one = discrepancy(state, schedule, run, final_run.unwrap_or(run), kind, late);
             match (span, outcome) {
                 (Some(span), _) => with_steps(one, &OwedWork::of_period(state, schedule, &span, end)),
-                // Only the strict rules count it, and its time is served, excused or held (STEP-2).
+                // Only the strict rules count it. Its period is done, excused or open, so no step runs it (STEP-2).
                 (None, RowOutcome::Done | RowOutcome::Excused | RowOutcome::Open) => pb::Discrepancy {
                     steps: vec![ask(&names::schedule_name(&schedule.key), run.nominal_at)],
                     ..one
@@ -328,7 +332,7 @@ impl Tally {
         self.listed.append(&mut self.listed_extra);
         self.listed.sort_by_key(|one| Reverse(wire::instant(one.nominal_time)));
         let beyond = if self.discrepancies == 0 { wrong.beyond_range } else { None };
-        // With `strict`, the run may be told already.
+        // Under the strict rules, the run may be listed already.
         let slow = wrong.slow.filter(|slow| self.listed.iter().all(|listed| listed.run != slow.run));
         for discrepancy in beyond.into_iter().chain(slow).chain(wrong.ahead) {
             self.discrepancies += 1;
@@ -389,8 +393,8 @@ impl Tally {
     }
 }
 
-/// Reports whether a schedule has nothing to count or tell in a range, by the usual rules. It reads little, because most
-/// schedules of a large cluster sleep. A schedule that it rejects may be clean, too.
+/// Reports whether a schedule certainly has nothing to report in a range, by the usual rules. This is a cheap shortcut, because most
+/// schedules of a large cluster are idle. False does not mean that anything is wrong.
 pub fn is_idle(state: &State, schedule: &Schedule, range: Window, now: UnixMillis) -> bool {
     let id = schedule.id;
     let has_row =
@@ -408,15 +412,15 @@ pub fn is_idle(state: &State, schedule: &Schedule, range: Window, now: UnixMilli
         && liveness::judge(state, id, (now, Freeze::Open), &mut 0).is_well()
 }
 
-/// Findings about a schedule as it is now, whatever the range.
+/// The current problems of a schedule, which need not lie in the range of the report.
 #[derive(Clone, Debug, Default)]
 pub struct WrongNow {
     ahead: Option<pb::Discrepancy>,
-    /// A run that is late for its limit, or else one that is slow.
+    /// A run that is late for its deadline, or else one that is slow.
     slow: Option<pb::Discrepancy>,
     /// An overdue start or a missed success, which an instant of the range may show already.
     beyond_range: Option<pb::Discrepancy>,
-    /// The greatest cause of the schedule.
+    /// The main cause of the schedule.
     concern: Option<pb::Concern>,
 }
 
@@ -481,7 +485,7 @@ pub fn complete(report: &mut pb::ScheduleReport) {
     }
 }
 
-/// The cause and the steps that a discrepancy shows by itself.
+/// Derives the cause and the steps from a discrepancy alone, without the state.
 fn by_kind(schedule: &str, one: &pb::Discrepancy, is_deleted: bool) -> (Cause, Vec<pb::Step>) {
     use pb::run::{Reason, State};
     let at = wire::instant(one.nominal_time).unwrap_or_default();
@@ -519,7 +523,7 @@ fn ask(schedule: &str, at: UnixMillis) -> pb::Step {
     steps::see_instant(schedule, at, "Ask about this instant")
 }
 
-/// The discrepancy for the period of a debt that ends at `at`.
+/// The discrepancy for the owed period that ends at `at`.
 fn of_owed_period(state: &State, schedule: &Schedule, span: &Stretch, at: UnixMillis) -> pb::Discrepancy {
     let one = match (state.left_owed_by(schedule.id, at), span.kind) {
         (Some(run), _) => discrepancy(state, schedule, run, run, Kind::NotSucceeded, None),
@@ -552,7 +556,7 @@ fn start_grace(schedule: &Schedule) -> Duration {
     schedule.definition.liveness.start_grace.unwrap_or(START_GRACE)
 }
 
-/// Reports whether a run has waited for its first start beyond the start grace, and no pause holds it.
+/// Reports whether a run has waited for its first start beyond the start grace, and no pause or freeze holds it.
 pub(crate) fn is_overdue(
     state: &State,
     schedule: &Schedule,
@@ -604,12 +608,12 @@ fn discrepancy(
     one
 }
 
-/// Names the executor of an UNKNOWN run, which is the place to look.
+/// Names the executor of an UNKNOWN run, so that a person knows where to check.
 fn executor_clause(run: &Run) -> Option<String> {
     let is_unknown = matches!(run.state.ending(), Some(Ending::Unknown(_)));
     let name = &run.state.lease()?.executor_name;
     (is_unknown && !name.is_empty()).then(|| format!("it was on {name}"))
 }
 
-/// Length of a message: one line of a report.
+/// The longest message of a discrepancy: one line of a report.
 const MESSAGE_CHARS_MAX: usize = 200;

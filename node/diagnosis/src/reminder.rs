@@ -7,10 +7,10 @@ use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::run::{Ending, Series};
 use belfry_core::{Schedule, State, UnixMillis};
 
-/// The work of a one-off whose instant has come. A one-off with items has the first value that any of them has.
+/// The state of the work of a one-off whose instant has come. With items, it is the first variant that applies to any of them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Work {
-    /// It may be done.
+    /// A run is UNKNOWN, so the work may be done.
     Unknown,
     /// A run waits, or is running.
     Open,
@@ -48,15 +48,15 @@ impl Work {
         let periods = state.periods_alone(schedule.id);
         match periods.spans(Window::of_range(at, at.next())).next() {
             Some(span) if span.kind == PeriodKind::Done => Self::Done,
-            // A trigger can succeed without serving the period.
+            // A later trigger has succeeded. That counts here, although the coverage still has the period as owed.
             Some(span) if span.kind.is_failed_or_missed() && !span.is_latest => Self::Done,
             Some(span) if span.kind.is_failed_or_missed() && !schedule.is_deleted() => Self::Owed,
             Some(_) | None => undone,
         }
     }
 
-    /// The warning for a call that runs nothing. A mere repetition gets none while the work is done or under way.
-    /// The SDKs log the warnings that begin with these words.
+    /// The warning for a call that runs nothing. A call with the same target gets none while the work is done or under way. The SDKs
+    /// log the warnings that begin with [`RUNS_NOTHING`](belfry_schedule::RUNS_NOTHING).
     pub fn warning(self, has_new_target: bool) -> Option<String> {
         let why = match self {
             Self::Open | Self::Done if !has_new_target => return None,

@@ -1,4 +1,4 @@
-//! The plan and the progress of a repair, in words.
+//! Describes the plan and the progress of a repair. A plan has one *entry* for each schedule or item.
 
 use crate::left_out;
 use belfry_core::repair::{Omission, Tally};
@@ -13,7 +13,7 @@ use belfry_proto::v1 as pb;
 use crate::words::{counted, time};
 use crate::{names, steps, wire};
 
-/// Number of steps for one entry, and for all that a repair has left.
+/// The most steps for one entry, and the most for the work that is left after a repair.
 const ENTRY_STEPS_MAX: usize = 10;
 const LEFT_STEPS_MAX: usize = 100;
 
@@ -105,8 +105,8 @@ pub fn run_count(entry: &Entry) -> u64 {
     entry.runs + (entry.target.triggers.len() + entry.target.replaced.len()) as u64
 }
 
-/// The order of a plan. If `post@lyon` runs 18:00 again, it has stage 1, `close` behind it 2, and `statements` 3. While a
-/// person's pause holds `post`, all three have stage 0.
+/// Numbers the entries of a plan in the order in which they run. If `post@lyon` runs 18:00 again, it has stage 1, the downstream
+/// `close` has 2, and `statements` after that 3. Stage 0 means that nothing runs, as for all three while a person pauses `post`.
 #[derive(Debug, Default)]
 pub struct Stages {
     /// The stage of each schedule so far. A group has the highest of its items.
@@ -139,7 +139,7 @@ impl Stages {
     }
 }
 
-/// The plan for one schedule.
+/// Converts the plan for one schedule to the contract, with its text and steps.
 pub fn entry(
     state: &State,
     schedule: &Schedule,
@@ -199,7 +199,7 @@ pub(crate) fn is_skipped_link(run: &Run) -> bool {
     !run.is_guarded() && run.state.ending() == Some(Ending::Skipped(Reason::AfterExcused))
 }
 
-/// Reports whether an entry repeats a trigger behind which a run was skipped.
+/// Reports whether an entry repeats a failed trigger whose downstream run was skipped.
 fn continues_chain(state: &State, entry: &Entry) -> bool {
     entry.target.triggers.iter().filter_map(|id| state.run(*id)).any(|failed| {
         state
@@ -270,7 +270,7 @@ fn owed_runs(state: &State, schedule: &Schedule, entry: &Entry) -> String {
     text
 }
 
-/// A clause for the plan, and the step for a person if the summary has none.
+/// Describes an obstacle to the repair of a schedule: a clause, and a step unless only the plan's summary has that.
 fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option<(String, Option<pb::Step>)> {
     let name = &names::schedule_name(&schedule.key);
     let (clause, step) = match hindrance {
@@ -331,7 +331,7 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
     Some((clause.to_owned(), Some(step)))
 }
 
-/// The progress of a repair.
+/// Converts the progress of a repair to the contract. Once the repair is over, steps point to the work that is left.
 pub fn progress(state: &State, progress: &Progress) -> pb::RepairProgress {
     let Progress { goes_on, succeeded, unsuccessful, open, .. } = *progress;
     let left_count = progress.left.len() as u64;

@@ -1,4 +1,4 @@
-//! The one repair for all that a report or an incident is about.
+//! Builds the single `belfry repair` command that takes all owed work of a report or an incident.
 
 use belfry_core::coverage::{Periods, Stretch, Window};
 use belfry_core::{Feature, Schedule, State, UnixMillis};
@@ -23,7 +23,7 @@ pub struct Repairable {
 }
 
 impl Repairable {
-    /// The work of one schedule: the debts that the report counts, and all that needs attention if it goes on until now.
+    /// The work of one schedule: the stretches in `counted`, and all that needs attention if the report reaches until now.
     pub(crate) fn of(
         state: &State,
         schedule: &Schedule,
@@ -63,7 +63,7 @@ impl Repairable {
         }
     }
 
-    /// The step for all of it. The work of one schedule has its own steps.
+    /// The step that repairs all this work. `None` for a single schedule, which has its own steps.
     pub fn step(self, scope: Scope<'_>) -> Option<pb::Step> {
         let range = if self.needs_range {
             format!(" {}", steps::range_flags(self.first, self.last))
@@ -74,7 +74,7 @@ impl Repairable {
     }
 }
 
-/// The schedules that a view is about.
+/// The schedules that a report or a channel selects.
 #[derive(Clone, Copy, Debug)]
 pub struct Scope<'a> {
     /// `None` stands for all namespaces.

@@ -12,7 +12,7 @@ use crate::range::TOLD_MAX;
 /// Judges a report (CLEAN-1). A range of the past has no `attention`.
 pub fn verdict(has_discrepancy: bool, attention: Option<&pb::Attention>) -> Verdict {
     let is_urgent = attention.is_some_and(|it| it.concerns.iter().any(|concern| !concern.can_wait));
-    // The report has read the schedules that a limit has kept out of the concerns.
+    // `PARTIAL` does not count, because the report itself has read the schedules that the concerns left out.
     let is_incomplete = attention.is_some_and(|it| it.unjudged.iter().any(|why| why != PARTIAL));
     if has_discrepancy || is_urgent {
         Verdict::NotClean
@@ -23,10 +23,10 @@ pub fn verdict(has_discrepancy: bool, attention: Option<&pb::Attention>) -> Verd
     }
 }
 
-/// The question about the present that belongs to a report, unless its range has an end.
+/// The request for the current concerns that goes with a report. `None` if the range of the report has an end.
 pub fn question_about_now(report: &pb::ReportRunsRequest) -> Option<pb::GetAttentionRequest> {
     report.to_time.is_none().then(|| pb::GetAttentionRequest {
-        // A whole namespace is a parent by itself.
+        // `GetAttention` names a whole namespace without the wildcard.
         parent: report.parent.trim_end_matches("/schedules/-").to_owned(),
         selector: report.selector.clone(),
     })

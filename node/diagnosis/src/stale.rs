@@ -9,19 +9,19 @@ use crate::names::{self, short};
 use crate::steps;
 use crate::words::time;
 
-/// The stale runs of one schedule that no rerun and no repair has taken.
+/// The stale runs of one schedule that no rerun or repair is about to redo.
 #[derive(Clone, Debug)]
 pub(crate) struct StaleRuns {
     /// The resource name of the schedule.
     schedule: String,
     count: usize,
-    /// The instant of the oldest one.
+    /// The instant of the oldest stale run.
     pub(crate) first: UnixMillis,
-    /// The last instant of the unbroken stretch that it begins. A dismissal of a wider range might end debts, too.
+    /// The last instant of the adjacent stale windows from `first` on. Dismissing a wider range might excuse owed periods too.
     unbroken_until: UnixMillis,
-    /// The name of the oldest one, if the ledger still has it.
+    /// The resource name of the oldest stale run, if the ledger still has it.
     pub(crate) run: Option<String>,
-    /// The newest run for that instant is a rerun that did not succeed.
+    /// True if the last run that ended for `first` is a rerun that did not succeed.
     pub(crate) has_broken_off: bool,
 }
 

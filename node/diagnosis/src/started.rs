@@ -1,4 +1,4 @@
-//! A repair that has started, in words: its progress, and the reason for each wait.
+//! Describes a repair that has started: its progress, and the reason for each wait. It has one *part* for each schedule or item.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,8 @@ use crate::run::{self, facts};
 use crate::words::{self, counted};
 use crate::{items, names, owed, steps, wire};
 
-/// A repair as the state has it. The caller completes its waits, because only the leader knows why a ready run has not begun.
+/// The status of a repair as far as the state has it. The caller adds facts to the [waiting runs](Self::waiting), because only the
+/// leader knows why a ready run has not begun.
 #[derive(Debug)]
 pub struct Draft {
     status: pb::RepairStatus,
@@ -22,7 +23,7 @@ pub struct Draft {
     parts: Vec<(pb::repair_status::Part, Option<Waiting>)>,
     /// The states of all parts.
     states: BTreeSet<PartState>,
-    /// A part has ended early, and no later remedy has taken its work.
+    /// True if a part has ended early, and no later remedy has taken its work.
     has_work_left: bool,
 }
 
@@ -34,12 +35,12 @@ pub struct Waiting {
     /// All that is known about it.
     pub facts: Vec<pb::Fact>,
     schedule: String,
-    /// The schedule whose resume ends a pause of this one.
+    /// The schedule to resume if this one is paused: itself, or its group.
     paused_with: String,
 }
 
 impl Waiting {
-    /// The facts that the state has. `None` unless the run waits.
+    /// Reads the facts about a run from the state. `None` unless the run waits.
     pub fn of(state: &State, run: &Run, now: UnixMillis) -> Option<Self> {
         let RunState::Due { .. } = run.state else { return None };
         let schedule = state.schedule(run.schedule)?;
@@ -51,7 +52,7 @@ impl Waiting {
         })
     }
 
-    /// The reason as a sentence that names the schedule. `None` if the run is about to begin.
+    /// The reason for the wait, as a sentence that names the schedule. `None` if the run is about to begin.
     pub fn sentence(&self) -> Option<String> {
         self.reason().map(|fact| about(&self.schedule, &words::fact::sentence(fact)))
     }
@@ -64,7 +65,7 @@ impl Waiting {
     fn steps(&self) -> Vec<pb::Step> {
         match self.reason() {
             Some(fact) if fact.kind() == Kind::Paused => vec![steps::resume(&self.paused_with)],
-            // The part upstream has the steps.
+            // The upstream part of the repair has the steps.
             Some(fact) if matches!(fact.wait(), Wait::After | Wait::Run) => Vec::new(),
             Some(_) | None => run::on_waiting(&self.schedule, &self.facts),
         }
@@ -100,7 +101,7 @@ impl Draft {
         status.end_time = ended_at.map(wire::timestamp);
         let has_ended_early = |part: &&Part<'_>| matches!(part.state, PartState::Failed | PartState::Stopped);
         let has_work_left = parts.iter().filter(has_ended_early).any(|part| part.has_work_left(state));
-        // The first part in each state has a place, so that many failed ones hide no wait.
+        // Prefer the first part in each state, so that many failed parts do not hide a waiting one.
         let mut states = BTreeSet::new();
         let mut ranked: Vec<_> = parts.into_iter().map(|part| (!states.insert(part.state), part)).collect();
         ranked.sort_by_key(|(is_further, part)| (*is_further, part.state));
@@ -117,10 +118,10 @@ impl Draft {
         self.parts.iter_mut().filter_map(|(_, waiting)| waiting.as_mut())
     }
 
-    /// The answer.
+    /// Adds the reasons for the waits, the overall state and the summary.
     pub fn finish(mut self) -> pb::RepairStatus {
         for (part, waiting) in &mut self.parts {
-            // A paused part has its text already. The run that it has made is the lesser obstacle.
+            // A paused part has its text already. The pause matters more than the wait of its run.
             if part.text.is_empty()
                 && let Some(waiting) = waiting
             {
@@ -165,7 +166,7 @@ impl Draft {
     }
 }
 
-/// A part, without the reason why its run waits.
+/// Converts a part to the contract, without the reason why its run waits.
 fn shown(state: &State, part: &Part<'_>) -> pb::repair_status::Part {
     let (key, backfill) = (&part.schedule.key, part.backfill);
     let schedule = names::schedule_name(key);
@@ -217,7 +218,7 @@ fn shown(state: &State, part: &Part<'_>) -> pb::repair_status::Part {
     }
 }
 
-/// A sentence about a schedule, behind its name.
+/// Puts the name of a schedule into a sentence about it: "It waits" becomes "load waits".
 fn about(schedule: &str, sentence: &str) -> String {
     let name = names::last_segment(schedule);
     sentence

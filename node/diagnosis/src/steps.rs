@@ -1,7 +1,8 @@
-//! Next steps for a person. Schedules and runs are given by their resource names.
+//! Builds the steps that Belfry advises. A step has a text and a command, and an action if a client can carry it out by one call.
+//! Nothing is carried out here: a comment such as "Runs …" describes the step. Schedules and runs are given by their resource names.
 //!
 //! - STEP-1: each command names the namespace of its schedule, so it acts on the right one in any shell.
-//! - STEP-2: no step runs time that is served unless it is stale, and a trigger is never the remedy for a period.
+//! - STEP-2: no step runs a period that is done unless it is stale, and a trigger is never the remedy for a period.
 //! - STEP-3: free text in a command is quoted. Names need no quotes, because they have no character that a shell reads.
 //! - STEP-4: no command has a verdict in it. Only a person who has checked the work knows the right one.
 
@@ -22,11 +23,12 @@ use crate::{OwedKind, OwedWork, wire};
 pub(crate) const REMOVE_OBSTACLE: &str =
     "Fix the problem in the message. The run is retried until its attempt timeout passes";
 
-/// Advice that no single call carries out.
+/// A step without an action. `command` may be empty.
 pub(crate) fn advice(text: impl Into<String>, command: impl Into<String>) -> Step {
     Step { text: text.into(), command: command.into(), ..Step::default() }
 }
 
+/// A step with an action on `subject`. If the subject is a run, the step also has its nominal time.
 pub(crate) fn act(action: Action, subject: &str, text: impl Into<String>, command: String) -> Step {
     let instant = names::parse_run(subject, usize::MAX).ok().map(|(_, run)| run.nominal_at);
     Step {
@@ -77,7 +79,7 @@ pub(crate) fn cancel(run: &str, text: &str) -> Step {
     act(Action::CancelRun, run, text, format!("belfry run cancel {} --reason …", short(run)))
 }
 
-/// Looks at a running run, or ends it.
+/// Two steps for a running run: look at it, and cancel it if it hangs.
 pub(crate) fn for_running(run: &str) -> Vec<Step> {
     let text = format!("If {} hangs, cancel its run", short(schedule_of(run)));
     vec![inspect(run, format!("Look at {}", short(run)), "run get"), cancel(run, &text)]
@@ -131,7 +133,7 @@ pub(crate) fn trigger(schedule: &str, text: &str) -> Step {
     act(Action::Trigger, schedule, text, format!("belfry schedule trigger {}", short(schedule)))
 }
 
-/// Runs the stale work of a schedule again. For an item it takes all items, so that a run behind them is redone once.
+/// Runs the stale work of a schedule again. For an item it takes all items, so that a downstream run is redone only once.
 pub(crate) fn repair_stale(schedule: &str) -> Step {
     let schedule = declared(schedule);
     let text = "Run the stale work again, with the runs downstream of it";
@@ -151,7 +153,7 @@ pub(crate) fn make_up_excused(
     key: &belfry_core::ScheduleKey,
     instants: (UnixMillis, UnixMillis),
 ) -> Step {
-    // The schedules that take its instants were excused with it. Items cannot take them along.
+    // Downstream schedules that take their instants from this one were excused with it. A backfill of items cannot include them.
     let has_downstream = state.schedule_named(key).is_some_and(|it| {
         !it.is_group()
             && it.item().is_none()
@@ -162,7 +164,7 @@ pub(crate) fn make_up_excused(
     advice("If their work is needed, make up for the excused periods", command)
 }
 
-/// Gives up the debts and the marks from `first` to `last`.
+/// Gives up the owed periods from `first` to `last`, and clears the marks of stale and doubled work there.
 pub(crate) fn dismiss(
     schedule: &str,
     (first, last): (UnixMillis, UnixMillis),
@@ -191,13 +193,13 @@ pub(crate) fn widen_pool(pool: &str) -> Step {
     advice("Give the pool more slots", format!("belfry pool set {pool} --slots N"))
 }
 
-/// Mends the token or the account of a refused executor.
+/// Fixes the token or the account of a refused executor.
 pub(crate) fn admit_executor(pool: &str) -> Step {
     let text = "Give the refused executor a valid token, of an account that may execute the pool";
     advice(text, format!("belfry executor list --pool {pool}"))
 }
 
-/// Starts an executor that can run a handler. `namespace` is given where executors keep to their own.
+/// Starts an executor that can run a handler. Pass `namespace` if the pool's executors are limited to other namespaces.
 pub(crate) fn start_executor(
     pool: &str,
     handler: &str,
@@ -222,7 +224,7 @@ pub(crate) fn start_executor(
     act(Action::StartExecutor, pool, "Start an executor", command)
 }
 
-/// Creates a schedule again whose ledger is ahead of the clock. Instants that have rows do not come a second time.
+/// Deletes and creates a schedule whose ledger is ahead of the clock. Otherwise the instants that have rows would not fire again.
 pub(crate) fn create_again(schedule: &str) -> Vec<Step> {
     let (name, file) = (short(schedule), names::last_segment(schedule));
     vec![
@@ -260,7 +262,7 @@ pub(crate) fn repair(schedule: &str, text: &str) -> Step {
     act(Action::Repair, schedule, text, format!("belfry repair {} --reason …", short(schedule)))
 }
 
-/// Runs the debts from `first` to `last`, also those that need no attention.
+/// Runs the owed periods from `first` to `last`, including those that need no attention.
 fn repair_within(schedule: &str, (first, last): (UnixMillis, UnixMillis), text: &str) -> Step {
     let command = format!("belfry repair {} {} --reason …", short(schedule), range_flags(first, last));
     Step {
@@ -270,7 +272,7 @@ fn repair_within(schedule: &str, (first, last): (UnixMillis, UnixMillis), text: 
     }
 }
 
-/// Replaces a run that waits for the executors of a former definition.
+/// Replaces or cancels a run that waits for the executors of a former definition. `None` for any other run.
 pub(crate) fn for_stranded(state: &State, run: &Run) -> Option<Step> {
     if !state.has(Feature::Repairs) || !state.is_stranded(run) {
         return None;
@@ -329,7 +331,7 @@ pub(crate) fn check_possibly_done(schedule: &str, instants: (UnixMillis, UnixMil
     )
 }
 
-/// Runs the restored periods of a selection from a time on. The person chooses that time, so no copied command doubles work.
+/// Runs the periods that a restore left possibly done. The person must fill in the start, so that a copied command doubles no work.
 pub(crate) fn repair_restored(selection: &str) -> Step {
     advice(
         "Check in your own systems from which time on no work was done, and run that work",
@@ -337,7 +339,7 @@ pub(crate) fn repair_restored(selection: &str) -> Step {
     )
 }
 
-/// Records the restored periods of a selection inside a range as done.
+/// Records periods that a restore left possibly done as done.
 pub(crate) fn record_restored_as_done(selection: &str) -> Step {
     advice(
         "Record the work that was done",
@@ -345,7 +347,7 @@ pub(crate) fn record_restored_as_done(selection: &str) -> Step {
     )
 }
 
-/// The step that runs unserved work. A cluster without repairs gets one repeat or backfill.
+/// The step that runs owed work. A cluster without repairs gets one repeat or backfill.
 pub(crate) fn remedy(owed: &OwedWork) -> Step {
     let OwedWork { schedule, at, .. } = owed;
     let (flag, text) = match owed.kind {
@@ -368,7 +370,7 @@ pub(crate) fn remedy(owed: &OwedWork) -> Step {
         };
     }
     match &owed.run {
-        // An edit may be the fix, and a repeat would not have it.
+        // A repeat uses the run's old definition. Avoid it after an edit, which may be the fix.
         Some(run) if !run.is_edited || !owed.has_coverage => repeat(&run.name, text),
         Some(_) if owed.count == 0 => trigger(schedule, text),
         Some(_) => advice(text, backfill(schedule, (*at, *at), flag)),
@@ -376,7 +378,7 @@ pub(crate) fn remedy(owed: &OwedWork) -> Step {
     }
 }
 
-/// Serves periods, or gives them up (STEP-2).
+/// All steps for owed work: look at the output, run the work, or dismiss it (STEP-2).
 pub(crate) fn for_owed(owed: &OwedWork) -> Vec<Step> {
     let OwedWork { schedule, kind, first, last, count, .. } = owed;
     let run = owed.run.as_ref().map(|run| run.name.as_str());

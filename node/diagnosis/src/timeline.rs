@@ -1,6 +1,7 @@
-//! A range of time in lanes and cells: the fate of the work that was due, and the changes beside it.
+//! Builds the timeline of the dashboard. It has a *lane* for the cluster, for namespaces, and for schedules with problems. Each
+//! *cell* of a lane counts the outcomes of the work that was due in a slice of time. A *mark* shows an edit, a pause or an election.
 //!
-//! - TIMELINE-1: debts come from the accounts, so retention hides none. All other cells come from the rows of the ledger.
+//! - TIMELINE-1: owed periods come from the coverage, so retention hides none. All other outcomes come from the rows of the ledger.
 //! - TIMELINE-2: a period counts once, however many of its runs failed.
 
 use std::cmp::Reverse;
@@ -22,26 +23,26 @@ use crate::{names, now};
 const MINUTE: i64 = 60_000;
 /// Lengths of cells that are easy to read on an axis, in minutes. Longer ones are whole days.
 const STEPS: [i64; 9] = [1, 5, 15, 30, 60, 180, 360, 720, 1440];
-/// A phone has room for these.
+/// The most cells in a lane: as many as fit on a phone.
 const CELLS_MAX: i64 = 60;
 /// The range of a request that names none: a night, up to the end of the present cell.
 const USUAL_RANGE: Duration = Duration::from_secs(12 * 3600);
 const USUAL_STEP: i64 = 15 * MINUTE;
 /// The end of the year 9999, where the times of the contract end.
 const END_OF_TIME: UnixMillis = UnixMillis(253_402_300_800_000);
-/// Lanes of namespaces, and of schedules below each: together some screens.
+/// The most lanes of namespaces, and of schedules below each. Together they fill a few screens.
 const NAMESPACES_MAX: usize = 12;
 const SCHEDULES_MAX: usize = 5;
-/// Changes of leader that a node remembers: more than a timeline has cells.
+/// The most changes of leader that a node remembers: more than a timeline has cells.
 const ELECTIONS_MAX: usize = 64;
 
-/// The states of runs that may need a person. A ledger has few of them.
+/// The states of runs that may need attention. A ledger has few such runs.
 pub const TROUBLED_STATES: &[&str] = &["FAILED", "TIMED_OUT", "EXPIRED", "UNKNOWN", "DUE", "RUNNING"];
 
 /// The other states that a timeline shows.
 pub const USUAL_STATES: &[&str] = &["SUCCEEDED", "MERGED", "SKIPPED", "CANCELLED"];
 
-/// A timeline in progress. Add debts and troubled runs first: only they give a schedule a lane of its own.
+/// A timeline that is being built. Add owed periods and troubled runs first: only they give a schedule a lane of its own.
 #[derive(Debug, Default)]
 pub struct Timeline {
     now: UnixMillis,
@@ -52,7 +53,7 @@ pub struct Timeline {
     cluster: Lane,
     namespaces: BTreeMap<String, Lane>,
     schedules: BTreeMap<ScheduleKey, Lane>,
-    /// TIMELINE-2.
+    /// The periods for which a run without success was counted (TIMELINE-2).
     counted: BTreeSet<(ScheduleId, UnixMillis)>,
 }
 
@@ -123,7 +124,7 @@ impl Timeline {
     }
 
     /// Adds the owed periods of a schedule (TIMELINE-1), and its pause after failures, which the audit does not have.
-    /// Returns the cost, in rows that could be read meanwhile.
+    /// Returns the cost, as the number of rows that could be read in the same time.
     pub fn add_owed(&mut self, state: &State, schedule: &Schedule) -> usize {
         let (periods, mut cost) = (state.periods_alone(schedule.id), coverage_cost(schedule));
         for owed in periods.ending_in(self.window(0, CELLS_MAX)).filter(|span| span.kind.is_owed()) {
@@ -143,7 +144,7 @@ impl Timeline {
         cost
     }
 
-    /// Adds a run, unless the account has it as a debt. Returns the cost, as [`Self::add_owed`] does.
+    /// Adds a run, unless its period is owed or possibly done. Returns the cost, as [`Self::add_owed`] does.
     pub fn add_run(&mut self, state: &State, schedule: &Schedule, run: &Run) -> usize {
         let row = names::run_state(&run.state);
         let is_in_time = || match &run.state {
@@ -171,7 +172,7 @@ impl Timeline {
         coverage_cost(schedule)
     }
 
-    /// Adds a change of a caller, if it is an edit, a pause or a resume. Newer changes go first.
+    /// Adds an audit entry as a mark, if it is an edit, a pause or a resume. Add newer entries first.
     pub fn add_change(&mut self, Change { at, note, actor, reason, .. }: &Change) {
         let (kind, noun, verb) = match note.method.as_str() {
             "UpdateSchedule" => (mark::Kind::Edit, "", "changed"),
@@ -196,7 +197,7 @@ impl Timeline {
         }
     }
 
-    /// The answer. `is_whole` says that all debts and troubled runs were added.
+    /// Builds the answer. `is_whole` is true if all owed periods and troubled runs were added.
     pub fn answer(self, is_whole: bool) -> pb::Timeline {
         let mut total = OutcomeCounts::new();
         for (outcome, count) in self.namespaces.values().flat_map(|lane| &lane.total) {
@@ -212,7 +213,7 @@ impl Timeline {
             lanes.extend(own.map(|(key, lane)| lane.encode(names::schedule_name(key), 0)));
         }
         let summary = match (troubles(&total).as_str(), is_whole) {
-            // Retention drops failed rows, and a backfill lies at the time of its periods.
+            // Do not claim that nothing failed. Retention drops failed rows, and a backfill is shown at the time of its periods.
             ("", true) => "No work that was due in this time is owed, or has a failure on record.".to_owned(),
             ("", false) => "Nothing failed among the runs that were read, but there are more.".to_owned(),
             (some, true) => format!("Did not go as planned: {some}."),
@@ -292,7 +293,7 @@ impl Lane {
     }
 }
 
-/// The fate of a run that did not succeed, by the state of its window. `None` for a debt: the account counts that.
+/// The outcome of a run that did not succeed. `None` if its window is possibly done, or owed: [`Timeline::add_owed`] counts that.
 fn outcome(row: RowState, window: Option<PeriodKind>) -> Option<Outcome> {
     let has_failed =
         matches!(row, RowState::Failed | RowState::TimedOut | RowState::Expired | RowState::Unknown);
@@ -322,7 +323,7 @@ fn is_trouble(outcome: Outcome) -> bool {
     outcome > Outcome::Succeeded
 }
 
-/// The cost of reading an account, in rows.
+/// The cost of reading the coverage of a schedule, in rows.
 fn coverage_cost(schedule: &Schedule) -> usize {
     2 + schedule.coverage().map_or(0, |coverage| coverage.stretches.len() / 16)
 }

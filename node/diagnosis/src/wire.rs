@@ -1,4 +1,4 @@
-//! Times between the ledger and the contract.
+//! Converts times between the core and the contract.
 
 use belfry_core::UnixMillis;
 use prost_types::Timestamp;

@@ -14,14 +14,14 @@ use belfry_proto::v1::concern::Cause;
 use super::{MEMBERS_MAX, OpenIncident, pack, unpack};
 use crate::now::Finding;
 
-/// Time for which a further risk or miss of a schedule is no news. That of a daily schedule is news each day.
+/// A schedule's deadline is not announced again for this long. That of a daily schedule is still announced each day.
 const KNOWN_FOR: Duration = Duration::from_hours(12);
 
 pub(super) fn is_deadline(finding: &Finding) -> bool {
     matches!(finding.concern.cause(), Cause::AtRisk | Cause::NotDone) && !finding.concern.can_wait
 }
 
-/// Moves the deadlines that no message has told to the incidents that explain them.
+/// Moves the deadlines out of unannounced incidents into the incidents that explain them. Drops incidents that become empty.
 pub(super) fn attach(all: &mut Vec<OpenIncident<'_>>) {
     for index in (0..all.len()).rev() {
         if all[index].is_announced() || !all[index].findings.iter().any(|finding| is_deadline(finding)) {
@@ -39,7 +39,7 @@ pub(super) fn attach(all: &mut Vec<OpenIncident<'_>>) {
     }
 }
 
-/// Reports whether an incident that does not look over has all schedules of a deadline.
+/// Reports whether all schedules of a deadline already belong to this incident, which must be announced and not quiet.
 pub(super) fn is_attached(open: &OpenIncident<'_>, deadline: &Finding) -> bool {
     is_deadline(deadline)
         && open.is_announced()
@@ -48,7 +48,8 @@ pub(super) fn is_attached(open: &OpenIncident<'_>, deadline: &Finding) -> bool {
         && deadline.members.is_subset(&unpack(&open.incident.late).collect())
 }
 
-/// The place of an incident for a deadline, if urgent incidents have all the work that it waits for.
+/// Finds the index of the incident that has the deadline already, or that is about the work it waits for. `None` if some of that work
+/// has no urgent cause.
 fn explaining_incident(all: &[OpenIncident<'_>], deadline: &Finding) -> Option<usize> {
     if let Some(index) = all.iter().position(|open| is_attached(open, deadline)) {
         return Some(index);
@@ -65,11 +66,11 @@ fn explaining_incident(all: &[OpenIncident<'_>], deadline: &Finding) -> Option<u
 
 /// Stores the deadlines of an incident. The first risk of a schedule is news, and so is its first miss.
 pub(super) fn remember(open: &mut OpenIncident<'_>, now: UnixMillis) {
-    // The resolution says how late the last ones have ended.
+    // Keep the last deadlines once all causes are gone. The resolution says how late their work ended.
     if open.causes().next().is_some() {
         open.incident.late = pack(&members(open.deadlines.iter().copied()));
     }
-    // The message names the first ones.
+    // The message names only the first deadlines, so put the missed ones first.
     open.deadlines.sort_by_key(|it| it.concern.cause() != Cause::NotDone);
     let mut present = open.deadlines.clone();
     if !open.has_changed {
@@ -85,7 +86,7 @@ pub(super) fn remember(open: &mut OpenIncident<'_>, now: UnixMillis) {
         missed.extend(unpack(&incident.missed).take(MEMBERS_MAX));
     }
     if !is_known {
-        // Before a relapse, each change of its own cause is told anyway.
+        // Before a relapse, each change of the incident's own cause is announced anyway.
         incident.has_news |= incident.has_relapsed || !open.deadlines.is_empty();
         incident.warned_unix_ms = now.0;
     }

@@ -16,46 +16,50 @@ use crate::names::{self, short};
 use crate::now::{StoppedRepair, cause_of, family, has_excused};
 use crate::words::{by, clipped, counted};
 
-/// Number of the schedules that the command of a resolution names. More are selected by their namespace.
+/// The most schedules that the repair command in a resolution names. More are selected by their namespace.
 const NAMED_MAX: usize = 8;
 
-/// Periods for which a schedule that recovers by itself must stay well.
+/// The number of periods for which a schedule that has recovered by itself must stay well.
 ///
 /// An hourly schedule fails at 02:00 and succeeds at 03:00. A failure at 05:00 belongs to the same incident. Without one,
 /// the incident is resolved at 06:00.
 const QUIET_PERIODS: u32 = 3;
 
-/// Longest period that is waited for. With a longer one, the next failure is news to another shift.
+/// An incident does not rest for a schedule with longer periods. Its next failure would reach other people on call.
 const PERIOD_MAX: Duration = Duration::from_secs(6 * 3600);
 
-/// Audit entries that are searched for an actor, the newest first: about a millisecond.
+/// The most audit entries that are searched for an actor, the newest first: about a millisecond.
 const CHANGES_MAX: usize = 2048;
 
-/// Different fates that one resolution names.
+/// The most reasons that one resolution names.
 const REASONS_MAX: usize = 4;
 
-/// The end of an incident.
+/// The text and the timing of the message that resolves an incident.
 pub(super) struct IncidentEnd {
     pub(super) text: String,
-    /// The time for which it must have looked over.
+    /// The time for which the incident must be quiet first.
     pub(super) quiet_for: Duration,
 }
 
-/// The end for one schedule or run. The less its work is done, the earlier a resolution names it.
+/// The reason why a schedule or a run no longer needs attention. A resolution names them in this order, undone work first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum EndReason {
+    /// The channel no longer selects the schedule.
     Unwatched,
+    /// The schedule is upstream of the channel's view, and no longer holds it up.
     NotAwaited,
     Deleted,
     Dismissed,
     Cancelled,
     Paused,
     PartlyRepaired,
+    /// A person has settled the UNKNOWN run with this result.
     Settled(WorkOutcome, &'static str),
+    /// The executor of the UNKNOWN run has come back, and reported this state.
     Reported(WorkOutcome, &'static str),
     Repaired,
     Succeeded,
-    /// The cause is gone, and the state says no more.
+    /// The state does not show why the cause is gone.
     CauseGone,
 }
 
@@ -98,20 +102,21 @@ impl WorkOutcome {
     }
 }
 
+/// Finds the [`EndReason`] of each member of one incident, in the state and the audit.
 struct EndReader<'a> {
     state: &'a State,
     is_watched: &'a dyn Fn(&Schedule) -> bool,
     cause: Cause,
     since: UnixMillis,
-    /// The start of its rest. A cancel at 04:00 has not ended an incident that looks over since 03:00.
+    /// The start of the incident's rest. A cancel at 04:00 has not ended an incident that has been quiet since 03:00.
     until: UnixMillis,
-    /// The earliest instant that it is known to be about.
+    /// The earliest instant that the incident is known to be about.
     first_instant: UnixMillis,
     /// The newest audit entry from `since` to `until`, by its method and the resource name of its schedule.
     changes: BTreeMap<(&'a str, &'a str), &'a Change>,
 }
 
-/// The end of an incident that looks over. `last` is its last message.
+/// Finds out how a quiet incident has ended. `last` is its last message.
 pub(super) fn of(
     state: &State,
     is_watched: &dyn Fn(&Schedule) -> bool,
@@ -125,7 +130,7 @@ pub(super) fn of(
     let since = UnixMillis(last.since_unix_ms);
     let mut ids: BTreeSet<_> = unpack(&incident.members).map(ScheduleId).collect();
     let mut from = since;
-    // The run of 02:00 fails at 02:20, and the incident begins then.
+    // Go back to the instant: the run of 02:00 fails at 02:20, and the incident begins only then.
     if let Ok((key, run)) = names::parse_run(&last.run, usize::MAX) {
         from = from.min(run.nominal_at);
         if ids.is_empty() || family(cause) == Cause::NotDone {
@@ -172,7 +177,7 @@ pub(super) fn of(
     IncidentEnd { text, quiet_for }
 }
 
-/// The clause about the debts that were booked since `since`, with the repair that offers them.
+/// The clause about the periods that became owed since `since` and still are, with the command that repairs them.
 fn still_owed<'a>(schedules: impl Iterator<Item = &'a Schedule>, since: UnixMillis) -> Option<String> {
     let (mut count, mut owing) = (0, BTreeSet::new());
     for schedule in schedules {
@@ -197,11 +202,11 @@ fn still_owed<'a>(schedules: impl Iterator<Item = &'a Schedule>, since: UnixMill
     ))
 }
 
-/// The short names of schedules or runs, by their fate and its actor.
+/// The short names of schedules or runs, grouped by reason and actor.
 type NamesByReason = BTreeMap<(EndReason, String), Vec<String>>;
 
 impl EndReader<'_> {
-    /// The name of a run that was UNKNOWN, its fate and the actor.
+    /// Returns the short name, the reason and the actor for a run that was UNKNOWN.
     fn run(&self, id: RunId) -> Option<(String, (EndReason, String))> {
         let run = self.state.run(id)?;
         let schedule = self.state.schedule(run.schedule)?;
@@ -223,7 +228,7 @@ impl EndReader<'_> {
         Some((short(&names::run_name(&schedule.key, run)), reason))
     }
 
-    /// The fate of a schedule, and its actor.
+    /// Returns the reason and the actor for a schedule.
     fn schedule(&self, schedule: &Schedule) -> (EndReason, String) {
         if let Some(absence) = self.absence(schedule) {
             return absence;
@@ -255,7 +260,7 @@ impl EndReader<'_> {
         }
     }
 
-    /// The fate of a schedule that the channel cannot see any more.
+    /// Returns the reason and the actor if a schedule was deleted, or has left the channel's view.
     fn absence(&self, schedule: &Schedule) -> Option<(EndReason, String)> {
         if schedule.is_deleted() {
             return Some(self.deletion(&names::schedule_name(&schedule.key)));
@@ -272,9 +277,9 @@ impl EndReader<'_> {
         (EndReason::Deleted, self.actor("DeleteSchedule", name, self.since).unwrap_or_default())
     }
 
-    /// The actor who has had the work of a schedule done since `from`.
+    /// Finds the actor who has repaired, repeated or triggered the work of a schedule since `from`.
     fn repairer(&self, schedule: &Schedule, name: &str, from: UnixMillis) -> Option<String> {
-        // During the rest, only work for the instants that have failed counts.
+        // A run that is started during the rest counts as a repair only if it is for an instant that failed.
         let is_for_owed = |first: UnixMillis, end: UnixMillis| {
             family(self.cause) == Cause::Failing && first <= from && end > self.first_instant
         };
@@ -294,7 +299,7 @@ impl EndReader<'_> {
         if self.actor("CancelRun", name, from).is_some() {
             return None;
         }
-        // A run of the timing may have succeeded after a repeat.
+        // Ask the audit too, because a regular run may have replaced the repeat as the last success.
         self.actor("RepeatRun", name, from).or_else(|| self.actor("Repair", name, from))
     }
 
@@ -375,7 +380,7 @@ fn sentence(reasons: &NamesByReason, cause: Cause, plural: &str) -> String {
     clauses.join("; ")
 }
 
-/// The end of a cause of a node, a channel, a calendar or an account.
+/// The text that resolves an incident without schedules, such as one about a node or a channel.
 fn without_schedules(key: &str) -> String {
     let cause = cause_of(key);
     let subject = key.split(' ').nth(1).unwrap_or_default();

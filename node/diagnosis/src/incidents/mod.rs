@@ -1,17 +1,21 @@
-//! Turns judgements into incidents and their messages. Pure functions.
+//! Decides which messages a channel sends. After each judgement the leader calls [`decide`] and [`resolve`]. They update the
+//! incidents in the channel's stored memory, and put messages (*notices*) into its outbox.
 //!
 //! ```text
 //!   found ──► gathered ──► OPENED ──► UPDATED, REMINDER … ──► all members well ──► quiet ──► RESOLVED
 //! ```
-//! - INCIDENT-1: nothing opens or closes without a judgement that could see.
-//! - INCIDENT-2: an incident is over only when none of its members may still have its cause. It takes over the new
-//!   causes that follow its own.
+//! - INCIDENT-1: no incident opens or closes while there is no judgement, as when a new leader does not know the executors yet.
+//! - INCIDENT-2: an incident is over only when none of its members may still have its cause. If they get another cause instead, the
+//!   incident takes that over.
 //! - INCIDENT-3: many causes of one kind are one incident, so no cause is left out and no receiver is flooded.
-//! - INCIDENT-6: an incident takes later schedules with a like error, and the work that a person leaves owed by its advice.
+//! - INCIDENT-6: an incident also takes schedules that fail later with a similar error, and work that its advice leaves owed.
 //!
-//! An incident follows its schedules, not its sentence. A judgement names only the greatest cause of a schedule, so a
-//! cause that vanishes may only be hidden, or wait for a repeat. An incident *rests* while it only stays open in case
-//! its cause comes back.
+//! An incident tracks its *members*: the affected schedules, or a node. A judgement names only the main cause of a schedule, so a
+//! cause that vanishes may only be hidden by another one, or by a running repair.
+//!
+//! An incident is *announced* once its first message is in the outbox. All its messages share a *thread* id. *News* is a change that
+//! deserves an update. The incident is *quiet* while all members are well. It *rests* if it then stays open only in case the cause
+//! comes back, which is a *relapse*.
 
 mod deadlines;
 mod ending;
@@ -32,49 +36,49 @@ use self::ending::IncidentEnd;
 use crate::now::{Finding, Findings, cause_of, family};
 use crate::words;
 
-/// Time from the first sight of a cause to its message. Schedules that fail together are one message then, and an
-/// executor that restarts is none.
+/// Time from finding a cause to its first message. Schedules that fail together then share a message, and an executor that restarts
+/// causes none.
 const GATHER_FOR: Duration = Duration::from_secs(4);
 
-/// Shortest time for which an incident must look over. Its [`ending`] may ask for more.
+/// An incident must be quiet for this long before it is resolved. Its [`ending`] may ask for longer.
 const QUIET_FOR: Duration = Duration::from_secs(10);
 
-/// Shortest time between two updates. A changed cause is told after it has not shrunk for as long.
+/// Shortest time between two updates. A changed cause is announced once its members have not become fewer for this long.
 const UPDATE_EVERY: Duration = Duration::from_secs(60);
 
-/// Bounds of the silence before new debts are told. Between them it is four times the incident's age at its last message.
+/// Bounds of the wait before more owed periods are announced. The wait is four times the incident's age at its last message.
 ///
 /// A schedule fails every minute from 00:00 on. Updates follow at 00:05, 00:25, about 02:05 and 10:30, then twice a day.
 const OWED_UPDATE_EVERY: (Duration, Duration) = (Duration::from_secs(300), Duration::from_secs(12 * 3600));
 
-/// A member that is well stays one for up to this long, so that one that flaps is no news.
+/// Recovered members are removed at most this often, so that one that keeps failing and recovering causes few updates.
 const PRUNE_EVERY: Duration = Duration::from_secs(300);
 
-/// Incidents of single causes: more than a team works on at once.
+/// The most incidents of single causes: more than a team works on at once. Further causes share one incident for each kind.
 const INCIDENTS_MAX: usize = 20;
 
-/// Incidents that rest. They have places of their own, and a further one is resolved without a rest.
+/// The most incidents that rest. They do not count against [`INCIDENTS_MAX`]. A further one is resolved without a rest.
 const RESTING_MAX: usize = 20;
 
-/// Longest time between two readings of the ending of an incident that rests. The time doubles up to this.
+/// Longest time between two checks of a resting incident. The time doubles up to this.
 const RECHECK_MAX: Duration = Duration::from_secs(300);
 
-/// New causes of one kind in one judgement that get an incident each.
+/// If one judgement has more new causes of one kind than this, they share an incident.
 const SINGLES_MAX: usize = 5;
 
-/// Members of one incident: as many as one judgement looks at.
+/// The most members of one incident: as many as one judgement looks at.
 const MEMBERS_MAX: usize = 20_000;
 
 /// The settings of a channel that decide about its incidents.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Wishes {
-    /// Sets its messages apart from those of other channels.
+    /// The id of the channel. It is part of the ids of its messages.
     pub uid: u64,
     /// Leaves out the causes that can wait.
     pub urgent_only: bool,
     /// Time after which an open incident is sent again.
     pub remind: Option<Duration>,
-    /// Failures in a row that open an incident. 0 is like 1.
+    /// The number of failures in a row that opens an incident. 0 is like 1.
     pub after_failures: u32,
 }
 
@@ -85,10 +89,10 @@ impl Wishes {
     }
 }
 
-/// Brings the incidents up to date, and adds their messages to the outbox. `seen` is `None` if the judge cannot see.
+/// Opens and updates incidents, and adds their messages to the outbox. `judgement` is `None` if the leader cannot judge now.
 pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, judgement: Option<&Findings>, now: UnixMillis) {
     let Some(judgement) = judgement else {
-        // Upholds INCIDENT-1: a rest outlasts a change of leader, but its last seconds need sight.
+        // Upholds INCIDENT-1: the quiet time starts again. A rest goes on, but can end only after `QUIET_FOR` with judgements.
         for incident in &mut memory.incidents {
             match &mut incident.recheck_unix_ms {
                 Some(at) => *at = now.plus(QUIET_FOR).0.max(*at),
@@ -131,7 +135,7 @@ pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, judgement: Option<&Fin
     }
 }
 
-/// Closes the incidents that have looked over for long enough, and says how they ended. Call it after [`decide`].
+/// Closes the incidents that have been quiet for long enough, and says how they ended. Call it after [`decide`].
 pub fn resolve(
     memory: &mut ChannelMemory,
     state: &State,
@@ -180,7 +184,7 @@ pub(crate) fn is_opening_queued(memory: &ChannelMemory, thread: &str) -> bool {
     memory.outbox.iter().any(|notice| notice.id == thread)
 }
 
-/// The time at which the trouble has ended. A run by hand during the rest interrupts the quiet, but does not move this.
+/// The time at which the cause ended. A manual run during the rest restarts the quiet time, but does not move this.
 fn ended_unix_ms(incident: &Incident) -> Option<i64> {
     incident.last.as_ref()?.ended_unix_ms.or(incident.quiet_unix_ms)
 }
@@ -195,24 +199,25 @@ fn resolution(incident: Incident, text: String, now: UnixMillis) -> Notice {
     }
 }
 
-/// The time for which an incident has looked over.
 fn quiet_for(incident: &Incident, now: UnixMillis) -> Duration {
     incident.quiet_unix_ms.map_or(Duration::ZERO, |since| now.since(UnixMillis(since)))
 }
 
-/// An incident during one decision.
+/// A stored incident with its current findings, during one call of [`decide`].
 struct OpenIncident<'a> {
     incident: Incident,
     members: BTreeSet<u64>,
-    /// Its present causes.
     findings: Vec<&'a Finding>,
-    /// True if these are not its own, but follow it.
+    /// True if the incident's own cause is gone, and `findings` has the causes that came after it.
     has_changed: bool,
     /// The deadlines that are at risk or missed because of it.
     deadlines: Vec<&'a Finding>,
 }
 
-/// Gives each finding to its incident, and returns those that have none.
+/// Gives each finding to an existing incident, and returns the findings that need a new one.
+///
+/// It tries in turn: the incident with the finding's key or kind, one with the same error, one that has lost its own cause and has
+/// most of the finding's members, and one whose advice has led to the finding.
 fn assign<'a>(
     all: &mut [OpenIncident<'a>],
     wishes: Wishes,
@@ -255,7 +260,7 @@ fn assign<'a>(
         false
     });
     for open in all.iter_mut().filter(|open| open.findings.is_empty() && open.is_announced()) {
-        // A dead pool does not follow from the failure of one of its schedules.
+        // Ask for most members. The incident about one failed schedule must not take over the outage of its whole pool.
         let follows = |finding: &&Finding| {
             let shared = finding.members.intersection(&open.members).count();
             !deadlines::is_attached(open, finding)
@@ -371,9 +376,9 @@ impl OpenIncident<'_> {
                 || self.findings.iter().any(is_awaited))
     }
 
-    /// An incident that could wait hides no urgent cause, and one that rests takes only its own trouble back.
+    /// Reports whether a finding may join. An urgent one needs an urgent incident. A resting incident takes only a relapse.
     ///
-    /// `sync` has no slot at 02:00 and runs at 02:10. The death of its pool at 03:00 opens another incident.
+    /// `sync` has no slot at 02:00 and runs at 02:10. If its pool loses all executors at 03:00, another incident opens.
     fn may_take(&self, finding: &Finding, now: UnixMillis) -> bool {
         if self.incident.recheck_unix_ms.is_some() || quiet_for(&self.incident, now) >= QUIET_FOR {
             let own = cause_of(&self.incident.key);
@@ -386,7 +391,7 @@ impl OpenIncident<'_> {
         finding.concern.can_wait || self.incident.last.as_ref().is_some_and(|last| last.urgent)
     }
 
-    /// Follows an incident that has no cause now (INCIDENT-2).
+    /// Updates an incident without findings. Its quiet time runs only while no member may still have the cause (INCIDENT-2).
     fn track_quiet(&mut self, judgement: &Findings, now: UnixMillis) {
         self.incident.changed_unix_ms = None;
         // Further UNKNOWN runs of its members belong to other incidents.
@@ -400,7 +405,7 @@ impl OpenIncident<'_> {
         }
     }
 
-    /// Follows an incident that has causes.
+    /// Updates an incident with findings: notes a relapse, takes over a changed cause, and removes and adds members.
     fn track_causes(&mut self, judgement: &Findings, now: UnixMillis) {
         let incident = &mut self.incident;
         incident.last.get_or_insert_default().ended_unix_ms = None;
@@ -423,7 +428,7 @@ impl OpenIncident<'_> {
             }
         }
         if self.has_changed {
-            // A backlog that drains is no news.
+            // Restart the wait whenever the new causes lose members. A backlog that is draining needs no message.
             let count = self.findings.iter().map(|finding| finding.members.len() as u64).sum();
             let since = if count >= incident.changed_count { incident.changed_unix_ms } else { None };
             let Some(since) = since else {
@@ -448,7 +453,7 @@ impl OpenIncident<'_> {
         incident.changed_unix_ms = None;
         match self.findings.first() {
             Some(own) if own.key != incident.key => incident.pattern.clear(),
-            // It keeps the error that people have been told. Another error of the same schedule may be a new outage.
+            // Keep the error that was announced. Another error of the same schedule may be a new outage.
             Some(own) if incident.told_count == 0 || incident.pattern.is_empty() => {
                 incident.pattern.clone_from(&own.pattern);
             }
@@ -459,7 +464,7 @@ impl OpenIncident<'_> {
         }
     }
 
-    /// The message that an incident with causes needs now.
+    /// The kind of message that an incident with findings needs now, if any.
     fn due_message(&mut self, wishes: Wishes, now: UnixMillis) -> Option<Kind> {
         let silent_for = now.since(UnixMillis(self.last_notice().unix_ms));
         if wishes.urgent_only && self.causes().all(|finding| finding.concern.can_wait) {
@@ -473,14 +478,14 @@ impl OpenIncident<'_> {
         }
     }
 
-    /// The silence after which it needs an update. `None` if it has no news.
+    /// The time from the last message to the next update. `None` if there is no news.
     fn update_after(&self) -> Option<Duration> {
         let incident = &self.incident;
         if incident.has_news || stopped_repairs::unannounced(self).is_some() {
             return Some(UPDATE_EVERY);
         }
         let announced_at = UnixMillis(incident.last.as_ref()?.unix_ms);
-        // A leader of feature level 7 does not store the newest debt.
+        // A leader of feature level 7 does not store `newest_unix_ms`.
         let covered_until =
             if incident.newest_unix_ms == 0 { announced_at.0 } else { incident.newest_unix_ms };
         if self.newest_at().0 <= covered_until {
@@ -494,13 +499,14 @@ impl OpenIncident<'_> {
         self.causes().map(|finding| finding.work.newest_at).max().unwrap_or_default()
     }
 
+    /// Builds the next message, and records it as the incident's last one.
     fn announce(&mut self, kind: Kind, now: UnixMillis) -> Notice {
         if kind == Kind::Opened && unknown::is_about_runs(&self.incident) {
-            // The gap to the next one counts from the message.
+            // The wait before the next incident about UNKNOWN runs counts from this message.
             self.incident.opened_unix_ms = now.0;
         }
         if kind == Kind::Updated {
-            // The message names the first causes, and the newest ones are the news.
+            // The message names only the first cause, so put the newest one first.
             self.findings.sort_by_key(|finding| {
                 Reverse((finding.work.newest_at, finding.concern.since.map(|since| since.seconds)))
             });
@@ -533,7 +539,7 @@ impl OpenIncident<'_> {
     }
 }
 
-/// Reports whether the change of an incident to a cause is one that each period may bring.
+/// Reports whether a change to `cause` may recur with each period, and so deserves no update.
 ///
 /// A schedule that owes each period is FAILING at 02:00, NOT_SERVED after its success at 03:00, and FAILING at 04:00.
 fn is_flap(incident: &Incident, cause: Cause) -> bool {
@@ -541,7 +547,7 @@ fn is_flap(incident: &Incident, cause: Cause) -> bool {
         && (family(cause) == Cause::Failing || incident.has_relapsed)
 }
 
-/// Reports whether a schedule that flaps has two causes in turn.
+/// Reports whether a schedule can switch between these two causes from run to run.
 fn can_alternate(one: Cause, other: Cause) -> bool {
     matches!(
         (one, other),
@@ -554,7 +560,7 @@ fn cause_name(finding: &Finding) -> &'static str {
     finding.concern.cause().as_str_name()
 }
 
-/// A notice with the words of some causes. Without any it keeps its words.
+/// Fills in the text, the schedules and the next step of a notice. Without findings, the notice stays as it is.
 fn describe(findings: &[&Finding], notice: Notice) -> Notice {
     let Some((Finding { concern, repair_all, run, .. }, others)) = findings.split_first() else {
         return notice;
@@ -574,7 +580,7 @@ fn describe(findings: &[&Finding], notice: Notice) -> Notice {
         Some(all) if schedule_count > 1 && others.iter().all(|other| other.repair_all == *repair_all) => {
             words::step(all)
         }
-        // No one repair takes the work of several namespaces and nothing else.
+        // A single repair cannot select just these namespaces.
         Some(_) if !others.is_empty() && others.iter().all(|other| other.repair_all.is_some()) => {
             "See each cause with its repair: `belfry report -N -`".to_owned()
         }
@@ -592,8 +598,8 @@ fn describe(findings: &[&Finding], notice: Notice) -> Notice {
     }
 }
 
-/// The first step that changes something, or else the first one. A program that a deploy has taken away cannot be started,
-/// so the step for that case follows.
+/// The advice in a message: the first step that changes something, or else the first step. If it starts an executor, a second step
+/// may follow for the case that a deploy has removed the handler.
 pub fn next_step(concern: &pb::Concern) -> String {
     let acts = concern.steps.iter().find(|step| step.action() != pb::step::Action::Inspect);
     let is_after_deploy = |step: &&pb::Step| {
@@ -604,12 +610,12 @@ pub fn next_step(concern: &pb::Concern) -> String {
     words::steps(&steps.cloned().collect::<Vec<_>>())
 }
 
-/// Ascending numbers as their distances, which take a byte or two each.
+/// Encodes ascending numbers as their differences, which take a byte or two each: 100, 101, 105 become 100, 1, 4.
 pub fn pack<'a>(numbers: impl IntoIterator<Item = &'a u64>) -> Vec<u64> {
     numbers.into_iter().scan(0, |before, number| Some(number - std::mem::replace(before, *number))).collect()
 }
 
-/// The numbers of [`pack`].
+/// Reverses [`pack`].
 pub fn unpack(distances: &[u64]) -> impl Iterator<Item = u64> {
     distances.iter().scan(0_u64, |number, distance| {
         *number = number.saturating_add(*distance);

@@ -1,4 +1,4 @@
-//! Tells an incident that the repair of its work has failed or was stopped.
+//! Announces that the repair of an incident's work has failed or was stopped.
 //!
 //! - INCIDENT-7: an incident reports the early end of a repair once, in place of its cause.
 //!
@@ -15,12 +15,12 @@ use super::{OpenIncident, UPDATE_EVERY};
 use crate::names::short;
 use crate::now::StoppedRepair;
 
-/// Repairs that an incident remembers: more than people try for one cause.
+/// The most repairs that an incident remembers: more than people try for one cause.
 const REMEMBERED_MAX: usize = 32;
 
-/// The place of a cause whose repair has ended early, and that repair, if no message has told it.
+/// Finds a repair that stopped early and has not been announced yet. Also returns the index of its finding.
 pub(super) fn unannounced<'a>(open: &OpenIncident<'a>) -> Option<(usize, &'a StoppedRepair)> {
-    // The failure of a repair may be what has opened the incident.
+    // Look back a little, because the failure of the repair may have opened the incident.
     let from = UnixMillis(open.incident.opened_unix_ms).minus(UPDATE_EVERY);
     let announced = &open.incident.stopped_repairs;
     let is_news = |it: &&StoppedRepair| it.stopped_at >= from && !announced.contains(&it.started_at.0);
@@ -31,7 +31,7 @@ pub(super) fn unannounced<'a>(open: &OpenIncident<'a>) -> Option<(usize, &'a Sto
     findings.find_map(|(index, finding)| Some((index, finding.work.stopped_repairs.iter().find(is_news)?)))
 }
 
-/// The sentence about such a repair, and its failed run. It counts as told from now on, and its cause moves to the front.
+/// Marks the next stopped repair as announced, and moves its finding to the front. Returns its sentence and its failed run.
 pub(super) fn announce(open: &mut OpenIncident<'_>) -> Option<(String, Option<String>)> {
     let (index, repair) = unannounced(open)?;
     open.incident.stopped_repairs.push(repair.started_at.0);

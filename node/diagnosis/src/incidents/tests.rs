@@ -1,4 +1,4 @@
-//! Judgements over time in, messages out.
+//! Tests of incidents: each plays a series of judgements, and checks the messages.
 
 use std::ops::Range;
 
@@ -60,7 +60,7 @@ fn judge(
     resolve_by(memory, |_, last| IncidentEnd { text: last.text.clone(), quiet_for }, now);
 }
 
-/// The messages about incidents that must look over for some time.
+/// The messages of a channel whose incidents must be quiet for `quiet_for`.
 fn sent_after(
     quiet_for: Duration,
     wishes: Wishes,

@@ -1,4 +1,4 @@
-//! Shares the UNKNOWN runs out among incidents.
+//! Assigns UNKNOWN runs to incidents.
 //!
 //! - INCIDENT-4: each UNKNOWN run is covered by a message that opens an incident. An update would not wake the person who
 //!   has acknowledged an older one.
@@ -17,13 +17,13 @@ use belfry_proto::v1::concern::Cause;
 use super::{UPDATE_EVERY, new_incident, pack, resolution, unpack};
 use crate::now::{Findings, cause_of};
 
-/// Told incidents about UNKNOWN runs. They do not compete with other incidents for room.
+/// The most announced incidents about UNKNOWN runs. They do not count against the limit for other incidents.
 pub(super) const ANNOUNCED_MAX: usize = 20;
 
 /// An incident with more runs forgets the settled ones, which only its resolution needs.
 const REMEMBERED_MAX: usize = 64;
 
-/// Time from the last opening for a schedule to its next one, by the number of its open incidents.
+/// The shortest time between two new incidents for one schedule. The index is the number of its open incidents.
 ///
 /// A schedule loses a run each minute from 02:00 on. Incidents open at 02:00, 02:01, 02:06, 02:26, and then hourly.
 const GAPS: [Duration; 5] =
@@ -34,8 +34,8 @@ pub(super) fn is_about_runs(incident: &Incident) -> bool {
     cause_of(&incident.key) == Cause::UnknownOutcome
 }
 
-/// Reports whether the work of one of its settled runs is being done again. The resolution waits for that, so that it
-/// can say whether the work is done.
+/// Reports whether the work of a settled run of the incident is running again. The resolution waits for that, so that it can say
+/// whether the work is done.
 pub(super) fn is_being_repaired(state: &State, incident: &Incident) -> bool {
     let is_under_way = |run: &Run| match state.state_of_window(run) {
         Some(kind) if kind.is_failed_or_missed() => state.repair_ahead(run.schedule).is_some(),
@@ -44,7 +44,7 @@ pub(super) fn is_being_repaired(state: &State, incident: &Incident) -> bool {
     unpack(&incident.runs).filter_map(|id| state.run(RunId(id))).any(is_under_way)
 }
 
-/// Gives the runs that no message has covered to one incident that is not told yet.
+/// Collects the UNKNOWN runs that no message has covered in one unannounced incident, which it creates if needed.
 pub(super) fn assign_runs(memory: &mut ChannelMemory, uid: u64, judgement: &Findings, now: UnixMillis) {
     let mut new: BTreeSet<_> = judgement.unsettled.iter().map(|run| run.run_id.0).collect();
     let mut announced = Vec::new();
@@ -76,8 +76,8 @@ pub(super) fn assign_runs(memory: &mut ChannelMemory, uid: u64, judgement: &Find
     }
 }
 
-/// Reports whether the incident that is not told yet may open. It waits a minute after any other, because the leases of
-/// one executor expire one by one. One of its schedules must also be past its [gap](GAPS).
+/// Reports whether the unannounced incident may send its first message. It waits a minute after the previous one, because the leases
+/// of one executor expire one by one. One of its schedules must also be past its [gap](GAPS).
 pub(super) fn may_open(incidents: &[Incident], judgement: &Findings, now: UnixMillis) -> bool {
     let Some(unannounced) = incidents.iter().find(|it| is_about_runs(it) && it.told_count == 0) else {
         return false;
@@ -98,7 +98,7 @@ pub(super) fn may_open(incidents: &[Incident], judgement: &Findings, now: UnixMi
     })
 }
 
-/// The runs of an incident that a leader of feature level 7 has stored: those that were lost before its last message.
+/// Infers the runs of an incident, which a leader of feature level 7 does not store: those lost before its last message.
 fn runs_of_level_7(incident: &Incident, judgement: &Findings) -> BTreeSet<u64> {
     let members: BTreeSet<_> = unpack(&incident.members).collect();
     let announced_at = UnixMillis(incident.last.as_ref().map_or(0, |last| last.unix_ms));

@@ -1,4 +1,4 @@
-//! The work behind a cause, by which an incident tells new trouble from the trouble that it has reported.
+//! Sums up the work that a cause affects. An incident uses this to notice new failures, and to relate causes to one another.
 
 use std::collections::BTreeSet;
 
@@ -10,18 +10,18 @@ use super::findings::family;
 use super::judge::Affected;
 use super::stopped_repair::StoppedRepair;
 
-/// The work behind one cause.
+/// The work that one cause affects.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AffectedWork {
-    /// The time of its newest debt, slow run or missed deadline.
+    /// The last time at which a period became owed, a run became slow, or a deadline was missed.
     pub(crate) newest_at: UnixMillis,
-    /// The periods that need a person, or those that the report of the last day counts if they are more.
+    /// The number of owed periods that need attention, or of those in the report of the last day if they are more.
     pub(crate) owed_count: u64,
-    /// The most failures in a row of its schedules, if a channel may tolerate all of them.
+    /// The longest series of failures among its schedules. `None` unless each of them [is tolerable](is_tolerable).
     pub(crate) tolerable_failures: Option<u32>,
-    /// The resource names of its runs, and of its schedules that owe work. A deadline has those that it waits for.
+    /// The resource names of the affected runs and owing schedules. For a deadline, those of the work that it waits for.
     pub(crate) subjects: BTreeSet<String>,
-    /// True if a person has cancelled or settled the run behind the debt of each of its schedules.
+    /// True if each of its schedules owes work because a person has cancelled or settled a run.
     pub(crate) is_left_by_person: bool,
     /// The repairs that have ended before this work was done, one entry for each.
     pub(crate) stopped_repairs: Vec<StoppedRepair>,
@@ -69,7 +69,7 @@ impl AffectedWork {
                 if cause == Cause::NotDone {
                     self.newest_at = self.newest_at.max(late.since);
                 }
-                // Its steps are those for the head of its chain. Work that is yet to come has no cause to share.
+                // The steps name the work that causes the delay. Work without a run gets an empty subject, which no cause explains.
                 let step = late.steps.last().filter(|step| **step != crate::steps::see_runs(&step.subject));
                 self.subjects.insert(step.map(|step| step.subject.clone()).unwrap_or_default());
             }
@@ -78,9 +78,9 @@ impl AffectedWork {
     }
 }
 
-/// Reports whether failures are all that is wrong with a schedule, and a later run will succeed or add to them.
+/// Reports whether a channel may wait for more failures: nothing else is wrong, and a later run will succeed or fail again.
 ///
-/// The run of 02:00 fails, and that of 03:00 expires. The failures in a row may stay at one for ever, so it is told now.
+/// The run of 02:00 fails, and that of 03:00 expires. The count of failures may stay at one for ever, so the channel must not wait.
 fn is_tolerable(suspect: &Suspect) -> bool {
     let is_newest_owed = suspect.owed.as_ref().is_some_and(|it| it.at == it.last);
     suspect.may_recover && is_newest_owed && suspect.pause.is_none() && suspect.success_missed_at.is_none()

@@ -1,4 +1,4 @@
-//! Work that has not run although nothing is wrong: it is excused, or not over yet.
+//! The summary of an all-clear. Work may not have run although nothing is wrong: it is excused, waiting or still running.
 //!
 //! - CLEAR-2: the all-clear says "has run" only if no work of the last day is excused, and no run is kept waiting.
 
@@ -10,7 +10,7 @@ use belfry_core::{Schedule, State, UnixMillis};
 use super::facts::{Facts, NamedRun, ROWS_MAX, last_day, named_run, waits_since};
 use crate::words::counted;
 
-/// Such work of one schedule.
+/// The work of one schedule that is not done and needs no attention.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ExcusedOrOpen {
     /// The number of excused periods of the last day.
@@ -57,8 +57,8 @@ pub(super) fn summary(facts: &Facts) -> String {
     format!("{first} {least}{} excused and did not run.", counted(excused, "period was", "periods were"))
 }
 
-/// Reports whether the newest period of a schedule is excused, or one with a nominal time from `from` on.
-/// A failed trigger has no period. It counts if no run has succeeded since.
+/// Reports whether work was excused: the newest period, or one with a nominal time from `from` on. A failed trigger has no period. It
+/// counts if its failure was cleared without a later success, as a dismissal does.
 pub(crate) fn has_excused(state: &State, schedule: &Schedule, from: UnixMillis) -> bool {
     if let Some((run, at)) = schedule.counters.last_failure.get()
         && let Some(run) = state.run(run)

@@ -11,10 +11,10 @@ use crate::names::{self, short_archive};
 use crate::steps;
 use crate::words::time;
 
-/// Time without an export from which on an archive is behind. A daily export may be late by some hours.
+/// An archive is behind after this long without an export. A daily export may be late by some hours.
 const SILENCE_MAX: Duration = Duration::from_secs(30 * 3600);
 
-/// Time for which a loss is a cause, so that a person hears of it although the export has gone on.
+/// Lost records stay a cause for this long, so that a person hears of them even if the export has caught up.
 const LOSS_NOTICE: Duration = Duration::from_secs(24 * 3600);
 
 /// An archive that is behind.
@@ -32,13 +32,14 @@ pub struct LateArchive {
 enum ArchiveTrouble {
     /// It has lost records.
     Loss,
-    /// Its backlog nears the limit of rows.
+    /// Its runs that are not exported fill more than half of `retention.rows_max`.
     Backlog,
+    /// It has had no export for [`SILENCE_MAX`].
     Silence,
 }
 
 impl LateArchive {
-    /// Judges an archive in a cluster that keeps at most `rows_max` rows.
+    /// Returns `None` unless the archive is behind. The cluster keeps at most `rows_max` rows.
     pub fn of(
         state: &State,
         (object, archive): (&Object, &Archive),
@@ -46,7 +47,7 @@ impl LateArchive {
         now: UnixMillis,
     ) -> Option<Self> {
         let exported_at = object.updated_at;
-        // The gap of a restore is no fault of the export.
+        // A gap without a count comes from a restore, and is not the fault of the export.
         let has_gap = [archive.runs, archive.changes]
             .iter()
             .any(|track| track.gap.is_some_and(|gap| gap.count.is_some()));

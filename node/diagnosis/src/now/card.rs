@@ -1,8 +1,8 @@
-//! A concern in parts, for a client that lays it out.
+//! Builds the card of a concern: its title, state, sentence, quote and main step as separate fields, for the dashboard.
 //!
 //! - CARD-1: the message of a run, and the reason that a person gave, stand only in `quote`. So a client can put every
 //!   time in `text` into its reader's zone, and "no rates for 2027-01-15T00:00:00Z" stays as the run wrote it.
-//! - CARD-2: one cause has one card. A deadline that is in danger only by other causes is a sentence on their cards.
+//! - CARD-2: one cause has one card. If other causes fully explain a late run, its deadline is a sentence on their cards.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ use crate::owed::EXIT_CODE;
 use crate::words::{NOTHING_FIRES, reason_in_words, time};
 use crate::{OwedKind, OwedWork, steps};
 
-/// The card of a cause whose remedy is `steps`.
+/// Builds the card of a problem. `steps` are the steps of its concern.
 pub(super) fn of(problem: &Problem, affected: &Affected<'_>, steps: &[pb::Step], facts: &Facts) -> Card {
     let mut card = wording(problem, affected);
     card.primary_step = primary_step(steps);
@@ -55,7 +55,10 @@ pub(super) fn of(problem: &Problem, affected: &Affected<'_>, steps: &[pb::Step],
     card
 }
 
-/// For each cause, the places of the others that explain it. Only a deadline has any (CARD-2).
+/// Returns, for each problem, the indexes of the urgent problems that explain it. Only a deadline has any (CARD-2).
+///
+/// `publish` will miss 06:00 because it waits for `load`, which has failed. The entry of `publish` has the index of that failure. The
+/// entry is empty if `publish` also waits for work that no urgent problem names.
 pub(super) fn explanations(problems: &[(Problem, Affected<'_>)]) -> Vec<BTreeSet<usize>> {
     let is_deadline = |problem: &Problem| matches!(problem.cause(), Cause::AtRisk | Cause::NotDone);
     if !problems.iter().any(|(problem, _)| is_deadline(problem)) {
@@ -90,7 +93,7 @@ pub(super) fn deadline_sentence(affected: &Affected<'_>) -> Option<String> {
     Some(format!(" Deadline {state}{others}: {} {due}.", short(name)))
 }
 
-/// The card of periods that need nobody any more.
+/// The card of owed periods that no longer need attention.
 pub(super) fn past(owed: &OwedWork, steps: &[pb::Step]) -> Card {
     Card {
         title: short(&owed.schedule),
@@ -118,7 +121,7 @@ fn primary_step(steps: &[pb::Step]) -> Option<pb::Step> {
     steps.iter().filter(|step| rank(step).is_some()).min_by_key(|step| rank(step)).cloned()
 }
 
-/// The title of a cause that does not lie with its schedules.
+/// The title of a problem with a pool, a node or another resource. `None` if the affected schedules give the title.
 fn title(problem: &Problem) -> Option<String> {
     Some(match problem {
         Problem::NoLeader | Problem::LeaderBehind => "The cluster".to_owned(),
@@ -154,7 +157,7 @@ fn title(problem: &Problem) -> Option<String> {
     })
 }
 
-/// The state, the sentence and the quote.
+/// Starts a card with its state, sentence and quote.
 fn wording(problem: &Problem, affected: &Affected<'_>) -> Card {
     let suspect = affected.named().find_map(|(_, suspect)| suspect);
     let whole = |state: &str| {
@@ -297,7 +300,7 @@ fn of_owed(owed: &OwedWork, failures_in_a_row: u32) -> Card {
     with_error(plain(&state, &text), Some(owed))
 }
 
-/// Quotes the message of the run behind a debt, or else the reason for its state.
+/// Quotes the message of the run that left the work owed. Without a message, it quotes the reason for the run's state.
 fn with_error(card: Card, owed: Option<&OwedWork>) -> Card {
     let Some(run) = owed.and_then(|it| it.run.as_ref()) else { return card };
     if let Some((code, last_line)) = run.message.split_once(": ")

@@ -1,4 +1,4 @@
-//! The causes that lie with the cluster as a whole: its recovery, its backups, its upgrade, and its decay.
+//! The problems of the cluster as a whole: a restore, missing backups, an unfinished upgrade, old certificates and time zones.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use crate::words::{counted, time};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// Time for which an upgrade may be tried before its held level is a cause.
+/// A held feature level becomes a cause after this long. Until then, the operator is taken to be trying the new release.
 const TRIAL_MAX: Duration = DAY.saturating_mul(7);
 
-/// Age from which on time-zone data is a cause. Some country changes its rules in nearly every year.
+/// Time-zone data becomes a cause at this age. Some country changes its rules in nearly every year.
 const ZONE_DATA_AGE_MAX: Duration = DAY.saturating_mul(366);
 
 /// The end of a certificate is a cause from this long before it, or for the last sixth of its life if that is shorter.
@@ -29,11 +29,12 @@ const CERTIFICATE_NOTICE: Duration = DAY.saturating_mul(14);
 pub struct Cluster {
     /// Its last snapshot, and the state of a recovery.
     pub recovery: Recovery,
-    /// The age from which on that snapshot is a cause. Zero: it never is.
+    /// The last snapshot becomes a cause at this age. Zero turns that off.
     pub snapshot_age_max: Duration,
-    /// True if an executor has proved a set-back that the feature level cannot record. No run starts meanwhile.
+    /// True if an executor has proved that the cluster went back in time, and the feature level is too low to record it. No run
+    /// starts meanwhile.
     pub has_unrecorded_set_back: bool,
-    /// The feature level that waits for a person.
+    /// The feature level that a person has yet to raise.
     pub held: Option<HeldLevel>,
     /// The version of the time-zone data, and the time of its publication.
     pub zone_data: Option<(&'static str, UnixMillis)>,
@@ -42,14 +43,14 @@ pub struct Cluster {
 /// A feature level that all members understand, and that a setting keeps from coming into force.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct HeldLevel {
-    /// That level.
+    /// The level that all members understand.
     pub level: u32,
     /// The time at which it could first have risen.
     pub since: UnixMillis,
 }
 
 impl Cluster {
-    /// The facts that concern the work of every team.
+    /// Keeps only the facts that affect every team's runs: the cluster is paused, or went back in time.
     #[must_use]
     pub fn of_teams(&self) -> Self {
         let recovery = Recovery { snapshot_saved_at: None, ..self.recovery };
@@ -57,7 +58,7 @@ impl Cluster {
     }
 }
 
-/// One such cause.
+/// A problem of the cluster as a whole.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum ClusterProblem {
     WentBack { set_back: SetBack, lies_ahead: bool },
@@ -70,7 +71,7 @@ pub(super) enum ClusterProblem {
 }
 
 impl ClusterProblem {
-    /// All that hold now, each with its beginning if that is known.
+    /// Lists the current problems, each with the time when it began, if that is known.
     pub(super) fn all(facts: &Facts) -> impl Iterator<Item = (Self, Option<UnixMillis>)> {
         let (Cluster { recovery, snapshot_age_max, has_unrecorded_set_back, held, zone_data }, now) =
             (facts.cluster.clone(), facts.now);

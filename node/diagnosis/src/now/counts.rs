@@ -1,4 +1,4 @@
-//! The causes as numbers, for metrics.
+//! Counts the causes for metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -32,7 +32,7 @@ pub fn of_ended(state: &State, schedule: &Schedule, run: &Run) -> Option<pb::Con
     Some(judge::past(&owed))
 }
 
-/// The concern about the debts of a schedule that need a person.
+/// The concern about the owed periods of a schedule that need attention.
 pub fn of_owed_work(state: &State, schedule: &Schedule) -> Option<pb::Concern> {
     OwedWork::needing_attention(state, schedule, &state.periods(schedule.id)).as_ref().map(judge::past)
 }
@@ -52,8 +52,8 @@ pub fn of_slow(schedule: &Schedule, run: &Run) -> Option<pb::Concern> {
     Some(pb::Concern { text, steps: vec![steps::see_output(&run_name)], ..concern })
 }
 
-/// The greatest cause of a schedule that is overdue, ahead, or misses a success. `executors` are the connected ones, if
-/// they are known.
+/// The main concern of a schedule that is overdue, ahead of the clock, or without a recent success. `executors` are the connected
+/// ones, if they are known.
 pub fn of_unwell(
     state: &State,
     schedule: &Schedule,

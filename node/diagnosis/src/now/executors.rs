@@ -16,7 +16,7 @@ pub(super) fn can_run(executor: &pb::ExecutorStatus, need: &Need) -> bool {
     fit(executor, need, None) >= Fit::OtherNamespace
 }
 
-/// Reports whether an executor takes the runs of a need and a namespace.
+/// Reports whether an executor takes runs with this need in this namespace. One that is draining takes none.
 pub(crate) fn fits(executor: &pb::ExecutorStatus, need: &Need, namespace: &str) -> bool {
     !executor.draining && fit(executor, need, Some(namespace)) == Fit::Fits
 }
@@ -26,13 +26,13 @@ pub fn takes_runs_of(executor: &pb::ExecutorStatus, schedule: &Schedule) -> bool
     fits(executor, &Need::of(schedule, schedule.generation), &schedule.key.namespace)
 }
 
-/// The refusal of an executor that could take a run, as the end of a sentence.
+/// A sentence to append if the node refuses an executor that could take the run, for example because its token has expired.
 pub fn refusal_for(state: &State, run: &Run, executors: &[pb::ExecutorStatus]) -> Option<String> {
     let schedule = state.schedule(run.schedule)?;
     refusal(executors, &Need::of(schedule, run.generation), &schedule.key.namespace)
 }
 
-/// The refusal of an executor that could take the runs of a need and a namespace, as the end of a sentence.
+/// Like [`refusal_for`], for all runs with this need in this namespace.
 pub(super) fn refusal(executors: &[pb::ExecutorStatus], need: &Need, namespace: &str) -> Option<String> {
     let refused = || executors.iter().filter(|one| !one.refusal.is_empty() && one.pool == need.pool);
     let fitting = refused().find(|one| fit(one, need, Some(namespace)) == Fit::Fits);

@@ -1,4 +1,4 @@
-//! The facts from which [`judge`](super::judge) finds what needs a person, and the way in which the ledger shows them.
+//! The input of [`judge`](super::judge), and the functions that read it from the state.
 
 use super::irregular_periods::{DoubledWork, FrozenPeriods, MergedPeriods};
 use std::collections::BTreeMap;
@@ -26,14 +26,14 @@ use crate::stale::StaleRuns;
 use crate::words::clipped;
 use crate::{OwedWork, names, owed};
 
-/// Rows of a schedule that are searched for the run that has waited longest.
+/// The most rows of one schedule that a search reads.
 pub(super) const ROWS_MAX: usize = 256;
 
-/// A blocked run counts as blocked for this long into its next try. Most tries that fail take less, and the stock
-/// handlers name the obstacle of a longer one.
+/// A run that could not start still counts as blocked for this long into its next try. Most tries fail sooner. During a longer one,
+/// the stock handlers report the obstacle.
 const TRY_FOR: Duration = Duration::from_secs(3);
 
-/// Everything that the judgement knows.
+/// The input of one judgement.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     /// The time of the judgement.
@@ -46,7 +46,7 @@ pub struct Facts {
     pub is_partial: bool,
     /// True if schedules without a sign of a fault may be missing from `suspects`.
     pub omits_healthy: bool,
-    /// True if an instant in question has been without a row for longer than [`ROW_GRACE`](crate::range::ROW_GRACE).
+    /// True if an instant in the view has had no row for longer than [`ROW_GRACE`](crate::range::ROW_GRACE).
     pub is_behind: bool,
     /// The selector of the channel that asks, for a step that repairs several schedules.
     pub selector: String,
@@ -58,11 +58,11 @@ pub struct Facts {
     pub nodes: Vec<Node>,
     /// The connected and the refused executors, if they are known here.
     pub executors: Option<Vec<pb::ExecutorStatus>>,
-    /// The schedules that may need a person.
+    /// The schedules that may need attention.
     pub suspects: Vec<Suspect>,
     /// The summary of the items of each group with a suspect, by its resource name.
     pub groups: BTreeMap<String, String>,
-    /// True if a roster in question has no room for another executor.
+    /// True if a roster in the view has no room for another executor.
     pub has_full_roster: bool,
     /// The executors that a limit keeps off the roster of each group, by its resource name.
     pub kept_off: BTreeMap<String, String>,
@@ -78,7 +78,7 @@ pub struct Facts {
     pub sets: Vec<super::StrandedSet>,
     /// The calendars in use that have an end.
     pub calendars: Vec<EndingCalendar>,
-    /// The token of each account that lasts longest. Empty unless the reader may know of accounts.
+    /// The token of each account that expires last. Empty unless the caller may see accounts.
     pub tokens: Vec<LastToken>,
 }
 
@@ -87,7 +87,7 @@ pub struct Facts {
 pub struct FailingChannel {
     /// Its resource name.
     pub name: String,
-    /// The first failure since its last delivery.
+    /// The time of the first failure since its last delivery.
     pub since: UnixMillis,
     /// True if the receiver has refused a message for good.
     pub is_refused: bool,
@@ -106,14 +106,14 @@ pub struct EndingCalendar {
     pub ends_at: UnixMillis,
 }
 
-/// The token of an account that lasts longest.
+/// The token of an account that expires last.
 #[derive(Clone, Debug, Default)]
 pub struct LastToken {
     /// The name of the account.
     pub account: String,
     /// The time at which it was made.
     pub created_at: UnixMillis,
-    /// The time from which on it is refused.
+    /// The time at which it expires.
     pub expires_at: UnixMillis,
 }
 
@@ -130,11 +130,11 @@ pub struct Node {
     pub is_away: bool,
     /// The time since its last answer.
     pub silent_for: Option<Duration>,
-    /// The lead of its clock over the others, if that is too much.
+    /// The offset of its clock from the others, if that is too large. Negative if it is behind.
     pub clock_ahead_ms: Option<i64>,
     /// The free bytes of its disk, if that is nearly full.
     pub low_disk_bytes: Option<u64>,
-    /// The time of a sync of its log, if its disk is slow.
+    /// The duration of a sync of its log, if its disk is slow.
     pub slow_sync: Option<Duration>,
     /// Its settings that must be equal on all nodes, by dotted key. Empty if they are unknown.
     pub settings: Arc<BTreeMap<String, String>>,
@@ -148,14 +148,14 @@ pub fn has_majority(nodes: &[Node]) -> bool {
     2 * voters.clone().filter(|node| !node.is_away).count() > voters.count()
 }
 
-/// Reports whether each majority of the voters that answer has a slow disk.
+/// Reports whether commits wait for a slow disk: the voters that answer and have fast disks are not a majority.
 pub(super) fn needs_slow_disks(nodes: &[Node]) -> bool {
     let voters = nodes.iter().filter(|node| node.votes);
     2 * voters.clone().filter(|node| !node.is_away && node.slow_sync.is_none()).count() <= voters.count()
 }
 
 impl Facts {
-    /// Leaves out the troubles of nodes, for a question about one schedule. Slow disks stay if its runs wait for them.
+    /// Drops the problems of the nodes and the cluster, for a request about one schedule. Slow disks stay if runs wait for them.
     pub fn of_one_schedule(mut self) -> Self {
         let are_needed = needs_slow_disks(&self.nodes);
         self.nodes.retain(|node| are_needed && node.votes && !node.is_away && node.slow_sync.is_some());
@@ -167,7 +167,7 @@ impl Facts {
     }
 }
 
-/// A schedule that may need a person.
+/// The facts about one schedule or item that may need attention.
 #[derive(Clone, Debug)]
 pub struct Suspect {
     pub(super) id: ScheduleId,
@@ -176,30 +176,32 @@ pub struct Suspect {
     /// True if it is judged only because a run in the view waits for it.
     pub(super) is_outside: bool,
     pub(super) need: Need,
+    /// The run that has waited longest.
     pub(super) waiting: Option<WaitingRun>,
-    /// The way out for that run, if it waits for the executors of a former definition.
+    /// The step for the waiting run, if it waits for the executors of a former definition.
     pub(super) replace_step: Option<Box<belfry_proto::v1::Step>>,
-    /// The way out for that run, if its service was rolled back.
+    /// The step for the waiting run in case its service was rolled back.
     pub(super) roll_back_step: Option<Box<pb::Step>>,
     /// The first instant without a row, if that is overdue.
     pub(super) no_row_since: Option<UnixMillis>,
     pub(super) pause: Option<SchedulePause>,
     pub(super) blocked_run: Option<BlockedRun>,
-    /// The work for which it needs a person.
+    /// The owed work that needs attention.
     pub(super) owed: Option<OwedWork>,
-    /// The periods that the report of the last day counts against it.
+    /// The owed periods that the report of the last day counts, including those that need no attention.
     pub(super) reported: Option<OwedWork>,
     pub(super) owes_each: bool,
-    /// True if a run that is not over makes up for the past.
+    /// True if an open run is for past work: it belongs to a backfill, a repair, a repeat or a resume.
     pub(super) is_making_up: bool,
     /// Its newest repair, if that has ended early and work is left.
     pub(super) stopped_repair: Option<Box<StoppedRepair>>,
     pub(super) failures_in_a_row: u32,
-    /// True if a later run makes up for a failure: it has a next instant and no deadline, and nobody needs each period.
+    /// True if a later run can make up for a failure: the schedule fires again and has no deadline, and neither it nor a downstream
+    /// schedule needs each period.
     pub(super) may_recover: bool,
-    /// The time at which its newest debt was booked.
+    /// The last time at which one of its periods became owed.
     pub(super) owed_at: Option<UnixMillis>,
-    /// True if that report counts a run or a success as late.
+    /// True if the schedule is overdue, slow, ahead of the clock or without a recent success. This prevents the all-clear.
     pub(super) is_late: bool,
     pub(super) slow: Option<SlowRun>,
     pub(super) stale: Option<StaleRuns>,
@@ -207,7 +209,7 @@ pub struct Suspect {
     pub(super) merged: Option<MergedPeriods>,
     pub(super) frozen: Option<FrozenPeriods>,
     pub(super) late: Option<Late>,
-    /// A run that will not be done by its limit, because it was skipped.
+    /// A run that misses its deadline because it was skipped.
     pub(super) skipped: Option<NamedRun>,
     pub(super) excused_or_open: ExcusedOrOpen,
     pub(super) success_missed_at: Option<UnixMillis>,
@@ -217,22 +219,23 @@ pub struct Suspect {
     pub(super) holds_up: Arc<HeldUp>,
 }
 
-/// Signs that a former cause of a schedule is not over, although it is no cause now.
+/// Signs that an earlier cause may not be over, although the judge no longer names it. They keep an incident open.
+///
+/// `pay` fails at 02:00, and a repair starts at 08:00. Nothing is owed while the repair runs, but it may fail too.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Lingering {
     /// A run has waited for long, or could not start, and is not over.
     pub(super) has_waiting_run: bool,
-    /// Its work was not done, and a run has yet to show that this has changed.
+    /// An open or UNKNOWN run follows a failure or makes up for past work, so the work may still end up owed.
     pub(super) may_owe: bool,
-    /// The result of a run is unknown.
     pub(super) has_unknown_run: bool,
-    /// Its last run ended without doing its work, so it is not done although it is over.
+    /// The last run has ended, but its work is not known to be done.
     pub(super) is_not_done: bool,
     /// A window is stale, although its rerun may be under way.
     pub(super) is_stale: bool,
 }
 
-/// The executors that can run a schedule.
+/// The abilities that an executor needs to take the runs of a schedule.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct Need {
     pub(super) pool: String,
@@ -242,27 +245,26 @@ pub(crate) struct Need {
     pub(super) taker: Taker,
 }
 
-/// A run with its instant, by which runs are sorted.
+/// The nominal time and the resource name of a run. The time comes first, so that runs sort by it.
 pub(super) type NamedRun = (UnixMillis, String);
 
 /// A run that waits to begin.
 #[derive(Clone, Debug)]
 pub(super) struct WaitingRun {
     pub(super) run: NamedRun,
-    /// The first instant that it stands for.
+    /// The start of its wait: see [`waits_since`].
     pub(super) since: UnixMillis,
     /// True if no other run of its schedule is in its way.
     pub(super) may_begin: bool,
     pub(super) is_overdue: bool,
-    /// The schedule that it waits for, and that raises no alert for that.
+    /// An upstream schedule that it waits for, if that wait does not end by itself and the upstream schedule raises no alert.
     pub(super) silent_upstream: Option<String>,
-    /// True if the whole cluster is paused.
     pub(super) is_cluster_paused: bool,
     /// The limit that keeps it from beginning.
     pub(super) limit: Option<Limit>,
 }
 
-/// A limit of a pool or a namespace that is reached.
+/// A limit or a pause that keeps the runs of a pool, a group or a namespace from starting.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Limit {
     PoolPaused { actor: String, reason: String },
@@ -274,13 +276,13 @@ pub(super) enum Limit {
 /// The pause of a schedule.
 #[derive(Clone, Debug)]
 pub(super) struct SchedulePause {
-    /// The schedule to resume.
+    /// The schedule to resume. For an item of a paused group, it is the group.
     pub(super) resume_target: String,
     pub(super) since: UnixMillis,
     pub(super) has_end: bool,
     /// True if Belfry paused it after failures.
     pub(super) is_automatic: bool,
-    /// The command of an open hand-over, and the time of its hold.
+    /// The import command of an unfinished hand-over from another scheduler, and the start of its hold.
     pub(super) hand_over: Option<(String, UnixMillis)>,
     pub(super) actor: String,
     pub(super) reason: String,
@@ -303,7 +305,7 @@ pub(super) struct SlowRun {
     pub(super) expected: Duration,
 }
 
-/// A run with an unknown outcome.
+/// An UNKNOWN run, which a person has yet to settle.
 #[derive(Clone, Debug)]
 pub struct Unsettled {
     pub(crate) id: ScheduleId,
@@ -329,7 +331,7 @@ impl Need {
 }
 
 impl Suspect {
-    /// Reads what the ledger says about a schedule. Adds the rows that it looks at to `looked_at`.
+    /// Reads the facts about a schedule from the state. Adds the rows that it reads to `looked_at`.
     pub fn of(
         state: &State,
         schedule: &Schedule,
@@ -446,7 +448,7 @@ impl Suspect {
         if suspect.owed.is_some() || suspect.stale.is_some() {
             suspect.stopped_repair = StoppedRepair::of(state, schedule).map(Box::new);
         }
-        // A link that only waits for its chain has no cause of its own, and would use up the search.
+        // Skip a schedule that only waits for upstream work. It has no cause of its own, and would use up the search's budget.
         if suspect.may_have_cause() || state.open_runs(schedule.id).next().is_some() {
             suspect.holds_up = chains.held_up_by(state, schedule.id);
         }
@@ -464,12 +466,12 @@ impl Suspect {
             || self.late.is_some()
     }
 
-    /// Its handle.
+    /// The id of the schedule.
     pub fn id(&self) -> ScheduleId {
         self.id
     }
 
-    /// Adds a running attempt whose executor says that its work has not begun. Only the leader hears that.
+    /// Records that an executor cannot start the work of a running attempt. Only the leader hears of such obstacles.
     pub fn add_obstacle(&mut self, state: &State, schedule: &Schedule, run: &Run, obstacle: &str) {
         let RunState::Running(lease) = &run.state else { return };
         let since = state.blocked(run.id).map_or(lease.begun_at, |blocked| blocked.since);
@@ -479,14 +481,15 @@ impl Suspect {
         }
     }
 
-    /// Reports whether a run that may begin has waited for so long that its cause is told.
+    /// Reports whether a run that may begin has waited for [`GRACE`](super::GRACE) or longer.
     pub(super) fn has_waited(&self, now: UnixMillis) -> bool {
         self.waiting
             .as_ref()
             .is_some_and(|waiting| waiting.may_begin && now.since(waiting.since) >= super::GRACE)
     }
 
-    /// Takes its waiting runs for no cause if its owner is among those whose set is about to switch. That serves or ends them.
+    /// Ignores the waiting run if one of `owners` declares the schedule. These owners are about to switch to another set of
+    /// schedules, which lets the run start or ends it.
     pub fn await_switch(&mut self, state: &State, owners: &[belfry_core::ScheduleKey]) {
         let owner = state.schedule(self.id).and_then(|schedule| state.owner_of(schedule));
         if owner.is_some_and(|owner| owners.contains(&owner.key)) {
@@ -495,7 +498,7 @@ impl Suspect {
     }
 }
 
-/// Reports whether a schedule is worth judging although its timing has no fault. It reads no row of a healthy schedule.
+/// Reports whether a schedule must be judged even if it has no [`Fault`]. It reads no row of a healthy schedule.
 pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     let Schedule { counters, pause, definition, .. } = schedule;
     let counts =
@@ -518,14 +521,14 @@ pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     let may_wait = !schedule.rare().retired.is_empty()
         || (definition.liveness.disabled && state.active_counts(schedule.id).0 > 0);
     if schedule.is_deleted() {
-        // The mark of a one-off that has deleted itself cannot be dismissed, so it ends after a day.
+        // A one-off that has deleted itself may have run twice. That cannot be dismissed any more, so it is a cause for one day.
         let succeeded_at = counters.last_success.get().map(|(_, at)| at);
         return schedule.has_marks() && succeeded_at.is_some_and(|at| last_day(now).has(at));
     }
     has_work || may_wait || counters.consecutive_failures > 0 || pause.is_some()
 }
 
-/// The range of the usual report. A clock that was set back does not hide what was booked before.
+/// The range of the default report. It has no end, so that setting the clock back hides nothing.
 pub(super) fn last_day(now: UnixMillis) -> Window {
     Window::of_range(now.minus(USUAL_RANGE), Window::ALL.end)
 }
@@ -555,17 +558,17 @@ impl Unsettled {
     }
 }
 
-/// The instant since which a run waits: the first one that it stands for, or the earliest begin of a retry.
+/// The start of a run's wait: the oldest instant that it covers, or the earliest start of its retry.
 pub fn waits_since(state: &State, run: &Run) -> UnixMillis {
     let first = liveness::overdue_at(state, run, Duration::ZERO);
     first.unwrap_or_else(|| state.released_at(run, run.not_before().max(run.created_at)))
 }
 
-/// The run that has waited longest. A run that may begin goes before one that another run of its schedule holds up.
+/// Finds the run that has waited longest. It prefers runs that wait only for an executor.
 fn longest_waiting(state: &State, id: ScheduleId) -> Option<(UnixMillis, &Run)> {
     let waiting =
         state.active_runs(id).take(ROWS_MAX).filter(|run| matches!(run.state, RunState::Due { .. }));
-    // The head of a chain answers for the runs that wait for it.
+    // Skip runs that wait for upstream work which is under way, or has an alert of its own.
     let waiting = waiting.filter(|run| !state.is_waiting_well(run));
     let waiting = waiting.map(|run| (waits_since(state, run), run));
     waiting.min_by_key(|(since, run)| (!state.waits_for_executor(run), *since))

@@ -1,4 +1,6 @@
-//! The causes in a form that can be followed from one judgement to the next, as channels do.
+//! The result of a judgement in the form that channels need: each cause has a key that stays the same in the next judgement.
+//!
+//! The *members* of a cause are the ids of its schedules, or of its node. Causes that can hide one another form a [`family`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,17 +18,17 @@ use crate::names::namespace_of;
 use crate::repairable::Scope;
 use crate::{items, steps};
 
-/// Sets the members that are nodes apart from those that are schedules.
+/// This bit is set in a member that is a node, so that it differs from all ids of schedules.
 const NODE_BIT: u64 = 1 << 63;
 
-/// One judgement.
+/// The result of one judgement.
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
     /// The causes, the most urgent first.
     pub found: Vec<Finding>,
     /// The runs with an unknown outcome.
     pub(crate) unsettled: Vec<Unsettled>,
-    /// The members that have a cause of a family, or have yet to show that it is over.
+    /// Pairs of a family and a member that has a cause of this family, or may still have one.
     unwell: BTreeSet<(Cause, u64)>,
     view: ChannelView,
 }
@@ -40,7 +42,7 @@ struct ChannelView {
 }
 
 impl ChannelView {
-    /// The end of a sentence that has counted the schedules that wait for a cause: the names of the channel's own.
+    /// Names the channel's own schedules among those that a cause holds up: `, among them ops/publish`. It follows their count.
     fn own_held_up_clause(&self, affected: &Affected<'_>) -> String {
         let waits = |id: &ScheduleId| affected.held_up.iter().any(|it| it.schedules.contains(id));
         let names: Vec<_> =
@@ -54,7 +56,7 @@ impl ChannelView {
 }
 
 impl Findings {
-    /// A judgement of some causes, and of the members that have yet to show that a cause is over.
+    /// Collects findings. `lingering` names the members that may still have a cause, although no finding shows it.
     pub fn new(found: Vec<Finding>, lingering: impl IntoIterator<Item = (Cause, u64)>) -> Self {
         let certain =
             found.iter().flat_map(|it| it.members.iter().map(|member| (it.concern.cause(), *member)));
@@ -66,7 +68,7 @@ impl Findings {
         Self { found, unsettled: Vec::new(), unwell, view: ChannelView::default() }
     }
 
-    /// The causes of some runs, as far as their outcome is unknown: one for each executor.
+    /// Builds the findings about those of `runs` that are still UNKNOWN: one for each executor.
     pub(crate) fn of_unknown_runs(&self, runs: &BTreeSet<u64>) -> Vec<Finding> {
         let mut causes = BTreeMap::<Problem, Affected<'_>>::new();
         for run in self.unsettled.iter().filter(|run| runs.contains(&run.run_id.0)) {
@@ -86,8 +88,8 @@ impl Findings {
         found
     }
 
-    /// Reports whether a member may still have the cause with this key: a like cause hides it, a run still waits, or a
-    /// repeat is running.
+    /// Reports whether a member has the cause with this key, or may still have it. For example, another cause hides it, a run still
+    /// waits, or a repair is running.
     pub fn is_unwell(&self, key: &str, member: u64) -> bool {
         self.unwell.contains(&(family(cause_of(key)), member))
     }
@@ -98,7 +100,7 @@ pub(crate) fn cause_of(key: &str) -> Cause {
     key.split(' ').next().and_then(Cause::from_str_name).unwrap_or_default()
 }
 
-/// The cause that stands for all causes of runs that wait, or for all causes of work that is not done.
+/// Maps related causes to one of them: NO_EXECUTOR for waiting runs, FAILING for owed work, and NOT_DONE for deadlines.
 pub(crate) fn family(cause: Cause) -> Cause {
     match cause {
         Cause::PausedByFailures | Cause::NotServed | Cause::SuccessMissed => Cause::Failing,
@@ -109,25 +111,25 @@ pub(crate) fn family(cause: Cause) -> Cause {
     }
 }
 
-/// A cause.
+/// One cause, with all that a channel needs to report it.
 #[derive(Clone, Debug, Default)]
 pub struct Finding {
     /// A key that does not change while the cause lasts. Its first word is the name of the cause.
     pub key: String,
     /// The pattern of the error that all its schedules have. Empty if they have none, or different ones.
     pub(crate) pattern: String,
-    /// Its words, and the steps for the schedule that they name.
+    /// Its sentence, and the steps for the schedule that the sentence names.
     pub concern: pb::Concern,
-    /// The resource name of the run that these are about. Empty if there is none.
+    /// The resource name of the run that the concern is about. Empty if there is none.
     pub run: String,
-    /// The handles of all schedules that it affects, or a number for its node.
+    /// The ids of all schedules that it affects, or a number for its node.
     pub members: BTreeSet<u64>,
-    /// The repair of its namespace, if its schedules share one and that is the next step for all of them.
+    /// One repair for all its schedules. `None` unless they are in the view and in one namespace, and a repair is the next step.
     pub repair_all: Option<pb::Step>,
     pub(crate) work: AffectedWork,
 }
 
-/// Judges the facts. `None` if they cannot show that a cause has begun or is over, because executors are not known.
+/// Judges the facts for a channel. `None` if the executors are not known, because causes could then seem to begin or end.
 pub fn findings(facts: &Facts) -> Option<Findings> {
     facts.executors.as_ref()?;
     let lingering = facts.suspects.iter().flat_map(|suspect| {
@@ -166,7 +168,7 @@ impl Finding {
             | Problem::LongPause { reason: message, .. } => message.as_str(),
             Problem::NoFittingExecutor { need } => &need.handler,
             Problem::SettingsDropped(dropped) => &dropped.parts,
-            // Without members it does not keep the urgent incident about the same deadline open.
+            // Drop the members, or this finding would keep the urgent incident about the same deadline open.
             Problem::Skipped { .. } => {
                 members.clear();
                 "skipped"
@@ -204,6 +206,7 @@ impl Finding {
     }
 }
 
+/// The error pattern that all affected schedules share, if they fail or cannot start.
 fn pattern(problem: &Problem, affected: &Affected<'_>) -> Option<String> {
     if !matches!(problem.cause(), Cause::Failing | Cause::CannotStart) {
         return None;

@@ -1,6 +1,6 @@
-//! The schedules that wait in a chain behind a suspect.
+//! Finds the downstream schedules that wait for a suspect.
 //!
-//! Thousands of suspects may have the same thousands behind them. So the searches of one question share a limit.
+//! Thousands of suspects may hold up the same thousands of schedules. So all searches of one request share a budget.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,33 +9,33 @@ use belfry_core::{ScheduleId, State};
 
 use crate::names::schedule_name;
 
-/// Waiting schedules that a card names: one line of a page.
+/// The most waiting schedules that a card names: one line of a page.
 pub(super) const NAMED_MAX: usize = 5;
 
-/// The schedules whose runs wait for others.
+/// The downstream schedules whose runs wait for one schedule.
 #[derive(Clone, Debug, Default)]
 pub(super) struct HeldUp {
     pub(super) schedules: BTreeSet<ScheduleId>,
     /// The resource names of the first ones.
     pub(super) names: Vec<String>,
-    /// The search was stopped, so there may be more.
+    /// True if the budget ran out, so there may be more.
     pub(super) is_partial: bool,
 }
 
-/// The searches of one question.
+/// The budget that the downstream searches of one request share.
 pub struct ChainSearch {
     steps_left: usize,
-    /// The last result. The items of a schedule have the same.
+    /// The last result, cached because all items of a schedule hold up the same schedules.
     last: Option<(ScheduleId, Arc<HeldUp>)>,
 }
 
 impl ChainSearch {
-    /// For a question about many schedules: some tens of milliseconds.
+    /// The budget for judging many schedules together: some tens of milliseconds.
     pub fn for_many() -> Self {
         Self { steps_left: 20_000, last: None }
     }
 
-    /// For a question that is asked about each of many schedules.
+    /// The budget for judging one schedule. It is small, because a caller may judge many in turn.
     pub(crate) fn for_one() -> Self {
         Self { steps_left: 200, last: None }
     }

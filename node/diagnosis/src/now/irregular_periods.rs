@@ -1,4 +1,4 @@
-//! Periods that did not get exactly one run of their own: they were done twice, or merged or frozen although each is owed.
+//! Periods that did not get exactly one run: they were done twice, or were merged or skipped by a freeze under `--owes each`.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub(super) struct DoubledWork {
     is_deleted: bool,
     /// The oldest nominal time.
     pub(super) at: UnixMillis,
-    /// Its first run, if the ledger still has it.
+    /// The first run for that time, if the ledger still has it.
     pub(super) run: Option<NamedRun>,
 }
 
@@ -61,18 +61,18 @@ impl DoubledWork {
     }
 }
 
-/// The runs of the last day that stood for several periods, although their schedule owes each.
+/// The periods of the last day that were merged into later runs, although their schedule owes each.
 #[derive(Clone, Debug)]
 pub(super) struct MergedPeriods {
     schedule: String,
     /// Number of the periods without a run of their own.
     count: u64,
-    /// The newest of those runs.
+    /// The newest run that covered several periods.
     pub(super) run: NamedRun,
 }
 
 impl MergedPeriods {
-    /// Reports whether a schedule may have such runs. An author who names one policy that merges has asked for them.
+    /// Reports whether a schedule may have merged periods by accident. If only one policy merges, its author has chosen that.
     pub(super) fn is_possible(schedule: &Schedule) -> bool {
         let policies = &schedule.definition.policies;
         owed::owes_each(schedule)
@@ -124,7 +124,7 @@ impl MergedPeriods {
 /// The recent periods that a freeze has skipped, although their schedule owes each.
 #[derive(Clone, Debug)]
 pub(super) struct FrozenPeriods {
-    /// The schedule, also for an item.
+    /// The resource name of the schedule. For an item, it is that of the group.
     pub(super) schedule: String,
     count: u64,
     /// The oldest nominal time.
@@ -155,7 +155,7 @@ impl FrozenPeriods {
         )
     }
 
-    /// The freeze may go on, so the step asks for the range when it is taken.
+    /// The freeze may go on, so the range is not known yet. The step is a dry run that prints the backfill for it.
     pub(super) fn steps(&self) -> Vec<pb::Step> {
         let command =
             format!("belfry repair {} --from {} --dry-run", short(&self.schedule), time(self.first));

@@ -1,7 +1,7 @@
-//! Judges what needs a person now. A pure function of the [`Facts`].
+//! Finds the problems in the [`Facts`], groups the schedules that share one, and sorts them by urgency.
 //!
-//! - ATTENTION-1: a schedule is named under its greatest cause. If no executor takes its runs, it is not overdue as well.
-//!   Only a run that is slow, stale, doubled, merged, frozen, late for its limit, or of an unknown outcome, is a matter of its own.
+//! - ATTENTION-1: a schedule is named only under its main cause. If no executor takes its runs, it is not overdue as well. Work that
+//!   is slow, stale, doubled, merged, frozen, late for its deadline or UNKNOWN is reported in addition.
 //! - ATTENTION-2: one cause is one concern, however many schedules it affects. The items of a schedule share its concerns.
 //! - ATTENTION-3: the sentence of a concern and its first steps are about one schedule.
 
@@ -26,10 +26,10 @@ use crate::causes::traits;
 use crate::dropped::Dropped;
 use crate::{OwedKind, OwedWork, error_pattern, names, steps, wire};
 
-/// Schedules and runs that a concern names.
+/// The most schedules, and the most runs, that a concern names.
 const NAMED_MAX: usize = 5;
 
-/// A run waits for this long before its cause is told. The restart of an executor takes less.
+/// A run must wait for this long before the reason is reported. The restart of an executor takes less.
 pub const GRACE: Duration = Duration::from_secs(10);
 
 /// A hand-over counts as broken off after this time. Its command waits for some seconds at most.
@@ -40,183 +40,123 @@ const LONG_PAUSE: Duration = Duration::from_secs(24 * 3600);
 /// A channel fails for this long before that is a cause. The restart of a receiver takes less.
 const CHANNEL_GRACE: Duration = Duration::from_secs(60);
 
-/// The end of a token is a cause for this long before and after it. A token that lasts less than twice as long is meant to
-/// end.
+/// The expiry of a token is a cause for this long before and after it. A token with less than twice this lifetime is taken to be
+/// temporary, and is never a cause.
 const TOKEN_NOTICE: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The end of a calendar is a cause from this long before it.
 const CALENDAR_NOTICE: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// A cause with what distinguishes it from others of its kind.
+/// A cause with its subject, such as "no executor in pool `gpu`". Schedules with equal problems share one concern.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Problem {
+    /// The cluster has no leader, as far as this node knows.
     NoLeader,
-    /// Instants have no rows.
+    /// Instants have come, and the leader has not made their rows.
     LeaderBehind,
     /// No executor takes runs of this pool.
-    NoExecutor {
-        pool: String,
-    },
-    /// The pool has executors, and none of them can run this.
-    NoFittingExecutor {
-        need: Need,
-    },
-    /// The executors that could run this take only runs of other namespaces.
-    NoExecutorOfNamespace {
-        pool: String,
-        namespace: String,
-    },
-    /// Executors on rosters are away, and the pool has others.
-    AwayFromRoster {
-        pool: String,
-    },
+    NoExecutor { pool: String },
+    /// The pool has executors, but none with the needed abilities.
+    NoFittingExecutor { need: Need },
+    /// The executors with the needed abilities take only runs of other namespaces.
+    NoExecutorOfNamespace { pool: String, namespace: String },
+    /// Items of a roster wait for their own executors, while the pool has others.
+    AwayFromRoster { pool: String },
     /// Runs of this executor have an unknown outcome.
-    UnknownRuns {
-        executor: String,
-    },
-    PausedByFailures {
-        schedule: String,
-        reason: String,
-    },
+    UnknownRuns { executor: String },
+    /// Belfry has paused the schedule after failures.
+    PausedByFailures { schedule: String, reason: String },
     /// Several schedules have this cause with the same message. For an error, that is its [pattern](error_pattern).
-    Alike {
-        cause: Cause,
-        message: String,
-    },
-    /// The schedule is failing, or has other debts.
-    OwedWork {
-        cause: Cause,
-        schedule: String,
-        can_wait: bool,
-    },
-    Stale {
-        schedule: String,
-        can_wait: bool,
-    },
-    DoneTwice {
-        schedule: String,
-    },
-    Merged {
-        schedule: String,
-    },
-    Frozen {
-        schedule: String,
-    },
-    CannotStart {
-        schedule: String,
-    },
+    Alike { cause: Cause, message: String },
+    /// The schedule is failing, or owes work for another reason.
+    OwedWork { cause: Cause, schedule: String, can_wait: bool },
+    /// The schedule has stale runs.
+    Stale { schedule: String, can_wait: bool },
+    /// The work of a period may have been done twice.
+    DoneTwice { schedule: String },
+    /// Periods were merged, although the schedule owes each.
+    Merged { schedule: String },
+    /// A freeze has skipped periods, although the schedule owes each.
+    Frozen { schedule: String },
+    /// Executors take a run, but cannot start its work.
+    CannotStart { schedule: String },
     /// A limit keeps these executors off the roster of a schedule.
-    RosterFull {
-        schedule: String,
-        executors: String,
-    },
-    /// A limit of this pool is reached, or of a namespace.
-    Limit {
-        pool: String,
-        limit: Limit,
-    },
-    ExecutorsBusy {
-        pool: String,
-    },
-    /// Executors are not known here.
-    OverdueInPool {
-        pool: String,
-    },
-    /// A run of this schedule is overdue. `is_behind` another one.
-    Overdue {
-        schedule: String,
-        is_behind: bool,
-    },
-    /// A run of this schedule is overdue, because it waits for another schedule.
-    WaitsForUpstream {
-        schedule: String,
-        upstream: String,
-    },
-    SuccessMissed {
-        schedule: String,
-    },
+    RosterFull { schedule: String, executors: String },
+    /// The pool is paused, or a limit of the pool, the group or the namespace is reached.
+    Limit { pool: String, limit: Limit },
+    /// A run is overdue, and no fitting executor has a free slot.
+    ExecutorsBusy { pool: String },
+    /// A run is overdue, and this node cannot say why, because it does not know the executors.
+    OverdueInPool { pool: String },
+    /// A run is overdue for no other known reason. `is_behind` is true if it waits for an earlier run.
+    Overdue { schedule: String, is_behind: bool },
+    /// A run is overdue, because it waits for upstream work that is not under way.
+    WaitsForUpstream { schedule: String, upstream: String },
+    /// The schedule has not succeeded for longer than expected.
+    SuccessMissed { schedule: String },
+    /// A wrong clock has made rows for future instants, so nothing starts until then.
     ClockWasAhead,
     /// A run is not done in time, or is expected not to be.
-    Late {
-        cause: Cause,
-        schedule: String,
-    },
-    /// A run with such a limit was skipped. A person has excused the upstream work, so this can wait.
-    Skipped {
-        schedule: String,
-    },
-    Slow {
-        schedule: String,
-        expected: Duration,
-    },
+    Late { cause: Cause, schedule: String },
+    /// A run with a deadline was skipped. A person has excused the upstream work, so this can wait.
+    Skipped { schedule: String },
+    /// A run takes longer than `expected`.
+    Slow { schedule: String, expected: Duration },
+    /// A node does not answer.
     NodeAway {
         node: u64,
         address: String,
+        /// True if one more failure would cost the majority.
         is_last_spare: bool,
-        /// The others would survive one more failure without its vote.
+        /// True if the others would survive one more failure once it is removed: one of four voters is away, for example.
         is_surplus: bool,
         is_led: bool,
     },
-    ClockOff {
-        node: u64,
-        ahead_ms: i64,
-    },
-    DiskLow {
-        node: u64,
-        free_bytes: u64,
-    },
-    /// `is_needed` if the nodes with fast disks are no majority.
-    DiskSlow {
-        node: u64,
-        sync: Duration,
-        is_needed: bool,
-    },
+    /// The clock of a node differs too much from the others.
+    ClockOff { node: u64, ahead_ms: i64 },
+    /// The disk of a node is nearly full.
+    DiskLow { node: u64, free_bytes: u64 },
+    /// The disk of a node is slow. `is_needed` is true if commits wait for it.
+    DiskSlow { node: u64, sync: Duration, is_needed: bool },
+    /// The cluster as a whole has a problem.
     Cluster(ClusterProblem),
+    /// A node differs in settings that must be equal on all nodes.
     SettingsDiffer(DifferingSettings),
+    /// The export of an archive does not keep up.
     ArchiveBehind(LateArchive),
+    /// A service declares schedules that are not in force.
     SetNotInForce(super::StrandedSet),
-    ChannelFailing {
-        channel: String,
-        error: String,
-    },
+    /// A channel cannot deliver its messages.
+    ChannelFailing { channel: String, error: String },
+    /// An older client has removed settings that it may not know.
     SettingsDropped(Dropped),
-    CalendarEnding {
-        calendar: String,
-        last_day: String,
-        has_ended: bool,
-    },
-    TokenExpiring {
-        account: String,
-        at: UnixMillis,
-        has_expired: bool,
-    },
-    OpenHandOver {
-        /// The command and its host, in the words of the hold.
-        command: String,
-    },
-    LongPause {
-        actor: String,
-        reason: String,
-    },
+    /// A calendar in use has run out of days, or soon will.
+    CalendarEnding { calendar: String, last_day: String, has_ended: bool },
+    /// The last token of an account has expired, or soon will.
+    TokenExpiring { account: String, at: UnixMillis, has_expired: bool },
+    /// An import from another scheduler has not finished. `command` names it and its host, as the reason of the hold does.
+    OpenHandOver { command: String },
+    /// A pause without an end has lasted for longer than [`LONG_PAUSE`].
+    LongPause { actor: String, reason: String },
 }
 
-/// The schedules and runs that suffer from one cause.
+/// The schedules and runs that one problem affects.
 #[derive(Debug, Default)]
 pub(super) struct Affected<'a> {
     pub(super) schedules: BTreeMap<String, Option<&'a Suspect>>,
     pub(super) runs: BTreeSet<Reverse<NamedRun>>,
-    /// The schedule that the sentence and the first steps are about. Without it, that is the first by name.
+    /// The schedule that the sentence and the first steps are about. `None` means the first by name.
     example: Option<String>,
     /// The runs with an unknown outcome.
     pub(super) unsettled: Vec<&'a Unsettled>,
-    /// The executors that are missing.
+    /// The kinds of executors that the steps may ask to start.
     pub(super) needs: BTreeSet<&'a Need>,
-    /// The refusal of an executor that could take their runs, as the end of a sentence.
+    /// A sentence to append about a refused executor that could take the runs.
     pub(super) refusal: Option<String>,
     /// The summary of the items, as a further sentence, if all schedules are items of one group.
     items: Option<String>,
     pub(super) since: Option<UnixMillis>,
-    /// The schedules whose runs wait for them.
+    /// The downstream schedules that wait for the affected ones.
     pub(super) held_up: Vec<&'a HeldUp>,
 }
 
@@ -279,7 +219,7 @@ impl<'a> Affected<'a> {
         (schedules.len() as u64, searches.iter().any(|it| it.is_partial))
     }
 
-    /// The first schedules, beginning with the example.
+    /// The schedules that the concern names, beginning with the example.
     pub(super) fn named(&self) -> impl Iterator<Item = (&str, Option<&'a Suspect>)> {
         let example = self.example.as_ref().and_then(|name| self.schedules.get_key_value(name));
         let others = self.schedules.iter().filter(|(name, _)| Some(*name) != self.example.as_ref());
@@ -309,7 +249,7 @@ impl<'a> Affected<'a> {
 }
 
 impl Problem {
-    /// Moves a cause of one schedule to another schedule. Other causes stay as they are.
+    /// Replaces the schedule that the problem names, for example an item by its group. Other problems stay as they are.
     fn with_schedule(mut self, name: &str) -> Self {
         if let Problem::PausedByFailures { schedule, .. }
         | Problem::OwedWork { schedule, .. }
@@ -389,7 +329,7 @@ impl Problem {
         }
     }
 
-    /// The place in the order of urgency. Causes that stop all schedules follow the missing leader.
+    /// The urgency, where 0 is the highest. Problems that stop all schedules come right after a missing leader.
     fn rank(&self) -> u8 {
         match self {
             Problem::LeaderBehind | Problem::NodeAway { is_led: false, .. } => {
@@ -452,14 +392,15 @@ impl Problem {
 /// The connected and the refused executors, if they are known.
 type Executors<'a> = Option<&'a [pb::ExecutorStatus]>;
 
+/// A problem as one schedule has it, with the run that shows it and the time when it began.
 type Symptom = (Problem, Option<NamedRun>, UnixMillis);
 
-/// Everything that needs a person, the most urgent first.
+/// Returns a concern for each problem, the most urgent first.
 pub fn concerns(facts: &Facts) -> Vec<pb::Concern> {
     judge(facts).iter().map(|(problem, affected)| concern(problem, affected)).collect()
 }
 
-/// The greatest cause of one schedule.
+/// The concern about the main cause of one schedule, or else about its slow run.
 pub(crate) fn main_concern(
     suspect: &Suspect,
     executors: Executors<'_>,
@@ -471,6 +412,7 @@ pub(crate) fn main_concern(
     Some(concern(&problem, &affected))
 }
 
+/// Returns each problem with the schedules that it affects, the most urgent first.
 pub(super) fn judge(facts: &Facts) -> Vec<(Problem, Affected<'_>)> {
     let executors = facts.executors.as_deref();
     let mut all = BTreeMap::<Problem, Affected<'_>>::new();
@@ -539,7 +481,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Problem, Affected<'_>)> {
         affected.choose_example(problem);
     }
     let mut all: Vec<_> = all.into_iter().collect();
-    // Equal causes: first those that affect more schedules, then the older ones.
+    // At equal rank, problems that affect more schedules come first, and then older ones.
     all.sort_by_key(|(problem, affected)| {
         (problem.can_wait(), problem.rank(), Reverse(affected.schedules.len()), affected.since)
     });
@@ -548,7 +490,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Problem, Affected<'_>)> {
 
 pub(super) fn concern(problem: &Problem, affected: &Affected<'_>) -> pb::Concern {
     let groups = words::steps(problem, affected);
-    // The cause of several items is told by the first one.
+    // If items share a problem, the sentence names the example item instead of the group.
     let of_example = affected
         .named()
         .next()
@@ -570,7 +512,7 @@ pub(super) fn concern(problem: &Problem, affected: &Affected<'_>) -> pb::Concern
     }
 }
 
-/// The concern about periods that need nobody any more.
+/// The concern about owed periods that no longer need attention.
 pub(super) fn past(owed: &OwedWork) -> pb::Concern {
     let steps = steps::for_owed(owed);
     pb::Concern {
@@ -665,7 +607,7 @@ fn irregular(suspect: &Suspect) -> impl Iterator<Item = Symptom> {
     doubled.into_iter().chain(merged).chain(frozen)
 }
 
-/// Under `latest`, an old period wakes nobody.
+/// Finds stale runs. They are urgent only if the schedule owes each period.
 fn stale(suspect: &Suspect) -> Option<Symptom> {
     let stale = suspect.stale.as_ref()?;
     let problem = Problem::Stale { schedule: suspect.name.clone(), can_wait: !suspect.owes_each };
@@ -680,12 +622,12 @@ fn late(suspect: &Suspect) -> Option<Symptom> {
     Some((Problem::Late { cause: late.cause, schedule: suspect.name.clone() }, late.run.clone(), late.since))
 }
 
-/// The greatest cause from which a schedule suffers (ATTENTION-1).
+/// Finds the main cause of a schedule (ATTENTION-1). The chains of `or` and `or_else` give the order of precedence.
 fn main_symptom(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Option<Symptom> {
     let name = || suspect.name.clone();
     let owed = || {
         let OwedWork { cause, since, .. } = suspect.owed.as_ref()?;
-        // A person who pauses a schedule does not expect its latest period to be served before the resume.
+        // A person who pauses a schedule does not expect its latest period to be done before the resume.
         let can_wait = suspect.pause.is_some() && !suspect.owes_each;
         Some((Problem::OwedWork { cause: *cause, schedule: name(), can_wait }, owed_run(suspect), *since))
     };
@@ -717,7 +659,7 @@ fn main_symptom(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) ->
         let is_long = !pause.has_end && now.since(pause.since) > LONG_PAUSE;
         let long =
             is_long.then(|| (Problem::LongPause { actor: pause.actor.clone(), reason }, None, pause.since));
-        // Triggers and repeats pass a pause.
+        // Triggers and repeats run during a pause, so they can still be kept waiting.
         let waiting = suspect.waiting.as_ref().filter(|waiting| waiting.may_begin);
         let waiting = waiting.and_then(|waiting| of_wait(suspect, waiting, executors, now));
         return blocked_run().or(waiting).or_else(owed).or(long);
@@ -740,7 +682,7 @@ fn owed_run(suspect: &Suspect) -> Option<NamedRun> {
     Some((owed.at, owed.run.as_ref()?.name.clone()))
 }
 
-/// The cause for which a run waits.
+/// Finds the reason why a run waits. `None` if the wait is not worth reporting.
 fn of_wait(
     suspect: &Suspect,
     waiting: &WaitingRun,
@@ -771,7 +713,7 @@ fn of_wait(
         });
     }
     if !waiting.may_begin {
-        // The run before it is told already if it is slow.
+        // If the earlier run is slow, it has a concern of its own, which explains this wait.
         let problem = Problem::Overdue { schedule: suspect.name.clone(), is_behind: true };
         return if suspect.slow.is_none() { symptom(problem) } else { None };
     }
@@ -786,7 +728,7 @@ fn of_wait(
     })
 }
 
-/// The cause of runs that no connected executor takes.
+/// Says why no connected executor takes the runs of a schedule. `None` if one does, or if the executors are not known.
 fn no_executor(suspect: &Suspect, executors: Executors<'_>) -> Option<Problem> {
     let (executors, need, namespace) = (executors?, &suspect.need, names::namespace_of(&suspect.name));
     if executors.iter().any(|executor| fits(executor, need, namespace)) {
@@ -804,7 +746,7 @@ fn no_executor(suspect: &Suspect, executors: Executors<'_>) -> Option<Problem> {
     })
 }
 
-/// The cause that a schedule shares with others that have a like message (ATTENTION-2).
+/// The problem that a schedule would share with all others that have a similar error or reason (ATTENTION-2).
 pub(super) fn alike(problem: &Problem, suspect: &Suspect) -> Option<Problem> {
     let message = match problem {
         Problem::OwedWork { cause: Cause::Failing, can_wait: false, .. } => {

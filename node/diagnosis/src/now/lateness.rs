@@ -1,6 +1,9 @@
-//! Runs that are not done by the limit of their schedule (`liveness.done_within`), or are not expected to be.
+//! Finds runs that have missed their deadline (`liveness.done_within`), or are expected to miss it.
 //!
-//! - DONE-1: an expectation starts and stops nothing.
+//! The expected end adds up the usual durations along the chain. At 05:00 `load` begins, and usually takes 50 minutes. `publish`
+//! waits for it and takes 30, so it is expected to end at 06:20. A deadline of 06:00 is AT_RISK now, and NOT_DONE after 06:00.
+//!
+//! - DONE-1: an expected end only raises warnings. It never starts or stops a run.
 //! - DONE-2: work without a usual duration counts as taking no time. So no warning rests on a guess.
 
 use std::time::Duration;
@@ -20,13 +23,13 @@ use crate::owed::owes_each;
 use crate::words::time;
 use crate::{OwedWork, deadline, names, steps};
 
-/// Runs of one schedule that are judged, the oldest first.
+/// The most runs of one schedule whose deadlines are checked, the earliest first.
 pub(super) const JUDGED_MAX: usize = 8;
 
-/// Pieces of work that the expectation of one run looks at. The items of a schedule count as one.
+/// The most pieces of work that are read for the expected end of one run. The items of a schedule count as one.
 const WORK_MAX: usize = 64;
 
-/// The end of work that only a person can bring about.
+/// The expected end of work that cannot go on without a person.
 const NEVER: UnixMillis = UnixMillis(i64::MAX);
 
 /// A run that is not done in time, or is expected not to be.
@@ -34,10 +37,10 @@ const NEVER: UnixMillis = UnixMillis(i64::MAX);
 pub struct Late {
     /// NOT_DONE or AT_RISK.
     pub(crate) cause: Cause,
-    /// `None` if the instant has no row yet, and for a schedule with items.
+    /// The late run. `None` if the instant has no row yet, and for a schedule with items.
     pub(crate) id: Option<RunId>,
     pub(super) run: Option<NamedRun>,
-    /// The limit if that has passed, and else the instant of the work at the head of its chain.
+    /// The deadline, if it has passed. Otherwise the instant of the work that causes the delay, but not later than now.
     pub(super) since: UnixMillis,
     /// The expected end.
     pub(super) end: UnixMillis,
@@ -47,7 +50,7 @@ pub struct Late {
     pub(crate) steps: Vec<pb::Step>,
 }
 
-/// Work that is not done, with all that must end before it can begin.
+/// Work that is not done. It is the root of a tree: `waits_for` has all work that must end before it can begin.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OpenWork {
     /// The resource name of its schedule.
@@ -59,32 +62,32 @@ pub(super) struct OpenWork {
     pub(super) waits_for: Vec<OpenWork>,
 }
 
-/// The state of work. A run is given by its resource name.
+/// The progress of open work. Runs are given by their resource names.
 #[derive(Clone, Debug, Default)]
 pub(super) enum Phase {
     /// Its instant has no row yet.
     #[default]
     NoRow,
     Waiting(String),
-    /// The run, and the begin of its attempt.
+    /// The run, and the start of its attempt.
     Running(String, UnixMillis),
-    /// Items that are not over, and the number that may run at once.
+    /// The number of items that wait or run, and the number that may run at once.
     QueuedItems(usize, u32),
-    /// It is not under way: a clause that says why, and the remedy.
+    /// The work is paused, owed or UNKNOWN. The values are a clause that says so, and the steps against it.
     Stuck(String, Vec<pb::Step>),
 }
 
-/// Reads work from the ledger.
+/// Builds a tree of [`OpenWork`] from the state, following the chain upstream.
 struct WorkReader<'a> {
     state: &'a State,
     now: UnixMillis,
-    /// Pieces of work that it may still follow.
+    /// The number of pieces of work that it may still read.
     left: usize,
     looked_at: &'a mut usize,
 }
 
 impl Late {
-    /// The oldest such run of a schedule. Adds the rows that it looks at to `looked_at`.
+    /// Finds the late run of a schedule that has the earliest deadline. Adds the rows that it reads to `looked_at`.
     pub fn of(
         state: &State,
         schedule: &Schedule,
@@ -131,7 +134,7 @@ impl Late {
             return None;
         }
         if schedule.is_group() {
-            // Each item is judged by itself. Only their queue is a matter of the group.
+            // Each item is judged by itself. The group is late only if the queue under `--each-max` causes the delay.
             schedule.items_running_max()?;
             let work = reader.items(
                 schedule,
@@ -150,7 +153,7 @@ impl Late {
     }
 }
 
-/// The deadline of work that is not done, at risk or not.
+/// The deadline and the expected end of open work, whether or not it is late.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Outlook {
     pub(crate) due_at: UnixMillis,
@@ -199,7 +202,7 @@ impl Outlook {
     }
 }
 
-/// The limit of a run that is not over, if it has one.
+/// The deadline of an open run. It has none while a pause or a freeze holds it, or while it waits for an upstream failure.
 pub(super) fn deadline_of(
     state: &State,
     schedule: &Schedule,
@@ -215,12 +218,12 @@ pub(super) fn deadline_of(
         return None;
     }
     let due_at = first_instant(state, run, looked_at)?.plus(within);
-    // A person who asks for work after its limit knows that it is late.
+    // A person who asks for work after its deadline knows that it is late.
     let is_asked_late = run.is_remedy() && run.created_at >= due_at || schedule.created_at >= due_at;
     (!is_asked_late).then_some(due_at)
 }
 
-/// The limit of an instant that has no row yet, if it has one.
+/// The deadline of an instant that has no row yet, if it has one.
 pub(super) fn deadline_of_instant(schedule: &Schedule, instant: UnixMillis) -> Option<UnixMillis> {
     if runs_after_failure(schedule) || schedule.pause.as_ref().is_some_and(|pause| pause.covers(instant)) {
         return None;
@@ -237,10 +240,11 @@ fn runs_after_failure(schedule: &Schedule) -> bool {
     schedule.definition.links().iter().any(|link| link.when == When::Failed)
 }
 
-/// The result that a run needs of a schedule, and whether a later success will do.
+/// The result that a run needs of an upstream schedule.
 #[derive(Clone, Copy)]
 struct LinkNeed {
     when: When,
+    /// True if a later success makes up for a failure, because neither schedule owes each period.
     is_lenient: bool,
 }
 
@@ -257,7 +261,7 @@ impl WorkReader<'_> {
         OpenWork { schedule, instant, phase, usual, ..OpenWork::default() }
     }
 
-    /// A run that is not over.
+    /// Reads an open run, with the earlier run and the upstream work that it waits for.
     fn run(&mut self, schedule: &Schedule, run: &Run) -> OpenWork {
         let (state, name) = (self.state, names::run_name(&schedule.key, run));
         if let RunState::Running(lease) = &run.state {
@@ -298,7 +302,7 @@ impl WorkReader<'_> {
         work
     }
 
-    /// The run of an instant that has no row yet.
+    /// Reads the work of an instant that has no row yet.
     fn without_row(&mut self, schedule: &Schedule, instant: UnixMillis) -> OpenWork {
         let mut work = OpenWork { not_before: instant, ..self.work(schedule, instant, Phase::NoRow) };
         for (upstream, when) in self.state.named_by(schedule) {
@@ -307,7 +311,7 @@ impl WorkReader<'_> {
         work
     }
 
-    /// The newest work of a schedule up to a moment, unless that is done.
+    /// Reads the work that an upstream schedule must finish for the time up to `until`. `None` if nothing is in the way.
     fn awaited(&mut self, schedule: &Schedule, until: UnixMillis, need: LinkNeed) -> Option<OpenWork> {
         let (state, next) = (self.state, self.state.next_instant(schedule));
         if self.left == 0 {
@@ -346,7 +350,7 @@ impl WorkReader<'_> {
         Some(OpenWork { not_before, ..self.work(schedule, at, phase) })
     }
 
-    /// The items of a schedule that are not done: the one that ends last, and their queue under `--each-max`.
+    /// Reads the open item of a group that will end last. Under `--each-max`, the result also waits for the queue of all items.
     fn items(&mut self, group: &Schedule, until: UnixMillis, need: LinkNeed) -> Option<OpenWork> {
         let (state, now, left) = (self.state, self.now, self.left);
         let (mut last, mut count, mut needed) = (None::<(UnixMillis, &Schedule)>, 0, Duration::ZERO);
@@ -400,7 +404,7 @@ impl OpenWork {
     pub(super) fn end(&self, now: UnixMillis) -> UnixMillis {
         let usual = self.usual.unwrap_or_default();
         if let Phase::Running(_, begun_at) = self.phase {
-            // A run that is over its usual duration needs as much again as it is over, up to a whole further run.
+            // A run that usually takes 60 minutes is expected to need 10 more after 50 or 70 minutes, and never more than 60.
             return now.plus(usual.abs_diff(now.since(begun_at)).min(usual));
         }
         let ends = self.waits_for.iter().map(|work| work.end(now));
@@ -418,13 +422,13 @@ impl OpenWork {
         is_known && self.waits_for.iter().all(Self::has_durations)
     }
 
-    /// The work at the head of the longest way to this one.
+    /// The work that causes the delay: the first one on the path through `waits_for` that ends last. It may be this work itself.
     fn bottleneck(&self, now: UnixMillis) -> &Self {
         let last = self.waits_for.iter().max_by_key(|work| work.end(now));
         last.filter(|work| work.end(now) >= self.not_before).map_or(self, |work| work.bottleneck(now))
     }
 
-    /// The cause and its sentence, if the work is not expected to be done by `due_at`. `due` writes that time.
+    /// Returns the cause and its sentence, if the work is not expected to be done by `due_at`. `due` formats that time.
     fn judge(
         &self,
         due_at: UnixMillis,
@@ -455,7 +459,7 @@ impl OpenWork {
         format!("{is} due at {}{end}: {}", time(due_at), self.delay_clause(now))
     }
 
-    /// The state of the work at the head of the longest way, as a clause. Upholds CARD-1: it quotes no message.
+    /// The state of the bottleneck, as a clause. Upholds CARD-1: it quotes no message.
     fn delay_clause(&self, now: UnixMillis) -> String {
         let bottleneck = self.bottleneck(now);
         let subject = match (std::ptr::eq(bottleneck, self), bottleneck.schedule == self.schedule) {

@@ -1,7 +1,13 @@
-//! Finds what needs a person now, and says whether all is clear.
+//! Finds the causes that need attention now, and says whether all is clear.
 //!
-//! - CLEAR-1: all is clear only if the leader judged everything in question, no concern is urgent, and the report of the
-//!   last day is clean.
+//! 1. The node collects the [`Facts`]. They have a [`Suspect`] for each schedule that may have a problem.
+//! 2. `judge.rs` finds the *symptoms* of each suspect, and groups equal ones into one *problem*: a cause with its subject.
+//! 3. `words.rs` gives each problem its sentence and steps, and `card.rs` its *card* for the dashboard.
+//!
+//! One such pass is a *judgement*. [`attention`] returns it for the API, [`findings()`] for channels, and [`counts()`] for metrics.
+//! Most other files here read the facts for one kind of cause.
+//!
+//! - CLEAR-1: all is clear only if the leader has judged the whole view, no concern is urgent, and the last day's report is clean.
 
 mod affected_work;
 mod all_clear;
@@ -56,16 +62,16 @@ pub use self::stranded_sets::{RunningSet, StrandedSet};
 pub use self::upstream::{Upstream, is_held_up};
 use crate::words::counted;
 
-/// Concerns in one answer.
+/// The most concerns in one answer.
 const CONCERNS_MAX: usize = 200;
 
-/// Past concerns in one answer.
+/// The most past concerns in one answer. A past concern is about owed periods that no longer need attention.
 const PAST_MAX: usize = 20;
 
 /// The sentence about a limit that kept schedules out of an answer.
 pub(crate) const PARTIAL: &str = "Not every schedule was checked. `belfry report` checks them all.";
 
-/// The concerns, and the verdict (CLEAR-1).
+/// Answers `GetAttention`: lists the concerns, and says whether all is clear (CLEAR-1).
 pub fn attention(facts: &Facts) -> pb::Attention {
     let problems = judge::judge(facts);
     let urgent = problems.iter().filter(|(problem, _)| !problem.can_wait()).count();
@@ -121,7 +127,7 @@ pub fn attention(facts: &Facts) -> pb::Attention {
     }
 }
 
-/// One sentence for each thing that the facts leave open.
+/// Returns one sentence for each reason why a judgement of these facts is incomplete.
 pub fn unjudged(facts: &Facts) -> Vec<String> {
     let waits = |suspect: &Suspect| suspect.has_waited(facts.now);
     let sentences = [

@@ -27,7 +27,7 @@ pub struct NextDeadline {
 }
 
 impl NextDeadline {
-    /// The earliest deadline of the open runs, or else that of the next instant. Items stand for their group.
+    /// Finds the earliest deadline of the open runs, or else that of the next instant. `None` for a group: ask for its items.
     pub fn of(
         state: &State,
         schedule: &Schedule,
@@ -49,7 +49,7 @@ impl NextDeadline {
         (due_at >= now).then_some(Self { due_at, schedule: schedule.id, instant, run: None })
     }
 
-    /// Follows the chain upstream for the expected end. `state` must be the one that it was read from.
+    /// Computes the expected end from the upstream work. `state` must be the one that was passed to [`Self::of`].
     pub fn forecast(self, state: &State, now: UnixMillis) -> Option<pb::NextDeadline> {
         let schedule = state.schedule(state.declared(self.schedule))?;
         let run = self.run.and_then(|id| state.run(id));
@@ -70,7 +70,7 @@ impl NextDeadline {
     }
 }
 
-/// Lets all stuck work begin now, and notes the last time at which it can begin.
+/// Assumes that all stuck work begins now. Notes in `blockers` the latest start of each that still meets `due_at`.
 fn unblock(
     work: &mut OpenWork,
     due_at: UnixMillis,
@@ -88,7 +88,7 @@ fn unblock(
     }
 }
 
-/// The longest way to the end of some work, upstream first.
+/// Lists the work on the path through the chain that ends last, upstream first.
 fn stages(work: &OpenWork, now: UnixMillis) -> Vec<Stage> {
     let upstream = work.waits_for.iter().max_by_key(|it| it.end(now));
     let mut found = upstream.map(|it| stages(it, now)).unwrap_or_default();

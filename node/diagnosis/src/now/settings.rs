@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use super::facts::Node;
 
-/// The first character of a value that a node tells only as a digest.
+/// The first character of a value that a node reveals only as a digest.
 pub const DIGEST: char = '#';
 
-/// Keys that a sentence names with their values.
+/// The most keys that a sentence names with their values.
 const NAMED_MAX: usize = 5;
 
 /// The settings in which one node differs.
@@ -28,8 +28,8 @@ struct DifferingSetting {
 }
 
 impl DifferingSettings {
-    /// Compares each node with the value that most nodes have. Among equal numbers, that of the first node counts. Nodes that
-    /// do not know a key have no say in it.
+    /// Compares each node with the value that most nodes have. In a tie, the value of the first node wins. A node that does not know
+    /// a key is left out for that key.
     pub(super) fn among(nodes: &[Node]) -> Vec<Self> {
         let mut holders = BTreeMap::<&str, BTreeMap<&str, Vec<u64>>>::new();
         for node in nodes {

@@ -9,12 +9,12 @@ use crate::names::{self, short};
 use crate::owed::error_text;
 use crate::words::{by, clipped};
 
-/// The part of such a repair that was for one schedule.
+/// One schedule's part of a repair that stopped early.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoppedRepair {
     /// The resource name of the schedule.
     pub(crate) schedule: String,
-    /// The start, which all parts of a repair share.
+    /// The start of the repair. All its parts share this time, so it identifies the repair.
     pub(crate) started_at: UnixMillis,
     pub(crate) actor: String,
     pub(crate) stopped_at: UnixMillis,
@@ -46,7 +46,7 @@ impl StoppedRepair {
         })
     }
 
-    /// The sentence about its end. `left` is a clause on the work that is not done.
+    /// The sentence that reports the stop. `left` is a clause about the work that is not done.
     pub(crate) fn text(&self, left: &str) -> String {
         let name = short(&names::repair_name(names::namespace_of(&self.schedule), self.started_at));
         let end = match &self.stopper {

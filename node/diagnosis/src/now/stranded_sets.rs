@@ -1,4 +1,4 @@
-//! Sets of schedules that a service declares, and that are not in force.
+//! Finds sets of schedules that a service declares, but that are not in force. Each release of a service declares one set.
 
 use std::time::Duration;
 
@@ -11,19 +11,19 @@ use crate::{names, steps};
 /// Time for which the executors of two sets may run side by side. A careful rollout takes hours.
 const MIXED_FOR: Duration = Duration::from_secs(24 * 3600);
 
-/// Time for which executors may run beside a set that a command has put in force. Their deploy follows that command.
+/// Time for which executors may declare another set than the one that a command has put in force. A deploy should follow soon.
 const HELD_FOR: Duration = Duration::from_secs(10 * 60);
 
-/// A set that has executors.
+/// A set that connected executors declare.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RunningSet {
     /// The digest of its declaration.
     pub digest: u64,
     /// The number of its executors.
     pub executors: u32,
-    /// The time since which this leader has seen some.
+    /// The time since which this leader has seen executors that declare it.
     pub since: UnixMillis,
-    /// The executors of the set in force are gone, so it comes into force in a minute.
+    /// True if the executors of the set in force are gone, so that this set comes into force in a minute.
     pub is_next: bool,
     /// The reason why it could not be put in force.
     pub refusal: Option<String>,
@@ -37,7 +37,7 @@ pub struct StrandedSet {
     /// The version in force, and the highest one. Both are 0 before the first set.
     in_force: u64,
     highest: u64,
-    /// The kept version that equals the set.
+    /// The version of this set, if the owner still stores it.
     kept: Option<u64>,
     trouble: SetTrouble,
 }
@@ -54,7 +54,7 @@ enum SetTrouble {
 }
 
 impl StrandedSet {
-    /// Judges an owner by its standing and by the sets that have executors.
+    /// Finds a set of an owner that should be reported as not in force. `running` has the sets that its executors declare.
     pub fn of(
         key: &ScheduleKey,
         owner: Option<&Owner>,
@@ -73,7 +73,7 @@ impl StrandedSet {
             return Some(stranded(SetTrouble::Refused(why), since, None));
         }
         let owner = owner?;
-        // Beside executors of the set in force, an ignored set is that of an old process.
+        // While the set in force has executors, an ignored set comes from an old process, and is harmless.
         let has_executors = running.iter().any(|set| Some(set.digest) == owner.digest());
         if !has_executors && let Some(Ignored { version, since, kept }) = owner.standing.ignored {
             return Some(stranded(SetTrouble::Ignored(version), since, kept));

@@ -1,4 +1,4 @@
-//! Facts in, concerns out.
+//! Tests of the judge: each builds facts, and checks the concerns.
 
 use std::time::Duration;
 

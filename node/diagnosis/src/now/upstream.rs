@@ -1,9 +1,9 @@
-//! The schedules that the runs in a narrowed view wait for.
+//! Finds the upstream schedules that the runs of a view wait for.
 //!
 //! - OUTSIDE-1: a view has the causes that hold up its runs, also those of schedules outside it.
 //!
 //! `extract` fails at 02:00, and `publish` waits for it through `load`. A report on `publish` alone then has the failure
-//! of `extract`, with its steps. It does not have last week's debt of `extract`, which holds up nothing.
+//! of `extract`, with its steps. It leaves out a period that `extract` owes from last week, which holds up nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,10 @@ use belfry_proto::v1::concern::Cause;
 
 use super::facts::{Suspect, is_suspect};
 
-/// Runs of one schedule whose waits are followed, the oldest first.
+/// The most runs of one schedule whose waits are followed, the oldest first.
 const FOLLOWED_MAX: usize = 8;
 
-/// A search along the waits of runs. It goes step by step, so that no lock is held for long.
+/// A search for the upstream schedules that runs wait for. It goes step by step, so that no lock is held for long.
 #[derive(Debug, Default)]
 pub struct Upstream {
     next: BTreeSet<ScheduleId>,
@@ -26,7 +26,7 @@ pub struct Upstream {
     groups: BTreeSet<ScheduleId>,
 }
 
-/// The ended work of a schedule that a run waits for.
+/// The reasons why runs wait for an upstream schedule, apart from work that is under way.
 #[derive(Clone, Copy, Debug, Default)]
 struct Obstacles {
     has_owed_work: bool,
@@ -74,22 +74,22 @@ impl Upstream {
         looked_at
     }
 
-    /// The schedules that were found. Some may be inside the view.
+    /// The upstream schedules that were found. Some may be inside the view.
     pub fn schedules(&self) -> impl ExactSizeIterator<Item = ScheduleId> {
         self.awaited.keys().copied()
     }
 
-    /// Reports whether a run waits for a schedule.
+    /// Reports whether a run of the view waits for this schedule, directly or through others.
     pub fn has(&self, id: ScheduleId) -> bool {
         self.awaited.contains_key(&id)
     }
 
-    /// Reports whether a run waits for the verdict on a run of a schedule.
+    /// Reports whether a run of the view waits until an UNKNOWN run of this schedule is settled.
     pub fn needs_verdict(&self, id: ScheduleId) -> bool {
         self.awaited.get(&id).is_some_and(|it| it.has_unknown_run)
     }
 
-    /// Drops the facts about a schedule outside the view that hold up no run.
+    /// Marks a suspect as outside the view, and drops its facts that hold up no run of the view.
     pub fn narrow(&self, mut suspect: Suspect) -> Suspect {
         let is_owed_work_awaited = self.awaited.get(&suspect.id).is_some_and(|it| it.has_owed_work);
         suspect.owed.take_if(|owed| !is_owed_work_awaited && owed.cause != Cause::Failing);

@@ -13,7 +13,7 @@ use crate::names::short;
 use crate::words::{NOTHING_FIRES, by, counted, reason_in_words, time};
 use crate::{OwedKind, OwedWork, items, steps};
 
-/// Kinds of executors that a concern asks to start: as many as a person reads.
+/// The most kinds of executors that a concern asks to start. A person would not read more.
 const KINDS_MAX: usize = 3;
 
 /// The cause in one sentence.
@@ -200,12 +200,12 @@ pub(super) fn text(problem: &Problem, affected: &Affected<'_>) -> String {
     }
 }
 
-/// The predicate for several schedules or items that are late for their limit.
+/// The predicate for several schedules or items that are late for their deadline.
 pub(super) fn are_late(cause: Cause) -> &'static str {
     if cause == Cause::NotDone { "are not done in time" } else { "are expected to end too late" }
 }
 
-/// The end of a cause's sentence: the schedules that wait in a chain. Empty if none does.
+/// The clause that counts the downstream schedules: `; 3 schedules wait for it`. Empty if none waits.
 pub(super) fn held_up_clause(affected: &Affected<'_>) -> String {
     let it = if affected.schedules.len() == 1 { "it" } else { "them" };
     let (count, is_partial) = affected.held_up_count();
@@ -216,7 +216,7 @@ pub(super) fn held_up_clause(affected: &Affected<'_>) -> String {
     }
 }
 
-/// The sentence about the unserved periods of one schedule.
+/// The sentence about the owed periods of one schedule.
 pub(super) fn owed_sentence(owed: &OwedWork, failures_in_a_row: u32) -> String {
     let (schedule, at) = (short(&owed.schedule), time(owed.at));
     if let Some(person) = owed.canceller() {
@@ -246,7 +246,7 @@ pub(super) fn owed_sentence(owed: &OwedWork, failures_in_a_row: u32) -> String {
     format!("{schedule} has {least}{periods}: {what}")
 }
 
-/// The state of the run of an unserved period, with its reason.
+/// The state of the run that left the work owed, with the reason in brackets.
 pub(super) fn run_outcome(owed: &OwedWork) -> Option<String> {
     let run = owed.run.as_ref()?;
     let why = reason_in_words(run.reason.into()).unwrap_or(&run.message);
@@ -254,7 +254,7 @@ pub(super) fn run_outcome(owed: &OwedWork) -> Option<String> {
     Some(format!("{}{why}", run.state.as_str_name()))
 }
 
-/// The steps against a cause: one group for all of its schedules, or one for each schedule or run.
+/// The steps against a problem: one list for all its schedules, or one list for each schedule or run.
 pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
     let runs = || affected.runs.iter().map(|run| run.0.1.as_str());
     let see_wait = || runs().take(1).map(steps::see_wait);
@@ -305,7 +305,7 @@ pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::S
             let mut groups: Vec<Vec<_>> = each(&|_, suspect| {
                 suspect.and_then(|it| Some(it.stale.as_ref()?.steps())).unwrap_or_default()
             });
-            // The repair in the first group takes all items.
+            // The repair in the first list takes all items.
             for further in groups.iter_mut().skip(1) {
                 further.retain(|step| step.action() != pb::step::Action::RepairStale);
             }
@@ -325,7 +325,7 @@ pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::S
             first.map(super::irregular_periods::MergedPeriods::steps).unwrap_or_default()
         }
         Problem::Slow { .. } => return runs().map(steps::for_running).collect(),
-        // The command stays in the sentence: it is a user's text.
+        // The import command is text from a user, so it appears only in the sentence, and never as a command to copy.
         Problem::OpenHandOver { .. } => {
             vec![steps::advice("Give that import again on its host. It makes up for the time in between", "")]
         }
@@ -433,7 +433,7 @@ pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::S
     vec![all.into_iter().chain(replacements).collect()]
 }
 
-/// Reports whether the debts of all schedules are restored periods, which one repair takes.
+/// Reports whether the owed work of each schedule dates from a restore. One repair then takes it all.
 fn is_all_restored(affected: &Affected<'_>) -> bool {
     let is_restored = |suspect: &Suspect| suspect.owed.as_ref().is_some_and(|it| it.is_restored);
     affected.schedules.values().all(|suspect| suspect.is_some_and(is_restored))
@@ -453,7 +453,7 @@ fn for_unknown(affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
     groups
 }
 
-/// Widens the repair of one item to all, if several hold up the view. The repair of the view does not reach them.
+/// Replaces the repair of one item by that of its group, if several items outside the view hold it up.
 fn repair_upstream_items(problem: &Problem, affected: &Affected<'_>, first: &mut [pb::Step]) {
     let Problem::OwedWork { schedule, .. } = problem else { return };
     let outside = affected.schedules.values().flatten().filter(|suspect| suspect.is_outside);
@@ -473,7 +473,7 @@ fn absent_executors<'a>(affected: &Affected<'a>) -> BTreeSet<&'a str> {
     affected.needs.iter().filter_map(name).collect()
 }
 
-/// Starts one executor of each kind that is missing. A refused one comes first.
+/// The steps that start one executor of each missing kind. The step for a refused executor comes first.
 fn start_executors(affected: &Affected<'_>, namespace: Option<&str>) -> Vec<pb::Step> {
     let start = |need: &&Need| steps::start_executor(&need.pool, &need.handler, &need.labels, namespace);
     let mut ways: Vec<_> = affected.needs.iter().map(start).collect();

@@ -1,4 +1,4 @@
-//! The headline and the steps of an explanation. They follow from its other fields, and a repair from the state.
+//! Derives the headline and the steps of an explanation from its other fields. Only the steps for repairs and owners need the state.
 
 use belfry_core::UnixMillis;
 use belfry_proto::v1 as pb;
@@ -67,7 +67,7 @@ fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>
         own.splice(index..index, repairs);
     }
     let ahead = fact(answer, Kind::Ahead).map(|_| steps::create_again(&answer.schedule));
-    // This answer is the one that such a step asks for.
+    // Leave out the steps that say `belfry why`: the reader has just run it.
     let is_new = |step: &&pb::Step| !step.command.starts_with("belfry why ");
     let of_concerns = answer.concerns.iter().flat_map(|concern| &concern.steps).filter(is_new).cloned();
     let mut all: Vec<pb::Step> = Vec::new();
@@ -79,7 +79,7 @@ fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>
     answer.steps = all;
 }
 
-/// Reports whether a concern of the schedule bears on the explained run or instant.
+/// Reports whether a concern of the schedule is relevant to the explained run or instant.
 pub fn bears_on(concern: &pb::Concern, answer: &pb::RunExplanation) -> bool {
     let run = final_run(answer);
     let is_named = run.is_some_and(|run| concern.runs.contains(&run.name));
@@ -109,7 +109,7 @@ fn includes(one: &pb::Step, other: &pb::Step) -> bool {
     }
 }
 
-/// The run that stands for the instant in the end.
+/// The run that finally covers the instant: one that it was merged into or that made up for it, or else its own.
 fn final_run(answer: &pb::RunExplanation) -> Option<&pb::Run> {
     answer.stands_for.as_ref().or(answer.run.as_ref())
 }
@@ -118,7 +118,7 @@ fn fact(answer: &pb::RunExplanation, kind: Kind) -> Option<&pb::Fact> {
     answer.facts.iter().find(|fact| fact.kind() == kind)
 }
 
-/// The number of runs of a schedule that completed before the time in question.
+/// The number of runs after which the schedule completed, if it did so before the explained time.
 fn completed_after(answer: &pb::RunExplanation) -> Option<u32> {
     if answer.next_time.is_some() { None } else { fact(answer, Kind::Completed).map(|fact| fact.count) }
 }
@@ -168,7 +168,7 @@ fn headline(answer: &pb::RunExplanation) -> String {
     }
 }
 
-/// A sentence on the period, unless the state of the run says it all.
+/// A sentence about the state of the period. `None` if the state of the run implies it.
 fn period_sentence(answer: &pb::RunExplanation) -> Option<String> {
     let period = answer.period.as_ref()?;
     let is_plain = match final_run(answer).map(pb::Run::state) {
@@ -220,7 +220,7 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
             [on_waiting(schedule, &answer.facts), blocked.unwrap_or_default()].concat()
         }
         State::Skipped if run.reason() == Reason::MaxRuns => vec![steps::allow_more_runs(schedule)],
-        // An extra run of a chain has no window. On its own it would run without its input.
+        // A triggered run in a chain has no window. Advise no repeat, which would run without its upstream input.
         State::Skipped if is_extra && run.reason() == Reason::NotNeeded => return Vec::new(),
         State::Skipped if is_extra && run.reason() == Reason::AfterExcused => {
             vec![steps::advice(REPAIR_UPSTREAM, "")]
@@ -236,7 +236,7 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
     all
 }
 
-/// Reports whether a period calls for no run: it is served, held, dismissed, or waits to be settled (STEP-2).
+/// Reports whether a period is done, open, UNKNOWN, dismissed, or possibly done and not owed. No step runs it then (STEP-2).
 fn needs_no_run(period: &pb::Period) -> bool {
     let is_given_up =
         period.cause() == PeriodCause::Dismissed || (period.state() == Period::Blurred && !period.owing);
@@ -258,7 +258,7 @@ fn on_ended(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
     }
 }
 
-/// The steps for the period of an explanation, if it is a debt.
+/// The steps for the explained period. Empty unless it is owed.
 fn on_owed(answer: &pb::RunExplanation) -> Vec<pb::Step> {
     let Some(period) = answer.period.as_ref().filter(|period| period.owing) else { return Vec::new() };
     let [start, at] = [period.start_time, period.end_time].map(|at| wire::instant(at).unwrap_or_default());
@@ -275,7 +275,7 @@ fn on_owed(answer: &pb::RunExplanation) -> Vec<pb::Step> {
     })
 }
 
-/// The steps for a run that waits. Empty if only time helps.
+/// The steps for a run that waits. Empty if the wait ends by itself.
 pub(crate) fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<pb::Step> {
     let holders = facts.iter().filter(|fact| fact.kind() == Kind::Holder);
     let mut all: Vec<_> = holders.flat_map(|holder| steps::for_running(&holder.run)).collect();
@@ -309,7 +309,7 @@ pub(crate) fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<pb::Step> {
     all
 }
 
-/// The steps for the runs at the head of a chain.
+/// The steps for the awaited upstream runs: for all that have ended, or else for the last open one.
 fn on_chain(facts: &[pb::Fact]) -> Vec<pb::Step> {
     let awaited = facts.iter().filter(|fact| fact.wait() == Wait::After && !fact.run.is_empty());
     let (failed, open): (Vec<_>, Vec<_>) =

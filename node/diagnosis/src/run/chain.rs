@@ -1,4 +1,4 @@
-//! The facts about a run in a chain: the schedules that it waits for, down to the head.
+//! The facts about a run in a chain: the upstream schedules that it waits for, directly or through others.
 
 use belfry_core::chain::{Obstacle, Wait};
 use belfry_core::run::{Reason, RunState, Trigger};
@@ -11,10 +11,10 @@ use super::facts::fact;
 use crate::names;
 use crate::words::time;
 
-/// Links that one explanation tells.
+/// The most waits that one explanation lists.
 const WAITS_MAX: usize = 32;
 
-/// Schedules that one answer names as left out.
+/// The most schedules that one answer names as left out.
 const LEFT_OUT_MAX: usize = 100;
 
 /// One fact for each wait of a run, and for each wait of the runs that it waits for.
@@ -47,7 +47,7 @@ pub(super) fn waits(state: &State, run: &Run) -> Vec<pb::Fact> {
     facts
 }
 
-/// The run that is in the way, if the ledger has it, and a clause about it.
+/// The upstream run that a wait is for, if the ledger has it, and a clause about it.
 fn awaited<'a>(state: &'a State, wait: &Wait) -> (Option<&'a Run>, String) {
     let at = time(wait.at);
     let run = match wait.obstacle {
@@ -91,9 +91,9 @@ pub fn left_out(state: &State, head: &ScheduleKey, action: &Action) -> Vec<Strin
     sentences
 }
 
-/// The names of the schedules that a trigger does not wait for.
+/// The names of the upstream schedules that a run does not wait for, because it was triggered by itself.
 pub fn passed(schedule: &Schedule, run: &Run) -> Vec<String> {
-    // A trigger that came from upstream has the reason AFTER, unless it has ended without a begin.
+    // A trigger that came from upstream has the reason AFTER. A run that ended without starting has lost that reason.
     let reason = match (&run.state, run.state.lease()) {
         (_, Some(lease)) => lease.late,
         (RunState::Due { held, .. }, None) => *held,

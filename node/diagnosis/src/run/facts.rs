@@ -1,6 +1,6 @@
-//! The facts about one row.
+//! Reads the facts about one run from its row in the ledger.
 //!
-//! - FACT-1: facts are told in order of time: what happened, what is so now, and what is to come.
+//! - FACT-1: facts are listed in order of time: the past, the present, and then the future.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use pb::fact::{Kind, Wait};
 use super::chain;
 use crate::{names, wire};
 
-/// Enough of a message for a line or two.
+/// The longest message in a fact, in characters.
 const TEXT_CHARS_MAX: usize = 1000;
 
-/// A fact of which nothing else is known.
+/// A fact that has only its kind.
 pub fn fact(kind: Kind) -> pb::Fact {
     pb::Fact { kind: kind.into(), ..Default::default() }
 }
@@ -27,20 +27,20 @@ pub fn at(kind: Kind, time: UnixMillis) -> pb::Fact {
     pb::Fact { time: Some(wire::timestamp(time)), ..fact(kind) }
 }
 
-/// That a schedule is paused.
+/// The fact that a schedule is paused.
 pub fn paused(pause: &Pause) -> pb::Fact {
     let (actor, text) = (pause.actor.clone(), pause.reason.clone());
     pb::Fact { actor, text, ..at(Kind::Paused, pause.paused_at) }
 }
 
-/// A run that has what another one waits for.
+/// The fact that this run is running, and so keeps the explained run waiting.
 pub(crate) fn holder(state: &State, run: &Run) -> Option<pb::Fact> {
     let RunState::Running(lease) = &run.state else { return None };
     let name = names::run_name(&state.schedule(run.schedule)?.key, run);
     Some(pb::Fact { run: name, ..on_executor(lease, Kind::Holder) })
 }
 
-/// Puts facts in order (FACT-1). One without a time of its own belongs to the one before it.
+/// Sorts facts (FACT-1). A past fact without a time stays behind the one before it.
 pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
     let mut last = (i64::MIN, 0);
     let with_key = |fact: pb::Fact| {
@@ -97,7 +97,7 @@ pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
     keyed.into_iter().map(|(_, _, fact)| fact).collect()
 }
 
-/// Everything about a row.
+/// Lists the facts about a run. [`in_order`] sorts them.
 pub fn of(state: &State, schedule: &Schedule, run: &Run, now: UnixMillis) -> Vec<pb::Fact> {
     let mut facts = origin(schedule, run);
     facts.extend(kept_waiting(state, schedule, run));
@@ -114,7 +114,7 @@ pub fn of(state: &State, schedule: &Schedule, run: &Run, now: UnixMillis) -> Vec
     facts
 }
 
-/// True if something in the ledger keeps a run from beginning: executors do not matter before that is over.
+/// Reports whether the facts already say why a run has not begun. The caller then need not look at the executors.
 pub fn is_kept(facts: &[pb::Fact]) -> bool {
     facts.iter().any(|fact| matches!(fact.kind(), Kind::Paused | Kind::WaitsFor | Kind::Offered))
 }
@@ -159,7 +159,7 @@ fn origin(schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
     facts
 }
 
-/// Reports whether a schedule got an instant that had passed.
+/// Reports whether the instant of a run had already passed when its schedule was created or edited.
 ///
 /// A reminder for 09:00 is created at 09:30. Or it is moved to 09:00 at 09:30, and gets its last row at once.
 fn was_asked_for_late(schedule: &Schedule, run: &Run) -> bool {
@@ -177,7 +177,7 @@ fn kept_waiting(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> 
         RunState::Ended { ending: Ending::Merged { reason, .. }, lease: None, .. } => Some(*reason),
         RunState::Ended { lease: None, .. } => None,
     };
-    // A run that an executor has handed back has the reason NO_EXECUTOR. Its own fact says more.
+    // A run that an executor has handed back has the reason NO_EXECUTOR. Leave that out, because the fact `Blocked` says more.
     let is_blocked = state.blocked(run.id).is_some();
     let held = held.filter(|reason| !(is_of_retry(*reason) || is_blocked && *reason == Reason::NoExecutor));
     let mut facts: Vec<_> = held
@@ -229,7 +229,7 @@ fn blocked(state: &State, run: &Run) -> Option<pb::Fact> {
     Some(pb::Fact { text, count: blocked.tries, ..at(Kind::Blocked, blocked.since) })
 }
 
-/// True for the reasons why an attempt follows another one. They say nothing about when the run began.
+/// Reports whether a reason explains a retry. Such a reason says nothing about the start of the first attempt.
 pub(crate) fn is_of_retry(reason: Reason) -> bool {
     matches!(reason, Reason::RetryBackoff | Reason::LeaseLost | Reason::AttemptTimeout)
 }
@@ -240,7 +240,7 @@ fn outdated(schedule: &Schedule, run: &Run) -> Option<pb::Fact> {
     is_outdated.then(|| pb::Fact { attempt: run.attempt.0, ..fact(Kind::OlderDefinition) })
 }
 
-/// Runs counted as standing in the way.
+/// The most started runs that are counted as keeping a run waiting.
 const OTHERS_MAX: usize = 100;
 
 fn begun(run: &Run, lease: &Lease) -> pb::Fact {

@@ -8,12 +8,11 @@ use pb::fact::Wait;
 
 use super::facts;
 
-/// Running runs looked at, and those that are named: those that began first.
+/// The most running runs that are read, and the most that are named.
 const LOOKED_AT_MAX: usize = 10_000;
 const NAMED_MAX: usize = 3;
 
-/// The runs that have had a slot for longest, of those that `run` waits for. Runs of namespaces that the caller may
-/// not read stay unnamed.
+/// Names the oldest running runs that hold a slot which `run` waits for. It leaves out the namespaces that `sees` rejects.
 pub fn of(state: &State, sees: impl Fn(&str) -> bool, run: &Run, wait: Wait) -> Vec<pb::Fact> {
     let Some(schedule) = state.schedule(run.schedule) else { return Vec::new() };
     let pool = &schedule.definition_of(run.generation).pool;

@@ -1,4 +1,7 @@
-//! The story of one run or instant: its facts in order, its headline, and the next steps.
+//! Explains one run or instant, for `belfry why`.
+//!
+//! A *fact* is one line of the explanation, such as "It was recorded on time". The node collects the [`facts`] about the row, the
+//! [`holders`] of the slots that it waits for, and its [`period()`]. Then [`complete_by`] adds the text and the steps.
 
 mod advice;
 mod chain;

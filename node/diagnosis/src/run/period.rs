@@ -1,4 +1,4 @@
-//! The state of an explained run or instant in the account.
+//! Looks up the period of an explained run or instant in the coverage.
 
 use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::run::{Ending, Trigger};
@@ -7,7 +7,7 @@ use belfry_proto::v1 as pb;
 
 use crate::periods;
 
-/// The run that has served the window of a run that is over, or that holds it now.
+/// For a run that ended without success, finds the run that has done its window since, or is open for it now.
 pub fn covering<'a>(state: &'a State, run: &Run) -> Option<&'a Run> {
     run.state.ending().filter(|ending| *ending != Ending::Succeeded)?;
     match state.state_of_window(run)? {
@@ -17,8 +17,8 @@ pub fn covering<'a>(state: &'a State, run: &Run) -> Option<&'a Run> {
     }
 }
 
-/// The period of a run, or the one around an instant without a row. An owed period names the run that left the debt,
-/// and blurred time is given whole.
+/// The period of a run, or the one around an instant without a row. An owed period names the run that left it owed. Possibly done
+/// time has no single periods, so its whole stretch is returned.
 pub fn period(state: &State, schedule: &Schedule, at: UnixMillis, run: Option<&Run>) -> Option<pb::Period> {
     let window_start_at = Window::of_range(at, at.next()).start;
     let moment = Run { window_start_at, ..Run::due(RunId::default(), schedule, at, Trigger::Timer, at) };

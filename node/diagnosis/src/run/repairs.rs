@@ -1,4 +1,4 @@
-//! The repairs that let an explained run or instant go on.
+//! Finds the repairs to advise for an explained run or instant, including those of upstream schedules.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,10 @@ use belfry_proto::v1 as pb;
 use crate::repair::is_skipped_link;
 use crate::{OwedWork, names, steps, wire};
 
-/// Number of runs that are followed upstream.
+/// The most runs or schedules that are followed upstream.
 const FOLLOWED_MAX: usize = 32;
 
-/// The steps that take the place of a repeat or a verdict. `None` if no repair applies. `standing` is the run that stands for the instant.
+/// The steps that replace the advice to repeat or settle. `None` if no repair applies. `final_run` covers the instant.
 pub(super) fn steps(
     state: &State,
     answer: &pb::RunExplanation,
@@ -47,7 +47,7 @@ fn for_unknown(state: &State, schedule: &Schedule, run: &Run) -> pb::Step {
     steps::for_unknown(&names::run_name(&schedule.key, run), executor, steps::can_repair(state, schedule))
 }
 
-/// The repairs of the failed triggers behind which a run of their chain was skipped.
+/// For a skipped run of a triggered chain, the repairs of the upstream triggers that failed.
 fn for_skipped(state: &State, schedule: &Schedule, at: UnixMillis) -> Vec<pb::Step> {
     let mut all = Vec::new();
     let mut visited = BTreeSet::new();
@@ -68,7 +68,7 @@ fn for_skipped(state: &State, schedule: &Schedule, at: UnixMillis) -> Vec<pb::St
     all
 }
 
-/// The repairs of the debts and UNKNOWN runs that a run waits for, and of the runs on the way that wait for former executors.
+/// For a waiting run, the repairs of all that holds it up: owed periods, UNKNOWN runs, and runs that wait for former executors.
 fn for_waiting(state: &State, run: &Run) -> Vec<pb::Step> {
     let mut all = Vec::new();
     let mut visited = BTreeSet::new();

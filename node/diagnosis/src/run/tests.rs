@@ -1,4 +1,4 @@
-//! Explanations in, headlines and commands out.
+//! Tests of the advice: each builds an explanation, and checks its headline and commands.
 
 use belfry_proto::v1 as pb;
 use belfry_schedule::timestamp;

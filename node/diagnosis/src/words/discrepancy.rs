@@ -1,4 +1,4 @@
-//! Discrepancies in words.
+//! Turns discrepancies into text. A discrepancy is an entry of `belfry report` about an instant that is not clean.
 
 use belfry_proto::v1 as pb;
 use pb::discrepancy::Kind;

@@ -1,4 +1,4 @@
-//! Facts as sentences.
+//! Turns the facts about a run into the sentences that `belfry why` prints.
 
 use belfry_proto::v1 as pb;
 use pb::fact::Kind;
@@ -7,10 +7,10 @@ use super::{counted, reason_in_words, time};
 use crate::names::{last_segment, short};
 use crate::{deadline, wire};
 
-/// Characters of a message in the sentence of a fact.
+/// The longest message that the sentence of a fact quotes, in characters.
 const MESSAGE_CHARS_MAX: usize = 300;
 
-/// A fact as a sentence. Its time stands before it, so "then" means that time.
+/// A fact as a sentence. Clients print the time of the fact before it, so "then" means that time.
 pub(crate) fn sentence(fact: &pb::Fact) -> String {
     let duration =
         fact.duration.map(|duration| belfry_timing::format_duration(belfry_schedule::span(duration)));

@@ -1,4 +1,4 @@
-//! Messages of the contract as sentences.
+//! Turns steps, reasons, facts and discrepancies into sentences. The sentences about causes are in `now/words.rs`.
 //!
 //! - VERBATIM-1: the sentence of a fact or a concern quotes a message or a reason only after its first `: `. In "a/b was due at
 //!   06:00 UTC and is not done: no file for 06:00 UTC", a client may show the first time in another zone, but not the second.
@@ -16,7 +16,7 @@ pub const NOTHING_FIRES: &str = "nothing fires until a majority of nodes are up 
 /// Follows the description of an executor that a run with parameters needs.
 pub const TAKES_PARAMS: &str = " that takes parameters (those of older releases do not)";
 
-/// Characters of a message or a reason in the sentence of a cause.
+/// The longest message or reason that the sentence of a cause quotes, in characters.
 const QUOTED_CHARS_MAX: usize = 120;
 
 /// A step as one line, with its command between backquotes.
@@ -29,7 +29,7 @@ pub fn steps(steps: &[pb::Step]) -> String {
     steps.iter().map(step).collect::<Vec<_>>().join(". ")
 }
 
-/// A number with its noun.
+/// A number with its noun: `1 run`, `2 runs`.
 pub fn counted(count: u64, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
 }
@@ -43,7 +43,7 @@ pub(crate) fn time(at: UnixMillis) -> String {
     belfry_timing::format_time(at.0)
 }
 
-/// The first line of a text, cut to the length that a sentence bears.
+/// The first line of a text, cut to [`QUOTED_CHARS_MAX`] characters.
 pub(crate) fn clipped(text: &str) -> String {
     cut(text.lines().next().unwrap_or_default().trim(), QUOTED_CHARS_MAX)
 }
