@@ -43,7 +43,7 @@ export function coveragePanel(name, { periods: all = [], owed_count: owed = 0 },
     owed > 0 && h("small", {}, `${least} ${count(owed, "period is", "periods are")} owed`),
     h("p.labels.legend.end", {}, states.map((state) => h("span", {}, isRare ? h(`span.day.is-due.${state}`) : sample(state), word(state)))),
   ];
-  return panel("Is the work done?", { kind: "account", aside }, h("div.pad", {},
+  return panel("Is the work done?", { kind: "coverage", aside }, h("div.pad", {},
     isRare ? calendar(periods, runs, fires) : [h("svg.strip", {
       viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", height: HEIGHT, role: "img",
       "aria-label": `The time from ${dayAndClock(from)} to ${dayAndClock(to)} is ${states.map(word).join(", ")}`,

@@ -548,7 +548,7 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
     site.open(1, "#/namespaces/default/schedules/backup").await;
     site.hurry().await;
     site.browser
-        .wait("document.querySelector('.account .labels')?.innerText.trim() === 'done'")
+        .wait("document.querySelector('.coverage .labels')?.innerText.trim() === 'done'")
         .await
         .unwrap();
     assert_eq!((site.periods_done("backup"), site.periods_done("payout")), (1, 1));
@@ -566,7 +566,7 @@ async fn a_follower_shows_that_a_pool_has_no_executor() {
     assert!(!site.shows(ALL_CLEAR).await && !site.shows("The leader did not answer").await);
     site.open(follower, "#/namespaces/default/schedules/export").await;
     site.browser
-        .wait("document.querySelector('.account [role=img]')?.ariaLabel.endsWith('is open')")
+        .wait("document.querySelector('.coverage [role=img]')?.ariaLabel.endsWith('is open')")
         .await
         .unwrap();
     site.see("belfry executor --pool empty").await;

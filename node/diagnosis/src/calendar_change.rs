@@ -80,7 +80,7 @@ impl CalendarChange {
 
     /// Adds its sentences before the other notes of `answer`. Asks for confirmation if the answer is incomplete, or if entries are
     /// removed and fires change.
-    pub fn tell(self, answer: &mut pb::Consequences) {
+    pub fn add_notes(self, answer: &mut pb::Consequences) {
         let Removed { days, working_days, periods } = &self.removed;
         let kinds = [("days", days), ("working days", working_days), ("periods", periods)];
         let mut notes: Vec<_> =

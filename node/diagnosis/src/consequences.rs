@@ -21,7 +21,7 @@ const LISTED_MAX: usize = 100;
 const NAMED_MAX: usize = 5;
 
 /// Converts the core's forecast of a call to the contract, with a sentence for each kind of effect.
-pub fn told(consequences: &Consequences) -> pb::Consequences {
+pub fn describe(consequences: &Consequences) -> pb::Consequences {
     let all: Vec<_> = consequences.work.iter().map(|((fate, key), work)| (*fate, key, *work)).collect();
     let mut notes = Vec::new();
     if consequences.is_incomplete {
@@ -223,7 +223,7 @@ mod tests {
     fn a_consequence_counts_all_work_and_names_some() {
         let work = Work { first_at: UnixMillis(0), last_at: UnixMillis(0), count: 2 };
         let item = |number| ((Fate::Excuses, ScheduleKey::new("fin", format!("post@{number:03}"))), work);
-        let told = told(&Consequences { work: (0..150).map(item).collect(), is_incomplete: false });
+        let told = describe(&Consequences { work: (0..150).map(item).collect(), is_incomplete: false });
         let [effect] = &told.effects[..] else { panic!("{told:?}") };
         assert_eq!((effect.count, effect.work.len(), told.needs_confirmation), (300, LISTED_MAX, true));
         assert!(

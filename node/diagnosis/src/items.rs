@@ -117,7 +117,7 @@ pub fn roster_name(executor: &pb::ExecutorStatus) -> Option<&str> {
 }
 
 /// Returns a test for whether an executor takes the runs of a group, under any name. Labels count only if `with_labels` is true.
-pub fn serves(group: &Schedule, with_labels: bool) -> impl Fn(&pb::ExecutorStatus) -> bool + use<'_> {
+pub fn fits_group(group: &Schedule, with_labels: bool) -> impl Fn(&pb::ExecutorStatus) -> bool + use<'_> {
     let mut need = Need::of(group, group.generation);
     if !with_labels {
         need.labels.clear();
@@ -135,7 +135,7 @@ pub fn kept_off(
     if state.places_on_roster(group, quota) > 0 {
         return None;
     }
-    let fits = serves(group, true);
+    let fits = fits_group(group, true);
     let names = executors.iter().filter(|executor| fits(executor)).filter_map(roster_name);
     let names = listed(names.filter(|name| state.schedule_named(&group.key.with_item(name)).is_none()));
     (!names.is_empty()).then_some(names)
@@ -151,7 +151,7 @@ pub fn left_out(
     let (names, why) = match kept_off(state, group, executors, quota) {
         Some(names) => (names, IS_FULL),
         None => {
-            let fits = serves(group, true);
+            let fits = fits_group(group, true);
             let nameless =
                 executors.iter().filter(|executor| fits(executor) && roster_name(executor).is_none());
             let names = listed(nameless.map(|executor| &*executor.display_name));

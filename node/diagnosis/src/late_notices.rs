@@ -15,7 +15,7 @@ use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Incident, LateGroup, LateMemory, Notice};
 use belfry_proto::v1::concern::Cause;
 
-use crate::incidents::{Wishes, is_opening_queued, pack, unpack};
+use crate::incidents::{ChannelSettings, is_opening_queued, pack, unpack};
 use crate::{deadline, names, steps, words};
 
 /// Time from a late end to its message. The work that catches up after an outage then shares one message.
@@ -56,7 +56,7 @@ pub fn read(
 }
 
 /// Announces the late ends that are due. Call it after [`resolve`](crate::incidents::resolve), so that resolutions can carry them.
-pub fn tell(memory: &mut ChannelMemory, wishes: Wishes, now: UnixMillis) {
+pub fn announce(memory: &mut ChannelMemory, wishes: ChannelSettings, now: UnixMillis) {
     let Some(mut late) = memory.late.take() else { return };
     add_to_resolutions(&mut late, memory, wishes, now);
     if wishes.urgent_only {
@@ -156,7 +156,12 @@ fn add(groups: &mut Vec<LateGroup>, more: LateGroup) {
 
 /// Appends each group to the resolution of its incident. A group goes into a separate message instead if it has waited for
 /// [`REPEAT_EVERY`], or if the resolution was dropped or may be replaced by a summary.
-fn add_to_resolutions(late: &mut LateMemory, memory: &mut ChannelMemory, wishes: Wishes, now: UnixMillis) {
+fn add_to_resolutions(
+    late: &mut LateMemory,
+    memory: &mut ChannelMemory,
+    wishes: ChannelSettings,
+    now: UnixMillis,
+) {
     for group in std::mem::take(&mut late.groups) {
         let is_its = |notice: &Notice| notice.thread == group.thread;
         let is_open = memory.incidents.iter().any(|it| it.last.as_ref().is_some_and(is_its));
@@ -233,7 +238,7 @@ mod tests {
             let group = LateGroup { thread: "a".into(), text: "5m late".into(), ..LateGroup::default() };
             let late = Some(LateMemory { groups: vec![group], ..LateMemory::default() });
             let mut memory = ChannelMemory { incidents, outbox, late, ..ChannelMemory::default() };
-            tell(&mut memory, Wishes::default(), UnixMillis(0).plus(after));
+            announce(&mut memory, ChannelSettings::default(), UnixMillis(0).plus(after));
             assert_eq!(
                 memory.outbox.iter().find(|it| it.text.contains("5m late")).map(Notice::kind),
                 expected

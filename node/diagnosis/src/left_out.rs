@@ -48,7 +48,7 @@ impl Omissions {
     }
 
     /// Returns one entry for each kind of omitted work, with the command that includes it, if there is one.
-    pub fn told(&self, selection: Selection<'_>, request: &Request) -> Vec<LeftOut> {
+    pub fn describe(&self, selection: Selection<'_>, request: &Request) -> Vec<LeftOut> {
         let left_out = |(omission, (tally, names)): (&Omission, &(Tally, BTreeSet<String>))| {
             let mut wider = request.clone();
             let first = self.planned_from.map_or(tally.first, |planned| planned.min(tally.first));

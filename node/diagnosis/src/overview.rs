@@ -108,7 +108,7 @@ pub fn usual_duration(state: &State, schedule: &Schedule) -> Option<prost_types:
 
 /// The work of one schedule for one instant, summed over its items if it has any.
 #[derive(Default, Debug)]
-pub struct Tally {
+pub struct WorkTally {
     instant: Option<Instant>,
     counts: BTreeMap<WorkState, u32>,
     run: Option<RunId>,
@@ -120,7 +120,7 @@ pub struct Tally {
     is_judged: bool,
 }
 
-impl Tally {
+impl WorkTally {
     /// An empty tally. A schedule that has never fired has no instant.
     pub fn new(instant: Option<Instant>) -> Self {
         Self { instant, ..Self::default() }

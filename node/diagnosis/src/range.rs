@@ -1,6 +1,6 @@
 //! Builds the report of one schedule for a range of time, as `belfry report` shows it.
 //!
-//! A [`Tally`] counts the rows, newest first. Each instant that is not *clean* is a *discrepancy*. [`WrongNow`] adds the current
+//! A [`ReportTally`] counts the rows, newest first. Each instant that is not *clean* is a *discrepancy*. [`CurrentProblems`] adds the current
 //! problems of the schedule, and [`report`](crate::report) judges the reports of all schedules together.
 //!
 //! - REPORT-1: the coverage decides. An instant is clean if its period is done, by any run, or excused. An owed period counts if it
@@ -30,7 +30,7 @@ use crate::run::facts::is_of_retry;
 use crate::{OwedKind, OwedWork, deadline, names, steps, wire, words};
 
 /// The most discrepancies that are listed for one schedule. All of them are counted.
-pub const TOLD_MAX: usize = 20;
+pub const LISTED_MAX: usize = 20;
 
 /// An instant may lack its row for this long, which is enough for an election and a busy disk.
 pub const ROW_GRACE: Duration = Duration::from_secs(10);
@@ -66,7 +66,7 @@ enum RowOutcome {
 
 /// The report of one schedule while its rows are being counted.
 #[derive(Clone, Debug)]
-pub struct Tally {
+pub struct ReportTally {
     now: UnixMillis,
     freeze: Freeze,
     start_grace: Duration,
@@ -92,7 +92,7 @@ pub struct Tally {
     listed_extra: Vec<pb::Discrepancy>,
 }
 
-impl Tally {
+impl ReportTally {
     /// Begins the count of a schedule for the instants in `range`. Adds the rows that it looks at to `looked_at`.
     pub fn new(
         state: &State,
@@ -154,7 +154,7 @@ impl Tally {
             .rev()
             .flat_map(|span| span.periods().rev().map(move |period| (span, period.end)));
         self.listed_extra =
-            each.take(TOLD_MAX).map(|(span, at)| of_owed_period(state, schedule, span, at)).collect();
+            each.take(LISTED_MAX).map(|(span, at)| of_owed_period(state, schedule, span, at)).collect();
         // The discrepancy of the example gets the steps for all owed periods.
         if let Some(all) = OwedWork::of(state, schedule, &self.owed_time) {
             let example =
@@ -201,7 +201,7 @@ impl Tally {
         }
         self.discrepancies += self.missed_deadlines;
         self.listed_extra
-            .extend(inside.iter().rev().take(TOLD_MAX).map(|end| ended_late(state, schedule, end)));
+            .extend(inside.iter().rev().take(LISTED_MAX).map(|end| ended_late(state, schedule, end)));
         // Like dropped rows, dropped late ends leave no proof that their time was clean.
         let has_dropped = schedule.late_end_count() > kept.len() as u64;
         if has_dropped && kept.first().is_some_and(|oldest| range.start < oldest.ended_at) {
@@ -328,7 +328,7 @@ impl Tally {
 
     /// Fills in the counts and the discrepancies of a report. An overdue start or a missed success of the present is
     /// added only if no instant of the range shows it.
-    pub fn finish(mut self, wrong: WrongNow, report: pb::ScheduleReport) -> pb::ScheduleReport {
+    pub fn finish(mut self, wrong: CurrentProblems, report: pb::ScheduleReport) -> pb::ScheduleReport {
         self.listed.append(&mut self.listed_extra);
         self.listed.sort_by_key(|one| Reverse(wire::instant(one.nominal_time)));
         let beyond = if self.discrepancies == 0 { wrong.beyond_range } else { None };
@@ -338,7 +338,7 @@ impl Tally {
             self.discrepancies += 1;
             self.listed.insert(0, discrepancy);
         }
-        self.listed.truncate(TOLD_MAX);
+        self.listed.truncate(LISTED_MAX);
         let is_of_wait =
             |one: &&mut pb::Discrepancy| matches!(one.kind(), Kind::Overdue | Kind::SuccessMissed);
         for (discrepancy, concern) in
@@ -377,7 +377,7 @@ impl Tally {
 
     fn add_discrepancy(&mut self, discrepancy: impl FnOnce() -> pb::Discrepancy) {
         self.discrepancies += 1;
-        if self.listed.len() < TOLD_MAX {
+        if self.listed.len() < LISTED_MAX {
             self.listed.push(discrepancy());
         }
     }
@@ -414,7 +414,7 @@ pub fn is_idle(state: &State, schedule: &Schedule, range: Window, now: UnixMilli
 
 /// The current problems of a schedule, which need not lie in the range of the report.
 #[derive(Clone, Debug, Default)]
-pub struct WrongNow {
+pub struct CurrentProblems {
     ahead: Option<pb::Discrepancy>,
     /// A run that is late for its deadline, or else one that is slow.
     slow: Option<pb::Discrepancy>,
@@ -424,7 +424,7 @@ pub struct WrongNow {
     concern: Option<pb::Concern>,
 }
 
-impl WrongNow {
+impl CurrentProblems {
     /// Reads a judgement of liveness. `executors` are the connected ones, if they are known.
     pub fn of(
         state: &State,

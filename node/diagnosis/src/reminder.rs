@@ -9,7 +9,7 @@ use belfry_core::{Schedule, State, UnixMillis};
 
 /// The state of the work of a one-off whose instant has come. With items, it is the first variant that applies to any of them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Work {
+pub enum ReminderState {
     /// A run is UNKNOWN, so the work may be done.
     Unknown,
     /// A run waits, or is running.
@@ -24,7 +24,7 @@ pub enum Work {
     Deleted,
 }
 
-impl Work {
+impl ReminderState {
     /// Judges the instant of a schedule, which may be deleted.
     pub fn of(state: &State, schedule: &Schedule, at: UnixMillis) -> Self {
         let all = state.items_under(schedule).chain([schedule]);

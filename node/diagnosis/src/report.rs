@@ -7,7 +7,7 @@ use pb::report_runs_response::Verdict;
 use pb::schedule_report::StateCount;
 
 use crate::now::PARTIAL;
-use crate::range::TOLD_MAX;
+use crate::range::LISTED_MAX;
 
 /// Judges a report (CLEAN-1). A range of the past has no `attention`.
 pub fn verdict(has_discrepancy: bool, attention: Option<&pb::Attention>) -> Verdict {
@@ -55,7 +55,7 @@ pub fn add(sum: &mut pb::ScheduleReport, more: pb::ScheduleReport) {
         sum.bad += more.bad;
     }
     sum.discrepancies.extend(more.discrepancies);
-    sum.discrepancies.truncate(TOLD_MAX);
+    sum.discrepancies.truncate(LISTED_MAX);
 }
 
 fn add_counts(counts: &mut Vec<StateCount>, more: &[StateCount]) {

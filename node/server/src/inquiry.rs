@@ -18,7 +18,7 @@ use belfry_diagnosis::dropped::Dropped;
 use belfry_diagnosis::items;
 use belfry_diagnosis::now::{
     self, Cluster, EndingCalendar, Facts, FailingChannel, LastToken, LateArchive, Node, StrandedSet, Suspect,
-    Unsettled, Upstream,
+    UnknownRun, UpstreamSearch,
 };
 use belfry_diagnosis::range::ROW_GRACE;
 use belfry_internal::ChannelMemoryHead;
@@ -159,7 +159,7 @@ impl Inquiry {
 
     /// Adds the schedules outside a question that its runs wait for (OUTSIDE-1). A whole namespace has none.
     pub(crate) fn add_upstream(&self, question: &Question<'_>, facts: &mut Facts) {
-        let mut upstream = Upstream::of(self.held_up(question, facts));
+        let mut upstream = UpstreamSearch::of(self.held_up(question, facts));
         if upstream.is_done() {
             return;
         }
@@ -182,7 +182,7 @@ impl Inquiry {
 
         let needs_verdict = |it: &Schedule| is_outside(it) && upstream.needs_verdict(it.id);
         let (unsettled, _) = self.unsettled(&Question { is_about: &needs_verdict, ..outside });
-        facts.unsettled.extend(unsettled.into_iter().map(Unsettled::outside));
+        facts.unsettled.extend(unsettled.into_iter().map(UnknownRun::outside));
     }
 
     /// The schedules in question with runs that wait in a chain. Adds their names to the facts.
@@ -417,7 +417,7 @@ impl Inquiry {
     }
 
     /// The newest runs with an unknown outcome, and whether these are all.
-    fn unsettled(&self, question: &Question<'_>) -> (Vec<Unsettled>, bool) {
+    fn unsettled(&self, question: &Question<'_>) -> (Vec<UnknownRun>, bool) {
         let (ids, mut found) = (self.unknown_runs(question), Vec::new());
         let mut chains = now::ChainSearch::for_many();
         for slice in ids.chunks(STEPS_PER_SLICE) {
@@ -426,7 +426,7 @@ impl Inquiry {
                 let rows = rows.filter_map(|run| Some((state.schedule(run.schedule)?, run)));
                 let rows = rows.filter(|(schedule, _)| (question.is_about)(schedule));
                 found.extend(
-                    rows.filter_map(|(schedule, run)| Unsettled::of(state, schedule, run, &mut chains)),
+                    rows.filter_map(|(schedule, run)| UnknownRun::of(state, schedule, run, &mut chains)),
                 );
             });
         }

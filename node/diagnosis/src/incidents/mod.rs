@@ -71,7 +71,7 @@ const MEMBERS_MAX: usize = 20_000;
 
 /// The settings of a channel that decide about its incidents.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Wishes {
+pub struct ChannelSettings {
     /// The id of the channel. It is part of the ids of its messages.
     pub uid: u64,
     /// Leaves out the causes that can wait.
@@ -82,7 +82,7 @@ pub struct Wishes {
     pub after_failures: u32,
 }
 
-impl Wishes {
+impl ChannelSettings {
     /// Reports whether a cause has too few failures to open an incident.
     pub fn tolerates(&self, finding: &Finding) -> bool {
         finding.work.tolerable_failures.is_some_and(|count| count < self.after_failures)
@@ -90,7 +90,12 @@ impl Wishes {
 }
 
 /// Opens and updates incidents, and adds their messages to the outbox. `judgement` is `None` if the leader cannot judge now.
-pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, judgement: Option<&Findings>, now: UnixMillis) {
+pub fn decide(
+    memory: &mut ChannelMemory,
+    wishes: ChannelSettings,
+    judgement: Option<&Findings>,
+    now: UnixMillis,
+) {
     let Some(judgement) = judgement else {
         // Upholds INCIDENT-1: the quiet time starts again. A rest goes on, but can end only after `QUIET_FOR` with judgements.
         for incident in &mut memory.incidents {
@@ -220,7 +225,7 @@ struct OpenIncident<'a> {
 /// most of the finding's members, and one whose advice has led to the finding.
 fn assign<'a>(
     all: &mut [OpenIncident<'a>],
-    wishes: Wishes,
+    wishes: ChannelSettings,
     judgement: &'a Findings,
     now: UnixMillis,
 ) -> impl Iterator<Item = &'a Finding> + use<'a> {
@@ -288,7 +293,7 @@ fn assign<'a>(
 fn open_new<'a>(
     all: &mut Vec<OpenIncident<'a>>,
     new: impl Iterator<Item = &'a Finding>,
-    wishes: Wishes,
+    wishes: ChannelSettings,
     now: UnixMillis,
 ) {
     let mut kinds = BTreeMap::<_, Vec<_>>::new();
@@ -397,7 +402,7 @@ impl OpenIncident<'_> {
         // Further UNKNOWN runs of its members belong to other incidents.
         let follows_members = self.is_announced() && !unknown::is_about_runs(&self.incident);
         if follows_members
-            && self.members.iter().any(|member| judgement.is_unwell(&self.incident.key, *member))
+            && self.members.iter().any(|member| judgement.may_have_cause(&self.incident.key, *member))
         {
             self.incident.quiet_unix_ms = None;
         } else {
@@ -422,7 +427,8 @@ impl OpenIncident<'_> {
             let before = self.members.len();
             let is_found =
                 |member: &u64| self.findings.iter().any(|finding| finding.members.contains(member));
-            self.members.retain(|member| judgement.is_unwell(&incident.key, *member) || is_found(member));
+            self.members
+                .retain(|member| judgement.may_have_cause(&incident.key, *member) || is_found(member));
             if self.members.len() < before {
                 incident.pruned_unix_ms = now.0;
             }
@@ -465,7 +471,7 @@ impl OpenIncident<'_> {
     }
 
     /// The kind of message that an incident with findings needs now, if any.
-    fn due_message(&mut self, wishes: Wishes, now: UnixMillis) -> Option<Kind> {
+    fn due_message(&mut self, wishes: ChannelSettings, now: UnixMillis) -> Option<Kind> {
         let silent_for = now.since(UnixMillis(self.last_notice().unix_ms));
         if wishes.urgent_only && self.causes().all(|finding| finding.concern.can_wait) {
             None

@@ -44,7 +44,10 @@ fn unproven(cause: Cause, member: u64) -> Option<Findings> {
 }
 
 /// Judges every 2 seconds. Each phase lasts up to its second. The receiver takes each message at once.
-fn sent_by(wishes: Wishes, phases: impl IntoIterator<Item = (i64, Option<Findings>)>) -> Vec<String> {
+fn sent_by(
+    wishes: ChannelSettings,
+    phases: impl IntoIterator<Item = (i64, Option<Findings>)>,
+) -> Vec<String> {
     sent_after(Duration::ZERO, wishes, phases)
 }
 
@@ -52,7 +55,7 @@ fn sent_by(wishes: Wishes, phases: impl IntoIterator<Item = (i64, Option<Finding
 fn judge(
     memory: &mut ChannelMemory,
     quiet_for: Duration,
-    wishes: Wishes,
+    wishes: ChannelSettings,
     seen: Option<&Findings>,
     now: UnixMillis,
 ) {
@@ -63,7 +66,7 @@ fn judge(
 /// The messages of a channel whose incidents must be quiet for `quiet_for`.
 fn sent_after(
     quiet_for: Duration,
-    wishes: Wishes,
+    wishes: ChannelSettings,
     phases: impl IntoIterator<Item = (i64, Option<Findings>)>,
 ) -> Vec<String> {
     let (mut memory, mut second, mut sent) = (ChannelMemory::default(), 0, Vec::new());
@@ -79,7 +82,7 @@ fn sent_after(
 }
 
 fn sent(phases: impl IntoIterator<Item = (i64, Option<Findings>)>) -> Vec<String> {
-    sent_by(Wishes::default(), phases)
+    sent_by(ChannelSettings::default(), phases)
 }
 
 #[test]
@@ -115,7 +118,7 @@ fn new_members_are_announced_once_a_minute_and_recovered_ones_are_not() {
 
 #[test]
 fn a_cause_gets_reminders_while_it_lasts() {
-    let wishes = Wishes { remind: Some(Duration::from_secs(100)), ..Wishes::default() };
+    let wishes = ChannelSettings { remind: Some(Duration::from_secs(100)), ..ChannelSettings::default() };
     assert_eq!(
         sent_by(wishes, [(250, sees([failing(1)])), (500, well())]),
         ["4 Opened 1 s1", "104 Reminder 1 s1", "204 Reminder 1 s1", "260 Resolved 1 s1"]
@@ -190,7 +193,11 @@ fn incident_3_many_causes_of_a_kind_are_one_incident() {
 fn a_cause_that_can_wait_wakes_nobody_and_hides_no_urgent_one() {
     let paused = || sees([cause(Cause::LongPause, "paused", 1..2)]);
     let phases = || [(100, paused()), (200, sees([failing(1)])), (400, paused()), (500, well())];
-    let pager = Wishes { urgent_only: true, remind: Some(Duration::from_secs(150)), ..Wishes::default() };
+    let pager = ChannelSettings {
+        urgent_only: true,
+        remind: Some(Duration::from_secs(150)),
+        ..ChannelSettings::default()
+    };
     assert_eq!(sent_by(pager, phases()), ["104 Opened 1 s1", "410 Resolved 1 s1"]);
     assert_eq!(
         sent(phases()),
@@ -206,8 +213,10 @@ fn a_cause_that_can_wait_wakes_nobody_and_hides_no_urgent_one() {
 
 #[test]
 fn a_receiver_that_is_away_gets_the_beginning_and_the_end() {
-    let (mut memory, wishes) =
-        (ChannelMemory::default(), Wishes { remind: Some(UPDATE_EVERY), ..Wishes::default() });
+    let (mut memory, wishes) = (
+        ChannelMemory::default(),
+        ChannelSettings { remind: Some(UPDATE_EVERY), ..ChannelSettings::default() },
+    );
     for second in (0..1000).step_by(2) {
         let seen = if second < 900 { sees([dead(0..second + 1)]) } else { well() };
         judge(&mut memory, Duration::ZERO, wishes, seen.as_ref(), UnixMillis(second as i64 * 1000));
@@ -220,7 +229,11 @@ fn a_receiver_that_is_away_gets_the_beginning_and_the_end() {
 fn a_flapping_schedule_is_one_incident_that_hides_no_other_trouble() {
     let flaps = (0..32).flat_map(|turn| [(turn * 40 + 20, sees([failing(1)])), (turn * 40 + 40, well())]);
     assert_eq!(
-        sent_after(Duration::from_secs(60), Wishes::default(), flaps.chain([(1400, sees([dead(1..2)]))])),
+        sent_after(
+            Duration::from_secs(60),
+            ChannelSettings::default(),
+            flaps.chain([(1400, sees([dead(1..2)]))])
+        ),
         ["4 Opened 1 s1", "1284 Opened 1 pool", "1320 Resolved 1 s1"]
     );
     let owing = || sees([cause(Cause::NotServed, "s1", 1..2)]);
@@ -263,10 +276,10 @@ fn incident_4_a_full_channel_still_opens_one() {
 fn incident_4_an_incident_of_an_older_leader_covers_only_the_runs_before_its_message() {
     let mut memory = ChannelMemory::default();
     for second in [0, 4] {
-        decide(&mut memory, Wishes::default(), lost([0]).as_ref(), UnixMillis(second * 1000));
+        decide(&mut memory, ChannelSettings::default(), lost([0]).as_ref(), UnixMillis(second * 1000));
     }
     memory.incidents[0].runs.clear();
-    decide(&mut memory, Wishes::default(), lost([0, 50]).as_ref(), UnixMillis(100_000));
+    decide(&mut memory, ChannelSettings::default(), lost([0, 50]).as_ref(), UnixMillis(100_000));
     assert_eq!(memory.incidents.iter().map(|it| it.runs.clone()).collect::<Vec<_>>(), [[0], [50]]);
 }
 
@@ -306,7 +319,7 @@ fn deadline(kind: Cause, awaited: &str) -> Finding {
 
 #[test]
 fn tolerated_failures_open_nothing_and_hide_no_deadline() {
-    let wishes = Wishes { after_failures: 3, ..Wishes::default() };
+    let wishes = ChannelSettings { after_failures: 3, ..ChannelSettings::default() };
     let phases = [(100, sees([failed(2)])), (200, sees([failed(3)])), (300, well())];
     assert_eq!(sent_by(wishes, phases), ["104 Opened 1 s1", "210 Resolved 1 s1"]);
     let phases = [(100, sees([failed(1), deadline(Cause::AtRisk, "s1")]))];
@@ -335,7 +348,7 @@ fn incident_5_an_incident_that_looks_over_remembers_its_deadline_and_takes_no_ne
     let mut memory = ChannelMemory::default();
     for (second, seen) in [(0, both()), (4, both()), (6, well()), (90, sees([deadline(Cause::AtRisk, "s3")]))]
     {
-        decide(&mut memory, Wishes::default(), seen.as_ref(), UnixMillis(second * 1000));
+        decide(&mut memory, ChannelSettings::default(), seen.as_ref(), UnixMillis(second * 1000));
         assert_eq!(memory.incidents[0].late, [2]);
     }
     assert_eq!(memory.incidents.len(), 2);
@@ -349,14 +362,14 @@ fn incident_5_the_first_risk_and_the_first_miss_are_news_after_a_relapse() {
     let flap = |at: i64| [(at, well()), (at + 100, both(Cause::AtRisk)), (at + 200, both(Cause::NotDone))];
     let phases = [(10, sees([failed(1)]))].into_iter().chain(flap(100)).chain(flap(400));
     assert_eq!(
-        sent_after(REST, Wishes::default(), phases),
+        sent_after(REST, ChannelSettings::default(), phases),
         ["4 Opened 1 s1", "100 Updated 1 s1; s2 AtRisk", "200 Updated 1 s1; s2 NotDone"]
     );
     let own = |kind| sees([deadline(kind, "s1")]);
     let flap = |at: i64| [(at, well()), (at + 100, own(Cause::AtRisk)), (at + 200, own(Cause::NotDone))];
     let phases = [(10, own(Cause::AtRisk))].into_iter().chain(flap(100)).chain(flap(400));
     assert_eq!(
-        sent_after(REST, Wishes::default(), phases),
+        sent_after(REST, ChannelSettings::default(), phases),
         ["4 Opened 1 s2 AtRisk: s1", "260 Updated 1 s2 NotDone: s1"]
     );
 }
@@ -371,14 +384,17 @@ fn a_resting_incident_takes_no_other_schedule_and_no_other_cause() {
             (100, unproven(Cause::NoExecutor, 1)),
             (200, sees([new])),
         ];
-        assert_eq!(sent_after(REST, Wishes::default(), phases), ["4 Opened 1 pool", "104 Opened 1 pool"]);
+        assert_eq!(
+            sent_after(REST, ChannelSettings::default(), phases),
+            ["4 Opened 1 pool", "104 Opened 1 pool"]
+        );
     }
 }
 
 #[test]
 fn resting_incidents_have_a_limit_of_their_own() {
     let phases = (1..=25).map(|turn| (20 * turn as i64, sees([failing(turn)])));
-    let lines = sent_after(REST, Wishes::default(), phases);
+    let lines = sent_after(REST, ChannelSettings::default(), phases);
     let count = |words: &str| lines.iter().filter(|line| line.contains(words)).count();
     assert_eq!((count("Opened"), count("Resolved")), (25, 24 - RESTING_MAX));
 }
@@ -386,14 +402,14 @@ fn resting_incidents_have_a_limit_of_their_own() {
 #[test]
 fn incident_1_a_rest_outlasts_a_time_without_sight_but_does_not_end_in_it() {
     let phases = [(10, sees([failing(1)])), (900, well()), (1100, None), (1200, well())];
-    assert_eq!(sent_after(REST, Wishes::default(), phases), ["4 Opened 1 s1", "1108 Resolved 1 s1"]);
+    assert_eq!(sent_after(REST, ChannelSettings::default(), phases), ["4 Opened 1 s1", "1108 Resolved 1 s1"]);
 }
 
 /// A memory with the opening of second 4 in its outbox.
 fn opened(seen: Option<&Findings>) -> ChannelMemory {
     let mut memory = ChannelMemory::default();
     for at in [0, 4000] {
-        decide(&mut memory, Wishes::default(), seen, UnixMillis(at));
+        decide(&mut memory, ChannelSettings::default(), seen, UnixMillis(at));
     }
     memory
 }
@@ -411,7 +427,7 @@ fn an_ending_is_read_rarely_and_an_unheard_incident_does_not_rest() {
             IncidentEnd { text: String::new(), quiet_for: REST }
         };
         for now in (10_000..1_100_000).step_by(2000).map(UnixMillis) {
-            decide(&mut memory, Wishes::default(), well().as_ref(), now);
+            decide(&mut memory, ChannelSettings::default(), well().as_ref(), now);
             resolve_by(&mut memory, ending, now);
         }
         let end = memory.outbox.pop().unwrap();
@@ -430,7 +446,7 @@ fn owed_work_that_an_older_leader_has_announced_is_no_news() {
     let mut memory = opened(seen.as_ref());
     memory.incidents[0].newest_unix_ms = 0;
     memory.outbox.clear();
-    decide(&mut memory, Wishes::default(), seen.as_ref(), UnixMillis(900_000));
+    decide(&mut memory, ChannelSettings::default(), seen.as_ref(), UnixMillis(900_000));
     assert_eq!(memory.outbox, []);
 }
 
@@ -446,7 +462,7 @@ fn incident_4_a_schedule_that_loses_each_run_wakes_ever_more_rarely_and_delays_n
         for after in [0, 4000] {
             decide(
                 &mut memory,
-                Wishes::default(),
+                ChannelSettings::default(),
                 Some(&seen),
                 UnixMillis(i64::from(minute) * 60_000 + after),
             );

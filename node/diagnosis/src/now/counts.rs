@@ -9,7 +9,7 @@ use crate::names;
 
 /// The labels of one count.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Counted {
+pub struct CauseLabels {
     /// The namespace. Empty for a cause of the cluster.
     pub namespace: String,
     /// The cause.
@@ -20,8 +20,8 @@ pub struct Counted {
 
 /// The number of schedules with each cause. Items count as their schedule. A cause without schedules counts its subjects,
 /// such as nodes or channels.
-pub fn counts(facts: &Facts) -> BTreeMap<Counted, u64> {
-    let mut all = BTreeMap::<Counted, BTreeSet<String>>::new();
+pub fn counts(facts: &Facts) -> BTreeMap<CauseLabels, u64> {
+    let mut all = BTreeMap::<CauseLabels, BTreeSet<String>>::new();
     for (problem, affected) in judge::judge(facts) {
         let mut subjects: Vec<_> = affected.declared().into_iter().map(str::to_owned).collect();
         if subjects.is_empty() {
@@ -30,7 +30,7 @@ pub fn counts(facts: &Facts) -> BTreeMap<Counted, u64> {
         for subject in subjects {
             let namespace =
                 if subject.starts_with("namespaces/") { names::namespace_of(&subject) } else { "" };
-            let counted = Counted {
+            let counted = CauseLabels {
                 namespace: namespace.to_owned(),
                 cause: problem.cause(),
                 is_urgent: !problem.can_wait(),

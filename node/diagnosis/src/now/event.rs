@@ -6,7 +6,7 @@ use belfry_core::run::RunState;
 use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
-use super::facts::{Facts, Suspect, Unsettled};
+use super::facts::{Facts, Suspect, UnknownRun};
 use super::held_up::ChainSearch;
 use super::judge::{self, Affected, Problem};
 use crate::{OwedWork, names, steps};
@@ -16,7 +16,7 @@ pub fn of_ended(state: &State, schedule: &Schedule, run: &Run) -> Option<pb::Con
     if run.state.is_unknown() {
         let facts = Facts {
             is_led: true,
-            unsettled: vec![Unsettled::of(state, schedule, run, &mut ChainSearch::for_one())?],
+            unsettled: vec![UnknownRun::of(state, schedule, run, &mut ChainSearch::for_one())?],
             ..Facts::default()
         };
         return judge::concerns(&facts).pop();

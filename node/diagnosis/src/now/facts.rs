@@ -69,7 +69,7 @@ pub struct Facts {
     /// The settings that older clients may have dropped by accident.
     pub dropped: Vec<Dropped>,
     /// The runs with an unknown outcome.
-    pub unsettled: Vec<Unsettled>,
+    pub unsettled: Vec<UnknownRun>,
     /// The channels whose last message was not delivered.
     pub channels: Vec<FailingChannel>,
     /// The archives that are behind.
@@ -307,7 +307,7 @@ pub(super) struct SlowRun {
 
 /// An UNKNOWN run, which a person has yet to settle.
 #[derive(Clone, Debug)]
-pub struct Unsettled {
+pub struct UnknownRun {
     pub(crate) id: ScheduleId,
     pub(crate) run_id: RunId,
     pub(super) schedule: String,
@@ -533,7 +533,7 @@ pub(super) fn last_day(now: UnixMillis) -> Window {
     Window::of_range(now.minus(USUAL_RANGE), Window::ALL.end)
 }
 
-impl Unsettled {
+impl UnknownRun {
     /// Reads the row of an UNKNOWN run.
     pub fn of(state: &State, schedule: &Schedule, run: &Run, chains: &mut ChainSearch) -> Option<Self> {
         let names = run.state.lease().map(|lease| [&lease.executor_name, &lease.executor]);

@@ -10,7 +10,7 @@ use pb::concern::Cause;
 use pb::step::Action;
 
 use super::affected_work::AffectedWork;
-use super::facts::{Facts, Lingering, Unsettled};
+use super::facts::{Facts, Lingering, UnknownRun};
 use super::judge::{self, Affected, Problem};
 use super::words;
 use crate::causes::traits;
@@ -27,7 +27,7 @@ pub struct Findings {
     /// The causes, the most urgent first.
     pub found: Vec<Finding>,
     /// The runs with an unknown outcome.
-    pub(crate) unsettled: Vec<Unsettled>,
+    pub(crate) unsettled: Vec<UnknownRun>,
     /// Pairs of a family and a member that has a cause of this family, or may still have one.
     unwell: BTreeSet<(Cause, u64)>,
     view: ChannelView,
@@ -90,7 +90,7 @@ impl Findings {
 
     /// Reports whether a member has the cause with this key, or may still have it. For example, another cause hides it, a run still
     /// waits, or a repair is running.
-    pub fn is_unwell(&self, key: &str, member: u64) -> bool {
+    pub fn may_have_cause(&self, key: &str, member: u64) -> bool {
         self.unwell.contains(&(family(cause_of(key)), member))
     }
 }

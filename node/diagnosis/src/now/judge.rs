@@ -18,7 +18,7 @@ use pb::concern::Cause;
 use super::archives::LateArchive;
 use super::cluster::ClusterProblem;
 use super::executors::{can_run, fits, refusal};
-use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Unsettled, WaitingRun, needs_slow_disks};
+use super::facts::{Facts, Limit, NamedRun, Need, Suspect, UnknownRun, WaitingRun, needs_slow_disks};
 use super::held_up::HeldUp;
 use super::settings::DifferingSettings;
 use super::{card, words};
@@ -148,7 +148,7 @@ pub(super) struct Affected<'a> {
     /// The schedule that the sentence and the first steps are about. `None` means the first by name.
     example: Option<String>,
     /// The runs with an unknown outcome.
-    pub(super) unsettled: Vec<&'a Unsettled>,
+    pub(super) unsettled: Vec<&'a UnknownRun>,
     /// The kinds of executors that the steps may ask to start.
     pub(super) needs: BTreeSet<&'a Need>,
     /// A sentence to append about a refused executor that could take the runs.
@@ -176,7 +176,7 @@ impl<'a> Affected<'a> {
         self.since = Some(self.since.map_or(since, |first| first.min(since)));
     }
 
-    pub(super) fn add_unsettled(&mut self, run: &'a Unsettled) {
+    pub(super) fn add_unsettled(&mut self, run: &'a UnknownRun) {
         self.add(run.schedule.clone(), None, Some(run.run.clone()), run.since);
         self.held_up.push(&run.holds_up);
         self.unsettled.push(run);

@@ -40,12 +40,12 @@ use belfry_proto::v1 as pb;
 pub(crate) use self::all_clear::has_excused;
 pub use self::archives::LateArchive;
 pub use self::cluster::{Cluster, HeldLevel};
-pub use self::counts::{Counted, counts};
+pub use self::counts::{CauseLabels, counts};
 pub(crate) use self::executors::fits;
 pub use self::executors::{refusal_for, takes_namespace, takes_runs_of};
 pub(crate) use self::facts::Need;
 pub use self::facts::{
-    EndingCalendar, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled, has_majority, is_suspect,
+    EndingCalendar, Facts, FailingChannel, LastToken, Node, Suspect, UnknownRun, has_majority, is_suspect,
     waits_since,
 };
 pub use self::findings::{Finding, Findings, findings};
@@ -59,7 +59,7 @@ pub use self::next_deadline::NextDeadline;
 pub use self::settings::DIGEST;
 pub(crate) use self::stopped_repair::StoppedRepair;
 pub use self::stranded_sets::{RunningSet, StrandedSet};
-pub use self::upstream::{Upstream, is_held_up};
+pub use self::upstream::{UpstreamSearch, is_held_up};
 use crate::words::counted;
 
 /// The most concerns in one answer.

@@ -6,7 +6,7 @@ use belfry_core::UnixMillis;
 use belfry_proto::v1 as pb;
 
 use super::facts::{
-    BlockedRun, Facts, Limit, NamedRun, Need, Node, SchedulePause, SlowRun, Suspect, Unsettled, WaitingRun,
+    BlockedRun, Facts, Limit, NamedRun, Need, Node, SchedulePause, SlowRun, Suspect, UnknownRun, WaitingRun,
 };
 use super::{FailingChannel, LastToken, attention, concerns as judge, findings};
 use crate::owed::EndedRun;
@@ -155,7 +155,7 @@ fn late_schedules_share_one_cause_and_a_failure_does_not_end_it() {
         findings(&Facts { is_led: true, executors: Some(vec![]), suspects, ..Facts::default() }).unwrap();
     let texts: Vec<_> = judgement.found.iter().map(|finding| finding.concern.text.as_str()).collect();
     assert_eq!(texts, ["2 schedules are not done in time. For example, a is late"]);
-    assert!(judgement.is_unwell("AT_RISK", id) && judgement.is_unwell("NOT_DONE", id));
+    assert!(judgement.may_have_cause("AT_RISK", id) && judgement.may_have_cause("NOT_DONE", id));
 }
 
 #[test]
@@ -308,7 +308,7 @@ fn a_pause_is_a_concern_if_it_seems_forgotten() {
 
 #[test]
 fn unknown_runs_are_grouped_by_executor() {
-    let lost = |schedule: &str, at: i64, executor: &str| Unsettled {
+    let lost = |schedule: &str, at: i64, executor: &str| UnknownRun {
         holds_up: Default::default(),
         id: belfry_core::ScheduleId(0),
         run_id: belfry_core::RunId(at.unsigned_abs()),
@@ -604,7 +604,7 @@ fn findings_have_all_members_and_need_known_executors() {
     suspects[0].owed = failing("a", "").owed;
     let judgement = findings(&facts(suspects.clone())).unwrap();
     assert_eq!((judgement.found.len(), judgement.found[0].members.len()), (1, 6));
-    let still_fails = |suspect: &Suspect| judgement.is_unwell("FAILING", suspect.id.0);
+    let still_fails = |suspect: &Suspect| judgement.may_have_cause("FAILING", suspect.id.0);
     assert!(still_fails(&suspects[0]) && !still_fails(&suspects[1]), "the dead pool hides a failure");
     assert!(findings(&Facts { executors: None, ..facts(suspects) }).is_none());
 }
@@ -615,7 +615,7 @@ fn items_count_as_their_schedule() {
     let suspects = ["vacuum@a", "vacuum@b", "backup"].map(behind).into();
     let facts = Facts { now: NOW, is_led: true, suspects, ..Facts::default() };
     let counted =
-        super::Counted { namespace: "ops".into(), cause: pb::concern::Cause::Overdue, is_urgent: true };
+        super::CauseLabels { namespace: "ops".into(), cause: pb::concern::Cause::Overdue, is_urgent: true };
     assert_eq!(super::counts(&facts), [(counted, 2)].into());
 }
 
@@ -657,7 +657,7 @@ fn attention_3_sentence_output_and_step_have_one_subject() {
 
 /// A judgement of the lost runs of one schedule. The number of a run is the second of its loss.
 pub(crate) fn lost(runs: impl IntoIterator<Item = u32>) -> Option<super::Findings> {
-    let unsettled = |number: u32| Unsettled {
+    let unsettled = |number: u32| UnknownRun {
         holds_up: Default::default(),
         id: belfry_core::ScheduleId(999),
         run_id: belfry_core::RunId(number.into()),

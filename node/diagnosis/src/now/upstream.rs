@@ -19,7 +19,7 @@ const FOLLOWED_MAX: usize = 8;
 
 /// A search for the upstream schedules that runs wait for. It goes step by step, so that no lock is held for long.
 #[derive(Debug, Default)]
-pub struct Upstream {
+pub struct UpstreamSearch {
     next: BTreeSet<ScheduleId>,
     awaited: BTreeMap<ScheduleId, Obstacles>,
     /// The schedules whose items were added.
@@ -39,7 +39,7 @@ pub fn is_held_up(state: &State, schedule: &Schedule) -> bool {
     schedule.definition.chain.is_some() && state.active_runs(schedule.id).take(FOLLOWED_MAX).any(is_held)
 }
 
-impl Upstream {
+impl UpstreamSearch {
     /// Begins at the schedules of a view.
     pub fn of(schedules: BTreeSet<ScheduleId>) -> Self {
         Self { next: schedules, ..Self::default() }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use belfry_diagnosis::now::{self, Counted};
+use belfry_diagnosis::now::{self, CauseLabels};
 use tokio::time::{Instant, sleep};
 
 use crate::clock::Clock as _;
@@ -24,7 +24,7 @@ const REST_MAX: Duration = Duration::from_secs(60);
 
 /// The last counts. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Attention(Arc<Mutex<BTreeMap<Counted, u64>>>);
+pub struct Attention(Arc<Mutex<BTreeMap<CauseLabels, u64>>>);
 
 impl Attention {
     /// Keeps the counts up to date, and begins anew after a panic. It may be dropped at any time.
@@ -35,7 +35,7 @@ impl Attention {
         }
     }
 
-    pub(super) fn read(&self) -> BTreeMap<Counted, u64> {
+    pub(super) fn read(&self) -> BTreeMap<CauseLabels, u64> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -49,7 +49,7 @@ impl Attention {
     }
 }
 
-async fn count(inquiry: &Inquiry) -> BTreeMap<Counted, u64> {
+async fn count(inquiry: &Inquiry) -> BTreeMap<CauseLabels, u64> {
     let mut counts = BTreeMap::new();
     if inquiry.leader.known_executors().is_none() {
         return counts;
@@ -68,7 +68,7 @@ async fn count(inquiry: &Inquiry) -> BTreeMap<Counted, u64> {
         // METRIC-2.
         let namespace = bounded(&named, &counted.namespace).to_owned();
         named.insert(namespace.clone(), ());
-        *counts.entry(Counted { namespace, ..counted }).or_default() += count;
+        *counts.entry(CauseLabels { namespace, ..counted }).or_default() += count;
     }
     counts
 }

@@ -10,7 +10,7 @@ use belfry_core::backfill::Backfill;
 use belfry_core::command::RequestKey;
 use belfry_core::consequences::{Consequences, Excerpt, Forecast, Timetable};
 use belfry_core::{Action, Run, State, UnixMillis};
-use belfry_diagnosis::consequences::{of_former_targets, of_pause, of_repair, of_trigger, told};
+use belfry_diagnosis::consequences::{describe, of_former_targets, of_pause, of_repair, of_trigger};
 use belfry_proto::v1 as pb;
 use belfry_timing::Budget;
 use tokio::time::Instant;
@@ -77,7 +77,7 @@ impl Api {
             Err(error) if flags.validate_only => return Err(error),
             Err(_) => return Ok(Foreseen::default()),
         };
-        let mut consequences = told(&forecast.consequences);
+        let mut consequences = describe(&forecast.consequences);
         if let Action::PauseSchedule { key, .. } = action {
             let state = &forecast.state;
             consequences.notes.extend(state.schedule_named(key).and_then(|paused| of_pause(state, paused)));
@@ -118,7 +118,7 @@ impl Api {
             // The time is up, or the rules refuse a calendar or an upstream schedule that a check only assumes.
             Err(_) => (Consequences { is_incomplete: true, ..Consequences::default() }, Vec::new()),
         };
-        let mut told = told(&consequences);
+        let mut told = describe(&consequences);
         told.notes.extend(notes);
         Some(Box::new(told))
     }

@@ -133,7 +133,7 @@ impl Api {
             told.notes.push("More schedules use this calendar, and were not checked.".to_owned());
         }
         told.needs_confirmation = !told.notes.is_empty();
-        change.tell(&mut told);
+        change.add_notes(&mut told);
         told
     }
 

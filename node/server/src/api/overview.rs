@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use belfry_core::account::Right;
 use belfry_core::{Rejection, Schedule, ScheduleId, State, UnixMillis};
-use belfry_diagnosis::overview::{self, Instant, Instants, Side, Tally};
+use belfry_diagnosis::overview::{self, Instant, Instants, Side, WorkTally};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::overview_service_server::OverviewService;
 use belfry_schedule::{Violations, words};
@@ -124,8 +124,8 @@ impl Api {
         id: ScheduleId,
         instant: Option<Instant>,
         items_left: &mut usize,
-    ) -> (Tally, ItemStates) {
-        let mut tally = Tally::new(instant);
+    ) -> (WorkTally, ItemStates) {
+        let mut tally = WorkTally::new(instant);
         let mut states = ItemStates::new();
         let items = self.read_one(id, |state, schedule| {
             if !schedule.is_group() {
@@ -229,7 +229,7 @@ fn list_items(
     answer.matching_item_count = u32::try_from(items.len()).unwrap_or(u32::MAX);
     let page = items.iter().skip(request.item_offset as usize).take(ITEMS_MAX);
     for item in page.filter_map(|(_, id)| state.schedule(*id)) {
-        let mut tally = Tally::new(instant);
+        let mut tally = WorkTally::new(instant);
         tally.add(state, item);
         answer.items.push(tally.work(state, item));
     }

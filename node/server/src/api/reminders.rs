@@ -3,7 +3,7 @@
 use belfry_core::coverage::Window;
 use belfry_core::repair::Request;
 use belfry_core::{Action, Definition, Feature, ScheduleKey, UnixMillis};
-use belfry_diagnosis::reminder::Work;
+use belfry_diagnosis::reminder::ReminderState;
 
 use super::Api;
 use crate::access::Permit;
@@ -17,7 +17,7 @@ impl Api {
         &self,
         key: &ScheduleKey,
         definition: &Definition,
-    ) -> Option<(UnixMillis, Work)> {
+    ) -> Option<(UnixMillis, ReminderState)> {
         if !belfry_schedule::is_one_off(&declared_timing(&definition.timing)) {
             return None;
         }
@@ -27,7 +27,7 @@ impl Api {
             if schedule.next_fire_at.is_some() {
                 return None;
             }
-            Some((at, Work::of(state, schedule, at)))
+            Some((at, ReminderState::of(state, schedule, at)))
         })
     }
 

@@ -7,7 +7,7 @@ use belfry_core::command::{Command, Fire, FireGroup, Outcome, RequestKey, Retime
 use belfry_core::definition::Definition;
 use belfry_core::{Action, Feature, Rejection, Revision, Schedule, ScheduleKey, UnixMillis};
 use belfry_diagnosis::dropped::{Dropped, SIGNATURE};
-use belfry_diagnosis::reminder::Work;
+use belfry_diagnosis::reminder::ReminderState;
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
 use belfry_schedule::{CRON_JOB, Mask, RUNS_NOTHING, SIGNED_HTTP, Violations};
@@ -325,7 +325,7 @@ impl Api {
             && !matches!(retime, Retime::From(Some(_)))
             && let Some((at, work)) = self.passed_one_off(key, &definition)
         {
-            if update.again && work == Work::Owed {
+            if update.again && work == ReminderState::Owed {
                 Box::pin(self.repair_instant(permit, key, at)).await?;
             } else {
                 let has_new_target = definition.target != current.schedule.definition.target;
@@ -366,10 +366,10 @@ impl Api {
         let found = self.0.replica.read(|state| {
             let last = state.deleted_named(key).next()?.clone();
             let had = state.namesake_that_had(key, at)?;
-            Some((last, Work::of(state, had, at), had.definition.target != definition.target))
+            Some((last, ReminderState::of(state, had, at), had.definition.target != definition.target))
         });
         let (last, work, has_new_target) = found.ok_or_else(fired)?;
-        if update.again && work == Work::Deleted {
+        if update.again && work == ReminderState::Deleted {
             return Err(fired().into());
         }
         let mut answer = self.encode_outcome(Outcome::Schedule(Box::new(last)), update.next_times)?;

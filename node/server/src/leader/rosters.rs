@@ -10,7 +10,7 @@ use std::time::Duration;
 use belfry_core::each::RosterChange;
 use belfry_core::quota::Quota;
 use belfry_core::{Action, Command, Schedule, ScheduleId, State, UnixMillis, liveness};
-use belfry_diagnosis::items::{roster_name, serves};
+use belfry_diagnosis::items::{fits_group, roster_name};
 use belfry_proto::v1 as pb;
 use tokio::time::Instant;
 
@@ -77,8 +77,8 @@ fn change(
 ) -> Option<RosterChange> {
     let each = group.definition.each.as_ref().filter(|each| each.is_roster && !group.is_deleted())?;
     let [fitting, present] = [true, false].map(|with_labels| {
-        let serves = serves(group, with_labels);
-        connected.iter().filter(|one| serves(one)).filter_map(roster_name).collect::<BTreeSet<_>>()
+        let fits_group = fits_group(group, with_labels);
+        connected.iter().filter(|one| fits_group(one)).filter_map(roster_name).collect::<BTreeSet<_>>()
     });
     let (mut new, mut left) = (fitting.clone(), Vec::new());
     let mut joined = Vec::new();

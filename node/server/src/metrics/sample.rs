@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use belfry_core::liveness::Fault;
-use belfry_diagnosis::now::Counted;
+use belfry_diagnosis::now::CauseLabels;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -53,7 +53,7 @@ pub struct Sample {
     /// By namespace, the schedules with owed periods that need a person.
     pub owing: BTreeMap<String, u64>,
     /// The counts of causes. Empty unless this node leads.
-    pub attention: BTreeMap<Counted, u64>,
+    pub attention: BTreeMap<CauseLabels, u64>,
     /// The schedules that have metrics of their own.
     pub selected: Arc<Selected>,
     /// Seconds by which this node's clock is ahead of the median of all. `None` before the first comparison.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belfry_core::{Schedule, ScheduleId, UnixMillis};
-use belfry_diagnosis::incidents::{self, Wishes};
+use belfry_diagnosis::incidents::{self, ChannelSettings};
 use belfry_diagnosis::{late_notices, now};
 use belfry_internal::ChannelMemory;
 use belfry_proto::v1 as pb;
@@ -91,7 +91,7 @@ impl Notifier {
             inquiry.add_upstream(&question, &mut facts);
         }
         let remind = shown.remind.and_then(|remind| Duration::try_from(remind).ok());
-        let wishes = Wishes {
+        let wishes = ChannelSettings {
             uid: watch.uid,
             urgent_only: shown.urgent_only,
             remind,
@@ -100,7 +100,7 @@ impl Notifier {
         inquiry.replica.read(|state| late_notices::read(memory, state, &is_about, question.now));
         incidents::decide(memory, wishes, now::findings(&facts).as_ref(), question.now);
         inquiry.replica.read(|state| incidents::resolve(memory, state, &is_about, question.now));
-        late_notices::tell(memory, wishes, question.now);
+        late_notices::announce(memory, wishes, question.now);
         for _slice in 0..SLICES_MAX {
             let wanted = runs::Wanted {
                 is_about: &is_about,

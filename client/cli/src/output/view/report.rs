@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
-use belfry_diagnosis::range::TOLD_MAX;
+use belfry_diagnosis::range::LISTED_MAX;
 use belfry_document::written;
 use belfry_sdk::pb;
 use pb::run::State;
@@ -104,7 +104,7 @@ impl ScheduleReportView {
         belfry_diagnosis::report::add(&mut self.report, rest.report);
         self.outcomes.add(rest.outcomes);
         self.discrepancies.extend(rest.discrepancies);
-        self.discrepancies.truncate(TOLD_MAX);
+        self.discrepancies.truncate(LISTED_MAX);
     }
 
     pub(crate) fn lateness_max_ms(&self) -> u64 {

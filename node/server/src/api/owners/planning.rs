@@ -7,7 +7,7 @@ use belfry_core::owner::planner::{Names, Pair, Plan, freed_names};
 use belfry_core::owner::{Declare, Origin, Owner, Put, Set, Terms};
 use belfry_core::schedule::Pause;
 use belfry_core::{Definition, Revision, Schedule, ScheduleKey, State, UnixMillis};
-use belfry_diagnosis::items::serves;
+use belfry_diagnosis::items::fits_group;
 use belfry_proto::v1 as pb;
 use belfry_schedule::settings::{differences, with_edits};
 use belfry_schedule::{CRON_JOB, INVALID_FIELD, Violations};
@@ -59,7 +59,7 @@ impl Api {
             Source::Running { origin: Origin::Switch, .. } => {
                 let executors = self.0.leader.executors();
                 let without_executor =
-                    plan.leaving.iter().filter(|it| !executors.iter().any(serves(it, true)));
+                    plan.leaving.iter().filter(|it| !executors.iter().any(fits_group(it, true)));
                 terms.withdrawn = without_executor.map(|it| it.id).collect();
             }
             Source::Running { remove, .. } => {

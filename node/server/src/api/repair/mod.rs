@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use belfry_core::account::Right;
 use belfry_core::repair::{Mode, PAGE_SIZE, Plan, Target, Tracker};
 use belfry_core::{Action, Feature, Outcome, ScheduleId, State, UnixMillis};
-use belfry_diagnosis::started::Waiting;
+use belfry_diagnosis::repair_status::Waiting;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::repair_service_server::RepairService;
 use belfry_schedule::Violations;

@@ -303,7 +303,8 @@ impl Api {
             true
         })
         .await;
-        page.left_out = question.in_words(namespace, |selection| omissions.told(selection, &plan.request));
+        page.left_out =
+            question.in_words(namespace, |selection| omissions.describe(selection, &plan.request));
         page.summary = sums.summary(&plan.request, &page.left_out);
         page.summary += &starts.sentence(self.0.catch_up_starts_per_second);
         let excluded = question.excluded.iter().filter(|key| key.namespace == namespace);

@@ -3,7 +3,7 @@
 use belfry_core::account::Right;
 use belfry_core::backfill::BackfillVerb;
 use belfry_core::{Action, Feature, State, UnixMillis};
-use belfry_diagnosis::started::{Draft, Waiting};
+use belfry_diagnosis::repair_status::{Draft, Waiting};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 

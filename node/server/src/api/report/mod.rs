@@ -18,7 +18,7 @@ use belfry_core::run::Series;
 use belfry_core::{
     Definition, DrawnId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness,
 };
-use belfry_diagnosis::range::{self, Strictness, Tally, USUAL_RANGE, WrongNow};
+use belfry_diagnosis::range::{self, CurrentProblems, ReportTally, Strictness, USUAL_RANGE};
 use belfry_diagnosis::repairable::{self, Repairable};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
@@ -117,8 +117,8 @@ struct Draft {
     timing: Option<encode::Uncompiled>,
     ledger_start: Option<UnixMillis>,
     success_missed_at: Option<UnixMillis>,
-    wrong_now: WrongNow,
-    tally: Tally,
+    wrong_now: CurrentProblems,
+    tally: ReportTally,
     repairable: Option<Repairable>,
     /// For an item in a summary: the report of its schedule, without counts.
     group: Option<pb::ScheduleReport>,
@@ -381,7 +381,7 @@ fn begin(
     let id = schedule.id;
     let range = Window::of_range(question.from, question.to);
     let moment = crate::freeze::moment(state, &question.timings, schedule, question.now, steps);
-    let mut tally = Tally::new(state, schedule, range, question.strictness, moment, steps);
+    let mut tally = ReportTally::new(state, schedule, range, question.strictness, moment, steps);
     if !question.has_life_of(schedule) && !tally.has_owed_time() {
         return None;
     }
@@ -394,9 +394,9 @@ fn begin(
     let timing = next_fire_at.map(|_| encode::Uncompiled::of(state, &question.timings, schedule));
     let judgement = liveness::judge(state, id, moment, steps);
     let wrong_now = if whole && question.is_current {
-        WrongNow::of(state, schedule, &judgement, question.executors.as_deref(), moment, steps)
+        CurrentProblems::of(state, schedule, &judgement, question.executors.as_deref(), moment, steps)
     } else {
-        WrongNow::default()
+        CurrentProblems::default()
     };
     Some(Draft {
         id,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belfry_core::command::Freeze;
-use belfry_diagnosis::incidents::{Wishes, decide, resolve};
+use belfry_diagnosis::incidents::{ChannelSettings, decide, resolve};
 use belfry_diagnosis::now::{ChainSearch, Facts, Suspect, findings};
 use belfry_internal::ChannelMemory;
 
@@ -29,7 +29,7 @@ fn told(site: &Site, memory: &mut ChannelMemory, is_watched: bool) -> Vec<String
                     &mut 0,
                 ));
             }
-            decide(memory, Wishes::default(), findings(&facts).as_ref(), now);
+            decide(memory, ChannelSettings::default(), findings(&facts).as_ref(), now);
             resolve(memory, state, &|_| is_watched, now);
         });
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use belfry_diagnosis::incidents::Wishes;
+use belfry_diagnosis::incidents::ChannelSettings;
 use belfry_diagnosis::{deadline, late_notices};
 use belfry_internal::ChannelMemory;
 use pb::fact::Kind;
@@ -31,7 +31,7 @@ fn told(alone: &Alone, memory: &mut ChannelMemory) -> Vec<String> {
     for seconds in [0, 30] {
         let now = alone.clock.now().plus(Duration::from_secs(seconds));
         alone.replica().read(|state| late_notices::read(memory, state, &|_| true, now));
-        late_notices::tell(memory, Wishes::default(), now);
+        late_notices::announce(memory, ChannelSettings::default(), now);
     }
     memory.outbox.drain(..).map(|notice| notice.text).collect()
 }

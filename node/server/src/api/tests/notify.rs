@@ -122,7 +122,7 @@ async fn a_channel_hears_its_own_schedules_until_their_work_is_done() {
         };
         let (facts, id) = alone.replica().read(facts);
         let seen = belfry_diagnosis::now::findings(&facts).unwrap();
-        (seen.found.len(), seen.is_unwell("FAILING", id))
+        (seen.found.len(), seen.may_have_cause("FAILING", id))
     };
     assert_eq!(seen(&alone), (0, true));
     hand.succeed(&leases).await;

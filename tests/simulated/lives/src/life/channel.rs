@@ -10,7 +10,7 @@ use belfry_core::chain::Obstacle;
 use belfry_core::coverage::Window;
 use belfry_core::definition::Owes;
 use belfry_core::{Run, Schedule, ScheduleId, UnixMillis};
-use belfry_diagnosis::incidents::{self, Wishes};
+use belfry_diagnosis::incidents::{self, ChannelSettings};
 use belfry_diagnosis::now;
 use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Notice};
@@ -28,7 +28,7 @@ const CATCH_UP_AT: [u64; 6] = [0, 1, 2, 3, 5, 65];
 pub(super) struct Channel {
     /// Its selector, as the first letter of a name. Empty for the whole namespace.
     selector: &'static str,
-    wishes: Wishes,
+    wishes: ChannelSettings,
     memory: ChannelMemory,
     received: Vec<Notice>,
 }
@@ -37,10 +37,10 @@ impl Channel {
     /// Every other life has a channel.
     pub(super) fn drawn(pick: usize) -> Option<Self> {
         let selector = *["", "", "m", "d", "x"].get(pick % 10)?;
-        let wishes = Wishes {
+        let wishes = ChannelSettings {
             urgent_only: pick % 11 < 2,
             after_failures: if pick % 13 < 4 { 3 } else { 0 },
-            ..Wishes::default()
+            ..ChannelSettings::default()
         };
         Some(Self { selector, wishes, ..Self::default() })
     }

@@ -6,7 +6,7 @@
 use belfry_core::backfill::BackfillState;
 use belfry_core::command::Freeze;
 use belfry_core::{Feature, Run, RunId, Schedule, UnixMillis};
-use belfry_diagnosis::now::{self, ChainSearch, Facts, Suspect, Unsettled, Upstream};
+use belfry_diagnosis::now::{self, ChainSearch, Facts, Suspect, UnknownRun, UpstreamSearch};
 use belfry_diagnosis::{names, run as story};
 use belfry_proto::v1 as pb;
 
@@ -139,7 +139,7 @@ impl Life {
             ..Facts::default()
         };
         let held_up = self.schedules().filter(|it| is_about(it) && now::is_held_up(state, it));
-        let mut upstream = Upstream::of(held_up.map(|it| it.id).collect());
+        let mut upstream = UpstreamSearch::of(held_up.map(|it| it.id).collect());
         while !upstream.is_done() {
             upstream.step(state, facts.now);
         }
@@ -154,7 +154,7 @@ impl Life {
         for run in state.unknown().iter().filter_map(|id| state.run(id)) {
             let schedule = self.schedule(run.schedule);
             if is_about(schedule) || upstream.needs_verdict(schedule.id) {
-                facts.unsettled.extend(Unsettled::of(state, schedule, run, chains));
+                facts.unsettled.extend(UnknownRun::of(state, schedule, run, chains));
             }
         }
         facts
