@@ -1,4 +1,4 @@
-//! Decides whether an executor fits a run. The dispatcher and the judge both ask here, so a cause never contradicts an offer.
+//! Decides whether an executor fits a run. Dispatch and diagnosis both ask here, so they agree.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -31,7 +31,7 @@ pub struct Wanted<'a, T> {
     pub handler: &'a T,
     /// The labels that an executor must have.
     pub labels: &'a BTreeMap<T, T>,
-    /// Its namespace. With `None`, only executors that take all namespaces fit.
+    /// Its namespace, or `None` for one that no executor names. Then only executors that take all namespaces fit.
     pub namespace: Option<&'a str>,
     /// True if it has parameters.
     pub has_params: bool,

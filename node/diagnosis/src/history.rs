@@ -24,7 +24,7 @@ pub fn overruled(history: History, keep: &Retention, interval: Option<Duration>)
         }
         (Some(age), count) => {
             let (rows, max) = (rows_within(age)?, keep.count_max(history));
-            // If both are set, one always ends the history first. Warn only if the count keeps less than half of the time.
+            // With both flags, warn only if the rows of `--keep-count` cover less than half of `--keep-for`.
             (rows > max * if count.is_some() { 2 } else { 1 }).then(|| {
                 format!(
                     "--keep-for {} is overruled: the schedule keeps {max} rows, which is about {}. Add --keep-count {rows}, {archive}",

@@ -23,7 +23,7 @@ pub struct Draft {
     parts: Vec<(pb::repair_status::Part, Option<Waiting>)>,
     /// The states of all parts.
     states: BTreeSet<PartState>,
-    /// True if a part has ended early, and no later remedy has taken its work.
+    /// True if a part has failed or was stopped, and its work is still left.
     has_work_left: bool,
 }
 
@@ -65,7 +65,7 @@ impl Waiting {
     fn steps(&self) -> Vec<pb::Step> {
         match self.reason() {
             Some(fact) if fact.kind() == Kind::Paused => vec![steps::resume(&self.paused_with)],
-            // The upstream part of the repair has the steps.
+            // It waits for an upstream schedule or for another run, so the person has nothing to do here.
             Some(fact) if matches!(fact.wait(), Wait::After | Wait::Run) => Vec::new(),
             Some(_) | None => run::on_waiting(&self.schedule, &self.facts),
         }

@@ -19,7 +19,7 @@ pub const CONTAINER: &str = "container";
 /// The handler of a schedule that stands for an adopted CronJob of Kubernetes.
 pub const CRON_JOB: &str = "kubernetes.cronjob";
 
-/// Most bytes of one argument, or of one variable with its name: the limit of Linux (`MAX_ARG_STRLEN` of
+/// The most bytes of one argument, or of one variable with its name: the limit of Linux (`MAX_ARG_STRLEN` of
 /// execve(2), which counts the NUL at the end) with pages of 4 KiB.
 const ARGUMENT_BYTES_MAX: usize = 128 * 1024 - 1;
 /// Limit on the names of secrets, which are files.

@@ -1,6 +1,6 @@
 //! Accounts: the people, programs and executors that use the cluster, with their rights and their tokens.
 //!
-//! The state machine only stores them. A right is judged where a call is answered, at the moment of the call.
+//! The state machine only stores them. The node that answers a call checks its right, at the moment of the call.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use arcstr::ArcStr;
 
 use crate::data::ids::UnixMillis;
 
-/// Most tokens of one account.
+/// The most tokens of one account.
 pub const TOKENS_MAX: usize = 8;
 /// Time for which an expired token may still report the ends of runs. After it, the token makes room for others.
 pub const REPORTS_FOR: Duration = Duration::from_secs(24 * 3600);
-/// Most sessions of one holder and kind. A token that a team shares has room for a browser of each member.
+/// The most sessions of one holder and kind. A token that a team shares has room for a browser of each member.
 pub const SESSIONS_OF_HOLDER_MAX: usize = 32;
-/// Most sessions of a cluster. Each new session looks at all of them.
+/// The most sessions of a cluster. Each new session looks at all of them.
 pub const SESSIONS_MAX: usize = 4096;
 /// Stands for all namespaces in the rights of an account.
 pub const EVERY_NAMESPACE: &str = "*";
@@ -26,7 +26,7 @@ pub const EVERY_NAMESPACE: &str = "*";
 pub struct Account {
     /// Its name.
     pub name: ArcStr,
-    /// For people.
+    /// Free text that describes the account.
     pub description: String,
     /// True if it may do everything.
     pub admin: bool,
@@ -34,11 +34,11 @@ pub struct Account {
     pub namespaces: BTreeMap<ArcStr, Right>,
     /// The pools whose runs it may execute.
     pub pools: BTreeSet<ArcStr>,
-    /// The statement of an identity provider by which its holder is known without a token.
+    /// The claims that let a caller use this account without a token.
     pub login: Option<Login>,
 }
 
-/// A statement of an identity provider. All claims must fit.
+/// The claims that an identity provider must confirm. All must match.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Login {
     /// The name of the provider in the configuration.
@@ -107,11 +107,11 @@ pub struct Token {
     pub account: ArcStr,
     /// The hash of its secret.
     pub hash: TokenHash,
-    /// The fingerprint of the cluster key that the token names.
+    /// The fingerprint of the cluster key that the token was issued for.
     pub cluster_key: [u8; 16],
-    /// Instant at which it was made.
+    /// The time of its creation.
     pub created_at: UnixMillis,
-    /// Instant from which on it is refused. `None`: it never expires.
+    /// The time from which it is refused. `None`: it never expires.
     pub expires_at: Option<UnixMillis>,
     /// The session that it stands for. From feature level 7 on.
     pub session: Option<Arc<Session>>,
@@ -120,7 +120,7 @@ pub struct Token {
 /// A short-lived login.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Session {
-    /// Its use.
+    /// The purpose of the session.
     pub kind: SessionKind,
     /// The token or the session that began it. It ends with that one.
     pub parent: Option<TokenHash>,
@@ -150,7 +150,7 @@ pub struct Person {
     pub subject: ArcStr,
     /// A name for people, such as an email address. It may be empty.
     pub name: ArcStr,
-    /// The accounts that fitted the statement, each with the digest of the login that it had then.
+    /// The accounts that matched at sign-in, each with the digest of its [`Login`] at that time.
     pub accounts: BTreeMap<ArcStr, u64>,
 }
 

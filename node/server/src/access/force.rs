@@ -22,7 +22,7 @@ use super::{Caller, On, Purpose};
 use crate::errors::UnknownCaller;
 use crate::issuers::{JwtError, Statement};
 
-/// Most accounts that may fit one login. Entra ID names up to 200 groups.
+/// The most accounts that may fit one login. Entra ID names up to 200 groups.
 const FITTING_MAX: usize = 256;
 
 /// The credentials of a caller, after their signatures were checked.

@@ -81,7 +81,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest time until the head of a request has arrived. It has a few hundred bytes, which a client sends as
 /// soon as it is connected.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
-/// Most connections served at once: some probes, and several scrapes. Further ones wait.
+/// The most connections served at once: some probes, and several scrapes. Further ones wait.
 const CONNECTIONS_MAX: usize = 64;
 
 /// Serves the admin port until `stop` is cancelled, and then until the last request has its answer.

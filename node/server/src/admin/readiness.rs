@@ -8,7 +8,7 @@ use thiserror::Error;
 use crate::leader::Watchdog;
 use crate::raft::{Fault, Leadership, Replica, Role, Stuck};
 
-/// Most committed entries that a node may still have to apply when it counts as caught up. A storm
+/// The most committed entries that a node may still have to apply when it counts as caught up. A storm
 /// writes some dozens per second. A follower that restarts with fewer has applied them before its
 /// executors have dialled.
 const BEHIND_MAX: u64 = 1000;

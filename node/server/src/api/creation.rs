@@ -40,7 +40,7 @@ pub(super) struct Creation {
     pub(super) past: Past,
 }
 
-/// Most passed instants that a schedule takes over from another scheduler: the newest ones. Each gets a row, and
+/// The most passed instants that a schedule takes over from another scheduler: the newest ones. Each gets a row, and
 /// a misfire policy runs no more than this.
 const TAKEN_OVER_MAX: usize = 1000;
 

@@ -52,7 +52,7 @@ pub(crate) struct Runtimes {
 /// The API of a node, ready to be served.
 pub(crate) struct Server {
     pub(super) service: EdgeService<Routes>,
-    /// Most streams on one connection.
+    /// The most streams on one connection.
     pub(super) streams_max: u32,
     /// Size of the HTTP/2 windows.
     pub(super) window_bytes: u32,

@@ -41,7 +41,7 @@ use crate::shares::Party;
 /// asking again at once would take a whole processor.
 const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 
-/// Most bytes that wait in the kernel to be sent to a caller. Later data waits behind them: on a slow link,
+/// The most bytes that wait in the kernel to be sent to a caller. Later data waits behind them: on a slow link,
 /// megabytes of a backup would keep a probe from being answered in time.
 #[cfg(target_os = "linux")]
 pub(crate) const UNSENT_BYTES: u32 = 256 * 1024;

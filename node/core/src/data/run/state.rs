@@ -9,11 +9,11 @@ use crate::data::ids::{FencingToken, RunId, UnixMillis};
 /// State of a run. Each variant carries exactly the data that the state has.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RunState {
-    /// It waits to begin, and has proof that nothing runs.
+    /// It waits to begin, and no executor holds its lease. An earlier attempt whose lease was lost may still be running.
     Due {
-        /// The first reason that kept it from being offered, if there was one.
+        /// The first reason that kept it from being offered. A wait for an upstream schedule replaces an earlier reason.
         held: Option<Reason>,
-        /// The former attempt, if this run waits for another one.
+        /// The former attempt, if this run waits for a retry.
         retry: Option<Retrying>,
     },
     /// An executor holds the lease.
@@ -118,7 +118,7 @@ impl RunState {
         }
     }
 
-    /// Reports whether it may have run or not.
+    /// Reports whether the run has ended as UNKNOWN.
     pub fn is_unknown(&self) -> bool {
         matches!(self, RunState::Ended { ending: Ending::Unknown(_), .. })
     }

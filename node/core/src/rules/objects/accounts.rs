@@ -10,7 +10,7 @@ use crate::data::object::{Object, ObjectKind, ObjectName};
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Refuses a token that its account cannot have. Removes those of the account that are of no use any more.
+    /// Refuses a token whose account is missing or full, or whose hash is taken. Deletes the account's long-expired tokens.
     pub(crate) fn make_room_for(&mut self, token: &Token) -> Result<(), Rejection> {
         let (account, own) = (&token.account, ObjectName::Token(token.account.clone(), token.hash));
         let owner = ObjectName::Account(account.clone());

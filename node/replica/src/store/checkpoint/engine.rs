@@ -20,7 +20,7 @@ use crate::store::{BlockKey, StoreError, files};
 const CACHE_BYTES: u64 = 16 << 20;
 /// A message larger than a quarter of a segment becomes a blob file (CHECK-2).
 const SEGMENT_BYTES: usize = 4 << 20;
-/// Most values of a leaf. sled splits one at more than 16, and a few more may arrive before that.
+/// The most values of a leaf. sled splits one at more than 16, and a few more may arrive before that.
 const LEAF_VALUES_MAX: usize = 20;
 /// The largest value that we store. A leaf full of them, with keys and headers, still fits into a
 /// quarter of a segment. Readers take values of any size.
@@ -28,7 +28,7 @@ pub(super) const CHUNK_BYTES: usize = 8 << 10;
 const _: () = assert!((CHUNK_BYTES + 64) * LEAF_VALUES_MAX < SEGMENT_BYTES / 4);
 /// Longest wait for sled's own threads to release its file. They take milliseconds.
 const LET_GO_MAX: Duration = Duration::from_secs(5);
-/// Most steps of [`free_replaced`]. Each one frees some hundred values. A checkpoint of a million
+/// The most steps of [`free_replaced`]. Each one frees some hundred values. A checkpoint of a million
 /// schedules takes fewer.
 const FREE_STEPS_MAX: u32 = 10_000;
 /// Look-ups of each value that was read or written (CHECK-9). A leaf has eight values or more, as a rule.

@@ -72,9 +72,9 @@ pub struct WalOptions {
     pub segment_bytes: u64,
     /// Bytes of a segment that are filled with zeros ahead of the batches.
     pub grow_bytes: u64,
-    /// Most bytes that one sync covers. A single request may have more.
+    /// The most bytes that one sync covers. A single request may have more.
     pub batch_bytes_max: u64,
-    /// Most bytes that wait for the disk before `append` blocks.
+    /// The most bytes that wait for the disk before `append` blocks.
     pub queue_bytes_max: u64,
     /// Idle time after which the durable end and the committed hint are synced too.
     pub idle_sync_after: Duration,

@@ -5,7 +5,7 @@ use belfry_core::{Schedule, ScheduleId, State};
 
 use crate::api::runs::Scope;
 
-/// Most schedules of a namespace that each slice lists and sorts. A larger one is picked out of all schedules.
+/// The most schedules of a namespace that each slice lists and sorts. A larger one is picked out of all schedules.
 const LISTED_MAX: usize = 5000;
 
 /// A place in that order.
