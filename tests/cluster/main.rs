@@ -30,6 +30,6 @@ mod members {
 }
 
 mod restores {
-    mod recovery;
     mod releases;
+    mod snapshots;
 }
