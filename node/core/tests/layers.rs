@@ -148,27 +148,43 @@ fn no_further_subjects_call_each_other_both_ways() {
 /// The header of a subject names its fields after the words "in each schedule". This finds the usual forms of a write.
 #[test]
 fn a_field_of_a_schedule_is_written_by_the_subject_that_claims_it() {
-    const HOLDERS: [&str; 7] = ["schedule", "item", "group", "declared", "_mut(id)", "rare", "counters"];
-    const WRITES: [&str; 9] =
-        ["=", "+=", "-=", ".take(", ".clone_from(", ".extend(", ".insert(", ".retain(", ".clear("];
+    const WRITES: [&str; 10] = [
+        "=",
+        "+=",
+        "-=",
+        ".take(",
+        ".clone_from(",
+        ".extend(",
+        ".insert(",
+        ".retain(",
+        ".clear(",
+        ".get_or_insert",
+    ];
+    /// Variables of other types that have a field of such a name.
+    const RUNS: [&str; 2] = ["run", "last"];
     let subjects = subjects();
     let mut owners = BTreeMap::new();
     for (subject, _) in &subjects {
         let text =
             fs::read_to_string(format!("{}/src/rules/{subject}/mod.rs", env!("CARGO_MANIFEST_DIR"))).unwrap();
-        let Some((_, claim)) = text.split("\n\n").next().unwrap().split_once("in each schedule") else {
-            continue;
-        };
-        owners.extend(claim.split('`').skip(1).step_by(2).map(|field| (field.to_owned(), subject)));
+        let text = text.replace("\n//! ", " ");
+        let Some((_, claim)) = text.split_once("in each schedule") else { continue };
+        let fields = claim.lines().next().unwrap().split('`').skip(1).step_by(2);
+        owners.extend(fields.map(|field| (field.to_owned(), subject)));
     }
     assert_eq!(owners["watermark"], "firing");
     for (subject, code) in &subjects {
-        let code = without_blanks(code).replace("==", " ").replace("=>", " ");
+        let code = code.replace("==", "is").replace("=>", "then");
         for (field, owner) in owners.iter().filter(|(_, owner)| **owner != subject) {
             for (at, access) in code.match_indices(&format!(".{field}")) {
-                let is_write = HOLDERS.iter().any(|holder| code[..at].ends_with(holder))
-                    && WRITES.iter().any(|write| code[at + access.len()..].starts_with(write));
-                assert!(!is_write, "rules/{subject} writes `{field}`: call a function of rules/{owner}");
+                let (before, holder) = code[..at].rsplit_once(' ').unwrap();
+                let after = code[at + access.len()..].trim_start();
+                let is_borrowed = before.ends_with("&mut") && after.starts_with([',', ';', ')', '{']);
+                let is_write = is_borrowed || WRITES.iter().any(|write| after.starts_with(write));
+                assert!(
+                    !is_write || RUNS.contains(&holder),
+                    "rules/{subject} writes `{holder}.{field}`: call a function of rules/{owner}"
+                );
             }
         }
     }

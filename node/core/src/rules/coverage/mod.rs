@@ -1,7 +1,8 @@
 //! Coverage: which periods are done, owed, excused or stale, and which window a run gets.
 //!
-//! This folder owns [`CoverageIndex`], and in each schedule `coverage` and `handed_until`. That time only moves on, except
-//! before the first window.
+//! This folder owns [`CoverageIndex`], and in each schedule `coverage` and `handed_until`.
+//!
+//! Any subject may move that time on, through `hand_out`. It goes back only before the first window.
 
 mod bookings;
 mod dismissals;
