@@ -42,7 +42,7 @@ api='proto/proto proto/src'
 sdk="$api client/every-field.txt tests/sdks/conformance/src docs/protocol.md docs/reference/executors.md"
 rust_sdk='client/sdk/src client/sdk/Cargo.toml proto/trust node/schedule/src node/timing/src Cargo.lock'
 python_tools='client/python/requirements.txt client/python/pyproject.toml'
-harness="tests/harness/python tests/pyproject.toml tests/run $python_tools"
+harness="tests/harness/python tests/conftest.py tests/pyproject.toml tests/run $python_tools"
 cli=client/cli/src/commands
 executor="client/executor/src client/sdk/src/executor $cli/executor"
 
@@ -79,7 +79,7 @@ with program host-tools python-tools part cron 'tests/hosts/cron/run' \
 with program tools python-tools part archive 'tests/cluster/archives/install.sh && tests/run tests/cluster/archives' \
     "$api $cli/archive tests/cluster/archives docs/history.md $harness"
 with program host-tools part kubernetes 'tests/hosts/kubernetes/run' \
-    "tests/hosts/kubernetes tests/pyproject.toml deploy/helm deploy/kubernetes deploy/image client/kube client/import/src $executor
+    "tests/hosts/kubernetes $harness deploy/helm deploy/kubernetes deploy/image client/kube client/import/src $executor
     $cli/kubernetes node/server/src/admin node/server/src/config
     node/replica/src/raft/members.rs node/replica/src/raft/bootstrap.rs node/replica/src/raft/joining.rs"
 with program host-tools part packages 'deploy/package-check.sh' \

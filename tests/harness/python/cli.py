@@ -16,6 +16,8 @@ from harness.python.processes import Process, end
 from harness.python.times import PATIENCE, until
 
 Json = dict[str, Any]
+# The clusters that have not been closed.
+OPEN: set["Cli"] = set()
 
 
 class Cli(ABC):
@@ -32,6 +34,7 @@ class Cli(ABC):
         self.retries = False
         self.children: list[Process] = []
         self.last_answer = ""
+        OPEN.add(self)
 
     @abstractmethod
     def login(self, account: str | None = None) -> dict[str, str]:
@@ -91,5 +94,6 @@ class Cli(ABC):
         return "\n\n".join([self.last_answer, *logs])
 
     def close(self) -> None:
+        OPEN.discard(self)
         for child in self.children:
             end(child, signal.SIGKILL)

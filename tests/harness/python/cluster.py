@@ -246,7 +246,10 @@ def started(folder: Path, count: int, *settings: str) -> Iterator[Cluster]:
         cluster.retries = True
         cluster.start(cluster.nodes)
         cluster.wait_for_voters(count)
-        yield cluster
+        try:
+            yield cluster
+        finally:
+            print(cluster.last_words(), file=sys.stderr)
 
 
 @contextmanager

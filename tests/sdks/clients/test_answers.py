@@ -79,7 +79,7 @@ def by_rest(cluster: DevCluster, question: str, name: str) -> str:
         headers = {"content-type": "application/json", "belfry-level": level}
         request = urllib.request.Request(f"http://{cluster.web}/v1/{path}", data, headers)
         try:
-            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=PATIENCE) as answer:
                 return json.load(answer)
         except urllib.error.HTTPError as refusal:
             if refusal.code not in (503, 504) or tries == 1:
@@ -95,15 +95,19 @@ def by_rest(cluster: DevCluster, question: str, name: str) -> str:
         runs = call(f"{name}:trigger", {})["item_runs"]
         until("the end of all items", lambda: all(call(run)["state"] not in ("DUE", "RUNNING") for run in runs))
         return "SUCCEEDED" if all(call(run)["state"] == "SUCCEEDED" for run in runs) else "FAILED"
-    while (report := call(f"{name}:report?summarize=true")).get("verdict") in (None, "INCOMPLETE"):
-        time.sleep(0.2)
+
+    def complete() -> Any:
+        report = call(f"{name}:report?summarize=true")
+        return None if report.get("verdict") in (None, "INCOMPLETE") else report
+
+    report = until("a complete report", complete)
     return f"{report['schedules'][0].get('discrepancy_count', 0)},{report['verdict']}"
 
 
 def by_python(cluster: DevCluster, question: str, name: str) -> str:
     client = belfry.Client(cluster.endpoint)
     if question == "trigger":
-        return str(client.trigger(name).wait().state)
+        return str(client.trigger(name).wait(PATIENCE).state)
     try:
         client.repeat(name, reason="check")
     except belfry.FailedPrecondition as refusal:
@@ -147,7 +151,7 @@ def test_no_client_pays_twice(cluster: DevCluster, tmp_path: Path) -> None:
     [run] = cluster.ask("run", "list", "pay")["runs"]
     check(cluster, "repeat", run["name"], "RUN_UNKNOWN")
     # One UNKNOWN run among several stops the whole command.
-    other = belfry.Client(cluster.endpoint).trigger(create(cluster, "other", "--command", "false")).wait()
+    other = belfry.Client(cluster.endpoint).trigger(create(cluster, "other", "--command", "false")).wait(PATIENCE)
     assert cluster.call("run", "repeat", other.name, run["name"], "--unless-served", "--reason", "both").returncode == 1
     assert len(cluster.ask("run", "list", "other")["runs"]) == 1
     belfry.Client(cluster.endpoint).resolve(run["name"], "did-run", reason="the bank has it")
