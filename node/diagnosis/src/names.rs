@@ -1,9 +1,9 @@
 //! Parses and formats resource names, such as `namespaces/{namespace}/schedules/{schedule}/runs/{run}`, and names reasons and events.
 //! The parameter `max` of a parser is the longest segment that it accepts, in bytes.
 //!
-//! The id of a run is its nominal time in UTC: `20261123T020000Z` or `20261123T020000.123Z`. A triggered or
-//! resumed run has `-manual` behind it, a run of the seventh backfill of the cluster `-backfill7`, and a repeat
-//! `-repeat` with its own number.
+//! The id of a run is its nominal time in UTC: `20261123T020000Z` or `20261123T020000.123Z`. A run that a trigger or
+//! a resume has made has `-manual` behind it, a run of the seventh backfill of the cluster `-backfill7`, and a repeat
+//! `-repeat` with the number of its own row.
 //!
 //! - NAME-1: each resource has exactly one name: parsing a text and writing it again gives the same text.
 
@@ -278,12 +278,12 @@ pub fn own_key_of(run: &pb::Run) -> String {
     joined([&run.schedule_uid, "-", last_segment(&run.name)])
 }
 
-/// The key that names the work of a run (KEY-1).
+/// The key that names the work of a run (KEY-1). The failed run of 1 June and its repair have the same one.
 pub fn period_key(schedule: &Schedule, run: &Run) -> String {
     RunIds::default().key(schedule, RunKey { nominal_at: run.nominal_at, series: run.keys().period })
 }
 
-/// The key that all attempts of a run share (KEY-2).
+/// The key that all attempts of a run share (KEY-2). A repair has a new one, unless the attempt before it is in doubt.
 pub fn idempotency_key(schedule: &Schedule, run: &Run) -> String {
     RunIds::default().idempotency_key(schedule, run)
 }

@@ -1,6 +1,6 @@
 //! The facts about the recovery of a cluster: its last snapshot, the pause after a restore, and a set-back.
 //!
-//! A *set-back* is a restore that Belfry did not make: the data folders are older copies, as those of restored machines.
+//! A *set-back* is a restore that Belfry did not make: the data folders are older copies, for example from disk snapshots.
 
 use arcstr::ArcStr;
 
@@ -22,20 +22,23 @@ pub struct Recovery {
 /// A set-back that the cluster has noticed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct SetBack {
-    /// The date of the copy. It is unknown if an earlier leader has written to the copy.
+    /// The date of the copy. It is unknown if an earlier leader has written to the copy, because that gives it a newer date.
     pub from: Option<UnixMillis>,
-    /// The end of the time that counts as possibly done.
+    /// The periods from the date of the copy until this time count as possibly done.
     pub until: UnixMillis,
     /// Number of the runs of that time that had begun again before the cluster noticed.
     pub doubled: u64,
 }
 
-/// A leader's proof that its cluster had gone further than its log.
+/// A leader's proof that its cluster once had log entries that are now lost.
+///
+/// The disks are copied at 02:00 (`from`). An executor last hears from the cluster at 05:00 (`seen_at`). At 06:00 the nodes start from the
+/// copies, and that executor connects again.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LostHistory {
     /// The id of the cluster.
     pub cluster: ArcStr,
-    /// The time of the last restore in the leader's state. A second proof of one set-back finds another, and changes nothing.
+    /// The time of the last restore in the leader's state. The first proof is recorded as a restore, so a second one no longer matches.
     pub expected: Option<UnixMillis>,
     /// The time of the last restore in the lost history.
     pub restored_at: Option<UnixMillis>,

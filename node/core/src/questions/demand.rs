@@ -1,4 +1,4 @@
-//! The bytes and the work that the action of a caller will take, about. The API asks before it proposes the action.
+//! Estimates the bytes and the work that the action of a caller will take. The API asks before it proposes the action.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
 //! The questions: plans, forecasts and checks that read a state and never change it.
 //!
-//! Their answers become commands or words. No rule depends on them, so nodes of two releases may answer differently.
+//! An answer becomes text, or a command that one node proposes. No rule asks a question, so nodes of two releases may answer differently.
 
 pub mod archive_pages;
 pub mod consequences;

@@ -262,7 +262,7 @@ fn incident_4_new_unknown_runs_open_an_incident_that_ends_by_itself() {
 fn incident_4_a_full_channel_still_opens_one() {
     let phase = |count: u32| {
         let mut seen = lost(0..count).unwrap();
-        seen.unsettled.iter_mut().for_each(|run| run.id.0 += run.run_id.0);
+        seen.unsettled.iter_mut().for_each(|run| run.schedule_id.0 += run.run_id.0);
         seen.found.extend((0..u64::from(count)).map(failing));
         (i64::from(count) * 70, Some(seen))
     };
@@ -457,7 +457,7 @@ fn incident_4_a_schedule_that_loses_each_run_wakes_ever_more_rarely_and_delays_n
     for minute in 1..=150 {
         let mut seen = lost(0..=minute).unwrap();
         if minute == 150 {
-            seen.unsettled[150].id.0 += 1;
+            seen.unsettled[150].schedule_id.0 += 1;
         }
         for after in [0, 4000] {
             decide(

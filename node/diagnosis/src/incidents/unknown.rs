@@ -4,7 +4,7 @@
 //!   has acknowledged an older one.
 //!
 //! A payout is lost at 02:00 and opens an incident. Two more are lost at 05:00, and open a second one together. Each
-//! incident follows only its own runs.
+//! incident follows only its own runs. It is *announced* once its first message is sent (`told_count`), and its `members` are schedules.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,10 +17,10 @@ use belfry_proto::v1::concern::Cause;
 use super::{UPDATE_EVERY, new_incident, pack, resolution, unpack};
 use crate::now::{Findings, cause_of};
 
-/// The most announced incidents about UNKNOWN runs. They do not count against the limit for other incidents.
+/// Limit on the announced incidents about UNKNOWN runs. They do not count against the limit for other incidents.
 pub(super) const ANNOUNCED_MAX: usize = 20;
 
-/// An incident with more runs forgets the settled ones, which only its resolution needs.
+/// An incident with more runs than this forgets the settled ones. Only its closing message reads them.
 const REMEMBERED_MAX: usize = 64;
 
 /// The shortest time between two new incidents for one schedule. The index is the number of its open incidents.
@@ -55,11 +55,12 @@ pub(super) fn assign_runs(memory: &mut ChannelMemory, uid: u64, judgement: &Find
         if incident.runs.is_empty() {
             incident.runs = pack(&runs_of_level_7(incident, judgement));
         }
-        let left: Vec<_> = unpack(&incident.runs).filter(|run| new.remove(run)).collect();
-        if !left.is_empty() {
+        // Takes the runs that this incident covers out of the new ones.
+        let unsettled: Vec<_> = unpack(&incident.runs).filter(|run| new.remove(run)).collect();
+        if !unsettled.is_empty() {
             announced.push(index);
             if incident.runs.len() > REMEMBERED_MAX {
-                incident.runs = pack(&left);
+                incident.runs = pack(&unsettled);
             }
         }
     }
@@ -92,7 +93,7 @@ pub(super) fn may_open(incidents: &[Incident], judgement: &Findings, now: UnixMi
     }
     let runs: BTreeSet<_> = unpack(&unannounced.runs).collect();
     judgement.unsettled.iter().filter(|run| runs.contains(&run.run_id.0)).any(|run| {
-        let own = || announced.iter().filter(|(_, members)| members.contains(&run.id.0));
+        let own = || announced.iter().filter(|(_, members)| members.contains(&run.schedule_id.0));
         let gap = GAPS[own().count().min(GAPS.len() - 1)];
         own().all(|(age, _)| *age >= gap)
     })
@@ -102,8 +103,10 @@ pub(super) fn may_open(incidents: &[Incident], judgement: &Findings, now: UnixMi
 fn runs_of_level_7(incident: &Incident, judgement: &Findings) -> BTreeSet<u64> {
     let members: BTreeSet<_> = unpack(&incident.members).collect();
     let announced_at = UnixMillis(incident.last.as_ref().map_or(0, |last| last.unix_ms));
-    let runs =
-        judgement.unsettled.iter().filter(|run| run.since <= announced_at && members.contains(&run.id.0));
+    let runs = judgement
+        .unsettled
+        .iter()
+        .filter(|run| run.since <= announced_at && members.contains(&run.schedule_id.0));
     runs.map(|run| run.run_id.0).collect()
 }
 

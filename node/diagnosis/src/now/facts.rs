@@ -308,7 +308,7 @@ pub(super) struct SlowRun {
 /// An UNKNOWN run, which a person has yet to settle.
 #[derive(Clone, Debug)]
 pub struct UnknownRun {
-    pub(crate) id: ScheduleId,
+    pub(crate) schedule_id: ScheduleId,
     pub(crate) run_id: RunId,
     pub(super) schedule: String,
     pub(super) run: NamedRun,
@@ -539,7 +539,7 @@ impl UnknownRun {
         let names = run.state.lease().map(|lease| [&lease.executor_name, &lease.executor]);
         let name = names.into_iter().flatten().find(|name| !name.is_empty());
         Some(Self {
-            id: schedule.id,
+            schedule_id: schedule.id,
             run_id: run.id,
             schedule: names::schedule_name(&schedule.key),
             run: named_run(schedule, run),

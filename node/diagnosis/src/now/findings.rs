@@ -161,7 +161,7 @@ impl Finding {
         }
         let suspects = || affected.schedules.values().flatten();
         let mut members: BTreeSet<_> = suspects().map(|suspect| suspect.id.0).collect();
-        members.extend(affected.unsettled.iter().map(|run| run.id.0));
+        members.extend(affected.unsettled.iter().map(|run| run.schedule_id.0));
         let detail = match problem {
             Problem::Alike { message, .. }
             | Problem::OpenHandOver { command: message }

@@ -1,4 +1,4 @@
-//! Finds the problems in the [`Facts`], groups the schedules that share one, and sorts them by urgency.
+//! Finds the problems in the [`Facts`], groups the schedules that share one, and sorts them by urgency. [The parent](super) has the terms.
 //!
 //! - ATTENTION-1: a schedule is named only under its main cause. If no executor takes its runs, it is not overdue as well. Work that
 //!   is slow, stale, doubled, merged, frozen, late for its deadline or UNKNOWN is reported in addition.
@@ -40,7 +40,7 @@ const LONG_PAUSE: Duration = Duration::from_secs(24 * 3600);
 /// A channel fails for this long before that is a cause. The restart of a receiver takes less.
 const CHANNEL_GRACE: Duration = Duration::from_secs(60);
 
-/// The expiry of a token is a cause for this long before and after it. A token with less than twice this lifetime is taken to be
+/// The expiry of a token is a cause for this long before and after it. A token that is valid for less than twice as long is taken to be
 /// temporary, and is never a cause.
 const TOKEN_NOTICE: Duration = Duration::from_secs(7 * 24 * 3600);
 
@@ -134,7 +134,7 @@ pub(super) enum Problem {
     CalendarEnding { calendar: String, last_day: String, has_ended: bool },
     /// The last token of an account has expired, or soon will.
     TokenExpiring { account: String, at: UnixMillis, has_expired: bool },
-    /// An import from another scheduler has not finished. `command` names it and its host, as the reason of the hold does.
+    /// An import from another scheduler has not finished. `command` names the import and its host.
     OpenHandOver { command: String },
     /// A pause without an end has lasted for longer than [`LONG_PAUSE`].
     LongPause { actor: String, reason: String },
@@ -190,14 +190,15 @@ impl<'a> Affected<'a> {
     ) {
         self.add(suspect.name.clone(), Some(suspect), run, since);
         self.held_up.push(&suspect.holds_up);
-        let is_missing = match &problem {
+        // Owed work asks for an executor only if it was missed for want of one.
+        let may_need_executor = match &problem {
             Problem::OwedWork { .. } => {
                 let is_missed = suspect.owed.as_ref().is_some_and(|one| one.kind == OwedKind::Missed);
                 is_missed && no_executor(suspect, executors).is_some()
             }
             _other => true,
         };
-        if is_missing {
+        if may_need_executor {
             self.needs.insert(&suspect.need);
         }
         if problem.cause() == Cause::NoExecutor && self.refusal.is_none() {
@@ -213,10 +214,10 @@ impl<'a> Affected<'a> {
 
     /// The number of schedules that wait in a chain, and whether there may be more.
     pub(super) fn held_up_count(&self) -> (u64, bool) {
-        let mut searches = self.held_up.clone();
-        searches.dedup_by(|one, next| std::ptr::eq(*one, *next));
-        let schedules: BTreeSet<_> = searches.iter().flat_map(|it| &it.schedules).collect();
-        (schedules.len() as u64, searches.iter().any(|it| it.is_partial))
+        let mut held_up = self.held_up.clone();
+        held_up.dedup_by(|one, next| std::ptr::eq(*one, *next));
+        let schedules: BTreeSet<_> = held_up.iter().flat_map(|it| &it.schedules).collect();
+        (schedules.len() as u64, held_up.iter().any(|it| it.is_partial))
     }
 
     /// The schedules that the concern names, beginning with the example.
@@ -389,7 +390,7 @@ impl Problem {
     }
 }
 
-/// The connected and the refused executors, if they are known.
+/// The connected and the refused executors, if they are known. A refused one is `draining`, so it fits no run.
 type Executors<'a> = Option<&'a [pb::ExecutorStatus]>;
 
 /// A problem as one schedule has it, with the run that shows it and the time when it began.
@@ -434,6 +435,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Problem, Affected<'_>)> {
         own.map(move |symptom| (suspect, alike(&symptom.0, suspect), symptom))
     });
     let symptoms: Vec<_> = symptoms.collect();
+    // Alike symptoms become one problem if at least two schedules have them. The items of a group count as one schedule.
     let mut sharing = BTreeMap::<Problem, BTreeSet<&str>>::new();
     for (suspect, alike) in symptoms.iter().filter_map(|(suspect, alike, _)| Some((*suspect, alike.clone()?)))
     {
@@ -489,7 +491,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Problem, Affected<'_>)> {
 }
 
 pub(super) fn concern(problem: &Problem, affected: &Affected<'_>) -> pb::Concern {
-    let groups = words::steps(problem, affected);
+    let step_groups = words::steps(problem, affected);
     // If items share a problem, the sentence names the example item instead of the group.
     let of_example = affected
         .named()
@@ -501,13 +503,13 @@ pub(super) fn concern(problem: &Problem, affected: &Affected<'_>) -> pb::Concern
         subject: problem.subject(),
         text: further.fold(words::text(&of_example, affected), |text, more| text + more)
             + &words::held_up_clause(affected),
-        remedy: groups.first().map(|steps| crate::words::steps(steps)).unwrap_or_default(),
+        remedy: step_groups.first().map(|steps| crate::words::steps(steps)).unwrap_or_default(),
         since: affected.since.map(wire::timestamp),
         schedule_count: affected.schedules.len() as u64,
         schedules: affected.named().map(|(name, _)| name.to_owned()).collect(),
         runs: affected.runs.iter().map(|Reverse((_, name))| name.clone()).collect(),
         can_wait: problem.can_wait(),
-        steps: groups.concat(),
+        steps: step_groups.concat(),
         card: None,
     }
 }
@@ -534,11 +536,13 @@ fn of_nodes(facts: &Facts) -> impl Iterator<Item = (Problem, Option<UnixMillis>)
     let Facts { now, is_led, .. } = *facts;
     let voters = facts.nodes.iter().filter(|node| node.votes);
     let (all, away) = (voters.clone().count(), voters.filter(|node| node.is_away).count());
-    let is_last_spare = all - away <= all / 2 + 1;
-    let would_gain = is_led && (all - away) / 2 < all / 2 && all - away >= 3;
+    let (up, majority) = (all - away, all / 2 + 1);
+    let is_last_spare = up <= majority;
+    // Four voters need three for a majority. Without the one that is away, the other three need only two.
+    let removal_helps = is_led && up / 2 + 1 < majority && up >= 3;
     facts.nodes.iter().flat_map(move |node| {
         let away = node.is_away.then(|| {
-            let (address, is_surplus) = (node.address.clone(), node.votes && would_gain);
+            let (address, is_surplus) = (node.address.clone(), node.votes && removal_helps);
             let problem = Problem::NodeAway { node: node.id, address, is_last_spare, is_surplus, is_led };
             (problem, node.silent_for.map(|silent| now.minus(silent)))
         });
@@ -614,6 +618,7 @@ fn stale(suspect: &Suspect) -> Option<Symptom> {
     Some((problem, stale.run.clone().map(|run| (stale.first, run)), stale.first))
 }
 
+/// Finds a run that is late for its deadline, or else one with a deadline that was skipped.
 fn late(suspect: &Suspect) -> Option<Symptom> {
     let Some(late) = &suspect.late else {
         let run = suspect.skipped.as_ref()?;
@@ -622,7 +627,8 @@ fn late(suspect: &Suspect) -> Option<Symptom> {
     Some((Problem::Late { cause: late.cause, schedule: suspect.name.clone() }, late.run.clone(), late.since))
 }
 
-/// Finds the main cause of a schedule (ATTENTION-1). The chains of `or` and `or_else` give the order of precedence.
+/// Finds the main cause of a schedule (ATTENTION-1). An automatic pause and an open hand-over come first. The chains of `or` and
+/// `or_else` give the order of the others.
 fn main_symptom(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Option<Symptom> {
     let name = || suspect.name.clone();
     let owed = || {
@@ -698,7 +704,7 @@ fn of_wait(
     if has_waited && let Some(limit @ Limit::PoolPaused { .. }) = &waiting.limit {
         return symptom(Problem::Limit { pool: pool(), limit: limit.clone() });
     }
-    if (has_waited || waiting.is_overdue && waiting.may_begin)
+    if (has_waited || (waiting.is_overdue && waiting.may_begin))
         && let Some(problem) = no_executor(suspect, executors)
     {
         return symptom(problem);

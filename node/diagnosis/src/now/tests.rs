@@ -310,7 +310,7 @@ fn a_pause_is_a_concern_if_it_seems_forgotten() {
 fn unknown_runs_are_grouped_by_executor() {
     let lost = |schedule: &str, at: i64, executor: &str| UnknownRun {
         holds_up: Default::default(),
-        id: belfry_core::ScheduleId(0),
+        schedule_id: belfry_core::ScheduleId(0),
         run_id: belfry_core::RunId(at.unsigned_abs()),
         schedule: format!("namespaces/ops/schedules/{schedule}"),
         run: (UnixMillis(at), format!("namespaces/ops/schedules/{schedule}/runs/{at}")),
@@ -659,7 +659,7 @@ fn attention_3_sentence_output_and_step_have_one_subject() {
 pub(crate) fn lost(runs: impl IntoIterator<Item = u32>) -> Option<super::Findings> {
     let unsettled = |number: u32| UnknownRun {
         holds_up: Default::default(),
-        id: belfry_core::ScheduleId(999),
+        schedule_id: belfry_core::ScheduleId(999),
         run_id: belfry_core::RunId(number.into()),
         schedule: "namespaces/ops/schedules/pay".into(),
         run: (UnixMillis(number.into()), format!("namespaces/ops/schedules/pay/runs/{number}")),

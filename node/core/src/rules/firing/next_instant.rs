@@ -3,6 +3,7 @@
 //! A command that moves or ends instants is rejected as `NotCaughtUp` while an instant up to now has no row. The API
 //! lets the ticker go first and tries again. So no edit loses an instant (LEDGER-2).
 //!
+//! The *watermark* is the time up to which a schedule's instants are dealt with: none of them gets a row any more.
 //! The next instant is *outdated* if a calendar has changed since it was computed. The leader then computes it again.
 
 use crate::data::command::{Outcome, Rejection, Retime, Retimed, ScheduleChange};
@@ -16,8 +17,8 @@ use crate::data::tables::DueIndex;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Refuses a next instant that a schedule cannot move to now. Gives the instant if it has passed.
-    pub(crate) fn may_retime(
+    /// Refuses a next instant that a schedule cannot move to now. Returns the instant if it has passed.
+    pub(crate) fn check_retime(
         &self,
         id: ScheduleId,
         next: Option<UnixMillis>,
@@ -28,15 +29,16 @@ impl Step<'_> {
         Ok(passed)
     }
 
-    /// Moves the next instant. The instants up to now are done with.
+    /// Moves the next instant for a new timing, and the watermark to the time from which that timing counts.
     pub(crate) fn retime(&mut self, id: ScheduleId, next: Option<UnixMillis>) {
         if !self.state.has(Feature::Coverage) {
             return self.retime_until_6(id, next);
         }
         self.move_next(id, next);
         if let Some(retired_at) = self.state.slots[&id].schedule.retired_at() {
-            // OWNER-3. A schedule for the 1st is retired on 20 June, and returns as one for the 15th: 15 June is not due.
-            // An item that has missed no instant of its group takes the new timing as the other items do.
+            // OWNER-3: the new timing counts from the retirement. A schedule for the 1st is retired on 20 June, and returns on
+            // 20 July as one for the 15th. It has missed 15 July, but not 15 June.
+            // An item whose group goes on, and has not fired since, has missed nothing. Its new timing counts from now.
             let group = &self.state.slots[&self.state.declared(id)].schedule;
             let after =
                 if group.is_retired() || group.handed_until > retired_at { retired_at } else { self.now };
@@ -111,8 +113,8 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// The next instant if it has passed, as that of a one-off which was asked for late. It is refused if a schedule of
-    /// this name has had it, and below feature level 7.
+    /// Returns the next instant if it has passed, as that of a one-off which was asked for late. Refuses it if a schedule of
+    /// this name has already fired at it. Levels below 7 refuse each past instant.
     pub(crate) fn passed(
         &self,
         key: &ScheduleKey,
@@ -174,20 +176,20 @@ impl State {
         Ok(())
     }
 
-    /// Reports whether the timing of a new definition names no instant for now: all of its runs have begun,
-    /// or its fixed delay counts from the end of a run that is open or waits.
-    pub(crate) fn waits_for_its_end(&self, id: ScheduleId, definition: &Definition) -> bool {
+    /// Reports whether a new definition gets no next instant for now: it has begun all runs that `max_runs` allows, or its
+    /// fixed delay counts from the end of a run that is open or waits.
+    pub(crate) fn withholds_next_instant(&self, id: ScheduleId, definition: &Definition) -> bool {
         let slot = &self.slots[&id];
         let begun = slot.schedule.counters.begun;
         let exhausted = definition.max_runs.is_some_and(|max| begun >= max);
-        let counting = definition.timing.fixed_delay.is_some()
+        let delay_waits = definition.timing.fixed_delay.is_some()
             && slot.lanes().delays_timing()
             && !self.counts_delay(id, definition);
-        exhausted || counting
+        exhausted || delay_waits
     }
 
-    /// Makes room for an instant that has passed, so that it gets a row. As the first one it gets a window, too: time
-    /// that was handed out is never taken back.
+    /// Moves the watermark before an instant that has passed, so that it gets a row. If the schedule has never had a run, its first
+    /// window starts before that instant, too. Otherwise the windows stay, because earlier runs stand for that time.
     pub(crate) fn go_back_before(&mut self, id: ScheduleId, at: UnixMillis) {
         let slot = self.slot_mut(id);
         slot.schedule.watermark = UnixMillis(at.0 - 1);
@@ -245,7 +247,7 @@ impl State {
         self.slot_mut(id).schedule.timed_with = calendars;
     }
 
-    /// Stores the occurrences of a moving timing that have passed.
+    /// Stores the days that have had their row, for a timing whose instants a calendar can move. The leader encodes and reads them.
     pub(crate) fn set_occurrences(&mut self, id: ScheduleId, occurrences: Vec<u8>) {
         self.slot_mut(id).schedule.change_rare(|rare| rare.occurrences = occurrences);
     }

@@ -126,7 +126,7 @@ impl Step<'_> {
         }
         if let Retime::From(next) = retime_of(&self.state.slots[&group].schedule, retime) {
             added.iter().try_for_each(|item| self.passed(&key.with_item(item), next).map(drop))?;
-            kept.iter().try_for_each(|id| self.may_retime(*id, next).map(drop))?;
+            kept.iter().try_for_each(|id| self.check_retime(*id, next).map(drop))?;
         }
         let outcome = self.act_alone(action)?;
         let reason = if each.is_roster { "the schedule moved to another pool" } else { WAS_REMOVED };

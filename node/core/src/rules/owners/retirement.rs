@@ -106,7 +106,7 @@ impl Step<'_> {
 
     fn restart_timing(&mut self, id: ScheduleId, next: Option<UnixMillis>, timed_with: Revision) {
         let definition = &self.state.slots[&id].schedule.definition;
-        if definition.timing_upstream().is_none() && !self.state.waits_for_its_end(id, definition) {
+        if definition.timing_upstream().is_none() && !self.state.withholds_next_instant(id, definition) {
             self.move_next(id, next);
             self.state.set_timed_with(id, timed_with);
             self.state.watch_calendars(id);

@@ -101,8 +101,8 @@ impl Step<'_> {
             None => retime_of(&self.state.slots[&id].schedule, retime),
         };
         if let Retime::From(next) = retime {
-            let passed = self.may_retime(id, next)?;
-            let waits = self.state.waits_for_its_end(id, &definition);
+            let passed = self.check_retime(id, next)?;
+            let waits = self.state.withholds_next_instant(id, &definition);
             if let Some(rows) = self.state.slots[&id].schedule.unmoved_rows(&definition.timing) {
                 self.state.set_occurrences(id, rows);
             }
