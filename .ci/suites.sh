@@ -28,13 +28,13 @@ with build always tests 'cargo test --workspace --locked --no-fail-fast'
 # At the lowest priority a seed can wait ten minutes for a processor, which is no hang.
 with build always simulation '"$(tests/harness/program.sh sim)" --fixed --seconds 20 --watchdog-seconds 2400'
 with build always conformance '.ci/suite conformance'
-with build tools always system '.ci/suite system'
+with build tools always cluster '.ci/suite cluster'
 with build tools always faults '.ci/suite faults crash failover kill log slow slow_link stall partition disk checkpoint clock --skip=after_a_failed_write'
 with build tools always loop-devices '.ci/suite faults power --only=after_a_failed_write'
 # These tests mostly wait for timers, so two halves run side by side.
 with build tools python-tools always accidents 'tests/run tests/cluster/restores/test_set_back.py &
     tests/run tests/cluster --ignore=tests/cluster/{archives,restores/test_set_back.py} || { wait; false; }; wait $!'
-with build always rolling '.ci/suite alone rolling'
+with build always rolling '.ci/suite long rolling'
 
 # Parts, with their files and those of their contract. The night tier finds a change of the node that breaks a part all the same.
 
@@ -54,7 +54,7 @@ with program part go 'client/go/check.sh' "$sdk client/go docs/go.md docs/receiv
 with program host-tools part java 'client/java/check.sh' "$sdk client/java docs/spring.md docs/reference/timings.md"
 with program tools part guest 'tests/sdks/guest/check.sh' \
     "Cargo.toml Cargo.lock proto client/sdk node/schedule node/timing tests/sdks/guest deploy/release.sh"
-with program part rust-examples '.ci/suite alone examples' "$api client/sdk tests/long/upgrades/examples.rs tests/harness/rust/examples.rs"
+with program part rust-examples '.ci/suite long examples' "$api client/sdk tests/long/upgrades/examples.rs tests/harness/rust/examples.rs"
 with program wheel npm-package part clients 'tests/run tests/sdks/clients' \
     "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/sdks/clients $harness
     client/go client/java/pom.xml client/java/sdk"
@@ -62,17 +62,17 @@ with program wheel part customers 'tests/run tests/sdks/http/test_customers.py' 
     "$api $rust_sdk client/executor/src/signed client/python/belfry client/python/src tests/sdks/http docs/customers.md docs/receivers $harness"
 
 with host-tools part dashboard 'node/page/check.sh' "$api node/page tests/hosts/provider tests/hosts/page"
-with program host-tools part browser '.ci/suite machine page causes logins' \
+with program host-tools part browser '.ci/suite hosts page causes logins' \
     "$api node/page node/server/src/web node/server/src/issuers tests/hosts/page* tests/hosts/causes.rs tests/hosts/logins.rs
     tests/harness/rust/browser.rs tests/harness/rust/prefix.rs tests/harness/rust/provider.rs tests/hosts/provider docs/month-end.md"
-with program host-tools part docker '.ci/suite machine endings proxies users namespaces' \
+with program host-tools part docker '.ci/suite hosts endings proxies users namespaces' \
     "$executor tests/hosts/endings.rs tests/hosts/proxies.rs tests/hosts/users.rs tests/hosts/namespaces.rs"
-with program host-tools part channels '.ci/suite machine notify receivers' \
+with program host-tools part channels '.ci/suite hosts notify receivers' \
     "node/server/src/notify node/server/src/outbound node/diagnosis/src/incidents tests/hosts/notify.rs tests/hosts/receivers.rs
     tests/harness/rust/receivers.rs tests/hosts/receivers"
-with program part security '.ci/suite alone securing strangers' \
+with program part security '.ci/suite long securing strangers' \
     'proto/trust node/server/src/access node/server/src/transport tests/long/upgrades/securing.rs tests/long/floods/strangers.rs tests/harness/rust/securing.rs'
-with program host-tools part timers '.ci/suite machine timers' 'client/import/src/systemd node/timing/src tests/hosts/timers.rs'
+with program host-tools part timers '.ci/suite hosts timers' 'client/import/src/systemd node/timing/src tests/hosts/timers.rs'
 with program host-tools python-tools part cron 'tests/hosts/cron/run' \
     "client/import $cli/import $executor node/core/src/rules/schedules/hand_overs.rs deploy/systemd tests/hosts/cron
     $harness"
@@ -122,7 +122,7 @@ with program host-tools nightly kubernetes-guides 'tests/hosts/kubernetes/run --
 
 with optimised tools nightly three-years 'BELFRY_BINARY=target/release/belfry tests/run tests/long/years/years.py'
 with program tools nightly power-cuts 'tests/cluster/faults/powercut.sh 40'
-with program nightly small-floods '.ci/suite alone backlog hosts limits plans'
+with program nightly small-floods '.ci/suite long backlog hosts limits plans'
 for load in flood backlog teams limits repair asleep 'quota --memory-mib 2048' 'churn --seconds 600'; do
     with optimised nightly "overload-${load%% *}" "target/release/overload $load"
 done
