@@ -167,6 +167,15 @@ impl Alone {
         }
     }
 
+    /// The concerns of a namespace, without the age of the zone data: that depends on the day of the test.
+    async fn concerns(&self, namespace: &str) -> Vec<pb::Concern> {
+        let request =
+            pb::GetAttentionRequest { parent: format!("namespaces/{namespace}"), ..Default::default() };
+        let mut concerns = self.runs().get_attention(request).await.unwrap().into_inner().concerns;
+        concerns.retain(|concern| concern.cause() != pb::concern::Cause::ZoneDataOld);
+        concerns
+    }
+
     pub(crate) async fn stop(self) {
         self.node.stop(Handover::Skip).await;
     }

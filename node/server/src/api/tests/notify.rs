@@ -273,11 +273,7 @@ async fn a_receiver_that_refuses_is_a_cause_and_an_edit_sends_its_messages() {
     hand.succeed(&leases).await;
     let refused =
         arrives(&hook, "410 Gone\r\ncontent-length: 22\r\n\r\nczNjcjN0\ninvalid_token").await.event();
-    let concern = async |namespace: &str| {
-        let request =
-            pb::GetAttentionRequest { parent: format!("namespaces/{namespace}"), ..Default::default() };
-        alone.runs().get_attention(request).await.unwrap().into_inner().concerns.pop()
-    };
+    let concern = async |namespace: &str| alone.concerns(namespace).await.pop();
     let told = until(async || concern("team").await).await;
     assert_eq!(told.cause(), Cause::ChannelFailing);
     assert_eq!(told.text, "Channel team/own cannot deliver its messages: 410 Gone: invalid_token");

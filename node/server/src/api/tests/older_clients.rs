@@ -74,11 +74,6 @@ async fn put_namespace(alone: &Alone, level: Option<&str>, strict_clients: bool)
         .strict_clients
 }
 
-async fn concerns(alone: &Alone) -> Vec<pb::Concern> {
-    let request = pb::GetAttentionRequest { parent: "namespaces/-".into(), ..Default::default() };
-    alone.runs().get_attention(request).await.unwrap().into_inner().concerns
-}
-
 #[belfry_limit::test(paused)]
 async fn sender_1_an_older_client_changes_only_what_it_can_see() {
     let alone = Alone::start().await;
@@ -105,7 +100,7 @@ async fn sender_1_an_older_client_changes_only_what_it_can_see() {
     let removal = pb::Schedule { status: stored.status.clone(), ..as_read_by(6, &stored) };
     let written = write(&alone, None, removal.clone()).await.unwrap();
     assert_eq!((written.timing, written.liveness), (removal.timing, removal.liveness));
-    assert_eq!(concerns(&alone).await, []);
+    assert_eq!(alone.concerns("-").await, []);
 
     assert_eq!(fields(&write(&alone, Some("new"), payday()).await.unwrap_err()), ["belfry-level"]);
     let status =
@@ -136,14 +131,14 @@ async fn sender_3_a_loss_that_may_be_meant_is_reported_until_it_is_undone() {
     let audit =
         pb::audit_service_client::AuditServiceClient::new(alone.channel.clone()).list_changes(request).await;
     assert_eq!(audit.unwrap().into_inner().changes[0].warning, warning);
-    let concern = concerns(&alone).await.remove(0);
+    let concern = alone.concerns("-").await.remove(0);
     assert_eq!((&*concern.text, concern.can_wait), (text, true));
     let (hook, url) = listener().await;
     super::notify::put(&alone, webhook("own", &url)).await.unwrap();
     assert_eq!(event(&hook).await["text"], text);
 
     assert!(write(&alone, None, payday()).await.unwrap().status.unwrap().warnings.is_empty());
-    assert_eq!(concerns(&alone).await, []);
+    assert_eq!(alone.concerns("-").await, []);
     alone.stop().await;
 }
 
@@ -173,11 +168,11 @@ async fn sender_3_a_strict_namespace_refuses_such_a_loss() {
     calendar(None, "2099-12-31").await;
     assert_eq!(calendar(None, "").await, "CLIENT_TOO_OLD");
     assert_eq!(calendar(Some("6"), "").await, "2099-12-31");
-    assert_eq!(concerns(&alone).await, []);
+    assert_eq!(alone.concerns("-").await, []);
 
     assert!(!put_namespace(&alone, Some("8"), false).await);
     assert_eq!(calendar(None, "").await, "");
-    assert_eq!(concerns(&alone).await[0].cause(), pb::concern::Cause::SettingsDropped);
+    assert_eq!(alone.concerns("-").await[0].cause(), pb::concern::Cause::SettingsDropped);
     alone.stop().await;
 }
 
@@ -233,8 +228,8 @@ async fn a_signature_and_a_declared_schedule_are_protected_like_fields() {
     put_namespace(&alone, Some("9"), false).await;
     write(&alone, Some("7"), plain).await.unwrap();
     delete().await.unwrap();
-    let said: Vec<_> =
-        concerns(&alone).await.into_iter().map(|it| format!("{} {}", it.text, it.steps[0].command)).collect();
+    let concerns = alone.concerns("-").await;
+    let said: Vec<_> = concerns.iter().map(|it| format!("{} {}", it.text, it.steps[0].command)).collect();
     assert!(
         said.iter().any(|it| it.contains("signature belfry schedule set team/payday --as-of")),
         "{said:?}"
