@@ -327,6 +327,7 @@ fn follow(page: &Page, folder: &Path, dev: &Dev, own: &BTreeMap<&str, String>) -
         .args(["-c", &script])
         .env("PATH", path)
         .env("HOME", folder)
+        .env("no_proxy", "*")
         .env("BELFRY_ENDPOINT", &dev.api)
         .current_dir(readers)
         .stdin(Stdio::null())

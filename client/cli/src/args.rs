@@ -237,9 +237,10 @@ mod tests {
 
     use super::*;
 
+    /// Reads a line without the variables of the person who runs the tests.
     fn parse(line: &str) -> Result<Cli, clap::Error> {
         let words = std::iter::once("belfry").chain(line.split_whitespace());
-        command().try_get_matches_from(words).and_then(|matches| Cli::from_arg_matches(&matches))
+        Cli::command().try_get_matches_from(words).and_then(|matches| Cli::from_arg_matches(&matches))
     }
 
     #[test]

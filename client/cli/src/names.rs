@@ -21,10 +21,15 @@ pub(crate) fn schedule_or_run(namespace: &str, typed: &str) -> Result<String, St
 
 /// The namespace of commands that are given none.
 static USUAL_NAMESPACE: LazyLock<String> = LazyLock::new(|| {
-    let set = std::env::var("BELFRY_NAMESPACE").ok().filter(|namespace| !namespace.is_empty());
-    let of_login = || Login::current().ok()??.namespace.clone();
-    set.or_else(of_login).unwrap_or_else(|| "default".to_owned())
+    // Unit tests must not depend on the shell or the login of the person who runs them.
+    let chosen = if cfg!(test) { None } else { chosen_namespace() };
+    chosen.unwrap_or_else(|| "default".to_owned())
 });
+
+fn chosen_namespace() -> Option<String> {
+    let set = std::env::var("BELFRY_NAMESPACE").ok().filter(|namespace| !namespace.is_empty());
+    set.or_else(|| Login::current().ok()??.namespace.clone())
+}
 
 /// A resource name for people: `SCHEDULE/RUN`, or `NAMESPACE/SCHEDULE/RUN` if the next command would look in
 /// another namespace (ARGUMENT-1).

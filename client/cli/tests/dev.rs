@@ -318,7 +318,7 @@ fn a_one_off_of_the_past_runs_once_if_that_is_asked_for() {
     let mut dev = Dev::start(&folder.path().join("data"));
     dev.line_with("Runs as they end");
     let witness = folder.path().join("witness");
-    let command = format!("echo $BELFRY_NOMINAL_TIME >> {}", witness.display());
+    let command = format!("echo $BELFRY_NOMINAL_TIME >> {witness:?}");
     let create = [
         "schedule",
         "create",
@@ -543,7 +543,7 @@ fn the_cluster_goes_on_when_its_output_is_closed_and_its_log_is_full() {
     // It says that it drains, and then waits for this run.
     let (begun, witness) = (folder.path().join("begun"), folder.path().join("witness"));
     nix::unistd::mkfifo(&begun, nix::sys::stat::Mode::S_IRWXU).unwrap();
-    let command = format!("echo > {}; sleep 0.5; echo done > {}", begun.display(), witness.display());
+    let command = format!("echo > {begun:?}; sleep 0.5; echo done > {witness:?}");
     dev.json(&["schedule", "create", "last", "--at", "2100-01-01T00:00:00Z", "--command", &command]);
     dev.json(&["schedule", "trigger", "last"]);
     std::fs::read(begun).unwrap();
@@ -652,8 +652,7 @@ fn remedies_given_twice_do_each_period_once() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(&folder.path().join("data"));
     let (mended, witness) = (folder.path().join("mended"), folder.path().join("witness"));
-    let command =
-        format!("test -e {} && echo $BELFRY_NOMINAL_TIME >> {}", mended.display(), witness.display());
+    let command = format!("test -e {mended:?} && echo $BELFRY_NOMINAL_TIME >> {witness:?}");
     let create = ["schedule", "create", "pay", "--cron", "0 0 1 1 *", "--label", "team=a", "--owes", "each"];
     dev.json(&[&create[..], &["--command", &command]].concat());
     let backfill = ["backfill", "create", "pay", "--from", "2020-01-01T00:00", "--to", "2023-01-01T00:00"];

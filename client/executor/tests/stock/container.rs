@@ -172,7 +172,7 @@ async fn a_lease_starts_one_container() {
 /// A run that ignores SIGTERM, and a FIFO that shows whether it runs.
 fn stubborn(fifo: &Path) -> (RunContext, Alive) {
     let alive = Alive::watch(fifo);
-    let text = format!("trap '' TERM; exec > {}; echo runs; while :; do sleep 1; done", fifo.display());
+    let text = format!("trap '' TERM; exec > {fifo:?}; echo runs; while :; do sleep 1; done");
     (in_image("backup:3", shell(&text)), alive)
 }
 
