@@ -284,6 +284,7 @@ pub fn period_key(schedule: &Schedule, run: &Run) -> String {
 }
 
 /// The key that all attempts of a run share (KEY-2). A repair has a new one, unless the attempt before it is in doubt.
+/// The repair of a Job of Kubernetes always has a new one.
 pub fn idempotency_key(schedule: &Schedule, run: &Run) -> String {
     RunIds::default().idempotency_key(schedule, run)
 }

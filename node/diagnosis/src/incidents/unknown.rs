@@ -20,7 +20,7 @@ use crate::now::{Findings, cause_of};
 /// Limit on the announced incidents about UNKNOWN runs. They do not count against the limit for other incidents.
 pub(super) const ANNOUNCED_MAX: usize = 20;
 
-/// An incident with more runs than this forgets the settled ones. Only its closing message reads them.
+/// An incident with more runs than this forgets the settled ones. They only decide when it closes, and with what message.
 const REMEMBERED_MAX: usize = 64;
 
 /// The shortest time between two new incidents for one schedule. The index is the number of its open incidents.
