@@ -11,7 +11,7 @@
 export CARGO_TERM_COLOR=never
 # The steps test the program of this checkout, and write no expected results. Nodes and clients would read the caller's settings.
 unset BLESS
-for name in "${!BELFRY_@}"; do [[ $name =~ ^BELFRY_(TEST_SEED|KUBERNETES_TOOLS)$ ]] || unset "$name"; done
+for name in "${!BELFRY_@}"; do [[ $name =~ ^BELFRY_(TEST_.*|KUBERNETES_TOOLS)$ ]] || unset "$name"; done
 # Nothing is built a second time on a machine for CI.
 if [ -n "${CI:-}" ]; then export CARGO_INCREMENTAL=0; fi
 

@@ -181,9 +181,6 @@ async fn gets_its_input_its_environment_and_its_folder() {
     (run.attempt, run.merged_count, run.fencing_token, run.manual) = (2, 3, 44, false);
     (run.max_attempts, run.backfill) = (5, true);
     let (outcome, output) = outcome_of(run).await;
-    // The command also inherits variables of the person who runs the tests.
-    let is_inherited = |line: &str| std::env::vars().any(|(name, value)| line == format!("{name}={value}\n"));
-    let output: String = output.split_inclusive('\n').filter(|line| !is_inherited(line)).collect();
     let expected = format!(
         "from stdin\nhello\n{}\n\
          BELFRY_ATTEMPT=2\nBELFRY_BACKFILL=true\nBELFRY_DEADLINE=1970-01-01T00:01:00Z\nBELFRY_FENCING_TOKEN=44\n\
@@ -193,7 +190,10 @@ async fn gets_its_input_its_environment_and_its_folder() {
          BELFRY_WINDOW_START=1969-12-31T23:59:00Z\n",
         folder.path().canonicalize().unwrap().display()
     );
-    assert_eq!((outcome, output), (SUCCESS, expected));
+    // The command also inherits variables of the person who runs the tests.
+    let is_inherited = |line: &str| std::env::vars().any(|(name, value)| line == format!("{name}={value}\n"));
+    let lines = output.split_inclusive('\n').filter(|line| expected.contains(line) || !is_inherited(line));
+    assert_eq!((outcome, lines.collect::<String>()), (SUCCESS, expected));
 }
 
 #[belfry_limit::test]
