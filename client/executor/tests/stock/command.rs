@@ -170,7 +170,7 @@ async fn gets_its_input_its_environment_and_its_folder() {
         .into(),
         working_directory: folder.path().to_str().unwrap().to_owned(),
         stdin: "from stdin".into(),
-        ..shell("cat; echo; echo $GREETING; pwd -P; test -n \"$PATH\" && env | grep ^BELFRY_ | sort")
+        ..shell("cat; echo; echo $GREETING; pwd -P; test -n \"$PATH\" && env | grep ^BELFRY_ | LC_ALL=C sort")
     };
     let mut run = run(&target);
     run.nominal_time = UnixMillis(0);
@@ -190,10 +190,7 @@ async fn gets_its_input_its_environment_and_its_folder() {
          BELFRY_WINDOW_START=1969-12-31T23:59:00Z\n",
         folder.path().canonicalize().unwrap().display()
     );
-    // The command also inherits variables of the person who runs the tests.
-    let is_inherited = |line: &str| std::env::vars().any(|(name, value)| line == format!("{name}={value}\n"));
-    let lines = output.split_inclusive('\n').filter(|line| expected.contains(line) || !is_inherited(line));
-    assert_eq!((outcome, lines.collect::<String>()), (SUCCESS, expected));
+    assert_eq!((outcome, output), (SUCCESS, expected));
 }
 
 #[belfry_limit::test]
