@@ -64,7 +64,12 @@ type Change struct {
 	Work []*Change_Work `protobuf:"bytes,12,rep,name=work,proto3" json:"work,omitempty"`
 	// Set for a declaration, and for its change of each schedule.
 	Declaration *Change_Declaration `protobuf:"bytes,13,opt,name=declaration,proto3" json:"declaration,omitempty"`
-	// The three fields above in one line. It names the first few schedules.
+	// For a repair: its caller has vouched for work that may be done already, or for periods that a restore has left.
+	PossiblyDone bool `protobuf:"varint,15,opt,name=possibly_done,json=possiblyDone,proto3" json:"possibly_done,omitempty"`
+	Restored     bool `protobuf:"varint,16,opt,name=restored,proto3" json:"restored,omitempty"`
+	// For a resume, the time at which another scheduler has let go. For the method `NoteSetBack`, the date of the older copy.
+	SinceTime *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=since_time,json=sinceTime,proto3" json:"since_time,omitempty"`
+	// The six fields above in one line. It names the first few schedules.
 	Summary       string `protobuf:"bytes,14,opt,name=summary,proto3" json:"summary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -229,6 +234,27 @@ func (x *Change) GetWork() []*Change_Work {
 func (x *Change) GetDeclaration() *Change_Declaration {
 	if x != nil {
 		return x.Declaration
+	}
+	return nil
+}
+
+func (x *Change) GetPossiblyDone() bool {
+	if x != nil {
+		return x.PossiblyDone
+	}
+	return false
+}
+
+func (x *Change) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
+func (x *Change) GetSinceTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SinceTime
 	}
 	return nil
 }
@@ -645,7 +671,7 @@ var File_belfry_v1_audit_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_audit_proto_rawDesc = "" +
 	"\n" +
-	"\x15belfry/v1/audit.proto\x12\tbelfry.v1\x1a\x17belfry/v1/options.proto\x1a\x16belfry/v1/repair.proto\x1a\x14belfry/v1/runs.proto\x1a\x19belfry/v1/schedules.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc1\v\n" +
+	"\x15belfry/v1/audit.proto\x12\tbelfry.v1\x1a\x17belfry/v1/options.proto\x1a\x16belfry/v1/repair.proto\x1a\x14belfry/v1/runs.proto\x1a\x19belfry/v1/schedules.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd5\f\n" +
 	"\x06Change\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12C\n" +
 	"\vchange_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x02\x10\x01R\n" +
@@ -669,7 +695,14 @@ const file_belfry_v1_audit_proto_rawDesc = "" +
 	"\vrepair_mode\x18\v \x01(\x0e2\x1d.belfry.v1.RepairRequest.ModeB\x06\u0083\x1c\x028\tR\n" +
 	"repairMode\x122\n" +
 	"\x04work\x18\f \x03(\v2\x16.belfry.v1.Change.WorkB\x06\u0083\x1c\x028\tR\x04work\x12G\n" +
-	"\vdeclaration\x18\r \x01(\v2\x1d.belfry.v1.Change.DeclarationB\x06\u0083\x1c\x028\tR\vdeclaration\x12 \n" +
+	"\vdeclaration\x18\r \x01(\v2\x1d.belfry.v1.Change.DeclarationB\x06\u0083\x1c\x028\tR\vdeclaration\x12+\n" +
+	"\rpossibly_done\x18\x0f \x01(\bB\x06\u0083\x1c\x028\n" +
+	"R\fpossiblyDone\x12\"\n" +
+	"\brestored\x18\x10 \x01(\bB\x06\u0083\x1c\x028\n" +
+	"R\brestored\x12A\n" +
+	"\n" +
+	"since_time\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x028\n" +
+	"R\tsinceTime\x12 \n" +
 	"\asummary\x18\x0e \x01(\tB\x06\u0083\x1c\x028\tR\asummary\x1a\x8a\x01\n" +
 	"\x06Period\x12A\n" +
 	"\n" +
@@ -742,22 +775,23 @@ var file_belfry_v1_audit_proto_depIdxs = []int32{
 	10, // 2: belfry.v1.Change.repair_mode:type_name -> belfry.v1.RepairRequest.Mode
 	5,  // 3: belfry.v1.Change.work:type_name -> belfry.v1.Change.Work
 	6,  // 4: belfry.v1.Change.declaration:type_name -> belfry.v1.Change.Declaration
-	8,  // 5: belfry.v1.ListChangesRequest.start_time:type_name -> google.protobuf.Timestamp
-	0,  // 6: belfry.v1.ListChangesResponse.changes:type_name -> belfry.v1.Change
-	8,  // 7: belfry.v1.Change.Period.start_time:type_name -> google.protobuf.Timestamp
-	8,  // 8: belfry.v1.Change.Period.end_time:type_name -> google.protobuf.Timestamp
-	8,  // 9: belfry.v1.Change.Run.nominal_time:type_name -> google.protobuf.Timestamp
-	11, // 10: belfry.v1.Change.Run.verdict:type_name -> belfry.v1.ResolveRunRequest.Outcome
-	3,  // 11: belfry.v1.Change.Work.periods:type_name -> belfry.v1.Change.Period
-	4,  // 12: belfry.v1.Change.Work.runs:type_name -> belfry.v1.Change.Run
-	7,  // 13: belfry.v1.Change.Declaration.renamed:type_name -> belfry.v1.Change.Declaration.RenamedEntry
-	1,  // 14: belfry.v1.AuditService.ListChanges:input_type -> belfry.v1.ListChangesRequest
-	2,  // 15: belfry.v1.AuditService.ListChanges:output_type -> belfry.v1.ListChangesResponse
-	15, // [15:16] is the sub-list for method output_type
-	14, // [14:15] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	8,  // 5: belfry.v1.Change.since_time:type_name -> google.protobuf.Timestamp
+	8,  // 6: belfry.v1.ListChangesRequest.start_time:type_name -> google.protobuf.Timestamp
+	0,  // 7: belfry.v1.ListChangesResponse.changes:type_name -> belfry.v1.Change
+	8,  // 8: belfry.v1.Change.Period.start_time:type_name -> google.protobuf.Timestamp
+	8,  // 9: belfry.v1.Change.Period.end_time:type_name -> google.protobuf.Timestamp
+	8,  // 10: belfry.v1.Change.Run.nominal_time:type_name -> google.protobuf.Timestamp
+	11, // 11: belfry.v1.Change.Run.verdict:type_name -> belfry.v1.ResolveRunRequest.Outcome
+	3,  // 12: belfry.v1.Change.Work.periods:type_name -> belfry.v1.Change.Period
+	4,  // 13: belfry.v1.Change.Work.runs:type_name -> belfry.v1.Change.Run
+	7,  // 14: belfry.v1.Change.Declaration.renamed:type_name -> belfry.v1.Change.Declaration.RenamedEntry
+	1,  // 15: belfry.v1.AuditService.ListChanges:input_type -> belfry.v1.ListChangesRequest
+	2,  // 16: belfry.v1.AuditService.ListChanges:output_type -> belfry.v1.ListChangesResponse
+	16, // [16:17] is the sub-list for method output_type
+	15, // [15:16] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_belfry_v1_audit_proto_init() }

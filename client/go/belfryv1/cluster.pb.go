@@ -1734,8 +1734,10 @@ func (x *RaiseFeatureLevelRequest) GetValidateOnly() bool {
 type RaiseFeatureLevelResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The level before the call, and the one after it.
-	FormerLevel   uint32 `protobuf:"varint,1,opt,name=former_level,json=formerLevel,proto3" json:"former_level,omitempty"`
-	FeatureLevel  uint32 `protobuf:"varint,2,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	FormerLevel  uint32 `protobuf:"varint,1,opt,name=former_level,json=formerLevel,proto3" json:"former_level,omitempty"`
+	FeatureLevel uint32 `protobuf:"varint,2,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	// Sentences about schedules that need an edit at the new level.
+	Notes         []string `protobuf:"bytes,3,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1782,6 +1784,13 @@ func (x *RaiseFeatureLevelResponse) GetFeatureLevel() uint32 {
 		return x.FeatureLevel
 	}
 	return 0
+}
+
+func (x *RaiseFeatureLevelResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
 }
 
 type ResumeClusterRequest struct {
@@ -2467,10 +2476,12 @@ const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12+\n" +
 	"\amembers\x18\x02 \x03(\v2\x11.belfry.v1.MemberR\amembers\"?\n" +
 	"\x18RaiseFeatureLevelRequest\x12#\n" +
-	"\rvalidate_only\x18\x01 \x01(\bR\fvalidateOnly\"c\n" +
+	"\rvalidate_only\x18\x01 \x01(\bR\fvalidateOnly\"\x81\x01\n" +
 	"\x19RaiseFeatureLevelResponse\x12!\n" +
 	"\fformer_level\x18\x01 \x01(\rR\vformerLevel\x12#\n" +
-	"\rfeature_level\x18\x02 \x01(\rR\ffeatureLevel\";\n" +
+	"\rfeature_level\x18\x02 \x01(\rR\ffeatureLevel\x12\x1c\n" +
+	"\x05notes\x18\x03 \x03(\tB\x06\u0083\x1c\x028\n" +
+	"R\x05notes\";\n" +
 	"\x14ResumeClusterRequest\x12#\n" +
 	"\rvalidate_only\x18\x01 \x01(\bR\fvalidateOnly\"Z\n" +
 	"\x15ResumeClusterResponse\x12\x1d\n" +

@@ -120,6 +120,9 @@ const (
 	// With FAILED: a proxy may have answered in the place of the receiver. The run fails and is retried as usual, and a
 	// repair asks before it runs that period. A cluster below feature level 9 ignores it.
 	Completion_DOUBTFUL Completion_Detail = 5
+	// With FAILED: a signal or a shutdown has ended the work. The run fails and is retried as usual. If its schedule owes each
+	// period, a repair asks before it runs that period. A cluster below feature level 10 ignores it.
+	Completion_KILLED Completion_Detail = 6
 )
 
 // Enum value maps for Completion_Detail.
@@ -131,6 +134,7 @@ var (
 		3: "UNKNOWN",
 		4: "UNANSWERED",
 		5: "DOUBTFUL",
+		6: "KILLED",
 	}
 	Completion_Detail_value = map[string]int32{
 		"DETAIL_UNSPECIFIED": 0,
@@ -139,6 +143,7 @@ var (
 		"UNKNOWN":            3,
 		"UNANSWERED":         4,
 		"DOUBTFUL":           5,
+		"KILLED":             6,
 	}
 )
 
@@ -3090,7 +3095,7 @@ const file_belfry_v1_executors_proto_rawDesc = "" +
 	"\bDeclines\x12\x17\n" +
 	"\arun_ids\x18\x01 \x03(\x04R\x06runIds\"F\n" +
 	"\vCompletions\x127\n" +
-	"\vcompletions\x18\x01 \x03(\v2\x15.belfry.v1.CompletionR\vcompletions\"\x9c\x06\n" +
+	"\vcompletions\x18\x01 \x03(\v2\x15.belfry.v1.CompletionR\vcompletions\"\xa8\x06\n" +
 	"\n" +
 	"Completion\x12\x15\n" +
 	"\x06run_id\x18\x01 \x01(\x04R\x05runId\x12#\n" +
@@ -3119,7 +3124,7 @@ const file_belfry_v1_executors_proto_rawDesc = "" +
 	"\x06FAILED\x10\x02\x12\r\n" +
 	"\tTIMED_OUT\x10\x03\x12\x0f\n" +
 	"\vNOT_STARTED\x10\x04\x12\r\n" +
-	"\tCANCELLED\x10\x05\"j\n" +
+	"\tCANCELLED\x10\x05\"v\n" +
 	"\x06Detail\x12\x16\n" +
 	"\x12DETAIL_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aBLOCKED\x10\x01\x12\x10\n" +
@@ -3127,7 +3132,9 @@ const file_belfry_v1_executors_proto_rawDesc = "" +
 	"\aUNKNOWN\x10\x03\x12\x0e\n" +
 	"\n" +
 	"UNANSWERED\x10\x04\x12\f\n" +
-	"\bDOUBTFUL\x10\x05B\f\n" +
+	"\bDOUBTFUL\x10\x05\x12\n" +
+	"\n" +
+	"\x06KILLED\x10\x06B\f\n" +
 	"\n" +
 	"_exit_code\"Y\n" +
 	"\n" +

@@ -4,7 +4,7 @@
 package belfryv1
 
 // FeatureLevel is the feature level of this contract.
-const FeatureLevel = 9
+const FeatureLevel = 10
 
 // Release is the version of Belfry that has this contract.
 const Release = "0.4.0"

@@ -229,7 +229,7 @@ type RepairRequest struct {
 	Mode     RepairRequest_Mode     `protobuf:"varint,6,opt,name=mode,proto3,enum=belfry.v1.RepairRequest_Mode" json:"mode,omitempty"`
 	// At most 1000. The time of an UNKNOWN run without a verdict is left out.
 	Verdicts []*RepairRequest_Verdict `protobuf:"bytes,7,rep,name=verdicts,proto3" json:"verdicts,omitempty"`
-	// Also runs owed work that may be done already, because a proxy or a lost answer hid the result of its attempt.
+	// Also runs owed work that may be done already, as after a lost answer, a killed attempt or a trigger.
 	PossiblyDone bool `protobuf:"varint,16,opt,name=possibly_done,json=possiblyDone,proto3" json:"possibly_done,omitempty"`
 	// Also takes the periods that a restore has left as possibly done. It needs `from_time`: the caller vouches that no work of
 	// that range was done. In the mode DONE it needs `to_time` too, and takes only those periods: the caller vouches that all of them were done.

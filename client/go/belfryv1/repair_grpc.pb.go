@@ -42,7 +42,7 @@ type RepairServiceClient interface {
 	// Lists repairs, newest first. A schedule remembers its last 20 backfills and repairs.
 	ListRepairs(ctx context.Context, in *ListRepairsRequest, opts ...grpc.CallOption) (*ListRepairsResponse, error)
 	GetRepair(ctx context.Context, in *GetRepairRequest, opts ...grpc.CallOption) (*RepairStatus, error)
-	// Ends a repair. Its waiting runs become CANCELLED, its running ones go on, and the rest stays owed. Needs feature level 9.
+	// Ends a repair. Its waiting runs become CANCELLED, its running attempts are the last ones, and the rest stays owed. Needs feature level 9.
 	StopRepair(ctx context.Context, in *StopRepairRequest, opts ...grpc.CallOption) (*RepairStatus, error)
 }
 
@@ -118,7 +118,7 @@ type RepairServiceServer interface {
 	// Lists repairs, newest first. A schedule remembers its last 20 backfills and repairs.
 	ListRepairs(context.Context, *ListRepairsRequest) (*ListRepairsResponse, error)
 	GetRepair(context.Context, *GetRepairRequest) (*RepairStatus, error)
-	// Ends a repair. Its waiting runs become CANCELLED, its running ones go on, and the rest stays owed. Needs feature level 9.
+	// Ends a repair. Its waiting runs become CANCELLED, its running attempts are the last ones, and the rest stays owed. Needs feature level 9.
 	StopRepair(context.Context, *StopRepairRequest) (*RepairStatus, error)
 	mustEmbedUnimplementedRepairServiceServer()
 }

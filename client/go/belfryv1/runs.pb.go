@@ -164,6 +164,8 @@ const (
 	Run_CLUSTER_PAUSED Run_Reason = 90
 	// A roll-back retired its schedule, and no executor had its handler. It is owed again if the schedule returns.
 	Run_WITHDRAWN Run_Reason = 91
+	// An edit had left its instant out, and its schedule owes each period.
+	Run_LEFT_OUT Run_Reason = 102
 )
 
 // Enum value maps for Run_Reason.
@@ -198,6 +200,7 @@ var (
 		101: "CANNOT_START",
 		90:  "CLUSTER_PAUSED",
 		91:  "WITHDRAWN",
+		102: "LEFT_OUT",
 	}
 	Run_Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED": 0,
@@ -229,6 +232,7 @@ var (
 		"CANNOT_START":       101,
 		"CLUSTER_PAUSED":     90,
 		"WITHDRAWN":          91,
+		"LEFT_OUT":           102,
 	}
 )
 
@@ -406,6 +410,8 @@ const (
 	Step_REPAIR Step_Action = 11
 	// Repair of the schedule `subject` in the mode STALE.
 	Step_REPAIR_STALE Step_Action = 12
+	// Repair of the schedule `subject` in the mode DONE, for the instants from `first_time` to `time`, both included.
+	Step_RECORD_DONE Step_Action = 13
 )
 
 // Enum value maps for Step_Action.
@@ -424,6 +430,7 @@ var (
 		10: "START_EXECUTOR",
 		11: "REPAIR",
 		12: "REPAIR_STALE",
+		13: "RECORD_DONE",
 	}
 	Step_Action_value = map[string]int32{
 		"ACTION_UNSPECIFIED": 0,
@@ -439,6 +446,7 @@ var (
 		"START_EXECUTOR":     10,
 		"REPAIR":             11,
 		"REPAIR_STALE":       12,
+		"RECORD_DONE":        13,
 	}
 )
 
@@ -4785,7 +4793,7 @@ var File_belfry_v1_runs_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\n" +
-	"\x14belfry/v1/runs.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x18belfry/v1/coverage.proto\x1a\x19belfry/v1/executors.proto\x1a\x17belfry/v1/options.proto\x1a\x18belfry/v1/timeline.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbf\x17\n" +
+	"\x14belfry/v1/runs.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x18belfry/v1/coverage.proto\x1a\x19belfry/v1/executors.proto\x1a\x17belfry/v1/options.proto\x1a\x18belfry/v1/timeline.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd3\x17\n" +
 	"\x03Run\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x04name\x12!\n" +
 	"\fschedule_uid\x18\x02 \x01(\tR\vscheduleUid\x12/\n" +
@@ -4864,7 +4872,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x06MERGED\x10\b\x12\v\n" +
 	"\aEXPIRED\x10\t\x12\r\n" +
 	"\tCANCELLED\x10\n" +
-	"\"\xb3\x04\n" +
+	"\"\xc7\x04\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aOVERLAP\x10\x01\x12\n" +
@@ -4898,7 +4906,9 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x0eRESULT_UNKNOWN\x10d\x1a\x04\xc0\x83\x1c\a\x12\x16\n" +
 	"\fCANNOT_START\x10e\x1a\x04\xc0\x83\x1c\a\x12\x18\n" +
 	"\x0eCLUSTER_PAUSED\x10Z\x1a\x04\xc0\x83\x1c\t\x12\x13\n" +
-	"\tWITHDRAWN\x10[\x1a\x04\xc0\x83\x1c\t\"y\n" +
+	"\tWITHDRAWN\x10[\x1a\x04\xc0\x83\x1c\t\x12\x12\n" +
+	"\bLEFT_OUT\x10f\x1a\x04\xc0\x83\x1c\n" +
+	"\"y\n" +
 	"\aTrigger\x12\x17\n" +
 	"\x13TRIGGER_UNSPECIFIED\x10\x00\x12\t\n" +
 	"\x05TIMER\x10\x01\x12\x12\n" +
@@ -5008,7 +5018,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\bend_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"Z\n" +
 	"\fScheduleTime\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xc7\x03\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xde\x03\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12.\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x16.belfry.v1.Step.ActionR\x06action\x12\x18\n" +
@@ -5016,7 +5026,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
 	"\acommand\x18\x05 \x01(\tR\acommand\x129\n" +
 	"\n" +
-	"first_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tfirstTime\"\xdb\x01\n" +
+	"first_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tfirstTime\"\xf2\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aINSPECT\x10\x01\x12\x0e\n" +
@@ -5035,7 +5045,9 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x0eSTART_EXECUTOR\x10\n" +
 	"\x12\x10\n" +
 	"\x06REPAIR\x10\v\x1a\x04\xc0\x83\x1c\b\x12\x16\n" +
-	"\fREPAIR_STALE\x10\f\x1a\x04\xc0\x83\x1c\b\"\xaf\f\n" +
+	"\fREPAIR_STALE\x10\f\x1a\x04\xc0\x83\x1c\b\x12\x15\n" +
+	"\vRECORD_DONE\x10\r\x1a\x04\xc0\x83\x1c\n" +
+	"\"\xaf\f\n" +
 	"\aConcern\x12.\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x18.belfry.v1.Concern.CauseR\x05cause\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +

@@ -5,7 +5,7 @@ public final class Release {
   public static final String VERSION = "0.4.0";
 
   /** The feature level of the contract. */
-  public static final int FEATURE_LEVEL = 9;
+  public static final int FEATURE_LEVEL = 10;
 
   private Release() {}
 }
