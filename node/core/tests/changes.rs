@@ -63,7 +63,10 @@ impl Log {
         self.change("editor", create);
         for definition in (1..=edits).map(sized) {
             let (key, expected, retime) = (key.clone(), None, Retime::Keep);
-            self.change("editor", Action::UpdateSchedule { key, expected, definition, retime, calendars });
+            self.change(
+                "editor",
+                Action::UpdateSchedule { key, expected, definition, retime, calendars, slip: None },
+            );
         }
     }
 
@@ -138,7 +141,14 @@ fn create() -> Action {
 
 fn update(pool: &str) -> Action {
     let (expected, retime, calendars) = (None, Retime::Keep, Default::default());
-    Action::UpdateSchedule { key: key(), expected, definition: definition(pool), retime, calendars }
+    Action::UpdateSchedule {
+        key: key(),
+        expected,
+        definition: definition(pool),
+        retime,
+        calendars,
+        slip: None,
+    }
 }
 
 fn pause() -> Action {

@@ -338,7 +338,14 @@ impl World {
         let expected = Some(schedule.revision);
         if former.timing == definition.timing {
             let (retime, calendars) = (Retime::Keep, Revision::default());
-            self.apply(Action::UpdateSchedule { key: key(name), expected, definition, retime, calendars });
+            self.apply(Action::UpdateSchedule {
+                key: key(name),
+                expected,
+                definition,
+                retime,
+                calendars,
+                slip: None,
+            });
             return;
         }
         let first = next(&definition, watermark.0.max(self.now));
@@ -348,6 +355,7 @@ impl World {
             definition,
             retime: Retime::From(next),
             calendars: Revision::default(),
+            slip: None,
         });
     }
 

@@ -158,6 +158,7 @@ impl Life {
                     definition,
                     retime,
                     calendars,
+                    slip: None,
                 });
             }
             17 if self.schedule().pause.is_none() => {

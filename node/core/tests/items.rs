@@ -50,6 +50,7 @@ fn an_item_that_refuses_after_its_group_has_changed_is_reported() {
             definition: definition.into(),
             retime: Retime::Keep,
             calendars: Revision(0),
+            slip: None,
         };
         let command = Command { now: UnixMillis(1), request: None, note: None, action };
         let outcome = world.state.apply(LogPosition { term: 1, index: 3 }, command).outcome;

@@ -66,7 +66,7 @@ fn place_3_upstream_runs_that_keep_expiring_starve_nothing() {
 
 #[test]
 fn place_3_a_row_behind_an_owed_period_starves_no_newer_one() {
-    check("owes-each=yes", |world| world.execute(10, world.queue("up")[0], "failed"));
+    check("owes-each=yes misfire=fire-all", |world| world.execute(10, world.queue("up")[0], "failed"));
 }
 
 #[test]

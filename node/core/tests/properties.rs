@@ -14,7 +14,7 @@ use belfry_core::change::Note;
 use belfry_core::channel::{Amendment, Channel, Secrets};
 use belfry_core::command::{
     Action, Begin, BeginGroup, BeginResult, Command, Completion, Fire, FireGroup, Freeze, LeaseLoss, Outcome,
-    Prune, RequestKey, ResumeMissed, Retime, Retimed, Retryable, TriggerOverlap,
+    Prune, RequestKey, ResumeMissed, Retime, Retimed, Retryable, Slip, TriggerOverlap,
 };
 use belfry_core::coverage::Window;
 use belfry_core::definition::{
@@ -107,6 +107,11 @@ fn without_end(mut definition: Definition) -> Definition {
     definition
 }
 
+fn slip() -> impl Strategy<Value = Option<Slip>> {
+    let leaves_out = (0..60i64).prop_map(|since| Slip::LeavesOut(UnixMillis(since * SECOND)));
+    prop::option::weighted(0.3, prop_oneof![leaves_out, Just(Slip::Doubles)])
+}
+
 /// A definition that may have items. A node refuses those with an end of their own.
 fn declared_with_items() -> impl Strategy<Value = Arc<Definition>> {
     let each = (prop::sample::subsequence(vec!["a", "b", "c"], 0..3), prop::option::of(1..3u32));
@@ -176,13 +181,14 @@ fn action() -> impl Strategy<Value = Action> {
                 }),
             }
         }),
-        2 => (name(), declared_with_items(), expected(), any::<bool>()).prop_map(|(key, definition, expected, retime)| {
+        2 => (name(), declared_with_items(), expected(), any::<bool>(), slip()).prop_map(|(key, definition, expected, retime, slip)| {
             Action::UpdateSchedule {
                 key,
                 expected,
                 definition,
                 calendars: Revision::default(),
                 retime: if retime { Retime::From(None) } else { Retime::Keep },
+                slip,
             }
         }),
         1 => (name(), expected()).prop_map(|(key, expected)| Action::DeleteSchedule { dismiss: false, key, expected }),
@@ -315,6 +321,7 @@ fn action() -> impl Strategy<Value = Action> {
                 AttemptResult::Cancelled, AttemptResult::Blocked, AttemptResult::BlockedHere, AttemptResult::Unknown,
                 AttemptResult::Unanswered,
                 AttemptResult::Doubtful,
+                AttemptResult::Killed,
             ][usize::from(result)];
             let report = Report { exit_code: Some(1), ..Report::default() };
             let (ended_ago, retryable) = (Duration::from_secs(ago), Retryable::Perhaps);
@@ -398,6 +405,7 @@ fn planned(state: &State, mut declare: Box<Declare>, now: UnixMillis) -> Action 
             retime: Retime::From(definition.timing_upstream().is_none().then_some(next)),
             calendars: calendars_of(state, &definition),
             definition,
+            slip: None,
         });
     }
     Action::Declare(declare)
@@ -437,14 +445,21 @@ fn proposed(state: &State, action: Action, now: UnixMillis) -> Action {
             let calendars = calendars_of(state, &definition);
             Action::CreateSchedule { key, uid, definition, calendars, pause, next_fire_at: Some(next) }
         }
-        Action::UpdateSchedule { key, expected, definition, retime, .. } => {
+        Action::UpdateSchedule { key, expected, definition, retime, slip, .. } => {
             let timing = state.schedule_named(&key).map(|schedule| &schedule.definition.timing);
             let was_timed_upstream =
                 state.schedule_named(&key).is_some_and(|it| it.definition.timing_upstream().is_some());
             let is_kept = retime == Retime::Keep && timing == Some(&definition.timing) && !was_timed_upstream;
             let retime = if is_kept { Retime::Keep } else { Retime::From(Some(next)) };
             let calendars = calendars_of(state, &definition);
-            Action::UpdateSchedule { key, expected, definition, calendars, retime }
+            Action::UpdateSchedule {
+                key,
+                expected,
+                definition,
+                calendars,
+                retime,
+                slip: if is_kept { None } else { slip },
+            }
         }
         // The leader computes the next instant of a schedule whose calendar changed.
         Action::Retime(retimed) => {

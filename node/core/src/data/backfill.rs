@@ -177,7 +177,7 @@ pub enum BackfillVerb {
     Pause = 1,
     /// Go on.
     Resume = 2,
-    /// End it. The row that is running goes on.
+    /// End it. An attempt that is running goes on, and is the last one.
     Cancel = 3,
     /// Cancel all parts of the repair that it belongs to. Feature level 9.
     StopRepair = 4,

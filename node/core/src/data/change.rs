@@ -69,6 +69,19 @@ pub struct Details {
     pub work: Vec<Work>,
     /// The declaration that made it.
     pub release: Option<Release>,
+    /// The risks that its caller has taken. Feature level 10.
+    pub choices: Choices,
+}
+
+/// The choices in a change that can double work or leave it out.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Choices {
+    /// A repair has also taken work in doubt.
+    pub takes_doubtful: bool,
+    /// A repair has also taken restored periods.
+    pub takes_restored: bool,
+    /// For a resume, the time at which another scheduler has let go. For a set-back, the date of the older copy.
+    pub since: Option<UnixMillis>,
 }
 
 /// The periods and runs of one schedule or item that a change took up.

@@ -13,7 +13,7 @@
 pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 
 /// The newest feature level that this build understands.
-pub const FEATURE_LEVEL: u32 = 9;
+pub const FEATURE_LEVEL: u32 = 10;
 
 /// Declares the features, each with its level.
 macro_rules! features {
@@ -173,4 +173,20 @@ features! {
     HandOvers = 9,
 
     // The levels above this line are released and frozen. A new rule needs the next level.
+
+    /// Under `each`, an attempt that was killed and a trigger that may have done owed work leave doubts.
+    SignsOfWork = 10,
+    /// Under `each`, a period without a run of its own is owed: an edit or a removed item has left it out, or the former
+    /// default policies have merged it. An instant that an edit repeats is marked as done twice.
+    OwnPeriods = 10,
+    /// A repair gives waiting runs and retries the current definition.
+    MendedRuns = 10,
+    /// A backfill or a repair that is over begins no further attempt.
+    FinalStops = 10,
+    /// Under `each` and one run at a time, missed instants go before punctual ones.
+    OldestFirst = 10,
+    /// A change names the risks that its caller has taken, and the stop of a repair names all parts.
+    AuditChoices = 10,
+    /// An item without instants neither releases downstream runs nor holds them up. Only items become stale, and not their group.
+    IdleItems = 10,
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use arcstr::ArcStr;
 
-use crate::data::command::{Action, Retime};
+use crate::data::command::{Action, Retime, Slip};
 use crate::data::coverage::Window;
 use crate::data::definition::Definition;
 use crate::data::each::ITEMS_MAX;
@@ -276,14 +276,16 @@ pub struct Put {
     pub retime: Retime,
     /// The revision of the calendars with which that instant was computed.
     pub calendars: Revision,
+    /// The periods that the new timing leaves out or doubles.
+    pub slip: Option<Slip>,
 }
 
 impl Put {
-    /// The creation or the edit of the schedule of a key.
+    /// The creation or the edit of the schedule of a key. The slip comes after all edits of a set.
     pub(crate) fn action(&self, key: ScheduleKey) -> Action {
         let Put { uid, pause, definition, retime, calendars, .. } = self.clone();
         if self.current.is_some() {
-            return Action::UpdateSchedule { key, expected: None, definition, retime, calendars };
+            return Action::UpdateSchedule { key, expected: None, definition, retime, calendars, slip: None };
         }
         let next_fire_at = match retime {
             Retime::From(next) => next,

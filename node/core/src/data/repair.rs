@@ -76,7 +76,7 @@ pub struct Target {
     pub windows: Windows,
     /// Failed triggers to repeat.
     pub triggers: Vec<RunId>,
-    /// Runs that wait for the executors of a former definition, and give way to new ones.
+    /// Runs of a former definition, which get the current one. Those that wait for other executors give way to new runs.
     pub replaced: Vec<RunId>,
     /// Belfry's own pause ends.
     pub resumes: bool,
@@ -129,6 +129,15 @@ impl Definition {
             || policies.overlap == OverlapPolicy::HoldOne
             || policies.misfire == MisfirePolicy::Coalesce
             || policies.window == WindowPolicy::SinceSuccess
+    }
+
+    /// Reports whether it owes each period, and has the two policies that merge and that were the defaults up to feature level 8.
+    /// If only one policy merges, or the window reaches back, its author has chosen that.
+    pub fn merges_by_accident(&self) -> bool {
+        self.liveness.owes == Owes::Each
+            && self.policies.overlap == OverlapPolicy::HoldOne
+            && self.policies.misfire == MisfirePolicy::Coalesce
+            && self.policies.window != WindowPolicy::SinceSuccess
     }
 
     /// Reports whether a repair gives each period a run of its own (REPAIR-4).

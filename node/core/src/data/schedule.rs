@@ -75,12 +75,18 @@ pub struct Rare {
     pub kept_wait_ms: i64,
     /// The item is off its list or roster, and is kept for its unfinished periods (EACH-7).
     pub is_removed: bool,
-    /// The items of a group that were deleted since its last instant, each with the end of its last window (EACH-8).
+    /// The items that have left a group lately, each with the end of its last window (EACH-8, EACH-9).
     pub departed: BTreeMap<ArcStr, UnixMillis>,
     /// Its owner. An item has this only while it is retired.
     pub ownership: Option<Arc<Ownership>>,
-    /// The end of the pause of its import. The triggers up to then were trials (TRIED-1).
+    /// The triggers up to this time were trials (TRIED-1, SIGN-2).
     pub trials_until: Option<UnixMillis>,
+    /// A repair has given the runs up to this time the current definition. Feature level 10, like the next two fields.
+    pub redefined_at: Option<UnixMillis>,
+    /// The instants up to this time were left out by an edit, and have yet to get their rows (SLIP-1).
+    pub left_out_until: Option<UnixMillis>,
+    /// An edit has moved the next instant into a period that has had its run (SLIP-2).
+    pub doubles_next: bool,
     /// Instant of its deletion. It stays for the rows and answers that name it.
     pub deleted_at: Option<UnixMillis>,
     /// Below feature level 7: the end of the time that successful runs stand for, under
@@ -104,6 +110,9 @@ impl Rare {
             departed,
             ownership: None,
             trials_until: None,
+            redefined_at: None,
+            left_out_until: None,
+            doubles_next: false,
             deleted_at: None,
             covered_until: None,
         } if retired.is_empty()
@@ -161,6 +170,9 @@ impl Schedule {
             departed: BTreeMap::new(),
             ownership: None,
             trials_until: None,
+            redefined_at: None,
+            left_out_until: None,
+            doubles_next: false,
             deleted_at: None,
             covered_until: None,
         };

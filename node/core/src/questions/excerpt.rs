@@ -87,7 +87,10 @@ impl State {
         }
         let Some(key) = action.edited() else { return false };
         let Some(schedule) = self.schedule_named(key) else { return true };
-        if let Action::UpdateSchedule { definition, .. } = action {
+        if let Action::UpdateSchedule { definition, slip, .. } = action {
+            if slip.is_some() {
+                return false;
+            }
             if *definition == schedule.definition {
                 return true;
             }

@@ -146,6 +146,7 @@ mod tests {
             definition: definition(is_one_off).into(),
             retime: Retime::Keep,
             calendars: Revision(0),
+            slip: None,
         };
         assert_eq!([true, false].map(|is_one_off| state.demand(&edit(is_one_off)).bytes), [0, 460]);
     }

@@ -23,7 +23,7 @@ impl Step<'_> {
             Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause } => {
                 self.create_schedule(key, uid, definition, next_fire_at, calendars, pause)
             }
-            Action::UpdateSchedule { key, expected, definition, retime, calendars } => {
+            Action::UpdateSchedule { key, expected, definition, retime, calendars, .. } => {
                 self.update_schedule(key, expected, definition, retime, calendars)
             }
             Action::DeleteSchedule { key, expected, dismiss } => self.delete_schedule(key, expected, dismiss),

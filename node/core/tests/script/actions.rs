@@ -7,7 +7,7 @@ use belfry_core::backfill::{BackfillMode, BackfillRequest, BackfillScope, Backfi
 use belfry_core::channel::Amendment;
 use belfry_core::command::{
     Action, Begin, BeginGroup, Completion, Fire, FireGroup, Freeze, LeaseLoss, Prune, ResumeMissed, Retime,
-    Retimed, Retryable, TriggerOverlap,
+    Retimed, Retryable, Slip, TriggerOverlap,
 };
 use belfry_core::coverage::Window;
 use belfry_core::each::RosterChange;
@@ -18,6 +18,11 @@ use belfry_core::{AttemptNo, BackfillId, FencingToken, Revision, UnixMillis};
 use super::World;
 use super::declarations::{declared, definition, secrets, with_items};
 use super::words::{Words, at, instant, key, listed, pairs, run_id};
+
+/// `slip=doubles`, or `slip=T` for the instants after a time.
+pub(super) fn slip(words: &Words<'_>) -> Option<Slip> {
+    words.options.get("slip").map(|it| if *it == "doubles" { Slip::Doubles } else { Slip::LeavesOut(at(it)) })
+}
 
 impl World {
     pub(super) fn action(&self, words: &Words<'_>) -> Action {
@@ -51,6 +56,7 @@ impl World {
                 } else {
                     Retime::Keep
                 },
+                slip: slip(words),
             },
             "delete" => Action::DeleteSchedule {
                 dismiss: words.options.contains_key("dismiss"),
@@ -235,6 +241,7 @@ impl World {
                     "unknown" => AttemptResult::Unknown,
                     "unanswered" => AttemptResult::Unanswered,
                     "doubtful" => AttemptResult::Doubtful,
+                    "killed" => AttemptResult::Killed,
                     other => panic!("unknown result {other}"),
                 },
                 ended_ago: words.seconds("ended-ago").unwrap_or_default(),

@@ -11,7 +11,7 @@ use belfry_core::definition::{
     Policies, Retry, Settings, Target, Timing, TimingRules, UnknownOutcomePolicy, WindowPolicy,
 };
 use belfry_core::each::Each;
-use belfry_core::object::{Calendar, Declared, Namespace, Pool};
+use belfry_core::object::{Calendar, Declared, Namespace, Pool, Rate};
 use belfry_core::params::Param;
 use belfry_core::run::Verdict;
 
@@ -39,7 +39,7 @@ pub(super) fn declared(words: &Words<'_>) -> Declared {
         "pool" => Declared::Pool(Pool {
             name: name.into(),
             slots: number("slots"),
-            rate: None,
+            rate: number("rate").map(|count| Rate { count, per: Duration::from_secs(1) }),
             paused: words.options.get("paused").map(|reason| Verdict {
                 actor: "ops".into(),
                 reason: (*reason).into(),

@@ -23,7 +23,7 @@ use std::fmt::Write as _;
 use belfry_core::change::Note;
 use belfry_core::command::{Action, Applied, Command, Outcome, RequestKey};
 use belfry_core::state::{BlockId, Record, Restoration};
-use belfry_core::{BackfillId, FEATURE_LEVEL, LogPosition, RunId, ScheduleId, State};
+use belfry_core::{BackfillId, FEATURE_LEVEL, LogPosition, RunId, ScheduleId, State, UnixMillis};
 
 use consequences::Every;
 pub(crate) use items::group;
@@ -109,6 +109,19 @@ impl World {
         runs.iter().map(|run| run.id).collect()
     }
 
+    /// Makes the state the beginning of a new cluster, as if it came from a snapshot.
+    pub(crate) fn restore(&mut self, now: UnixMillis, is_paused: bool) {
+        let (former_cluster, at) = ("former".into(), LogPosition { term: 2, index: self.index });
+        self.state.begin_anew(&Restoration {
+            former_cluster,
+            drop_tokens: false,
+            at,
+            now,
+            skip_until: Some(now),
+            is_paused,
+        });
+    }
+
     /// Plays one command, and gives its results.
     pub(crate) fn step(&mut self, line: &str) -> String {
         let words = Words::of(line);
@@ -118,16 +131,7 @@ impl World {
             "windows" => return self.windows(words.words[1]),
             "coverage" => return self.coverage(words.words[1]),
             "restore" => {
-                let (now, at) = (at(words.words[1]), LogPosition { term: 2, index: self.index });
-                let former_cluster = "former".into();
-                self.state.begin_anew(&Restoration {
-                    former_cluster,
-                    drop_tokens: false,
-                    at,
-                    now,
-                    skip_until: Some(now),
-                    is_paused: words.options.contains_key("paused"),
-                });
+                self.restore(at(words.words[1]), words.options.contains_key("paused"));
                 self.checkpoint(line);
                 return "restored\n".into();
             }

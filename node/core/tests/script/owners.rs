@@ -55,7 +55,8 @@ impl World {
         let mut puts = Vec::new();
         for pair in plan.pairs {
             let Member { name, definition, .. } = pair.member;
-            let options = &parts.iter().find(|part| name == part.words[0]).unwrap().options;
+            let part = parts.iter().find(|part| name == part.words[0]).unwrap();
+            let options = &part.options;
             let is_timed = options.contains_key("next")
                 || pair.current.is_none()
                 || definition.timing_upstream().is_some();
@@ -67,6 +68,7 @@ impl World {
                 definition,
                 retime: if is_timed { Retime::From(instant(options.get("next"))) } else { Retime::Keep },
                 calendars: Revision(options.get("calendars").map_or(0, |it| it.parse().unwrap())),
+                slip: super::actions::slip(part),
             });
         }
         let leaving: Vec<_> = plan.leaving.iter().map(|it| it.id).collect();

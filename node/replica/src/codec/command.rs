@@ -3,7 +3,8 @@
 use arcstr::ArcStr;
 use belfry_core::backfill::{BackfillRequest, BackfillVerb, LastInstants};
 use belfry_core::command::{
-    Action, Command, LeaseLoss, Prune, RequestKey, ResumeMissed, Retime, Retimed, Rezoned, TriggerOverlap,
+    Action, Command, LeaseLoss, Prune, RequestKey, ResumeMissed, Retime, Retimed, Rezoned, Slip,
+    TriggerOverlap,
 };
 use belfry_core::coverage::Window;
 use belfry_core::object::ObjectName;
@@ -93,7 +94,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             };
             Wire::CreateSchedule(create.encode_to_vec().into())
         }
-        Action::UpdateSchedule { key, expected, definition, retime, calendars } => {
+        Action::UpdateSchedule { key, expected, definition, retime, calendars, slip } => {
             let (retime, next) = match retime {
                 Retime::Keep => (false, None),
                 Retime::From(next) => (true, next.map(|at| at.0)),
@@ -107,6 +108,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
                 retime,
                 next_fire_unix_ms: next,
                 calendars_revision: calendars.0,
+                slip: slip.map(encode_slip),
             })
         }
         Action::DeleteSchedule { key, expected, dismiss } => Wire::DeleteSchedule(pb::DeleteSchedule {
@@ -343,6 +345,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
                 true => Retime::From(update.next_fire_unix_ms.map(UnixMillis)),
             },
             calendars: Revision(update.calendars_revision),
+            slip: update.slip.map(decode_slip),
         },
         Wire::DeleteSchedule(delete) => Action::DeleteSchedule {
             key: decode_key(delete.key)?,
@@ -589,4 +592,16 @@ fn decode_loss(item: pb::expire_leases::Item) -> Result<LeaseLoss, CodecError> {
     let reason = Reason::from_number(item.reason)
         .ok_or(CodecError::Unknown { field: "reason", value: item.reason.into() })?;
     Ok(LeaseLoss { run: RunId(item.run), token: FencingToken(item.fencing_token), reason })
+}
+
+pub(super) fn encode_slip(slip: Slip) -> pb::Slip {
+    let left_out_since_unix_ms = match slip {
+        Slip::LeavesOut(since) => Some(since.0),
+        Slip::Doubles => None,
+    };
+    pb::Slip { left_out_since_unix_ms }
+}
+
+pub(super) fn decode_slip(slip: pb::Slip) -> Slip {
+    slip.left_out_since_unix_ms.map_or(Slip::Doubles, |since| Slip::LeavesOut(UnixMillis(since)))
 }

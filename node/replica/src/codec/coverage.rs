@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use belfry_core::coverage::{Coverage, Doubt, PeriodKind, Stretch, Window};
+use belfry_core::coverage::{Coverage, Doubt, PeriodKind, Stretch, Window, WorkSign};
 use belfry_core::{FencingToken, RunId, ScheduleId, UnixMillis};
 use belfry_internal as pb;
 
@@ -51,8 +51,10 @@ pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
     let doubt = |(window, doubt): (&Window, &Doubt)| pb::coverage::Doubt {
         start_unix_ms: window.start.0,
         end_unix_ms: window.end.0,
-        key: Some(encode_series(doubt.key)),
+        key: doubt.key.map(encode_series),
         open: doubt.is_open,
+        sign: doubt.sign.to_numbers().0,
+        sign_unix_ms: doubt.sign.to_numbers().1,
     };
     pb::Coverage {
         doubts: coverage.doubts.iter().map(doubt).collect(),
@@ -81,8 +83,10 @@ pub(super) fn decode(stored: pb::Coverage) -> Result<Arc<Coverage>, CodecError> 
         stored.stale_attempts.into_iter().map(|(run, token)| (RunId(run), FencingToken(token))).collect();
     for doubt in stored.doubts {
         let window = Window::new(UnixMillis(doubt.start_unix_ms), UnixMillis(doubt.end_unix_ms));
-        let key = decode_series(doubt.key.unwrap_or_default())?;
-        coverage.doubts.insert(window, Doubt { key, is_open: doubt.open });
+        let key = doubt.key.map(decode_series).transpose()?;
+        let sign = WorkSign::from_numbers(doubt.sign, doubt.sign_unix_ms)
+            .ok_or(CodecError::Unknown { field: "sign of a doubt", value: doubt.sign.into() })?;
+        coverage.doubts.insert(window, Doubt { key, is_open: doubt.open, sign });
     }
     coverage.doubled = stored.doubled_unix_ms.into_iter().map(UnixMillis).collect();
     // CODEC-2: the rules compute with these numbers.

@@ -558,8 +558,14 @@ mod tests {
             let definition = define(declared.clone(), level).unwrap();
             let (expected, calendars) = (None, Revision::default());
             let key = key.clone();
-            let update =
-                Action::UpdateSchedule { key, expected, definition, retime: Retime::Keep, calendars };
+            let update = Action::UpdateSchedule {
+                key,
+                expected,
+                definition,
+                retime: Retime::Keep,
+                calendars,
+                slip: None,
+            };
             let updated = apply(index, update);
             assert!(updated.definition.declaration.former.is_none());
             assert_eq!((updated.revision, updated.generation), (created.revision, created.generation));

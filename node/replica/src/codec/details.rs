@@ -1,6 +1,6 @@
 //! The details of a change of a caller.
 
-use belfry_core::change::{Details, NamedRun, Release, Work};
+use belfry_core::change::{Choices, Details, NamedRun, Release, Work};
 use belfry_core::coverage::Window;
 use belfry_core::{ScheduleId, UnixMillis};
 use belfry_internal as pb;
@@ -11,8 +11,11 @@ use super::records::{decode_series, encode_series};
 use super::repairs::{decode_list, decode_mode, encode_list};
 use super::{CodecError, required};
 
-pub(super) fn encode(Details { mode, work, release }: &Details) -> pb::ChangeDetails {
+pub(super) fn encode(Details { mode, work, release, choices }: &Details) -> pb::ChangeDetails {
     pb::ChangeDetails {
+        takes_doubtful: choices.takes_doubtful,
+        takes_restored: choices.takes_restored,
+        since_unix_ms: choices.since.map(|at| at.0),
         mode: mode.map(|mode| mode as u32),
         work: work.iter().map(encode_work).collect(),
         release: release.as_ref().map(|release| wire::Release {
@@ -28,6 +31,11 @@ pub(super) fn encode(Details { mode, work, release }: &Details) -> pb::ChangeDet
 pub(super) fn decode(details: pb::ChangeDetails) -> Result<Details, CodecError> {
     let names = |names: Vec<String>| names.into_iter().map(Into::into);
     Ok(Details {
+        choices: Choices {
+            takes_doubtful: details.takes_doubtful,
+            takes_restored: details.takes_restored,
+            since: details.since_unix_ms.map(UnixMillis),
+        },
         mode: details.mode.map(decode_mode).transpose()?,
         work: details.work.into_iter().map(decode_work).collect::<Result<_, _>>()?,
         release: details.release.map(|release| Release {
@@ -82,6 +90,7 @@ mod tests {
         let window = Window::new(UnixMillis(1), UnixMillis(5));
         let run = NamedRun { window, series: Series::Manual, verdict: Some(Resolution::DidNotRun) };
         let details = Details {
+            choices: Choices { takes_doubtful: true, takes_restored: true, since: Some(UnixMillis(7)) },
             mode: Some(Mode::Done),
             work: vec![Work {
                 schedule: ScheduleId(3),

@@ -413,6 +413,7 @@ mod tests {
                     definition: definition(vec![at(99_000)]),
                     retime: Retime::From(Some(UnixMillis(99_000))),
                     calendars: Revision::default(),
+                    slip: None,
                 },
             ),
             (
@@ -631,6 +632,7 @@ mod tests {
             definition,
             retime: Retime::Keep,
             calendars,
+            slip: None,
         };
         let (uid, definition, next_fire_at) = ("u".into(), group(0, b'a'), Some(UnixMillis(10_000)));
         let (actor, params, overlap) = ("ops".into(), Default::default(), TriggerOverlap::Wait);
@@ -696,6 +698,7 @@ mod tests {
                 pause: Some(Default::default()),
                 definition: definition.clone(),
                 retime: Retime::From(Some(UnixMillis(9))),
+                slip: (version > 1).then_some(belfry_core::command::Slip::LeavesOut(UnixMillis(4))),
                 calendars: Revision(0),
             };
             let set =

@@ -8,6 +8,7 @@ use belfry_core::owner::{Declare, Ignored, Member, Origin, Owner, Ownership, Put
 use belfry_core::{Action, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use belfry_internal as pb;
 
+use super::command::{decode_slip, encode_slip};
 use super::definition::{DefinitionDecoder, Stored};
 use super::records::{decode_pause, encode_pause};
 use super::{CodecError, required};
@@ -154,6 +155,7 @@ fn encode_put(put: &Put) -> pb::declare::Put {
             Retime::Keep => None,
         },
         calendars_revision: put.calendars.0,
+        slip: put.slip.map(encode_slip),
     }
 }
 
@@ -166,6 +168,7 @@ fn decode_put(put: pb::declare::Put, definitions: &mut DefinitionDecoder) -> Res
         definition: definitions.decode(&Stored::Declared(&put.declared[..]))?,
         retime: if put.retime { Retime::From(put.next_fire_unix_ms.map(UnixMillis)) } else { Retime::Keep },
         calendars: Revision(put.calendars_revision),
+        slip: put.slip.map(decode_slip),
     })
 }
 

@@ -287,6 +287,7 @@ fn result_number(result: AttemptResult) -> u64 {
         AttemptResult::Unknown => DETAILED | 3,
         AttemptResult::Unanswered => DETAILED | 4,
         AttemptResult::Doubtful => DETAILED | 5,
+        AttemptResult::Killed => DETAILED | 6,
     }
 }
 
@@ -302,6 +303,7 @@ fn result_of(number: u64) -> Option<AttemptResult> {
         (true, 3) => Some(AttemptResult::Unknown),
         (true, 4) => Some(AttemptResult::Unanswered),
         (true, 5) => Some(AttemptResult::Doubtful),
+        (true, 6) => Some(AttemptResult::Killed),
         _ => None,
     }
 }
@@ -519,6 +521,7 @@ mod tests {
             AttemptResult::Unknown,
             AttemptResult::Unanswered,
             AttemptResult::Doubtful,
+            AttemptResult::Killed,
         ];
         let completions: Vec<_> = results
             .into_iter()

@@ -472,6 +472,7 @@ pub(super) mod tests {
             definition: defined(changed),
             retime: Retime::Keep,
             calendars: Revision::default(),
+            slip: None,
         };
         [create("a"), delete("nobody's"), command(update), delete("d"), create("b")]
     }

@@ -51,6 +51,8 @@ pub enum Action {
         retime: Retime,
         /// The newest revision of the calendars that the instant was computed with.
         calendars: Revision,
+        /// The periods that the new timing leaves out or doubles.
+        slip: Option<Slip>,
     },
     /// Removes a schedule; its rows stay.
     DeleteSchedule {
@@ -356,6 +358,15 @@ pub enum TriggerOverlap {
     Allow = 2,
     /// The trigger is refused.
     Refuse = 3,
+}
+
+/// The harm that a new timing does to a schedule which owes each period. Only its proposer can compare timings. Feature level 10.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Slip {
+    /// The instants of the new timing after this time have passed without a run of their own.
+    LeavesOut(UnixMillis),
+    /// The next instant lies in a period that has had its run.
+    Doubles,
 }
 
 /// The consequence of an edit for the next instant.

@@ -1,4 +1,4 @@
-//! Doubts: windows whose attempts have not succeeded, and may have done the work all the same.
+//! Doubts: windows that no run of their own has done, and whose work may be done all the same.
 //!
 //! A proxy answers 504 for the payout of 02:00, and the receiver pays at 02:01. The period is owed, and in doubt.
 //!
@@ -15,13 +15,64 @@ pub const DOUBTS_MAX: usize = 256;
 /// Number of doubled runs that one schedule remembers. The older ones keep their rows.
 const DOUBLED_MAX: usize = 64;
 
-/// The doubt about the window of an attempt. That of a trigger is empty.
+/// The doubt about a window. That of a trigger is empty.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Doubt {
-    /// The series in the idempotency key of the attempt.
-    pub key: Series,
+    /// The series in the idempotency key of the attempt for this window, if there was one.
+    pub key: Option<Series>,
     /// No person and no policy has said that the work may run again. An UNKNOWN run asks by its row instead.
     pub is_open: bool,
+    /// The reason for the doubt.
+    pub sign: WorkSign,
+}
+
+/// A sign that owed work may be done.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum WorkSign {
+    /// The result of an attempt was lost, or came from a proxy.
+    #[default]
+    Unanswered,
+    /// An attempt did not choose to fail. Feature level 10, like the next three.
+    Killed,
+    /// The trigger with this nominal time ran while the window was owed.
+    Triggered(UnixMillis),
+    /// The window was merged into the run with this nominal time, which has begun.
+    Merged(UnixMillis),
+    /// An edit has given the same day or hour a further instant, at this time.
+    Moved(UnixMillis),
+}
+
+impl WorkSign {
+    /// The nominal time of the other run that may have done the work. A verdict on the window's own run says nothing of that one.
+    pub fn other_run(self) -> Option<UnixMillis> {
+        match self {
+            Self::Unanswered | Self::Killed => None,
+            Self::Triggered(at) | Self::Merged(at) | Self::Moved(at) => Some(at),
+        }
+    }
+
+    /// Its stored number and time.
+    pub fn to_numbers(self) -> (u32, i64) {
+        match self {
+            Self::Unanswered => (0, 0),
+            Self::Killed => (1, 0),
+            Self::Triggered(at) => (2, at.0),
+            Self::Merged(at) => (3, at.0),
+            Self::Moved(at) => (4, at.0),
+        }
+    }
+
+    /// The sign of a stored number and time.
+    pub fn from_numbers(number: u32, at: i64) -> Option<Self> {
+        let all = [
+            Self::Unanswered,
+            Self::Killed,
+            Self::Triggered(UnixMillis(at)),
+            Self::Merged(UnixMillis(at)),
+            Self::Moved(UnixMillis(at)),
+        ];
+        all.into_iter().find(|sign| sign.to_numbers().0 == number)
+    }
 }
 
 impl Coverage {
@@ -36,16 +87,25 @@ impl Coverage {
         self.doubts.keys().any(|doubted| doubted.has(at))
     }
 
-    /// Notes that a person has agreed to run a window again. The rest of a longer window in doubt stays open.
-    pub(crate) fn answer_doubts(&mut self, window: Window) {
+    /// Notes that another run may have done the work of a window.
+    pub(crate) fn add_sign(&mut self, window: Window, sign: WorkSign) {
+        let key = self.doubts.get(&window).and_then(|former| former.key);
+        self.doubts.insert(window, Doubt { key, is_open: true, sign });
+    }
+
+    /// Closes the doubts about a window that `is_answered` picks. The rest of a longer window in doubt stays open.
+    pub(crate) fn answer_doubts(&mut self, window: Window, is_answered: impl Fn(&Doubt) -> bool) {
         let mut rests = Vec::new();
-        for (doubted, doubt) in self.doubts.iter_mut().filter(|(doubted, _)| doubted.shares_work(window)) {
+        let touched = self.doubts.iter_mut().filter(|(doubted, _)| doubted.shares_work(window));
+        for (doubted, doubt) in touched.filter(|(_, doubt)| is_answered(doubt)) {
             let sides =
                 [Window::new(Window::ALL.start, window.start), Window::new(window.end, Window::ALL.end)];
             let beside = sides.map(|side| doubted.within(side)).into_iter();
             rests.extend(beside.filter(|rest| doubt.is_open && !rest.is_empty()).map(|rest| (rest, *doubt)));
             doubt.is_open = false;
         }
+        // A closed doubt stays only for its key.
+        self.doubts.retain(|_, doubt| doubt.is_open || doubt.key.is_some());
         for (rest, doubt) in rests {
             self.doubts.entry(rest).or_insert(doubt).is_open = true;
         }
@@ -53,6 +113,7 @@ impl Coverage {
 
     /// Forgets the doubts that lie inside a window, because its result is known.
     pub(crate) fn end_doubts(&mut self, window: Window) {
+        self.answer_doubts(window, |doubt| doubt.key.is_none());
         self.doubts.retain(|doubted, _| !(doubted.shares_work(window) && doubted.within(window) == *doubted));
     }
 
@@ -90,6 +151,32 @@ impl Schedule {
         parts
     }
 
+    /// The unbroken parts of a window that have open doubts, each with a sign. That of another run goes first.
+    pub fn doubted_parts(&self, window: Window) -> Vec<(Window, WorkSign)> {
+        let doubts = self.coverage().into_iter().flat_map(|coverage| &coverage.doubts);
+        let mut parts: Vec<(Window, WorkSign)> = Vec::new();
+        for (doubted, doubt) in doubts.filter(|(doubted, doubt)| doubt.is_open && doubted.shares_work(window))
+        {
+            let part = doubted.within(window);
+            match parts.last_mut().filter(|(last, _)| last.end >= part.start) {
+                Some((last, sign)) => {
+                    last.end = last.end.max(part.end);
+                    *sign = if sign.other_run().is_some() { *sign } else { doubt.sign };
+                }
+                None => parts.push((part, doubt.sign)),
+            }
+        }
+        parts
+    }
+
+    /// Reports whether another run may have done some work of a window, and no person has agreed to run it again.
+    pub(crate) fn has_sign_of_other_run(&self, window: Window) -> bool {
+        let mut doubts = self.coverage().into_iter().flat_map(|coverage| &coverage.doubts);
+        doubts.any(|(doubted, doubt)| {
+            doubt.is_open && doubt.sign.other_run().is_some() && doubted.shares_work(window)
+        })
+    }
+
     /// A window, cut wherever a doubt begins or ends (DOUBT-2).
     pub(crate) fn cut_at_doubts(&self, window: Window) -> Vec<Window> {
         let doubted = self
@@ -115,8 +202,9 @@ mod tests {
     }
 
     fn doubting(all: impl IntoIterator<Item = (Window, bool)>) -> Coverage {
-        let doubts =
-            all.into_iter().map(|(window, is_open)| (window, Doubt { key: Series::Timing, is_open }));
+        let doubts = all.into_iter().map(|(window, is_open)| {
+            (window, Doubt { key: Some(Series::Timing), is_open, sign: WorkSign::Unanswered })
+        });
         Coverage { doubts: doubts.collect(), ..Coverage::default() }
     }
 
@@ -132,8 +220,19 @@ mod tests {
     #[test]
     fn an_answer_about_one_period_of_a_merged_run_leaves_the_others_in_doubt() {
         let mut coverage = doubting([(window(10, 40), true)]);
-        coverage.answer_doubts(window(20, 30));
+        coverage.answer_doubts(window(20, 30), |_| true);
         assert_eq!(Vec::from_iter(coverage.open_doubts(Window::ALL)), [window(10, 20), window(30, 40)]);
+    }
+
+    #[test]
+    fn the_sign_of_a_trigger_ends_period_by_period() {
+        let mut coverage = Coverage::default();
+        coverage.add_sign(window(10, 40), WorkSign::Triggered(UnixMillis(45)));
+        coverage.end_doubts(window(20, 30));
+        assert_eq!(Vec::from_iter(coverage.open_doubts(Window::ALL)), [window(10, 20), window(30, 40)]);
+        coverage.answer_doubts(window(10, 20), |_| true);
+        coverage.end_doubts(window(30, 40));
+        assert_eq!(coverage, Coverage::default());
     }
 
     #[test]

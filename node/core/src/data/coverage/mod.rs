@@ -24,7 +24,7 @@ mod stretch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use doubts::{DOUBTS_MAX, Doubt};
+pub use doubts::{DOUBTS_MAX, Doubt, WorkSign};
 pub use periods::{Owed, OwedPeriods, Periods};
 pub use stale::STALE_MAX;
 pub(crate) use stale::cut_out;
@@ -48,9 +48,9 @@ pub struct Coverage {
     pub stale: Vec<Window>,
     /// Running and UNKNOWN runs, each with the attempt that is stale if it succeeds.
     pub stale_attempts: BTreeMap<RunId, FencingToken>,
-    /// The windows of attempts that may have done their work. Feature level 9, like the next field.
+    /// The windows whose work may be done. Feature level 9, like the next field.
     pub doubts: BTreeMap<Window, Doubt>,
-    /// The nominal times of runs whose success came after their rerun had begun, until a person dismisses them.
+    /// The nominal times whose work may have been done twice, until a person dismisses them.
     pub doubled: BTreeSet<UnixMillis>,
     /// The periods of the time that a restore has marked as possibly done, in order. Feature level 9.
     pub restored: Vec<Stretch>,

@@ -57,6 +57,8 @@ pub enum Reason {
     ClusterPaused = 90,
     /// A roll-back took the code of its schedule away. Feature level 9.
     Withdrawn = 91,
+    /// An edit had left its instant out. Feature level 10.
+    LeftOut = 102,
 }
 
 impl Reason {
@@ -66,6 +68,7 @@ impl Reason {
         match self {
             Reason::After => Reason::Overlap,
             Reason::AfterExcused | Reason::NotNeeded | Reason::Withdrawn => Reason::Paused,
+            Reason::LeftOut => Reason::Misfire,
             older => older,
         }
     }
@@ -104,6 +107,7 @@ impl Reason {
             Reason::NotNeeded,
             Reason::ClusterPaused,
             Reason::Withdrawn,
+            Reason::LeftOut,
         ]
         .into_iter()
         .find(|reason| *reason as u32 == number)

@@ -190,6 +190,8 @@ pub enum AttemptResult {
     Unanswered,
     /// It has failed by the word of a proxy, so the work may be done. Feature level 9.
     Doubtful,
+    /// It has failed because a signal or a shutdown ended it. Feature level 10.
+    Killed,
 }
 
 impl AttemptResult {
@@ -225,9 +227,10 @@ fn ending_of(result: AttemptResult) -> Option<Ending> {
     match result {
         AttemptResult::Succeeded => Some(Ending::Succeeded),
         // The cluster has no request to cancel this run. So it did not do its work.
-        AttemptResult::Failed | AttemptResult::Doubtful | AttemptResult::Cancelled => {
-            Some(Ending::Failed(None))
-        }
+        AttemptResult::Failed
+        | AttemptResult::Doubtful
+        | AttemptResult::Killed
+        | AttemptResult::Cancelled => Some(Ending::Failed(None)),
         AttemptResult::TimedOut => Some(Ending::TimedOut),
         // Stored rows have no reason of their own for this. `Report::is_unknown` tells it from a silent executor.
         AttemptResult::Unknown | AttemptResult::Unanswered => Some(Ending::Unknown(Reason::LeaseLost)),

@@ -11,7 +11,7 @@ use crate::data::answer::Subject;
 use crate::data::archive::Archive;
 use crate::data::backfill::{Backfill, BackfillScope, BackfillState};
 use crate::data::chain::Judgement;
-use crate::data::change::{Change, Details, Note};
+use crate::data::change::{Change, Choices, Details, Note};
 use crate::data::chores::{Chore, Duty, LateWork};
 use crate::data::coverage::{Coverage, Stretch, Window};
 use crate::data::digest::{Canonical, Digest};
@@ -156,6 +156,13 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             .unless_default(170, schedule.rare().trials_until, |out, at| {
                 out.option(at, |out, at| out.signed(at.0))
             })
+            .unless_default(200, schedule.rare().redefined_at, |out, at| {
+                out.option(at, |out, at| out.signed(at.0))
+            })
+            .unless_default(201, schedule.rare().left_out_until, |out, at| {
+                out.option(at, |out, at| out.signed(at.0))
+            })
+            .unless_default(202, u64::from(schedule.rare().doubles_next), Canonical::number)
             .unless_default(130, schedule.rare().ownership.as_deref(), |out, it| {
                 out.option(it, write_ownership)
             })
@@ -296,7 +303,12 @@ fn write_archive(out: Canonical, archive: &Archive) -> Canonical {
     })
 }
 
-fn write_details(out: Canonical, Details { mode, work, release }: &Details) -> Canonical {
+fn write_details(out: Canonical, Details { mode, work, release, choices }: &Details) -> Canonical {
+    let out = out.unless_default(200, *choices, |out, Choices { takes_doubtful, takes_restored, since }| {
+        out.number(takes_doubtful.into())
+            .number(takes_restored.into())
+            .option(since, |out, at| out.signed(at.0))
+    });
     let with = |out: Canonical, window: &Window| out.signed(window.start.0).signed(window.end.0);
     let out = out.number(mode.map_or(0, |mode| mode as u64)).each(work.iter(), |out, work| {
         let out = out.number(work.schedule.0).text(&work.name).each(work.periods.iter(), with);
@@ -368,8 +380,15 @@ fn write_coverage(out: Canonical, coverage: &Coverage) -> Canonical {
         })
         .unless_default(90, coverage.doubts.len(), |out, _| {
             out.each(coverage.doubts.iter(), |out, (window, doubt)| {
-                write_series(out.signed(window.start.0).signed(window.end.0), doubt.key)
-                    .number(doubt.is_open.into())
+                write_series(
+                    out.signed(window.start.0).signed(window.end.0),
+                    doubt.key.unwrap_or(Series::Timing),
+                )
+                .number(doubt.is_open.into())
+                .unless_default(200, doubt.sign, |out, sign| {
+                    let (number, at) = sign.to_numbers();
+                    out.number(number.into()).signed(at).number(doubt.key.is_some().into())
+                })
             })
         })
         .unless_default(91, coverage.doubled.len(), |out, _| {

@@ -98,7 +98,7 @@ pub enum Hindrance {
 /// Work that a repair runs only if a person asks for it (REPAIR-5).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Omission {
-    /// Owed work whose attempt may have done it.
+    /// Owed work that is in doubt.
     PossiblyDone,
     /// Periods that the cluster may have done before its restore.
     Restored,
@@ -433,7 +433,9 @@ impl Look<'_> {
             } else if self.is_doubted(span.window()) {
                 for part in self.schedule.cut_at_doubts(span.window()) {
                     let tally = span.cut(part).map(Tally::of).reduce(Tally::and);
-                    if self.is_doubted(part) && !answered.iter().any(|window| window.shares_work(part)) {
+                    let is_answered = answered.iter().any(|window| window.shares_work(part))
+                        && !self.schedule.has_sign_of_other_run(part);
+                    if self.is_doubted(part) && !is_answered {
                         doubted.extend(tally);
                     } else {
                         entry.periods += tally.map_or(0, |tally| tally.count);
@@ -502,11 +504,12 @@ impl Look<'_> {
 
     fn add_replacements(&self, entry: &mut Entry) {
         for run in self.state.active_runs(self.schedule.id) {
-            if !self.state.is_stranded(run) || !self.concerns(run.window()) {
+            let is_stranded = self.state.is_stranded(run);
+            if !(is_stranded || self.state.lacks_edit(run)) || !self.concerns(run.window()) {
                 continue;
             }
             entry.reach(run.nominal_at);
-            if self.state.may_have_run(run) {
+            if is_stranded && self.state.may_have_run(run) {
                 entry.hindrances.insert(Hindrance::Doubtful(run.id));
             } else if run.values_under(&self.schedule.definition).is_none() {
                 entry.hindrances.insert(Hindrance::Params);

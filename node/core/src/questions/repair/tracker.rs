@@ -24,6 +24,8 @@ pub struct Tracker {
     walk: Walk<Option<Windows>>,
     /// Schedules whose downstream schedules are queued.
     passed: BTreeSet<ScheduleId>,
+    /// The runs that get the current definition.
+    redefined: BTreeSet<RunId>,
     mode: Mode,
     range: Window,
     has_range: bool,
@@ -58,6 +60,9 @@ impl Tracker {
         for schedule in plan.schedules(state) {
             walk.add(state, schedule);
         }
+        let replaced =
+            plan.targets.iter().flat_map(|target| &target.replaced).filter_map(|run| state.run(*run));
+        let redefined = replaced.filter(|run| run.rare.cancel.is_none()).map(|run| run.id).collect();
         for target in plan.targets {
             if let Some(schedule) = state.schedule(target.schedule) {
                 *walk.add(state, schedule) = Some(target.windows);
@@ -66,6 +71,7 @@ impl Tracker {
         Self {
             walk,
             passed: BTreeSet::new(),
+            redefined,
             mode: plan.request.mode,
             has_range: plan.request.range.is_some(),
             range: plan
@@ -113,9 +119,9 @@ impl Tracker {
         true
     }
 
-    /// Reports whether a run is a remedy, or has waited for one. A row that waited at the start may be merged into a newer one.
+    /// Reports whether a run is a remedy, has waited for one, or has got a new definition. A row that waited at the start may be merged into a newer one.
     fn is_part(&self, schedule: &Schedule, run: &Run) -> bool {
-        if schedule.definition.chain.is_none() && !run.is_remedy() {
+        if schedule.definition.chain.is_none() && !run.is_remedy() && !self.redefined.contains(&run.id) {
             return false;
         }
         run.nominal_at <= self.started_at || (run.merged_count > 0 && run.window_start_at < self.started_at)

@@ -31,14 +31,14 @@ impl Step<'_> {
     pub(crate) fn complete_one(&mut self, completion: &mut Completion) -> CompletionResult {
         let id = completion.run;
         let reported = completion.result;
-        let has_status = completion.report.exit_code.is_some();
+        let exit_code = completion.report.exit_code;
         let Recorded { schedule, begun_at, ended_at, unknown_since } =
             match self.record_completion(completion) {
                 Ok(recorded) => recorded,
                 Err(answer) => return answer,
             };
         if reported != AttemptResult::Succeeded {
-            self.weigh_failure(id, reported, has_status);
+            self.weigh_failure(id, reported, exit_code);
         }
         match &self.state.runs[&id].state {
             RunState::Due { retry: None, .. } => {
@@ -118,6 +118,7 @@ impl Step<'_> {
             (
                 AttemptResult::Failed
                 | AttemptResult::Doubtful
+                | AttemptResult::Killed
                 | AttemptResult::TimedOut
                 | AttemptResult::Cancelled,
                 None,
@@ -147,7 +148,8 @@ impl Step<'_> {
         let wanted = run.attempt.0 < retry.max_attempts
             && !useless
             && !schedule.is_deleted()
-            && run.rare.cancel.is_none();
+            && run.rare.cancel.is_none()
+            && !self.state.is_stopped(run);
         wanted.then(|| ended_at.plus(retry.backoff_after(run.attempt.0, run.id.0)))
     }
 
@@ -164,7 +166,9 @@ impl Step<'_> {
         let rare = self.state.slots[&schedule].schedule.rare();
         let deleted = rare.deleted_at.map(|_| Reason::ScheduleDeleted);
         // The next backfill may have taken its place already.
-        let abandoned = (first && self.state.is_abandoned(id)).then_some(Reason::BackfillCancelled);
+        let is_abandoned =
+            (first && self.state.is_abandoned(id)) || self.state.is_stopped(&self.state.runs[&id]);
+        let abandoned = is_abandoned.then_some(Reason::BackfillCancelled);
         if let Some(reason) = cancelled.or(deleted).or(abandoned) {
             self.end_waiting(id, &RunEvent::Cancel(reason));
             return;

@@ -8,7 +8,7 @@
 //!   another run has done stays done.
 
 use crate::data::command::{Completion, CompletionResult};
-use crate::data::coverage::{PeriodKind, cut_out};
+use crate::data::coverage::{PeriodKind, WorkSign, cut_out};
 use crate::data::ids::RunId;
 use crate::data::run::{AttemptResult, Ending, Run, RunEvent, RunState};
 use crate::rules::{State, Step};
@@ -21,7 +21,7 @@ impl Step<'_> {
     pub(super) fn correct_verdict(&mut self, completion: &mut Completion) -> CompletionResult {
         let id = completion.run;
         let run = &self.state.runs[&id];
-        let (schedule, window) = (run.schedule, run.window());
+        let schedule = run.schedule;
         let (Some(verdict), RunState::Ended { ending, at, .. }) =
             (run.rare.resolution.clone(), run.state.clone())
         else {
@@ -31,7 +31,7 @@ impl Step<'_> {
         if has_succeeded {
             self.stop_reruns(id);
         } else if !run.redoes_work() {
-            let mut undone = vec![window];
+            let mut undone = vec![self.state.split_off_merged(run).1];
             let done = self.state.sharing_work(run).filter(|it| it.state.ending() == Some(Ending::Succeeded));
             done.for_each(|it| cut_out(&mut undone, it.window()));
             // A deleted schedule has no remedy any more.
@@ -50,7 +50,7 @@ impl Step<'_> {
         let has_begun = completion.result != AttemptResult::NotStarted;
         let result = self.complete_one(completion);
         if has_begun && !has_succeeded {
-            self.state.note_doubt(id);
+            self.state.note_doubt(id, WorkSign::Unanswered);
         }
         result
     }
@@ -81,6 +81,7 @@ impl State {
         let says_done = match completion.result {
             AttemptResult::Succeeded => true,
             AttemptResult::Failed
+            | AttemptResult::Killed
             | AttemptResult::TimedOut
             | AttemptResult::Cancelled
             | AttemptResult::NotStarted => false,

@@ -26,6 +26,7 @@ impl Step<'_> {
         let Some((ending, may_pause)) = self.add_to_counters(id) else { return };
         self.note_late_end(id);
         self.book_ending(id);
+        self.weigh_trigger(id);
         if ending == Ending::Succeeded {
             self.note_duration(id);
         } else if may_pause {
@@ -85,6 +86,7 @@ impl Step<'_> {
         self.correct_counters(id, since);
         self.note_late_end(id);
         self.book_settled(id);
+        self.weigh_trigger(id);
     }
 
     /// Takes back that a run was counted as UNKNOWN.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::data::command::{LeaseLoss, Outcome};
+use crate::data::coverage::WorkSign;
 use crate::data::definition::UnknownOutcomePolicy;
 use crate::data::ids::{Generation, RunId, ScheduleId, ScheduleKey};
 use crate::data::run::{Lease, Run, RunEvent, RunState};
@@ -24,7 +25,7 @@ impl Step<'_> {
             }
             self.state.drop_outdated_report(loss.run);
             self.state.doubt_lost_attempt(loss.run);
-            self.state.note_doubt(loss.run);
+            self.state.note_doubt(loss.run, WorkSign::Unanswered);
             self.end_lease(loss.run, &lease, schedule, generation);
             if self.state.runs[&loss.run].state.ended_at().is_some() {
                 self.state.leave_lane(loss.run);

@@ -10,6 +10,7 @@ mod durations;
 mod endings;
 mod late_ends;
 mod leases;
+mod signs;
 mod unfinished;
 mod verdicts;
 

@@ -70,10 +70,12 @@ impl Step<'_> {
                     report.clone_from(former);
                 }
             }
-            (AttemptResult::Failed | AttemptResult::Doubtful, RunState::Running(_))
-                if report.exit_code.is_some()
-                    && self.state.report(run.id).is_some_and(|former| former.is_unknown)
-                    && self.state.is_signed(run) =>
+            (
+                AttemptResult::Failed | AttemptResult::Doubtful | AttemptResult::Killed,
+                RunState::Running(_),
+            ) if report.exit_code.is_some()
+                && self.state.report(run.id).is_some_and(|former| former.is_unknown)
+                && self.state.is_signed(run) =>
             {
                 // BLOCKED-3
                 report.is_unknown = true;
@@ -102,19 +104,6 @@ impl Step<'_> {
                 RunEvent::Complete(completion.token, AttemptResult::Failed)
             }
             _no_retry => RunEvent::Complete(completion.token, completion.result),
-        }
-    }
-
-    /// Notes the doubt that a report leaves. A receiver that states a failure under the same key ends an earlier doubt.
-    pub(super) fn weigh_failure(&mut self, id: RunId, result: AttemptResult, has_status: bool) {
-        let run = &self.state.runs[&id];
-        if self.state.followed_at(run).is_some() {
-            return;
-        }
-        if result.is_unknown() || result == AttemptResult::Doubtful {
-            self.state.note_doubt(id);
-        } else if result == AttemptResult::Failed && !has_status && self.state.is_signed(run) {
-            self.state.end_doubts(run.schedule, &[run.window()]);
         }
     }
 }
@@ -154,7 +143,7 @@ impl State {
         }
     }
 
-    fn is_signed(&self, run: &Run) -> bool {
+    pub(super) fn is_signed(&self, run: &Run) -> bool {
         self.has(Feature::RefusedStarts)
             && self.slots[&run.schedule].schedule.definition_of(run.generation).target.handler == SIGNED_HTTP
     }

@@ -57,7 +57,7 @@ impl Step<'_> {
         // The run ended when its lease was lost, not when the operator decided.
 
         self.transition_at(id, &RunEvent::Resolve(resolution), since).expect("the row is UNKNOWN");
-        self.state.answer_doubts(schedule, [self.state.runs[&id].window()]);
+        self.state.answer_own_doubts(id);
         self.recount_unknown(id, since);
         self.reconcile(schedule);
         Ok(Outcome::Run(Box::new(self.state.runs[&id].clone())))

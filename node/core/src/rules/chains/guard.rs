@@ -114,7 +114,7 @@ impl Guard<'_> {
             .filter(|item| item.key.is_within(&group.key))
             .into_iter()
             .chain(self.state.items_under(group).rev())
-            .filter(|item| !was_retired_before(item, input))
+            .filter(|item| !self.state.was_retired_before(item, input))
         {
             match by_item(item) {
                 Ok(Some(wait)) => {
@@ -269,19 +269,21 @@ pub(super) fn lacks_doubted_input(run: &Run, upstream: &Schedule) -> bool {
     !run.is_remedy() && upstream.coverage().is_some_and(|it| it.doubts_at(at) && is_owed(it))
 }
 
-/// An item that is retired on 15 June has no run for 30 June, so the closing of June does not wait for it.
-fn was_retired_before(item: &Schedule, input: Window) -> bool {
-    item.is_retired() && item.handed_until <= input.start
-}
-
 impl State {
+    /// An item that is retired on 15 June has no run for 30 June, so the closing of June does not wait for it. Nor does that item
+    /// release the closing if it was only added on 10 June.
+    fn was_retired_before(&self, item: &Schedule, input: Window) -> bool {
+        let is_idle = item.handed_until <= item.created_at && !self.counts_idle_items();
+        item.is_retired() && (item.handed_until <= input.start || is_idle)
+    }
+
     /// The items of a schedule, without those that were retired before some time.
     pub(super) fn items_for<'a>(
         &'a self,
         group: &Schedule,
         input: Window,
     ) -> impl Iterator<Item = &'a Schedule> + use<'a> {
-        self.items_under(group).filter(move |item| !was_retired_before(item, input))
+        self.items_under(group).filter(move |item| !self.was_retired_before(item, input))
     }
 
     /// The guard of a schedule, if it names others.

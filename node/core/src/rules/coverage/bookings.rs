@@ -2,7 +2,7 @@
 //!
 //! The invariants are those of [`crate::coverage`].
 
-use crate::data::coverage::{PeriodKind, Stretch, Window};
+use crate::data::coverage::{PeriodKind, Stretch, Window, WorkSign};
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, Trigger};
@@ -49,8 +49,15 @@ impl Step<'_> {
 
     fn write_booking(&mut self, id: RunId, booking: Booking) {
         let run = &self.state.runs[&id];
-        let (schedule, window) = (run.schedule, run.window());
-        let own = Window::new(self.state.own_start(run), window.end);
+        let (merged, window) = match booking {
+            Booking::Period(kind) | Booking::PeriodAndOwed(kind) if kind.is_excused() => {
+                (Vec::new(), run.window())
+            }
+            _leaves_merged_periods_owed => self.state.split_off_merged(run),
+        };
+        let (schedule, own) =
+            (run.schedule, Window::new(self.state.own_start(run).max(window.start), window.end));
+        let doubted = if run.attempt.0 > 0 { merged } else { Vec::new() };
         let declared = &self.state.slots[&schedule].schedule;
         let (created_at, now) = (declared.created_at, self.now);
         let is_restored = booking == Booking::Period(PeriodKind::PossiblyDoneAndOwed)
@@ -79,6 +86,7 @@ impl Step<'_> {
                 coverage.end_doubts(window);
                 overtakes_until.into_iter().for_each(|until| coverage.supersede(until));
             }
+            doubted.iter().for_each(|period| coverage.add_sign(*period, WorkSign::Merged(window.end)));
             if let Booking::Period(kind) | Booking::PeriodAndOwed(kind) = booking {
                 coverage.book(created_at, own, kind, now);
             }

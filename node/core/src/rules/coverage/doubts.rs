@@ -1,7 +1,6 @@
 //! Doubts and doubled work are written into the coverage here. The invariants are those of `data/coverage/doubts.rs`.
 
-use crate::data::coverage::Doubt;
-use crate::data::coverage::Window;
+use crate::data::coverage::{Doubt, Window, WorkSign};
 use crate::data::definition::UnknownOutcomePolicy;
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
@@ -9,7 +8,7 @@ use crate::rules::State;
 
 impl State {
     /// Notes that the last attempt of a run may have done its work. An open doubt about an earlier attempt stays open.
-    pub(crate) fn note_doubt(&mut self, id: RunId) {
+    pub(crate) fn note_doubt(&mut self, id: RunId, sign: WorkSign) {
         if !self.has(Feature::Doubts) {
             return;
         }
@@ -18,10 +17,11 @@ impl State {
             self.slots[&run.schedule].schedule.definition_of(run.generation).policies.unknown_outcome;
         let may_repeat = matches!(policy, UnknownOutcomePolicy::Retry | UnknownOutcomePolicy::Fail);
         let (window, key, is_open) =
-            (run.window(), run.keys().idempotency, !may_repeat && !run.state.is_unknown());
+            (run.window(), Some(run.keys().idempotency), !may_repeat && !run.state.is_unknown());
         self.change_coverage(run.schedule, |coverage| {
-            let was_open = coverage.doubts.get(&window).is_some_and(|former| former.is_open);
-            coverage.doubts.insert(window, Doubt { key, is_open: is_open || was_open });
+            let open = coverage.doubts.get(&window).filter(|former| former.is_open);
+            let sign = open.map_or(sign, |former| former.sign);
+            coverage.doubts.insert(window, Doubt { key, is_open: is_open || open.is_some(), sign });
         });
     }
 
@@ -29,9 +29,23 @@ impl State {
     pub(crate) fn answer_doubts(&mut self, id: ScheduleId, windows: impl IntoIterator<Item = Window>) {
         if self.has_doubts(id) {
             self.change_coverage(id, |coverage| {
-                windows.into_iter().for_each(|it| coverage.answer_doubts(it))
+                windows.into_iter().for_each(|it| coverage.answer_doubts(it, |_| true))
             });
         }
+    }
+
+    /// Notes that a person has said what the attempts of a run did.
+    pub(crate) fn answer_own_doubts(&mut self, id: RunId) {
+        let (schedule, window) = (self.runs[&id].schedule, self.runs[&id].window());
+        if self.has_doubts(schedule) {
+            let is_own = |doubt: &Doubt| doubt.sign.other_run().is_none();
+            self.change_coverage(schedule, |coverage| coverage.answer_doubts(window, is_own));
+        }
+    }
+
+    /// Notes that another run may have done the work of some windows.
+    pub(crate) fn note_sign(&mut self, id: ScheduleId, windows: &[Window], sign: WorkSign) {
+        self.change_coverage(id, |coverage| windows.iter().for_each(|it| coverage.add_sign(*it, sign)));
     }
 
     /// Forgets the doubts about windows whose result is known, or whose work is given up.

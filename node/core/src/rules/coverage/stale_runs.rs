@@ -38,6 +38,9 @@ impl Step<'_> {
 
     /// Marks the runs of a schedule that went ahead without some work. Gives the rest if there are too many rows.
     pub(crate) fn mark_stale(&mut self, id: ScheduleId, work: LateWork) -> Option<LateWork> {
+        if !self.state.can_be_stale(id) {
+            return None;
+        }
         let (found, rest, read) = self.state.overtaken_by(id, work);
         self.spend(read / READS_PER_ROW);
         if found != Coverage::default() {
@@ -104,6 +107,11 @@ impl Step<'_> {
 }
 
 impl State {
+    /// A schedule that has got items keeps its former rows, but only the items can run that time again.
+    pub(crate) fn can_be_stale(&self, id: ScheduleId) -> bool {
+        !self.slots[&id].schedule.is_group() || self.marks_groups_stale()
+    }
+
     /// Schedules that have stale windows or doubled work, in order of creation.
     pub fn stale_schedules(&self) -> impl Iterator<Item = ScheduleId> + '_ {
         self.coverage.with_stale_runs.iter().copied()

@@ -179,7 +179,9 @@ impl State {
 
     fn unsent_period(&self, run: &Run) -> Option<Window> {
         let schedule = &self.slots[&run.schedule].schedule;
-        if self.next_instant(schedule).is_some() || schedule.coverage().is_none() || run.has_own_values() {
+        // After a slip, the leader has yet to compute the next instant.
+        let goes_on = self.next_instant(schedule).is_some() || schedule.rare().left_out_until.is_some();
+        if goes_on || schedule.coverage().is_none() || run.has_own_values() {
             return None;
         }
         let periods = self.periods_alone(run.schedule);

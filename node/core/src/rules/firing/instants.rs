@@ -2,7 +2,7 @@
 //!
 //! While a schedule is behind, its row is not offered, so that a long backlog becomes one run and not one per log entry.
 //!
-//! The watermark never goes back, so nothing fires twice, whatever the clocks do.
+//! The watermark never goes back before the last window, so nothing fires twice, whatever the clocks do.
 
 use crate::data::command::{Fire, FireGroup, FireTally, Freeze, Outcome, ScheduleChange};
 use crate::data::coverage::{PeriodKind, Stretch, Window};
@@ -52,7 +52,7 @@ impl Step<'_> {
         self.hand_out_triggered(id);
         let follows_gap = self.state.may_follow_retirement(id, nominal_at);
         let window = self.move_on(nominal_at, &fire);
-        if self.state.has_groups() && self.leaves_to_items(id, nominal_at) {
+        if self.state.has_groups() && self.leaves_to_items(id, window) {
             self.reconcile(id);
         } else if self.state.has_groups() && self.state.slots[&id].schedule.is_removed() {
             self.fire_removed(id, window);
@@ -60,6 +60,7 @@ impl Step<'_> {
         } else {
             self.add_instant(window, &fire, follows_gap, tally);
         }
+        self.follow_slip(id, nominal_at);
         window
     }
 
@@ -223,6 +224,8 @@ impl State {
             Some(Reason::Blackout)
         } else if schedule.pause.as_ref().is_some_and(|pause| pause.covers(nominal_at)) {
             Some(Reason::Paused)
+        } else if schedule.rare().left_out_until.is_some_and(|until| nominal_at <= until) {
+            Some(Reason::LeftOut)
         } else {
             // EACH-2.
             schedule.is_group().then_some(Reason::NoExecutor)

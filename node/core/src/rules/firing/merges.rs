@@ -104,6 +104,7 @@ impl Step<'_> {
         let (window_start_at, count) = (former.window_start_at, former.merged_count.saturating_add(1));
 
         let has_no_window = former.window().is_empty();
+        self.owe_merged(older, newer);
         self.state.pass_own_start_on(older, newer);
         let run = self.state.runs.get_mut(&newer).expect("callers merge rows that exist");
         if !has_no_window {

@@ -34,6 +34,9 @@ impl Step<'_> {
         if !self.state.has(Feature::Coverage) {
             return self.retime_until_6(id, next);
         }
+        if self.state.slots[&id].schedule.next_fire_at != next || next.is_none() {
+            self.forget_slip(id);
+        }
         self.move_next(id, next);
         if let Some(retired_at) = self.state.slots[&id].schedule.retired_at() {
             // OWNER-3: the new timing counts from the retirement. A schedule for the 1st is retired on 20 June, and returns on
@@ -65,6 +68,18 @@ impl Step<'_> {
         if let Some(next) = next {
             self.state.firing.due.insert(next, id);
         }
+    }
+
+    /// Lets a timing go on at an instant. With [`Schedule::UNTIMED`], the leader computes the first one after the watermark.
+    pub(crate) fn restart_timing(&mut self, id: ScheduleId, next: Option<UnixMillis>, timed_with: Revision) {
+        let definition = &self.state.slots[&id].schedule.definition;
+        if definition.timing_upstream().is_none() && !self.state.withholds_next_instant(id, definition) {
+            self.move_next(id, next);
+            self.state.set_timed_with(id, timed_with);
+            self.state.watch_calendars(id);
+        }
+        self.renew_lineage(id);
+        self.reconcile(id);
     }
 
     /// Goes on after the last run of a timing that names no next instant. A fixed delay begins to count; a
@@ -152,10 +167,23 @@ impl Step<'_> {
                 schedule.change_rare(|rare| rare.occurrences = retimed.occurrences);
             }
             self.state.firing.outdated.remove(&id);
+            if next.is_none() {
+                self.give_up_catching_up(id);
+            }
             // A schedule that deletes itself may have waited for this.
             self.reconcile(id);
         }
         Outcome::Retimed(moved)
+    }
+
+    /// Lets an item without any further instant draw level with its group, so that no downstream run waits for its rows.
+    fn give_up_catching_up(&mut self, id: ScheduleId) {
+        let until = self.state.slots[&self.state.declared(id)].schedule.watermark;
+        let item = &self.state.slots[&id].schedule;
+        if item.watermark < until && !item.is_retired() && !self.state.counts_idle_items() {
+            self.state.slot_mut(id).schedule.watermark = until;
+            self.wake_dependents(id);
+        }
     }
 
     /// Moves the watermark over instants that get no rows, because the schedule was retired then.

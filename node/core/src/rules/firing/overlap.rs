@@ -38,7 +38,14 @@ pub(crate) enum Occasion {
     /// A run is now known to have been open from one time to another.
     WasOpen(RunId, (UnixMillis, UnixMillis)),
     /// The schedule or its runs have changed, so other runs may have their turn.
-    Turn,
+    Turn(Order),
+}
+
+/// The order of the rows of a timing, if some were missed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Order {
+    PunctualFirst,
+    OldestFirst,
 }
 
 /// The room that the waiting rows of a schedule have.
@@ -121,10 +128,10 @@ pub(crate) fn decide(
         },
         Occasion::HandedBack(id) => Fates { merges: rows.merge_of_handed_back(id), ..Fates::default() },
         Occasion::WasOpen(id, open) => Fates { skips: rows.overlapped_by(id, open), ..Fates::default() },
-        Occasion::Turn if schedule.definition.chain.is_some() => {
-            ActiveRows { lanes: &lanes.only(|id| schedule.released_since(*id).is_some()), ..rows }.turn()
+        Occasion::Turn(order) if schedule.definition.chain.is_some() => {
+            ActiveRows { lanes: &lanes.only(|id| schedule.released_since(*id).is_some()), ..rows }.turn(order)
         }
-        Occasion::Turn => rows.turn(),
+        Occasion::Turn(order) => rows.turn(order),
     }
 }
 
@@ -236,8 +243,8 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
     /// Decides which runs may begin.
     ///
     /// Next attempts go first. Triggers follow, and pass a pause, because a person asked for them. Then come rows of the
-    /// timing. Runs that make up for missed instants go last, and one at a time.
-    fn turn(&self) -> Fates {
+    /// timing. Runs that make up for missed instants go one at a time, and last unless `order` says otherwise.
+    fn turn(&self, order: Order) -> Fates {
         let lanes = self.lanes;
         let (mut starts, mut free) = self.next_attempts();
         for &id in &lanes.manual {
@@ -257,7 +264,10 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
             free -= 1;
         }
         let held = held_back(self.schedule, free);
-        let timed = if held.is_none() { free.min(lanes.waiting.len()) } else { 0 };
+        let is_behind_backlog = order == Order::OldestFirst
+            && lanes.recovering.is_none()
+            && lanes.backlog.first().is_some_and(|missed| Some(missed) < lanes.waiting.first());
+        let timed = if held.is_none() && !is_behind_backlog { free.min(lanes.waiting.len()) } else { 0 };
         starts.extend(lanes.waiting.iter().copied().take(timed));
         if timed < free && lanes.recovering.is_none() && goes_first.is_none() {
             let missed = if held.is_none() { lanes.backlog.first().copied() } else { None };

@@ -15,6 +15,7 @@ mod level_5;
 mod level_6;
 mod level_7;
 mod level_8;
+mod level_9;
 mod raise;
 
 pub(super) use level_6::pruned_from;

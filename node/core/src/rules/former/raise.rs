@@ -48,6 +48,12 @@ impl Step<'_> {
         if gains(Feature::SharedDefinitions) {
             self.state.touch_items();
         }
+        if gains(Feature::OldestFirst) {
+            let behind = self.state.slots.iter().filter(|(_, slot)| !slot.lanes().backlog.is_empty());
+            for id in behind.map(|(id, _)| id).collect::<Vec<_>>() {
+                self.reconcile(id);
+            }
+        }
         Outcome::FeatureLevel(self.state.totals.feature_level)
     }
 

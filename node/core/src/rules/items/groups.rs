@@ -9,9 +9,10 @@ use arcstr::ArcStr;
 use ulid::Ulid;
 
 use crate::data::command::{Action, Outcome, Rejection, ResumeMissed, Retime};
+use crate::data::coverage::Window;
 use crate::data::definition::Definition;
 use crate::data::each::{ITEMS_MAX, RosterChange};
-use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::ids::{Revision, ScheduleId, ScheduleKey};
 use crate::data::params::have_defaults;
 use crate::data::run::Series;
 use crate::data::schedule::{Hold, Schedule};
@@ -53,6 +54,13 @@ impl Step<'_> {
             && let Some(present) = self.state.renamed(key)
         {
             *key = present;
+        }
+        if let Action::UpdateSchedule { key, slip, .. } = &mut action
+            && let Some(slip) = slip.take()
+        {
+            // A schedule with a slip is behind, and would take no edit.
+            let id = self.state.find(key)?;
+            return self.act(action).inspect(|_| self.note_slip(id, slip));
         }
         let has_items = match &action {
             Action::CreateSchedule { definition, .. } | Action::UpdateSchedule { definition, .. } => {
@@ -132,9 +140,12 @@ impl Step<'_> {
         let reason = if each.is_roster { "the schedule moved to another pool" } else { WAS_REMOVED };
         removed.iter().for_each(|id| self.remove_item(*id, reason));
         self.note_departed(group, &removed);
-        returning.iter().for_each(|id| self.readmit_item(*id));
+        returning.iter().for_each(|id| self.readmit_item(group, *id));
         let definition = of_items.clone();
-        self.for_each(&kept, Action::UpdateSchedule { key, expected: None, definition, retime, calendars });
+        self.for_each(
+            &kept,
+            Action::UpdateSchedule { key, expected: None, definition, retime, calendars, slip: None },
+        );
         returning.into_iter().for_each(|id| self.end_retirement_of_item(group, id));
         added.iter().for_each(|item| self.add_item(group, item));
         Ok(outcome)
@@ -250,6 +261,8 @@ impl Step<'_> {
         let (key, occurrences) = (group.key.with_item(item), group.rare().occurrences.clone());
         let departed_at = group.rare().departed.get(item).copied();
         let is_retired = group.is_retired();
+        let gap = departed_at.filter(|end| self.state.owes_gaps(group) && *end < group.handed_until);
+        let gap = gap.map(|end| Window::new(end, group.handed_until));
         // The clock may be behind the last instant of the group, and downstream runs would wait for the item's row of it.
         let now = self.now;
         self.now = now.max(watermark);
@@ -263,7 +276,9 @@ impl Step<'_> {
             // EACH-8.
             self.state.start_first_window(id, end);
         }
-        if !occurrences.is_empty() {
+        if let Some(gap) = gap {
+            self.owe_absence(id, gap);
+        } else if !occurrences.is_empty() {
             self.state.set_occurrences(id, occurrences);
         }
         if is_retired {
@@ -315,7 +330,7 @@ impl Step<'_> {
             match self.state.schedule_named(&key.with_item(&name)) {
                 Some(item) if item.is_removed() => {
                     let id = item.id;
-                    self.readmit_item(id);
+                    self.readmit_item(change.group, id);
                     self.end_retirement_of_item(change.group, id);
                 }
                 None if room > 0 => {
@@ -330,8 +345,8 @@ impl Step<'_> {
     }
 
     /// Notes an instant of a group whose items have the rows (EACH-2). Returns false if the schedule needs a row itself.
-    pub(crate) fn leaves_to_items(&mut self, id: ScheduleId, nominal_at: UnixMillis) -> bool {
-        self.forget_departed(id);
+    pub(crate) fn leaves_to_items(&mut self, id: ScheduleId, window: Window) -> bool {
+        self.age_departed(id, window);
         let schedule = &self.state.slots[&id].schedule;
         // An empty list is meant to run nothing. An empty roster lacks its executors.
         let lacks_executors =
@@ -343,7 +358,7 @@ impl Step<'_> {
             // The instants without any item are not the latest ones any more.
             self.state.supersede_owed(id);
         }
-        self.state.count_in_pause(id, nominal_at);
+        self.state.count_in_pause(id, window.end);
         self.wake_dependents(id);
         true
     }

@@ -10,11 +10,9 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 
 use crate::data::command::{Outcome, Rejection};
-use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
+use crate::data::ids::{Revision, ScheduleId, ScheduleKey};
 use crate::data::object::{Object, ObjectKind, ObjectName};
 use crate::data::owner::{Declare, Origin, Owner, Ownership, Put, Standing};
-use crate::data::params::have_defaults;
-use crate::data::run::{Run, RunState, Trigger};
 use crate::data::schedule::Schedule;
 use crate::rules::items::regroups;
 use crate::rules::state::Sign;
@@ -51,6 +49,9 @@ impl Step<'_> {
             if self.state.slots[&id].schedule.is_retired() {
                 self.end_retirement(id, put.retime, put.calendars);
             }
+        }
+        for (id, slip) in declare.stored().filter_map(|(id, put)| Some((id, put.slip?))) {
+            self.note_slip(id, slip);
         }
         let owner = declare.owner_after(self.state.owner(&declare.owner), self.revision(), self.now);
         Ok(self.store_owner(owner))
@@ -128,62 +129,9 @@ impl Step<'_> {
         let name = ObjectName::Owner(owner.key.clone());
         Outcome::Object(Box::new(self.store_object(name, ObjectKind::Owner(Arc::new(owner)))))
     }
-
-    /// Gives the current definition to the waiting runs of an owned schedule that must not keep theirs (OWNER-6).
-    ///
-    /// A deploy at 09:05 renames the handler. The run of 09:00 fails at 09:06 in an old process, which then ends. Its retry
-    /// goes to the new handler, with the same window and idempotency key. The caller offers the runs again.
-    pub(crate) fn redefine_waiting(&mut self, id: ScheduleId) {
-        let schedule = &self.state.slots[&id].schedule;
-        if schedule.rare().retired.is_empty() {
-            return;
-        }
-        let Some(redefined_at) = self.state.ownership(schedule).map(|it| it.redefined_at) else { return };
-        let mut in_use = schedule.rare().retired.iter();
-        let has_new_handler =
-            in_use.any(|(_, former)| former.target.handler != schedule.definition.target.handler);
-        if !has_new_handler && redefined_at.is_none() {
-            return;
-        }
-        let generation = schedule.generation;
-        for run in self.state.active_runs(id).map(|run| run.id).collect::<Vec<_>>() {
-            if self.state.takes_current_definition(&self.state.runs[&run], redefined_at) {
-                self.state.unwatch_deadline(run);
-                self.state.leave_lane(run);
-                self.state.annotate(run, |run| run.generation = generation);
-                self.touch_run(run);
-                self.state.enter_lane(run);
-                self.state.watch_deadline(run);
-            }
-        }
-    }
 }
 
 impl State {
-    fn takes_current_definition(&self, run: &Run, redefined_at: Option<UnixMillis>) -> bool {
-        let slot = &self.slots[&run.schedule];
-        let Schedule { key, definition, .. } = &slot.schedule;
-        let former = slot.schedule.definition_of(run.generation);
-        // An attempt that follows the work of a receiver must ask the same receiver.
-        let is_redefined = run.generation != slot.schedule.generation
-            && Some(run.created_at) <= redefined_at
-            && self.report(run.id).is_none_or(|report| report.follow_at.is_none());
-        let is_outdated = is_redefined || former.target.handler != definition.target.handler;
-        // An offer may be under way, so a run never moves to another pool or to other labels.
-        let stays = former.pool == definition.pool && former.executor_labels == definition.executor_labels;
-        if !is_outdated || !stays || !matches!(run.state, RunState::Due { .. }) {
-            return false;
-        }
-        // CATCH-1: under another misfire policy, this retry could become a second open recovery.
-        let is_late_retry = run.trigger == Trigger::CatchUp && run.attempt.0 > 0;
-        if is_late_retry && slot.lanes().recovering.is_some_and(|other| other != run.id) {
-            return false;
-        }
-        // PARAMS-2: a dry run must not reach a handler that does not know its parameter.
-        former.params == definition.params
-            || (!run.has_own_values() && have_defaults(key, definition).is_ok())
-    }
-
     /// Puts a schedule that is not deleted into the indexes of owners and former names, or takes it out.
     pub(crate) fn index_ownership(&mut self, sign: Sign, id: ScheduleId) {
         let schedule = &self.slots[&id].schedule;

@@ -104,17 +104,6 @@ impl Step<'_> {
         }
     }
 
-    fn restart_timing(&mut self, id: ScheduleId, next: Option<UnixMillis>, timed_with: Revision) {
-        let definition = &self.state.slots[&id].schedule.definition;
-        if definition.timing_upstream().is_none() && !self.state.withholds_next_instant(id, definition) {
-            self.move_next(id, next);
-            self.state.set_timed_with(id, timed_with);
-            self.state.watch_calendars(id);
-        }
-        self.renew_lineage(id);
-        self.reconcile(id);
-    }
-
     /// Books the window of a returned item as missed, because downstream runs have not waited for it (STALE-1).
     ///
     /// `post@lyon` is dropped at 17:00, so `close` goes ahead at 18:05, or is skipped if no item is left. Lyon returns at

@@ -202,11 +202,15 @@ impl Step<'_> {
         let backfill = self.state.backfill(id).ok_or(Rejection::BackfillNotFound { backfill: id })?;
         let schedule = backfill.schedule;
         if !backfill.state.has_ended() {
-            let is_its = |run: &RunId| self.state.runs[run].trigger == Trigger::Backfill(id);
-            let waiting = self.state.slots[&schedule].lanes().backfill.iter().copied().find(is_its);
             let state = backfill.state.after(verb, verdict);
             self.backfill_mut(id).state = state;
             self.state.ask_for_more(id);
+            let waits = |run: &&Run| {
+                run.trigger == Trigger::Backfill(id)
+                    && !self.state.is_running(run.id)
+                    && (run.attempt.0 == 0 || self.state.is_stopped(run))
+            };
+            let waiting = self.state.active_runs(schedule).find(waits).map(|run| run.id);
             if let (BackfillVerb::Cancel, Some(waiting)) = (verb, waiting) {
                 self.end_waiting(waiting, &RunEvent::Cancel(Reason::BackfillCancelled));
             }
@@ -383,6 +387,12 @@ impl State {
             Trigger::Backfill(id) => self.backfill(id).is_none_or(|backfill| backfill.state.has_ended()),
             Trigger::Timer | Trigger::CatchUp | Trigger::Manual | Trigger::Resume | Trigger::Repeat => false,
         }
+    }
+
+    /// Reports whether a run gets no further attempt, because its backfill is over. An attempt that only follows the work of a
+    /// receiver starts nothing, so it goes on.
+    pub(crate) fn is_stopped(&self, run: &Run) -> bool {
+        self.is_abandoned(run.id) && self.followed_at(run).is_none() && !self.retries_outlast_stops()
     }
 
     /// Makes room for one more backfill among the ended ones.

@@ -26,9 +26,9 @@ impl State {
         let run = &self.runs[&id];
         let schedule = &self.slots[&run.schedule].schedule;
         let handler = &schedule.definition_of(run.generation).target.handler;
-        let doubt = schedule.coverage().and_then(|it| it.doubts.get(&run.window()));
-        let idempotency = match doubt {
-            Some(doubt) if !NAMED_BY_KEY.contains(&handler.as_str()) => doubt.key,
+        let doubted_key = schedule.coverage().and_then(|it| it.doubts.get(&run.window())?.key);
+        let idempotency = match doubted_key {
+            Some(key) if !NAMED_BY_KEY.contains(&handler.as_str()) => key,
             Some(_) | None => run.series(),
         };
         let keys = Keys { period: self.period_series(run), idempotency };

@@ -91,6 +91,17 @@ impl Step<'_> {
         // An earlier repair stops if its row is replaced. This one takes over the rest.
         let earlier = self.state.repair_ahead(id).cloned().unwrap_or_default();
         let mut repeated = Vec::new();
+        let is_mended = |run: &Run| run.schedule == id && self.state.lacks_edit(run);
+        let mended: Vec<_> = target
+            .replaced
+            .iter()
+            .copied()
+            .filter(|run| self.state.run(*run).is_some_and(is_mended))
+            .collect();
+        if !mended.is_empty() {
+            self.pass_edit_on(id);
+        }
+        mended.into_iter().for_each(|run| self.take_up_run(run, None));
         for run in target.replaced {
             match self.withdraw(id, run, asked) {
                 Some(Withdrawn::Owed(window)) => windows.owed.push(window),
@@ -111,7 +122,9 @@ impl Step<'_> {
                 self.repeat_as_defined(run, asked);
             }
         }
-        self.mark_planned_stale(id, &windows.stale);
+        if self.state.can_be_stale(id) {
+            self.mark_planned_stale(id, &windows.stale);
+        }
         let schedule = &self.state.slots[&id].schedule;
         if !schedule.is_group() && !schedule.is_deleted() {
             let may_grow = target.resumes || !schedule.definition.repairs_each_period();
@@ -342,6 +355,11 @@ impl Step<'_> {
         // The audit keeps a command whose answer is a record that it has changed.
         let answer = open.last().copied().unwrap_or(part);
         for id in open.into_iter().rev() {
+            if let Some(part) = self.state.backfill(id)
+                && !self.state.audits_one_part()
+            {
+                self.take_up_periods(part.schedule, [Window::of_range(part.from_at, part.until_at)]);
+            }
             self.control_backfill(id, BackfillVerb::Cancel, asked.clone())?;
         }
         Ok(self.state.backfill_outcome(answer))
@@ -356,6 +374,17 @@ impl Step<'_> {
         self.keep_windows(id, Windows::default());
         self.backfill_mut(id).state = state;
         self.state.ask_for_more(id);
+    }
+
+    /// Cancels the row of a repair that has not begun, if its work has come into doubt since the plan (DOUBT-1).
+    pub(crate) fn drop_doubted_reruns(&mut self, id: ScheduleId) {
+        let schedule = &self.state.slots[&id].schedule;
+        let is_doubted = |run: &&Run| {
+            run.attempt.0 == 0 && self.state.is_repair(run) && schedule.has_open_doubt(run.window())
+        };
+        for run in self.state.active_runs(id).filter(is_doubted).map(|run| run.id).collect::<Vec<_>>() {
+            self.drop_rerun(run, "a trigger may have done its work");
+        }
     }
 
     /// Cancels a remedy that has not begun and is not needed any more. Its repair goes on with the rest.
@@ -586,6 +615,14 @@ impl State {
     /// Reports whether the repair of a schedule has yet to reach some moment of a window.
     pub(crate) fn will_repair(&self, schedule: ScheduleId, window: Window) -> bool {
         self.repair_ahead(schedule).is_some_and(|it| touches(&it.owed, window) || touches(&it.stale, window))
+    }
+
+    /// Reports whether the repair of a schedule will run all of an owed window without a further command.
+    pub fn will_repair_all(&self, schedule: &Schedule, window: Window) -> bool {
+        let has_it = |ahead: &Windows| ahead.owed.iter().any(|it| it.within(window) == window);
+        self.repair_ahead(schedule.id).is_some_and(has_it)
+            && !schedule.has_open_doubt(window)
+            && !schedule.pause.as_ref().is_some_and(|pause| pause.is_automatic())
     }
 
     /// Reports whether a person has paused the repair of a schedule before a stale moment of a window.

@@ -85,9 +85,13 @@ impl Step<'_> {
     }
 
     fn keep_change(&mut self, change: Change, subject: AuditSubject, outcome: &Outcome) {
-        if !self.state.has(Feature::AuditSubjects) {
-            return self.keep_change_until_8(change);
+        if !self.state.has(Feature::AuditChoices) {
+            return self.keep_change_until_9(change, subject, outcome);
         }
+        self.keep_described(change, subject, outcome);
+    }
+
+    pub(crate) fn keep_described(&mut self, change: Change, subject: AuditSubject, outcome: &Outcome) {
         let (is_of_one_off, details) = self.describe(subject, change.former.as_ref(), outcome);
         self.append_change(Change { is_of_one_off, details, ..change });
     }

@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 use crate::data::answer::Subject;
 use crate::data::tables::{Answers, Counts, Noted};
 
+pub(crate) use subjects::AuditSubject;
+
 /// The answers to requests, and the audit.
 #[derive(Clone, Default)]
 pub(crate) struct Requests {

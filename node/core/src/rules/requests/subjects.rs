@@ -4,26 +4,31 @@
 
 use arcstr::ArcStr;
 
-use crate::data::change::{Details, Former, NamedRun, Release, Work};
+use crate::data::change::{Choices, Details, Former, NamedRun, Release, Work};
 use crate::data::command::{Action, Outcome};
 use crate::data::coverage::Window;
-use crate::data::ids::{RunId, ScheduleId};
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::object::ObjectKind;
 use crate::data::owner::Declare;
-use crate::data::repair::{Mode, joined};
+use crate::data::repair::{Mode, Request, joined};
 use crate::data::run::Resolution;
 use crate::rules::{State, Step};
 
 /// The part of a subject that only the action knows.
 #[derive(Default)]
-pub(super) struct AuditSubject {
-    mode: Option<Mode>,
-    release: Option<Release>,
+pub(crate) struct AuditSubject {
+    pub(crate) mode: Option<Mode>,
+    pub(crate) release: Option<Release>,
+    pub(crate) choices: Choices,
     /// A person judges work, which is no routine even for a one-off.
-    is_judgement: bool,
+    pub(crate) is_judgement: bool,
 }
 
 impl AuditSubject {
+    fn since(since: Option<UnixMillis>) -> Self {
+        Self { choices: Choices { since, ..Choices::default() }, ..Self::default() }
+    }
+
     /// The subject of a declaration, for one of its schedules.
     pub(super) fn of_member(&self, name: &ArcStr) -> Self {
         let release = self.release.as_ref().map(|release| Release {
@@ -40,8 +45,12 @@ impl State {
     pub(super) fn subject_of(&self, action: &Action) -> AuditSubject {
         match action {
             Action::Repair { plan, .. } => {
-                AuditSubject { mode: Some(plan.request.mode), release: None, is_judgement: true }
+                let Request { mode, takes_doubtful, takes_restored, .. } = plan.request;
+                let choices = Choices { takes_doubtful, takes_restored, since: None };
+                AuditSubject { mode: Some(mode), choices, is_judgement: true, ..AuditSubject::default() }
             }
+            Action::ResumeSchedule { since, .. } => AuditSubject::since(*since),
+            Action::NoteSetBack(lost) => AuditSubject::since(Some(lost.from)),
             Action::Declare(declare) => {
                 AuditSubject { release: Some(self.release_of(declare)), ..AuditSubject::default() }
             }
@@ -115,7 +124,8 @@ impl Step<'_> {
         }
         let work = std::mem::take(&mut self.taken_up).into_values();
         let work = work.map(|work| Work { periods: joined(work.periods), ..work }).collect();
-        let details = Details { mode: subject.mode, work, release: subject.release };
+        let details =
+            Details { mode: subject.mode, work, release: subject.release, choices: subject.choices };
         (is_of_one_off, (details != Details::default()).then(|| Box::new(details)))
     }
 }

@@ -173,7 +173,12 @@ impl State {
         self.weigh(Sign::Minus, schedule);
         let slot = self.slot_mut(schedule);
         let former = slot.schedule.rare().retired.len();
-        slot.schedule.change_rare(|rare| rare.retired.retain(|generation, _| wanted.contains(generation)));
+        slot.schedule.change_rare(|rare| {
+            rare.retired.retain(|generation, _| wanted.contains(generation));
+            if rare.retired.is_empty() {
+                rare.redefined_at = None;
+            }
+        });
         if slot.schedule.rare().retired.len() != former {
             self.touch(BlockId::of_schedule(schedule));
         }

@@ -5,9 +5,10 @@
 
 use crate::data::coverage::{PeriodKind, Window};
 use crate::data::feature::Feature;
-use crate::data::ids::ScheduleId;
+use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::Run;
 use crate::data::schedule::Pause;
+use crate::data::stored::BlockId;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
@@ -30,15 +31,21 @@ impl Step<'_> {
         }
         let has_runs = schedule.counters.ended() > 0 || self.state.slots[&id].is_active();
         if has_runs {
-            let now = self.now;
-            self.schedule_mut(id).change_rare(|rare| rare.trials_until = Some(now));
+            self.schedule_mut(id);
+            self.excuse_triggers_until(id, self.now);
             self.state.clear_failures(id);
         }
+    }
+
+    /// Makes the triggers up to a nominal time trials, whose failures leave nothing to repair.
+    pub(crate) fn excuse_triggers_until(&mut self, id: ScheduleId, until: UnixMillis) {
+        self.state.touch(BlockId::of_schedule(id));
+        self.state.slot_mut(id).schedule.change_rare(|rare| rare.trials_until = Some(until));
     }
 }
 
 impl State {
-    /// Reports whether a trigger, or the repeat of one, is a trial (TRIED-1).
+    /// Reports whether a trigger, or the repeat of one, is a trial (TRIED-1, SIGN-2).
     pub(crate) fn is_trial(&self, trigger: &Run) -> bool {
         if !self.has(Feature::HandOvers) {
             return false;

@@ -1,12 +1,13 @@
 //! Turns: which waiting runs may begin, in which order, and until when.
 //!
-//! This folder owns [`Turns`], the lanes of each schedule, and the places of runs in the queues.
+//! This folder owns [`Turns`], the lanes and `redefined_at` of each schedule, and the places of runs in the queues.
 
 mod freezes;
 mod lanes;
 mod places;
 mod ready;
 mod reconcile;
+mod redefinition;
 mod start_deadlines;
 
 use std::collections::BTreeSet;

@@ -1,11 +1,12 @@
 //! Runs that may begin: [the policies](crate::rules::firing) name them, and the leader offers each of them once.
 
 use crate::data::command::Effect;
+use crate::data::definition::{Definition, OverlapPolicy, Owes};
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId};
 use crate::data::run::{Reason, Run, RunEvent, RunState, Series};
 use crate::data::tables::{Alone, Ready, RunIdSet, Slot};
-use crate::rules::firing::{Fates, Occasion, held_back};
+use crate::rules::firing::{Fates, Occasion, Order, held_back};
 use crate::rules::{State, Step};
 
 impl Step<'_> {
@@ -78,7 +79,14 @@ impl State {
         if !self.has(Feature::Chores) {
             return self.turn_until_7(slot);
         }
-        self.fates(slot.schedule.id, Occasion::Turn)
+        self.fates(slot.schedule.id, Occasion::Turn(self.order_of(&slot.schedule.definition)))
+    }
+
+    /// A job that carries a balance forward needs its periods in order, whether the nodes or the executors were away.
+    fn order_of(&self, definition: &Definition) -> Order {
+        let is_one_queue = definition.liveness.owes == Owes::Each
+            && matches!(definition.policies.overlap, OverlapPolicy::BufferAll { .. });
+        if is_one_queue && !self.passes_every_backlog() { Order::OldestFirst } else { Order::PunctualFirst }
     }
 
     /// Reports whether a run needs other executors than its schedule has now.
@@ -104,7 +112,7 @@ impl State {
     /// Reports whether the timing of a schedule cannot go on until this ready run has had its turn.
     ///
     /// A repeat that is made at 10:20 goes before the row of 11:00, so it holds up an hourly schedule from then on. The
-    /// timing passes a backlog and a backfill, unless their run is between two attempts.
+    /// timing passes a backfill, and as a rule a backlog, unless their run is between two attempts.
     pub fn holds_up_timing(&self, run: &Run) -> bool {
         let slot = &self.slots[&run.schedule];
         let lanes = slot.lanes();
@@ -112,6 +120,8 @@ impl State {
         let has_had_instant = slot.schedule.watermark > run.created_at;
         if slot.schedule.pause.is_some() {
             false
+        } else if lanes.backlog.contains(&run.id) {
+            self.order_of(&slot.schedule.definition) == Order::OldestFirst && !lanes.waiting.is_empty()
         } else if is_ahead {
             has_had_instant || !lanes.waiting.is_empty()
         } else {

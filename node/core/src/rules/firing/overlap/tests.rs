@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{APART_MAX, Fates, Occasion, Room, Row, RowKind, decide};
+use super::{APART_MAX, Fates, Occasion, Order, Room, Row, RowKind, decide};
 use crate::data::chain::{Chain, Judgement};
 use crate::data::coverage::Window;
 use crate::data::definition::{Declaration, Definition, MisfirePolicy, OverlapPolicy, Target, Timing};
@@ -243,7 +243,7 @@ fn read_occasion(occasion: &str) -> Occasion {
         }
         "handed-back" => Occasion::HandedBack(row),
         "open" => Occasion::WasOpen(row, (second(number(2)), second(number(3)))),
-        "turn" => Occasion::Turn,
+        "turn" => Occasion::Turn(Order::PunctualFirst),
         other => panic!("{other} is no occasion"),
     }
 }

@@ -17,7 +17,7 @@ impl Step<'_> {
     fn fire_one_until_7(&mut self, nominal_at: UnixMillis, fire: Fire, tally: &mut FireTally) -> Window {
         let window = self.move_on(nominal_at, &fire);
         let has_items = self.state.items_under(&self.state.slots[&fire.schedule].schedule).next().is_some();
-        if has_items && self.leaves_to_items(fire.schedule, nominal_at) {
+        if has_items && self.leaves_to_items(fire.schedule, window) {
             self.reconcile(fire.schedule);
         } else {
             self.add_instant(window, &fire, false, tally);

@@ -1,0 +1,49 @@
+//! Periods that were [merged by accident](crate::Definition::merges_by_accident).
+//!
+//! - MERGED-1: such a period is owed from its merge on. Once the run that stands for it has worked, it is in doubt. The payouts of 01:00 and
+//!   02:00 merge into that of 03:00. Only a person knows whether the job has read its window, or its nominal time alone.
+
+use crate::data::coverage::{PeriodKind, Window};
+use crate::data::definition::{Owes, WindowPolicy};
+use crate::data::ids::RunId;
+use crate::data::repair::joined;
+use crate::data::run::{Run, Series};
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Books the own period of a row that is about to be merged into a newer one.
+    pub(crate) fn owe_merged(&mut self, older: RunId, newer: RunId) {
+        let (older, newer) = (&self.state.runs[&older], &self.state.runs[&newer]);
+        let definition = self.state.slots[&newer.schedule].schedule.definition_of(newer.generation);
+        if definition.merges_by_accident() && self.state.answers_for_one_period(newer) {
+            let (_, own) = self.state.split_off_merged(older);
+            self.book(older.schedule, own, PeriodKind::Missed);
+        }
+    }
+}
+
+impl State {
+    /// The policies that merge are not asked for, because a repair can give a merged run other ones.
+    fn answers_for_one_period(&self, run: &Run) -> bool {
+        let definition = self.slots[&run.schedule].schedule.definition_of(run.generation);
+        definition.liveness.owes == Owes::Each
+            && definition.policies.window != WindowPolicy::SinceSuccess
+            && run.series() == Series::Timing
+            && !self.overlooks_gaps()
+    }
+
+    /// Divides the window of a run into the owed periods that were merged into it, and the rest.
+    pub(crate) fn split_off_merged(&self, run: &Run) -> (Vec<Window>, Window) {
+        if run.merged_count == 0 || !self.answers_for_one_period(run) {
+            return (Vec::new(), run.window());
+        }
+        let periods = self.stored_periods(run.schedule);
+        let earlier = Window::of_range(run.window_start_at.next(), run.nominal_at);
+        // A restore makes owed periods possibly done.
+        let is_merged = |kind| matches!(kind, PeriodKind::Missed | PeriodKind::PossiblyDoneAndOwed);
+        let merged = periods.ending_in(earlier).filter(|span| is_merged(span.kind));
+        let merged = joined(merged.map(|span| span.window().within(earlier)));
+        let start = merged.last().map_or(run.window_start_at, |last| last.end);
+        (merged, Window::new(start, run.nominal_at))
+    }
+}

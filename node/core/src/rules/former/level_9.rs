@@ -1,0 +1,60 @@
+//! The rules that were last in force at feature level 9. Most of them only leave out a step of today's rules.
+
+use crate::data::change::Change;
+use crate::data::command::Outcome;
+use crate::data::feature::Feature;
+use crate::rules::requests::AuditSubject;
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Keeps an entry of the audit without the choices of its caller.
+    pub(crate) fn keep_change_until_9(&mut self, change: Change, subject: AuditSubject, outcome: &Outcome) {
+        if !self.state.has(Feature::AuditSubjects) {
+            return self.keep_change_until_8(change);
+        }
+        let subject = AuditSubject { choices: Default::default(), ..subject };
+        self.keep_described(change, subject, outcome);
+    }
+}
+
+impl State {
+    /// Reports whether a killed attempt is a plain failure, and a trigger says nothing of owed periods.
+    pub(crate) fn overlooks_signs(&self) -> bool {
+        !self.has(Feature::SignsOfWork)
+    }
+
+    /// Reports whether a period counts as done although it had no run of its own.
+    pub(crate) fn overlooks_gaps(&self) -> bool {
+        !self.has(Feature::OwnPeriods)
+    }
+
+    /// Reports whether a repair leaves a waiting run as it is, unless that needs other executors.
+    pub(crate) fn repairs_keep_definitions(&self) -> bool {
+        !self.has(Feature::MendedRuns)
+    }
+
+    /// Reports whether a run that has begun gets all its attempts although its backfill is over.
+    pub(crate) fn retries_outlast_stops(&self) -> bool {
+        !self.has(Feature::FinalStops)
+    }
+
+    /// Reports whether an item without instants can release a downstream run, or hold it up.
+    pub(crate) fn counts_idle_items(&self) -> bool {
+        !self.has(Feature::IdleItems)
+    }
+
+    /// Reports whether late work marks the former rows of a schedule that has got items since.
+    pub(crate) fn marks_groups_stale(&self) -> bool {
+        self.counts_idle_items()
+    }
+
+    /// Reports whether the audit of a stop has only one part of the repair.
+    pub(crate) fn audits_one_part(&self) -> bool {
+        !self.has(Feature::AuditChoices)
+    }
+
+    /// Reports whether punctual rows go before missed ones, whatever their schedule owes.
+    pub(crate) fn passes_every_backlog(&self) -> bool {
+        !self.has(Feature::OldestFirst)
+    }
+}
