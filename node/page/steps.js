@@ -84,7 +84,7 @@ function target({ subject = "", command = "" }) {
 
 /** The label and the dialog for advice that has a command and no action, if the reader may do it. @param {Step} step @returns {[string, () => void] | undefined} */
 function forCommand({ action, command = "" }) {
-  const [, namespace, id, from, to, scope] = /^belfry backfill create ([\w.-]+)\/([\w.@-]+) --from (\S+) --to (\S+)(?: --(failed|reprocess)| --downstream)? --reason/.exec(command) ?? [];
+  const [, namespace, id, from, to, scope] = /^belfry backfill create ([\w.-]+)\/([\w.@-]+) --from (\d\S+) --to (\d\S+)(?: --(failed|reprocess)| --downstream)? --reason/.exec(command) ?? [];
   const name = `namespaces/${namespace}/schedules/${id}`;
   if (!action && id && may("RUN", name)) return [`Backfill ${id} from ${casual(from)}…`, () => about(name, (schedule) => backfill(schedule, from, to, scope))];
   const channel = /^belfry channel test [\w.-]+\/[\w.-]+$/.test(command) && `namespaces/${command.split(" ")[3].replace("/", "/channels/")}`;

@@ -1,6 +1,6 @@
 //! Summarises entries of the audit, and finds the entries that affected one instant.
 
-use belfry_core::change::{Change, NamedRun, Release, Work};
+use belfry_core::change::{Change, Choices, NamedRun, Release, Work};
 use belfry_core::coverage::Window;
 use belfry_core::repair::Mode;
 use belfry_core::run::{Resolution, Series};
@@ -26,7 +26,14 @@ pub const ORDERED_WITHIN: std::time::Duration = std::time::Duration::from_secs(3
 
 /// Adds the details of an entry to its message, with the work of at most `work_max` schedules.
 pub fn add_details(change: &Change, work_max: usize, message: &mut pb::Change) {
-    let (Some(details), Some(namespace)) = (&change.details, change.namespace()) else { return };
+    let Some(details) = &change.details else { return };
+    let Choices { takes_doubtful, takes_restored, since } = details.choices;
+    (message.possibly_done, message.restored) = (takes_doubtful, takes_restored);
+    message.since_time = since.map(crate::wire::timestamp);
+    let Some(namespace) = change.namespace() else {
+        message.summary = since.map(|at| format!("went back to a copy of {}", time(at))).unwrap_or_default();
+        return;
+    };
     let schedule = |name: &str| names::schedule_name(&ScheduleKey::new(namespace, name));
     if let Some(mode) = details.mode {
         message.repair_mode = mode as i32;
@@ -52,9 +59,10 @@ pub fn add_details(change: &Change, work_max: usize, message: &mut pb::Change) {
         renamed: release.renamed.iter().map(|(former, new)| (schedule(former), schedule(new))).collect(),
         retired: release.retired.iter().map(|name| schedule(name)).collect(),
     });
-    message.summary = match &details.release {
-        Some(release) => of_release(release),
-        None => of_work(change),
+    message.summary = match (&details.release, since) {
+        (Some(release), _) => of_release(release),
+        (None, Some(since)) => format!("another scheduler did the work before {}", time(since)),
+        (None, None) => format!("{}{}", of_work(change), risks(details.choices)),
     };
 }
 
@@ -100,6 +108,16 @@ fn of_work(change: &Change) -> String {
     match listed(change.work().iter().map(one)) {
         none if none.is_empty() => "nothing was left to do".to_owned(),
         all => format!("{verb}{all}"),
+    }
+}
+
+/// The clause about the work for which the caller of a repair has vouched. Empty if there is none.
+fn risks(choices: Choices) -> &'static str {
+    match (choices.takes_doubtful, choices.takes_restored) {
+        (false, false) => "",
+        (true, false) => "; vouched for work that may be done already",
+        (false, true) => "; vouched for periods from before a restore",
+        (true, true) => "; vouched for work that may be done already, and for periods from before a restore",
     }
 }
 

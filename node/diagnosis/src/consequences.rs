@@ -4,6 +4,7 @@ use crate::steps;
 use belfry_core::Definition;
 use belfry_core::consequences::{Consequences, Fate, Work};
 use belfry_core::coverage::{self, Window};
+use belfry_core::definition::Owes;
 use belfry_core::owner::Origin;
 use belfry_core::repair::{Mode, Plan, Tally, Target};
 use belfry_core::run::RunState;
@@ -97,16 +98,55 @@ pub fn of_resume(pauses: &[(ScheduleId, UnixMillis)], after: &State, key: &Sched
     ))
 }
 
-/// The note about the failed runs that a repair does again.
+/// The note about the failed runs that a repair does again. A run has the period key of its last period, so that key guards the
+/// work of a failed run only if no later period shares its rerun.
 pub fn of_repair(state: &State, plan: &Plan) -> Option<String> {
-    let has_failed = |target: &Target| {
+    let has_failed = |target: &&Target| {
         let periods = state.periods_alone(target.schedule);
         let mut spans = target.windows.owed.iter().flat_map(|window| periods.spans(*window));
         !target.triggers.is_empty() || spans.any(|span| span.kind == coverage::PeriodKind::Failed)
     };
-    let mut targets = plan.targets.iter().filter(|target| state.schedule(target.schedule).is_some());
-    (plan.request.mode != Mode::Done && targets.any(has_failed)).then(|| {
-        "A run that failed may have done a part of its work. Its rerun has the same period key.".to_owned()
+    let targets = plan.targets.iter().filter(|target| state.schedule(target.schedule).is_some());
+    let mut failed = targets.filter(has_failed).peekable();
+    if plan.request.mode == Mode::Done || failed.peek().is_none() {
+        return None;
+    }
+    // A shared run also takes the periods that fail after the plan was made.
+    let shares_runs = |target: &Target| {
+        !target.windows.owed.is_empty()
+            && state.schedule(target.schedule).is_some_and(|it| !it.definition.repairs_each_period())
+    };
+    let key = if failed.any(shares_runs) {
+        "Without `--owes each`, its rerun may have another period key."
+    } else {
+        "Its rerun has the same period key."
+    };
+    Some(format!("A run that failed may have done a part of its work. {key}"))
+}
+
+/// The note about a new command that relies on the period key, although several periods can share one run.
+pub fn of_period_key(key: &ScheduleKey, before: Option<&Definition>, after: &Definition) -> Option<String> {
+    const VARIABLE: &[u8] = b"BELFRY_PERIOD_KEY";
+    let is_unguarded = |it: &Definition| {
+        it.liveness.owes == Owes::Latest
+            && !it.timing.is_one_off
+            && it.target.payload.windows(VARIABLE.len()).any(|part| part == VARIABLE)
+    };
+    (is_unguarded(after) && !before.is_some_and(is_unguarded)).then(|| {
+        format!(
+            "{key} uses the period key, which guards each period only with `--owes each`. Without that, one run can cover several periods under the key of the last."
+        )
+    })
+}
+
+/// The note about a schedule whose stored policies [merge periods by accident](Definition::merges_by_accident).
+pub fn of_merging(schedule: &Schedule) -> Option<String> {
+    (schedule.definition.merges_by_accident() && schedule.item().is_none() && !schedule.is_deleted()).then(|| {
+        let step = steps::stop_merging(&schedule.key.to_string());
+        format!(
+            "{} owes each period, and still merges periods. Each merged one will need a person. {}: `{}`.",
+            schedule.key, step.text, step.command
+        )
     })
 }
 
@@ -137,9 +177,24 @@ pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
     // The trigger of a failed one-off takes over its period, which is then no longer owed.
     let has_owed_time =
         |it: &Schedule| state.has_owed_time(it.id) && state.periods_alone(it.id).owed().all.is_some();
-    let owes = state.items_under(schedule).chain([schedule]).any(has_owed_time);
+    let all = || state.items_under(schedule).chain([schedule]);
+    let owes = all().any(has_owed_time);
     let name = names::short(&names::schedule_name(key));
-    owes.then(|| format!("A trigger serves no owed period. `belfry repair {name} --reason …` does."))
+    let mut open = all().flat_map(|it| state.active_runs(it.id));
+    if !owes
+        && let Some(run) = open
+            .find(|run| matches!(run.state, RunState::Due { retry: Some(_), .. }) && !run.window().is_empty())
+    {
+        return Some(format!(
+            "{name} will try its run of {} again by itself. A trigger would do that work a second time, with another period key.",
+            time(run.nominal_at)
+        ));
+    }
+    owes.then(|| {
+        format!(
+            "{name} owes work. A trigger does not count for it, and has another period key. To run the owed work: `belfry repair {name} --reason …`."
+        )
+    })
 }
 
 /// The notes about the open runs that keep a former target after an edit or a declaration. `after` is the state right after it.
@@ -163,9 +218,16 @@ pub fn of_former_targets(after: &State, action: &Action) -> Vec<String> {
             });
         let (schedule, first) = runs.next()?;
         let count = counted(1 + runs.count() as u64, "waiting run", "waiting runs");
-        let cancel = steps::cancel(&names::run_name(&schedule.key, first), "").command;
-        let fact = if is_withdrawn { "is retired, and still has" } else { "keeps its former target for" };
-        Some(format!("{} {fact} {count}. To stop that: `{cancel}`.", declared.key.name))
+        let name = &declared.key.name;
+        if is_withdrawn {
+            let cancel = steps::cancel(&names::run_name(&schedule.key, first), "").command;
+            return Some(format!("{name} is retired, and still has {count}. To stop that: `{cancel}`."));
+        }
+        let repair = steps::repair(&names::schedule_name(&declared.key), "").command;
+        let can_pass_on =
+            after.lacks_edit(first) || (after.has(Feature::Repairs) && after.is_stranded(first));
+        let advice = if can_pass_on { format!(" To pass the edit on: `{repair}`.") } else { String::new() };
+        Some(format!("{name} keeps its former target for {count}.{advice}"))
     };
     edited.into_iter().filter_map(note).take(NAMED_MAX).collect()
 }

@@ -7,12 +7,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use belfry_core::chain::When;
+use belfry_core::change::Former;
+use belfry_core::command::Slip;
+use belfry_core::coverage::PeriodKind;
 use belfry_core::definition::{Owes, WindowPolicy};
-use belfry_core::{Definition, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_core::{Definition, Feature, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_timing::{Budget, TimeZone, Timing, format_clock, format_local};
 use jiff::civil::Date;
 
 use crate::items::listed;
+use crate::{names, steps};
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
@@ -22,6 +26,21 @@ const GAPS: usize = 4;
 
 /// The most upstream schedules that one check of links visits. A list checks each of its schedules, under the lock.
 const UPSTREAM_MAX: usize = 64;
+
+/// The most entries of the audit that are read to find a former timing: about a millisecond.
+const CHANGES_READ_MAX: usize = 10_000;
+
+/// A slower timing that is taken back within this time counts as a mistake. A later return may be that of a season.
+const MISTAKE_WITHIN_MS: i64 = 7 * DAY_MS;
+
+/// The effects of a new timing on the periods of a schedule.
+#[derive(Clone, Debug, Default)]
+pub struct Effects {
+    /// The warnings for the person who edits.
+    pub notes: Vec<String>,
+    /// The effect that the cluster must remember, because the schedule owes each period.
+    pub slip: Option<Slip>,
+}
 
 /// A schedule before an edit of its timing or calendars, or a deleted schedule before its name is used again.
 #[derive(Clone, Debug)]
@@ -36,6 +55,19 @@ pub struct Before {
     /// The end of the last window.
     handed_until: UnixMillis,
     next: Option<UnixMillis>,
+    /// Present if the cluster remembers a slip of this edit.
+    owing: Option<Owing>,
+}
+
+/// The facts about a schedule that owes each period before and after the edit of its timing.
+#[derive(Clone, Copy, Debug, Default)]
+struct Owing {
+    /// The edit takes back an earlier one, which replaced the new timing at this time.
+    undoes_edit_of: Option<UnixMillis>,
+    /// An earlier edit has moved the next instant into the last period.
+    doubles_next: bool,
+    /// The state of the last period. A further run doubles it only if it is neither excused nor owed.
+    last: Option<PeriodKind>,
 }
 
 /// A schedule after an edit.
@@ -61,33 +93,60 @@ impl Before {
             last: namesakes().find(|it| it.handed_until > it.created_at).map(|it| it.handed_until),
             handed_until: schedule.handed_until,
             next: state.next_instant(schedule),
+            owing: None,
         })
+    }
+
+    /// Reads the schedule whose timing `new` replaces. `None` if the timing stays.
+    pub fn of_edit(state: &State, key: &ScheduleKey, new: &Definition) -> Option<Self> {
+        let Some(schedule) = state.schedule_named(key) else { return Self::of(state, key) };
+        if schedule.definition.timing == new.timing {
+            return None;
+        }
+        let owes_each = [&*schedule.definition, new].iter().all(|it| it.liveness.owes == Owes::Each);
+        let owing = (owes_each && state.has(Feature::OwnPeriods) && !schedule.is_retired()).then(|| {
+            let mut changes = state.changes_in(&key.namespace, false, u64::MAX).take(CHANGES_READ_MAX);
+            let had_it =
+                |former: &Former| former.schedule == schedule.id && former.definition.timing == new.timing;
+            let undone = changes.find(|(_, change)| change.former.as_ref().is_some_and(had_it));
+            let one = state.listed_items_of(key).next().unwrap_or(schedule);
+            Owing {
+                undoes_edit_of: undone.map(|(_, change)| change.at),
+                doubles_next: one.rare().doubles_next,
+                last: state.periods_alone(one.id).state_at(one.handed_until),
+            }
+        });
+        Some(Self { owing, ..Self::of(state, key)? })
     }
 
     /// Names the periods that an edit at `now` drops or doubles. `former` is the timing before it, if that is still known.
     ///
     /// A closing runs at 18:00 on the last day. At noon on 31 May, a move to 09:00 leaves May without a run. At 18:30, a
     /// move to 20:00 closes May twice. An edit to another pace, such as from daily to hourly, has no periods to compare.
-    pub fn notes(
+    pub fn effects(
         &self,
         former: Option<&Timing>,
         after: After<'_>,
         now: UnixMillis,
         budget: &mut Budget,
-    ) -> Vec<String> {
-        if self.next == Some(after.next) {
-            return Vec::new();
-        }
-        let Some(gap_ms) = shortest_gap(after.timing, now, budget) else { return Vec::new() };
+    ) -> Effects {
+        let Some(gap_ms) = shortest_gap(after.timing, now, budget) else { return Effects::default() };
         let pace = Pace {
             gap_ms,
             zone: after.timing.time_zone().cloned().unwrap_or_else(TimeZone::utc),
             has_new_rules: self.definition.timing != after.definition.timing,
         };
-        let mut notes = Vec::from_iter(self.uncovered(after.definition, &pace));
         let former_gap_ms = former.and_then(|former| shortest_gap(former, now, budget)).unwrap_or(gap_ms);
+        if let Some(effects) = self.undone(after, former_gap_ms, &pace, now, budget) {
+            return effects;
+        }
+        if self.next == Some(after.next) {
+            let slip = self.owing.is_some_and(|it| it.doubles_next).then_some(Slip::Doubles);
+            return Effects { notes: Vec::new(), slip };
+        }
         let keeps_pace = 2 * gap_ms.max(former_gap_ms) < 3 * gap_ms.min(former_gap_ms);
         let counts_runs = gap_ms >= HOUR_MS || after.definition.liveness.owes == Owes::Each;
+        let mut effects = Effects::default();
         if keeps_pace && counts_runs {
             let passed = budget.previous(after.timing, now.next().0).ok().flatten().map(UnixMillis);
             let expected = match former {
@@ -95,65 +154,116 @@ impl Before {
                 // An instant that is due gets its row before the edit.
                 Some(_) | None => self.next.filter(|next| *next > now),
             };
-            notes.extend(
-                self.doubled(after.next, &pace).or_else(|| self.dropped(expected?, after, passed, &pace)),
-            );
+            let found =
+                self.doubled(after.next, &pace).or_else(|| self.dropped(expected?, after, passed, &pace));
+            effects = found.unwrap_or_default();
         }
-        notes
+        effects.notes.splice(..0, self.uncovered(after, &pace));
+        effects
     }
 
-    /// The note if `next` falls into a period that has had its run already.
-    fn doubled(&self, next: UnixMillis, pace: &Pace) -> Option<String> {
+    /// The effects if a timing returns, and has had instants without a run of their own meanwhile.
+    ///
+    /// An hourly timing becomes daily by mistake on Monday, and returns on Wednesday at 12:30. The last daily run was at 09:00. The
+    /// three hours since are owed. The daily runs have covered the time before, but only a job that reads its window has done that work.
+    fn undone(
+        &self,
+        after: After<'_>,
+        former_gap_ms: i64,
+        pace: &Pace,
+        now: UnixMillis,
+        budget: &mut Budget,
+    ) -> Option<Effects> {
+        let edited_at = self.owing?.undoes_edit_of?;
+        let mut next = |at: UnixMillis| budget.next(after.timing, at.0).ok().flatten().map(UnixMillis);
+        let was_slower = 2 * former_gap_ms >= 3 * pace.gap_ms;
+        let is_mistake = was_slower && now.0 - edited_at.0 <= MISTAKE_WITHIN_MS;
+        let mut since = if is_mistake { edited_at } else { edited_at.max(self.handed_until) };
+        // The last run of the other timing may have been for the period of the first instant.
+        let first = next(since)?;
+        if !was_slower && self.last.is_some_and(|last| pace.is_one_period(last, first)) {
+            since = first;
+        }
+        let first = next(since).filter(|first| *first <= now)?;
+        let note =
+            format!("{} has had no run of its own for the instants from {} on.", self.key, pace.show(first));
+        Some(self.left_out(note, since))
+    }
+
+    /// The effects if instants after `since` have passed without a run, and are owed for that.
+    fn left_out(&self, note: String, since: UnixMillis) -> Effects {
+        let repair = steps::repair(&names::schedule_name(&self.key), "").command;
+        let note = format!("{note} That work is owed until you repair or dismiss it: `{repair}`.");
+        Effects { notes: vec![note], slip: Some(Slip::LeavesOut(since)) }
+    }
+
+    /// The effects if `next` falls into a period that has had its run already.
+    fn doubled(&self, next: UnixMillis, pace: &Pace) -> Option<Effects> {
         let last = self.last?;
-        let was_expected = self.next.is_some_and(|former| pace.is_one_period(last, former));
+        let was_expected = self.next.is_some_and(|former| pace.is_one_period(last, former))
+            && !self.owing.is_some_and(|it| it.doubles_next);
         if was_expected || !pace.is_one_period(last, next) {
             return None;
         }
-        Some(format!(
-            "{} fired at {} and fires again at {}, so that period may be worked twice. A pause over that time leaves it out.",
-            self.key,
-            pace.show(last),
-            pace.show(next)
-        ))
+        let (key, last, next, state) =
+            (&self.key, pace.show(last), pace.show(next), self.owing.and_then(|it| it.last));
+        let note = if state.is_some_and(PeriodKind::is_failed_or_missed) {
+            format!(
+                "{key} owes the work of {last}, and fires again at {next} in the same period. A repair asks before it runs that work, too."
+            )
+        } else {
+            format!(
+                "{key} fired at {last} and fires again at {next}, so that period may be worked twice. A pause over that time leaves it out."
+            )
+        };
+        let slip =
+            (self.owing.is_some() && !state.is_some_and(PeriodKind::is_excused)).then_some(Slip::Doubles);
+        Some(Effects { notes: vec![note], slip })
     }
 
-    /// The note if the period of `lost`, which was to fire next, gets no run. `passed` is the new timing's last instant up to now.
+    /// The effects if the period of `lost`, which was to fire next, gets no run. `passed` is the new timing's last instant up to now.
     fn dropped(
         &self,
         lost: UnixMillis,
         after: After<'_>,
         passed: Option<UnixMillis>,
         pace: &Pace,
-    ) -> Option<String> {
+    ) -> Option<Effects> {
         // An occurrence that a holiday moves is never lost (ONCE-2).
         if after.next <= lost || (after.definition.timing.moves && !pace.has_new_rules) {
             return None;
         }
-        let why = match passed.filter(|passed| pace.is_one_period(*passed, lost)) {
+        let no_run = format!("{} gets no run for {}", self.key, pace.show(lost));
+        let covered = format!("The next run, at {}, covers that time.", pace.show(after.next));
+        let note = match passed.filter(|passed| pace.is_one_period(*passed, lost)) {
             Some(passed) if passed > self.handed_until => {
-                format!("it moves to {}, which has passed", pace.show(passed))
+                let note = format!("{no_run}: it moves to {}, which has passed.", pace.show(passed));
+                if self.owing.is_some() {
+                    return Some(self.left_out(note, UnixMillis(passed.0 - 1)));
+                }
+                let backfill = steps::backfill(&names::schedule_name(&self.key), (passed, passed), "");
+                format!("{note} {covered} For a run of its own: `{backfill}`.")
             }
-            None if !pace.is_one_period(lost, after.next) => "the change leaves it out".to_owned(),
+            None if !pace.is_one_period(lost, after.next) => {
+                format!("{no_run}: the change leaves it out. {covered}")
+            }
             Some(_) | None => return None,
         };
-        Some(format!(
-            "{key} gets no run for {}: {why}. The next run, at {}, covers that time. For a run of its own, use `belfry schedule trigger {key}`.",
-            pace.show(lost),
-            pace.show(after.next),
-            key = self.key
-        ))
+        Some(Effects { notes: vec![note], slip: None })
     }
 
     /// Names the time between a deleted schedule and the new one of its name, if its windows matter.
-    fn uncovered(&self, new: &Definition, pace: &Pace) -> Option<String> {
+    fn uncovered(&self, after: After<'_>, pace: &Pace) -> Option<String> {
+        let new = after.definition;
         let needs_all_time = new.each.is_some()
             || new.liveness.owes == Owes::Each
             || new.policies.window == WindowPolicy::SinceSuccess;
         (self.is_deleted && needs_all_time).then(|| {
             format!(
-                "No run of {} covers the time from {} until now: the deleted schedule of this name ended there, and the first window of the new one starts now.",
+                "No run of {} covers the time from {} until now: the deleted schedule of this name ended there, and the first window of the new one starts now. To run that time, give this after its first instant: `{}`.",
                 self.key,
-                pace.show(self.handed_until)
+                pace.show(self.handed_until),
+                steps::backfill(&names::schedule_name(&self.key), (self.handed_until.next(), after.next), " --partial")
             )
         })
     }
@@ -197,6 +307,27 @@ fn shortest_gap(timing: &Timing, now: UnixMillis, budget: &mut Budget) -> Option
     let instants = std::iter::successors(Some(now.0), |at| budget.next(timing, *at).ok().flatten());
     let instants: Vec<_> = instants.skip(1).take(GAPS + 1).collect();
     instants.array_windows().map(|[one, next]| next - one).min()
+}
+
+/// Names the items that leave or rejoin a list which owes each period (EACH-9).
+pub fn changed_items(state: &State, key: &ScheduleKey, definition: &Definition) -> Vec<String> {
+    let group = state.schedule_named(key).filter(|it| it.is_group() && state.owes_gaps(it));
+    let Some((group, each)) = group.zip(definition.each.as_ref()) else { return Vec::new() };
+    let removed = state.item_changes(key, definition).removed;
+    let removed = listed(removed.iter().filter_map(|id| state.schedule(*id)?.item()));
+    let owes_gap = |item: &&str| {
+        group.rare().departed.get(*item).is_some_and(|end| *end < group.handed_until)
+            && state.schedule_named(&key.with_item(item)).is_none_or(Schedule::is_removed)
+    };
+    let returning = listed(each.items.iter().map(|item| item.as_str()).filter(owes_gap));
+    let repair = steps::repair(&names::schedule_name(key), "").command;
+    let notes = [
+        (!removed.is_empty()).then(|| format!("These items leave {key}, and get no further run: {removed}.")),
+        (!returning.is_empty()).then(|| {
+            format!("These items return to {key}, and owe the time since they left: {returning}. Repair or dismiss it: `{repair}`.")
+        }),
+    ];
+    notes.into_iter().flatten().collect()
 }
 
 /// Names the items that a new definition removes although they have unfinished periods (EACH-7).
@@ -305,11 +436,12 @@ mod tests {
             last: Some(last),
             handed_until: last,
             next: former.next(now).map(UnixMillis),
+            owing: None,
         };
         let (definition, timing) = read(new);
         let after =
             After { definition: &definition, timing: &timing, next: UnixMillis(timing.next(now).unwrap()) };
-        before.notes(Some(&former), after, UnixMillis(now), &mut Budget::new(u32::MAX)).concat()
+        before.effects(Some(&former), after, UnixMillis(now), &mut Budget::new(u32::MAX)).notes.concat()
     }
 
     #[test]

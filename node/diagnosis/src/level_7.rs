@@ -109,11 +109,11 @@ impl Lowering<'_> {
         }
         let urgent = || OwedWork::needing_attention(state, schedule, &state.periods(schedule.id));
         let owed = at.and_then(|at| OwedWork::at(state, schedule, at)).or_else(urgent)?;
-        Some(steps::remedy(&OwedWork { has_repair: false, is_restored: false, ..owed }))
+        Some(steps::remedy(&OwedWork { has_repair: false, is_restored: false, repair: None, ..owed }))
     }
 }
 
 fn is_newer(step: &pb::Step) -> bool {
-    matches!(step.action(), Action::Repair | Action::RepairStale)
+    matches!(step.action(), Action::Repair | Action::RepairStale | Action::RecordDone)
         || step.command.starts_with("belfry repair ")
 }

@@ -27,6 +27,8 @@ pub mod catch_up;
 mod causes;
 pub mod consequences;
 pub mod deadline;
+mod doubts;
+mod downstream;
 pub mod dropped;
 pub mod edits;
 mod error_pattern;

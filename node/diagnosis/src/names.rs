@@ -326,6 +326,7 @@ pub fn reason(reason: Reason) -> pb::run::Reason {
         Reason::PoolFull => pb::run::Reason::PoolFull,
         Reason::ClusterPaused => pb::run::Reason::ClusterPaused,
         Reason::Withdrawn => pb::run::Reason::Withdrawn,
+        Reason::LeftOut => pb::run::Reason::LeftOut,
         Reason::PoolPaused => pb::run::Reason::PoolPaused,
         Reason::NamespaceFull => pb::run::Reason::NamespaceFull,
         Reason::After => pb::run::Reason::After,

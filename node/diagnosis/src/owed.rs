@@ -5,11 +5,12 @@
 
 use belfry_core::coverage::{PeriodKind, Periods, Stretch, Window};
 use belfry_core::definition::Owes;
-use belfry_core::run::{Ending, Reason, Report};
+use belfry_core::run::{Ending, Reason, Report, RunState};
 use belfry_core::{Feature, Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
+use crate::doubts::DoubtedWork;
 use crate::words::clipped;
 use crate::{error_pattern, names};
 
@@ -64,8 +65,12 @@ pub(crate) struct OwedWork {
     pub(crate) count: u64,
     /// True if some of the time is possibly done. Such a stretch counts as one period, but may have more.
     pub(crate) may_be_more: bool,
-    /// True if an attempt for the example may have done its work, although the period is owed.
-    pub(crate) may_be_done: bool,
+    /// The sign that some of this work may be done, in words.
+    pub(crate) sign: Option<String>,
+    /// True if the run of the example belongs to a repair, which has stopped there.
+    pub(crate) stopped_a_repair: bool,
+    /// The resource name of the repair that will run all these periods.
+    pub(crate) repair: Option<String>,
     /// True if the example's stretch has periods that may have run before a restore. `belfry repair --restored` takes them.
     pub(crate) is_restored: bool,
     pub(crate) since: UnixMillis,
@@ -104,7 +109,9 @@ impl OwedWork {
             last: at,
             count: 1,
             may_be_more: kind == OwedKind::PossiblyDone,
-            may_be_done: false,
+            sign: None,
+            stopped_a_repair: false,
+            repair: None,
             is_restored: false,
             since: at,
         }
@@ -129,11 +136,23 @@ impl OwedWork {
         Some(Self::of_period(state, schedule, &span, end))
     }
 
-    /// Sums up owed stretches, oldest first. The example is the newest failure of a failing schedule, or else the newest period.
+    /// Sums up owed stretches, oldest first. The example is the last failure if a remedy has had it, the newest failure of a failing
+    /// schedule, or else the newest period.
     pub(crate) fn of(state: &State, schedule: &Schedule, stretches: &[Stretch]) -> Option<Self> {
         let (oldest, newest) = (stretches.first()?, stretches.last()?);
-        let example = stretches.iter().rfind(|span| is_failing(schedule, span)).unwrap_or(newest);
-        let one = Self::of_period(state, schedule, example, example.end);
+        let last_failure = schedule.counters.last_failure.get().and_then(|(run, _)| state.run(run));
+        let of_remedy =
+            last_failure.filter(|run| run.is_remedy() && !run.window().is_empty()).and_then(|run| {
+                let has_it =
+                    |span: &&Stretch| span.kind == PeriodKind::Failed && span.window().has(run.nominal_at);
+                Some((stretches.iter().find(has_it)?, run.nominal_at))
+            });
+        let (example, at) = of_remedy.unwrap_or_else(|| {
+            let span = stretches.iter().rfind(|span| is_failing(schedule, span)).unwrap_or(newest);
+            (span, span.end)
+        });
+        let one = Self::of_period(state, schedule, example, at);
+        let is_under_repair = stretches.iter().all(|span| state.will_repair_all(schedule, span.window()));
         let first_end = state.left_owed_by(schedule.id, oldest.first).and_then(|run| run.state.ended_at());
         let needs_attention = one.needs_attention && {
             let periods = state.periods(schedule.id);
@@ -142,6 +161,8 @@ impl OwedWork {
         Some(Self {
             stretch: instants(example),
             needs_attention,
+            sign: sign_between(state, schedule, instants(oldest).0, newest.end),
+            repair: is_under_repair.then(|| open_repair_name(state, schedule)).flatten(),
             first: instants(oldest).0,
             last: newest.end,
             count: stretches.iter().map(|span| u64::from(span.count)).sum(),
@@ -158,7 +179,10 @@ impl OwedWork {
             PeriodKind::Missed => OwedKind::Missed,
             _possibly_done => OwedKind::PossiblyDone,
         };
-        let run = state.left_owed_by(schedule.id, at).map(|run| EndedRun::of(state, schedule, run));
+        let run = state.left_owed_by(schedule.id, at);
+        let stopped_a_repair = kind == OwedKind::Failed && run.is_some_and(|run| state.is_repair(run));
+        let run = run.map(|run| EndedRun::of(state, schedule, run));
+        let is_under_repair = state.will_repair_all(schedule, Window::of_range(at, at.next()));
         let is_settled_as_not_run = run.as_ref().is_some_and(|run| run.state == pb::run::State::Skipped);
         let is_failing = is_failing(schedule, span) && !is_settled_as_not_run;
         let (first, last) = if kind == OwedKind::PossiblyDone { instants(span) } else { (at, at) };
@@ -167,13 +191,26 @@ impl OwedWork {
             has_repair: state.has(Feature::Repairs),
             needs_attention: state.has(Feature::Repairs) && state.periods(schedule.id).presses(span),
             cause: if is_failing { Cause::Failing } else { Cause::NotServed },
-            may_be_done: schedule.has_open_doubt(Window::of_range(at, at.next())),
+            sign: sign_between(state, schedule, at, at),
+            stopped_a_repair,
+            repair: is_under_repair.then(|| open_repair_name(state, schedule)).flatten(),
             is_restored: schedule.coverage().is_some_and(|it| it.restored_in(span.window()).next().is_some()),
             stretch: (first, last),
             first,
             last,
             ..Self::one(&names::schedule_name(&schedule.key), at, kind, run)
         }
+    }
+
+    /// The owed period that the waiting run of a repair holds. It needs attention while a pause or a freeze keeps that run waiting.
+    pub(crate) fn of_waiting_repair(state: &State, schedule: &Schedule) -> Option<Self> {
+        let repair = open_repair_name(state, schedule)?;
+        let waits = |run: &&Run| state.is_repair(run) && matches!(run.state, RunState::Due { .. });
+        let run = state.active_runs(schedule.id).find(waits)?;
+        let stored = &schedule.coverage()?.stretches;
+        let span = stored.iter().find(|span| span.kind.is_owed() && span.window().has(run.nominal_at))?;
+        let one = Self::of_period(state, schedule, span, run.nominal_at);
+        Some(Self { needs_attention: true, repair: Some(repair), ..one })
     }
 
     /// The last run of a schedule, if it is a trigger that failed. A later success or a dismissal clears it.
@@ -185,13 +222,22 @@ impl OwedWork {
         Some(Self {
             has_repair: state.has(Feature::Repairs),
             needs_attention: true,
-            may_be_done: schedule.has_open_doubt(run.window()),
+            sign: sign_between(state, schedule, run.nominal_at, run.nominal_at),
             count: 0,
             since,
             has_coverage: state.has(Feature::Coverage),
             ..one
         })
     }
+}
+
+fn sign_between(state: &State, schedule: &Schedule, first: UnixMillis, last: UnixMillis) -> Option<String> {
+    DoubtedWork::between(state, schedule, first, last).pop().map(|work| work.sign)
+}
+
+fn open_repair_name(state: &State, schedule: &Schedule) -> Option<String> {
+    let part = state.backfill(state.open_repair(schedule.id)?)?;
+    Some(names::repair_name(&schedule.key.namespace, part.created.at))
 }
 
 /// Reads the coverage of a schedule. Adds the rows and stretches that it reads to `looked_at`.

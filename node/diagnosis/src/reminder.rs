@@ -65,7 +65,7 @@ impl ReminderState {
                 "this instant has succeeded with its former input. Give a new instant to run it once more"
             }
             Self::Unknown => {
-                "the result for this instant is UNKNOWN. Check the work, and record it with `belfry run resolve`"
+                "the result for this instant is UNKNOWN. Check the work, and answer the question of `belfry repair`"
             }
             Self::Owed => {
                 "this instant has had its run, without success. Set `again` to run it with this input"

@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use belfry_core::chain::When;
 use belfry_core::repair::{Entry, Hindrance, Mode, Progress, Request};
 use belfry_core::run::{Ending, Reason};
-use belfry_core::{Run, RunId, Schedule, ScheduleId, State};
+use belfry_core::{Run, RunId, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
+use crate::doubts::{self, DoubtedWork};
 use crate::words::{counted, time};
 use crate::{names, steps, wire};
 
@@ -270,16 +271,16 @@ fn owed_runs(state: &State, schedule: &Schedule, entry: &Entry) -> String {
     text
 }
 
-/// Describes an obstacle to the repair of a schedule: a clause, and a step unless only the plan's summary has that.
-fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option<(String, Option<pb::Step>)> {
+/// Describes an obstacle to the repair of a schedule: a clause, and its steps unless only the plan's summary has those.
+fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option<(String, Vec<pb::Step>)> {
     let name = &names::schedule_name(&schedule.key);
     let (clause, step) = match hindrance {
         Hindrance::Unknown(run) => {
-            ("an UNKNOWN run needs a verdict", steps::settle(&run_name(state, run)?, ""))
+            ("an UNKNOWN run needs a verdict", steps::settle_by_repair(&run_name(state, run)?))
         }
         Hindrance::Doubtful(run) => (
             "a run waits for its former executors, and may have done its work",
-            steps::for_stranded(state, state.run(run)?)?,
+            steps::for_former_definition(state, state.run(run)?)?,
         ),
         Hindrance::Undoing(run) => (
             "left out while a run handles its failure",
@@ -295,7 +296,7 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
         Hindrance::PausedRepair(id) => ("its repair is paused", steps::resume_repair(&schedule.key, id)),
         Hindrance::PossiblyDone(window) => {
             let clause = format!("the time up to {} has no details, and is left out", time(window.end));
-            return Some((clause, Some(steps::check_possibly_done(name, (window.start.next(), window.end)))));
+            return Some((clause, vec![steps::check_possibly_done(name, (window.start.next(), window.end))]));
         }
         Hindrance::Paused => {
             ("held by a pause", steps::resume(&crate::items::paused_with(state, &schedule.key)))
@@ -313,22 +314,50 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
             steps::inspect(name, "Look at those periods, then dismiss them", "schedule coverage"),
         ),
         Hindrance::LeftOut(omission, Tally { count, first, last }) => {
-            let step = match omission {
-                Omission::PossiblyDone => Some(steps::repair_possibly_done(name, (first, last))),
-                Omission::Restored => Some(steps::repair_restored(&names::short(name))),
-                Omission::Overtaken => None,
-                Omission::Stale => Some(steps::repair_stale(name)),
-                Omission::Excused => Some(steps::make_up_excused(state, &schedule.key, (first, last))),
+            let mut clause = format!("leaves out {}", left_out::in_words(omission, count));
+            let steps = match omission {
+                Omission::PossiblyDone => {
+                    let doubted = DoubtedWork::between(state, schedule, first, last);
+                    clause.extend(doubted.last().map(|work| format!(": {}", work.sign)));
+                    steps_for_doubts(state, schedule, &doubted, (first, last))
+                }
+                Omission::Restored => vec![steps::repair_restored(&names::short(name))],
+                Omission::Overtaken => Vec::new(),
+                Omission::Stale => vec![steps::repair_stale(name)],
+                Omission::Excused => vec![steps::make_up_excused(state, &schedule.key, (first, last))],
             };
-            return Some((format!("leaves out {}", left_out::in_words(omission, count)), step));
+            return Some((clause, steps));
         }
         Hindrance::Upstream(id) => {
             let upstream = &state.schedule(id)?.key;
             let step = steps::inspect(&names::schedule_name(upstream), "See what holds it up", "why");
-            return Some((format!("waits for {}, which is not selected", upstream.name), Some(step)));
+            return Some((format!("waits for {}, which is not selected", upstream.name), vec![step]));
         }
     };
-    Some((clause.to_owned(), Some(step)))
+    Some((clause.to_owned(), vec![step]))
+}
+
+/// The answers to the first doubts of a schedule. Those of restored time have no `doubted` work, because it is not plainly owed.
+fn steps_for_doubts(
+    state: &State,
+    schedule: &Schedule,
+    doubted: &[DoubtedWork],
+    instants: (UnixMillis, UnixMillis),
+) -> Vec<pb::Step> {
+    if doubted.is_empty() {
+        let name = names::schedule_name(&schedule.key);
+        return vec![steps::repair_restored_in_doubt(&name, instants, &doubts::warning(state, schedule))];
+    }
+    let (named, others) = doubted.split_at(doubted.len().min(ENTRY_STEPS_MAX / 2));
+    let mut all: Vec<_> = named.iter().flat_map(|work| work.steps(state, schedule)).collect();
+    if !others.is_empty() {
+        let more = counted(others.len() as u64, "further doubt", "further doubts");
+        all[0].text.insert_str(
+            0,
+            &format!("{} has {more} after these, which a rerun of all would take, too. ", schedule.key.name),
+        );
+    }
+    all
 }
 
 /// Converts the progress of a repair to the contract. Once the repair is over, steps point to the work that is left.

@@ -3,16 +3,20 @@
 use std::collections::BTreeSet;
 
 use belfry_core::backfill::BackfillState;
+use belfry_core::chain::Obstacle;
 use belfry_core::repair::{Part, PartState};
 use belfry_core::run::RunState;
-use belfry_core::{Run, State, UnixMillis};
+use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::fact::{Kind, Wait};
 use pb::repair_status::State as Status;
 
 use crate::run::{self, facts};
 use crate::words::{self, counted};
-use crate::{items, names, owed, steps, wire};
+use crate::{downstream, items, names, owed, steps, wire};
+
+/// The most downstream schedules with released runs that a summary names.
+const RELEASED_NAMED_MAX: usize = 5;
 
 /// The status of a repair as far as the state has it. The caller adds facts to the [waiting runs](Self::waiting), because only the
 /// leader knows why a ready run has not begun.
@@ -23,8 +27,10 @@ pub struct Draft {
     parts: Vec<(pb::repair_status::Part, Option<Waiting>)>,
     /// The states of all parts.
     states: BTreeSet<PartState>,
-    /// True if a part has failed or was stopped, and its work is still left.
+    /// True if a part has failed, was stopped or has lost a run, and its work is still left.
     has_work_left: bool,
+    /// The sentences about the downstream runs that go on after the end of the repair.
+    released: String,
 }
 
 /// A run that has not begun.
@@ -99,8 +105,14 @@ impl Draft {
             ended_at = ended_at.zip(part.backfill.state.ended_at()).map(|(all, own)| all.max(own));
         }
         status.end_time = ended_at.map(wire::timestamp);
-        let has_ended_early = |part: &&Part<'_>| matches!(part.state, PartState::Failed | PartState::Stopped);
+        let has_ended_early = |part: &&Part<'_>| {
+            matches!(part.state, PartState::Failed | PartState::Stopped)
+                || part.backfill.counts.not_started > 0
+        };
         let has_work_left = parts.iter().filter(has_ended_early).any(|part| part.has_work_left(state));
+        let is_stopped = parts.iter().any(|part| part.state == PartState::Stopped);
+        let released =
+            if ended_at.is_some() || is_stopped { released_runs(state, &parts) } else { String::new() };
         // Prefer the first part in each state, so that many failed parts do not hide a waiting one.
         let mut states = BTreeSet::new();
         let mut ranked: Vec<_> = parts.into_iter().map(|part| (!states.insert(part.state), part)).collect();
@@ -110,7 +122,7 @@ impl Draft {
         let shown = |(_, part): (_, Part<'_>)| {
             (shown(state, &part), part.run.and_then(|run| Waiting::of(state, run, now)))
         };
-        Some(Self { status, parts: ranked.into_iter().map(shown).collect(), states, has_work_left })
+        Some(Self { status, parts: ranked.into_iter().map(shown).collect(), states, has_work_left, released })
     }
 
     /// The runs that wait.
@@ -155,6 +167,7 @@ impl Draft {
             summary = format!("{summary} {}", about(&part.schedule, &part.text));
         }
         match state {
+            Status::Completed if self.has_work_left => summary += " The rest is still owed: see the report.",
             Status::Completed if status.succeeded_count < status.run_count => {
                 summary += " The others were not needed.";
             }
@@ -162,8 +175,32 @@ impl Draft {
             Status::Failed | Status::Stopped => summary += " None of its work is owed any more.",
             Status::Completed | Status::Running | Status::Waiting | Status::Unspecified => {}
         }
-        pb::RepairStatus { state: state.into(), summary, ..status }
+        pb::RepairStatus { state: state.into(), summary: summary + &self.released, ..status }
     }
+}
+
+/// Names the downstream runs that waited for a repair, and may begin now or after the work under way. They are runs of their own, so no stop ends them.
+fn released_runs(state: &State, parts: &[Part<'_>]) -> String {
+    let ends = parts.iter().map(|part| part.backfill.until_at);
+    let (Some(first), Some(until)) = (parts.first(), ends.max()) else { return String::new() };
+    let is_released = |run: &&Run| {
+        !run.is_remedy()
+            && run.created_at < first.backfill.created.at
+            && run.window_start_at < until
+            && matches!(run.state, RunState::Due { .. })
+            && state.waits_of(run).iter().all(|wait| matches!(wait.obstacle, Obstacle::Open(_)))
+    };
+    let sentence = |schedule: &Schedule| {
+        let unpaused = state.items_under(schedule).chain([schedule]).filter(|it| it.pause.is_none());
+        let count = unpaused.flat_map(|it| state.active_runs(it.id)).filter(is_released).count() as u64;
+        let (key, runs) = (&schedule.key, counted(count, "run", "runs"));
+        (count > 0).then(|| format!(
+            " It releases {runs} of {}, which a stop does not end. To hold that work: `belfry schedule pause {key} --reason …`.",
+            key.name
+        ))
+    };
+    let downstream = downstream::of(state, parts.iter().map(|part| part.schedule.id));
+    downstream.into_iter().filter_map(sentence).take(RELEASED_NAMED_MAX).collect()
 }
 
 /// Converts a part to the contract, without the reason why its run waits.
@@ -184,7 +221,7 @@ fn shown(state: &State, part: &Part<'_>) -> pb::repair_status::Part {
             (format!("Its repair has stopped, because {}{error}.", by.reason), see_why())
         }
         (BackfillState::Cancelled(by), _) => {
-            let goes_on = if is_open { " Its last run goes on to its end." } else { "" };
+            let goes_on = if is_open { " The attempt under way goes on to its end." } else { "" };
             (format!("{} stopped its repair ({}).{goes_on}", by.actor, words::clipped(&by.reason)), see_why())
         }
         (BackfillState::Paused(by), _) => (

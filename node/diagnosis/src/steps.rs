@@ -144,7 +144,48 @@ pub(crate) fn repair_stale(schedule: &str) -> Step {
 pub(crate) fn repair_possibly_done(schedule: &str, (first, last): (UnixMillis, UnixMillis)) -> Step {
     let command =
         format!("belfry repair {} {} --possibly-done --reason …", short(schedule), range_flags(first, last));
-    advice("Check whether the work was done. Give --done if so, or else run it again", command)
+    advice("If it was not done, run it again", command)
+}
+
+/// Runs restored periods that were in doubt already in the snapshot.
+pub(crate) fn repair_restored_in_doubt(
+    schedule: &str,
+    (first, last): (UnixMillis, UnixMillis),
+    warning: &str,
+) -> Step {
+    let (name, range) = (short(schedule), range_flags(first, last));
+    advice(
+        format!(
+            "This work may have been done before the snapshot.{warning} Check it, and run it if it is missing"
+        ),
+        format!("belfry repair {name} {range} --restored --possibly-done --reason …"),
+    )
+}
+
+/// Records that the owed work from `first` to `last` was done.
+pub(crate) fn record_done(schedule: &str, (first, last): (UnixMillis, UnixMillis), text: String) -> Step {
+    let command = format!("belfry repair {} {} --done --reason …", short(schedule), range_flags(first, last));
+    Step {
+        first_time: Some(wire::timestamp(first)),
+        time: Some(wire::timestamp(last)),
+        ..act(Action::RecordDone, schedule, text, command)
+    }
+}
+
+/// Settles a run by a repair, which asks for the result at a terminal.
+pub(crate) fn settle_by_repair(run: &str) -> Step {
+    let text = format!("{}, then give the repair at a terminal and without --yes", check_work(""));
+    act(Action::Settle, run, text, repair(schedule_of(run), "").command)
+}
+
+/// Follows a repair in the place of a second one.
+fn follow_repair(schedule: &str, repair: &str) -> Step {
+    act(
+        Action::Unspecified,
+        schedule,
+        "Follow the repair",
+        format!("belfry repairs follow {}", short(repair)),
+    )
 }
 
 /// Runs periods that a pause or a freeze has excused.
@@ -177,6 +218,13 @@ pub(crate) fn dismiss(
         time: Some(wire::timestamp(last)),
         ..act(Action::Dismiss, schedule, text, command)
     }
+}
+
+/// Replaces the two policies that merge the periods of a schedule. `name` is a short name.
+pub(crate) fn stop_merging(name: &str) -> Step {
+    let command =
+        format!("belfry schedule set {name} --overlap buffer-all --misfire fire-all --misfire-window 30d");
+    advice("Give each period a run of its own", command)
 }
 
 pub(crate) fn allow_more_runs(schedule: &str) -> Step {
@@ -247,7 +295,7 @@ pub(crate) fn range_flags(first: UnixMillis, last: UnixMillis) -> String {
 }
 
 /// The command for a backfill of the instants from `first` to `last`.
-fn backfill(schedule: &str, (first, last): (UnixMillis, UnixMillis), flag: &str) -> String {
+pub(crate) fn backfill(schedule: &str, (first, last): (UnixMillis, UnixMillis), flag: &str) -> String {
     format!("belfry backfill create {} {}{flag} --reason …", short(schedule), range_flags(first, last))
 }
 
@@ -272,13 +320,17 @@ fn repair_within(schedule: &str, (first, last): (UnixMillis, UnixMillis), text: 
     }
 }
 
-/// Replaces or cancels a run that waits for the executors of a former definition. `None` for any other run.
-pub(crate) fn for_stranded(state: &State, run: &Run) -> Option<Step> {
+/// Gives a run of a former definition the current one, or cancels it if that is not possible. `None` for any other run.
+pub(crate) fn for_former_definition(state: &State, run: &Run) -> Option<Step> {
+    let schedule = state.schedule(run.schedule)?;
+    let key = &schedule.key;
+    if state.lacks_edit(run) && !schedule.is_deleted() {
+        let text = "The run keeps the definition from before an edit. If that edit is the fix, pass it on";
+        return Some(repair(&names::schedule_name(key), text));
+    }
     if !state.has(Feature::Repairs) || !state.is_stranded(run) {
         return None;
     }
-    let schedule = state.schedule(run.schedule)?;
-    let key = &schedule.key;
     Some(if state.may_have_run(run) {
         let text = "The run waits for its former executors. If they are gone, check whether its work was done, then cancel it. Repeat it afterwards if the work is missing";
         cancel(&names::run_name(key, run), text)
@@ -324,11 +376,20 @@ pub(crate) fn use_other_version(state: &State, schedule: &Schedule) -> Option<St
     Some(advice(text, format!("belfry owner use {} {}", owner.key, other.version)))
 }
 
-pub(crate) fn check_possibly_done(schedule: &str, instants: (UnixMillis, UnixMillis)) -> Step {
-    advice(
-        "Belfry cannot tell which of this work was done. Check that first, and leave what was done out of the range",
-        backfill(schedule, instants, " --reprocess"),
-    )
+/// Runs a part of some possibly done time. The person must fill in the range, so that a copied command doubles no work.
+pub(crate) fn check_possibly_done(schedule: &str, (first, last): (UnixMillis, UnixMillis)) -> Step {
+    let text = format!(
+        "Belfry cannot tell which work from {} to {} was done. Check that, and run only the rest",
+        time(first),
+        time(last)
+    );
+    let command =
+        format!("belfry backfill create {} --from TIME --to TIME --reprocess --reason …", short(schedule));
+    Step {
+        first_time: Some(wire::timestamp(first)),
+        time: Some(wire::timestamp(last)),
+        ..advice(text, command)
+    }
 }
 
 /// Runs the periods that a restore left possibly done. The person must fill in the start, so that a copied command doubles no work.
@@ -356,11 +417,12 @@ pub(crate) fn remedy(owed: &OwedWork) -> Step {
         OwedKind::PossiblyDone if owed.is_restored => return repair_restored(&short(schedule)),
         OwedKind::PossiblyDone => return check_possibly_done(schedule, owed.stretch),
     };
-    let text = if owed.may_be_done {
-        "Check whether the work was done. The repair asks before it runs it again"
-    } else {
-        text
-    };
+    if let Some(repair) = &owed.repair {
+        return follow_repair(schedule, repair);
+    }
+    let doubt =
+        |sign| format!("Check whether the work was done: {sign}. The repair asks before it runs it again");
+    let text = &owed.sign.as_ref().map_or_else(|| text.to_owned(), doubt);
     if owed.has_repair {
         let range = (owed.first, owed.last);
         return if owed.needs_attention {
@@ -378,9 +440,22 @@ pub(crate) fn remedy(owed: &OwedWork) -> Step {
     }
 }
 
+/// The two ways past the period at which a repair has stopped. They have no actions, so that the buttons stay those for all periods.
+fn for_bad_period(OwedWork { schedule, at, last, .. }: &OwedWork) -> impl Iterator<Item = Step> {
+    let later = (at < last).then(|| {
+        let text = format!("If only {} is bad, repair the later periods", time(*at));
+        advice(text, repair_within(schedule, (at.next(), *last), "").command)
+    });
+    let text = format!("If the work of {} cannot succeed, dismiss that period alone", time(*at));
+    later.into_iter().chain([advice(text, dismiss(schedule, (*at, *at), "").command)])
+}
+
 /// All steps for owed work: look at the output, run the work, or dismiss it (STEP-2).
 pub(crate) fn for_owed(owed: &OwedWork) -> Vec<Step> {
     let OwedWork { schedule, kind, first, last, count, .. } = owed;
+    if owed.repair.is_some() {
+        return vec![remedy(owed)];
+    }
     let run = owed.run.as_ref().map(|run| run.name.as_str());
     let mut steps = if *kind == OwedKind::Failed { Vec::from_iter(run.map(see_output)) } else { Vec::new() };
     if owed.is_deleted {
@@ -393,6 +468,9 @@ pub(crate) fn for_owed(owed: &OwedWork) -> Vec<Step> {
     let all = if owed.may_be_more { "periods".to_owned() } else { counted(*count, "period", "periods") };
     if *count > 1 && (owed.may_be_more || !owed.has_repair) {
         steps.push(inspect(schedule, format!("List all {all} that are not done"), "schedule coverage"));
+    }
+    if owed.stopped_a_repair && *count > 1 {
+        steps.extend(for_bad_period(owed));
     }
     let text = match count {
         0 => "If the work is no longer needed, dismiss the failure".to_owned(),

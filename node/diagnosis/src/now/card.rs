@@ -25,6 +25,10 @@ use crate::{OwedKind, OwedWork, steps};
 pub(super) fn of(problem: &Problem, affected: &Affected<'_>, steps: &[pb::Step], facts: &Facts) -> Card {
     let mut card = wording(problem, affected);
     card.primary_step = primary_step(steps);
+    if affected.is_being_repaired(problem) {
+        "Repairing".clone_into(&mut card.state);
+        card.text += " A repair is under way.";
+    }
 
     let declared = affected.declared();
     if let Some(title) = title(problem) {
@@ -116,7 +120,7 @@ fn primary_step(steps: &[pb::Step]) -> Option<pb::Step> {
         | Action::Trigger => Some(0),
         Action::Inspect => Some(1),
         Action::StartExecutor | Action::Unspecified => Some(2),
-        Action::Dismiss | Action::CancelRun => None,
+        Action::Dismiss | Action::CancelRun | Action::RecordDone => None,
     };
     steps.iter().filter(|step| rank(step).is_some()).min_by_key(|step| rank(step)).cloned()
 }
@@ -201,12 +205,12 @@ fn wording(problem: &Problem, affected: &Affected<'_>) -> Card {
             let mut card = card.unwrap_or_default();
             if suspect.is_some_and(|it| it.pause.is_some()) {
                 card.text += " The schedule is paused.";
+            } else if suspect.is_some_and(|it| it.is_frozen) {
+                card.text += " A freeze holds its runs.";
             }
             card
         }
-        Problem::DoneTwice { .. } => {
-            plain("Done twice", "The work began again before its first attempt was known")
-        }
+        Problem::DoneTwice { .. } => plain("Done twice", "A second run began for one period"),
         Problem::Frozen { .. } => plain("Frozen", "It owes each period, and a freeze has skipped some"),
         Problem::Merged { .. } => {
             plain("Merged", "It owes each period, and its policies merged some into later runs")
@@ -297,7 +301,12 @@ fn of_owed(owed: &OwedWork, failures_in_a_row: u32) -> Card {
             format!("{least}{count} periods are owed since {}", time(owed.first))
         }
     };
-    with_error(plain(&state, &text), Some(owed))
+    let bad = if owed.stopped_a_repair && owed.count > 1 {
+        format!(". A repair has stopped at {at}")
+    } else {
+        String::new()
+    };
+    with_error(plain(&state, &(text + &bad)), Some(owed))
 }
 
 /// Quotes the message of the run that left the work owed. Without a message, it quotes the reason for the run's state.

@@ -17,6 +17,9 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// A held feature level becomes a cause after this long. Until then, the operator is taken to be trying the new release.
 const TRIAL_MAX: Duration = DAY.saturating_mul(7);
 
+/// A cluster without any snapshot becomes a cause after this long. Until then, it is taken for a trial.
+const WITHOUT_SNAPSHOT_MAX: Duration = DAY.saturating_mul(7);
+
 /// Time-zone data becomes a cause at this age. Some country changes its rules in nearly every year.
 const ZONE_DATA_AGE_MAX: Duration = DAY.saturating_mul(366);
 
@@ -29,6 +32,8 @@ const CERTIFICATE_NOTICE: Duration = DAY.saturating_mul(14);
 pub struct Cluster {
     /// Its last snapshot, and the state of a recovery.
     pub recovery: Recovery,
+    /// The creation of its oldest schedule, if the cluster can record snapshots.
+    pub in_use_since: Option<UnixMillis>,
     /// The last snapshot becomes a cause at this age. Zero turns that off.
     pub snapshot_age_max: Duration,
     /// True if an executor has proved that the cluster went back in time, and the feature level is too low to record it. No run
@@ -65,6 +70,7 @@ pub(super) enum ClusterProblem {
     WentBackUnrecorded,
     Paused,
     BackupsStopped { saved_at: UnixMillis },
+    NoBackupYet,
     LevelHeld(HeldLevel),
     Certificate { node: u64, ends_at: UnixMillis, has_ended: bool },
     ZoneDataOld { version: &'static str, published_at: UnixMillis },
@@ -73,10 +79,15 @@ pub(super) enum ClusterProblem {
 impl ClusterProblem {
     /// Lists the current problems, each with the time when it began, if that is known.
     pub(super) fn all(facts: &Facts) -> impl Iterator<Item = (Self, Option<UnixMillis>)> {
-        let (Cluster { recovery, snapshot_age_max, has_unrecorded_set_back, held, zone_data }, now) =
-            (facts.cluster.clone(), facts.now);
+        let (
+            Cluster { recovery, in_use_since, snapshot_age_max, has_unrecorded_set_back, held, zone_data },
+            now,
+        ) = (facts.cluster.clone(), facts.now);
         let saved_at = if snapshot_age_max.is_zero() { None } else { recovery.snapshot_saved_at };
+        let lacks_first = !snapshot_age_max.is_zero() && saved_at.is_none();
         let by_age = [
+            in_use_since
+                .and_then(|since| lacks_first.then(|| (Self::NoBackupYet, since.plus(WITHOUT_SNAPSHOT_MAX)))),
             saved_at.map(|saved_at| (Self::BackupsStopped { saved_at }, saved_at.plus(snapshot_age_max))),
             held.map(|held| (Self::LevelHeld(held), held.since.plus(TRIAL_MAX))),
             zone_data.map(|(version, at)| {
@@ -112,7 +123,7 @@ impl ClusterProblem {
         match self {
             Self::WentBack { .. } | Self::WentBackUnrecorded => Cause::WentBack,
             Self::Paused => Cause::ClusterPaused,
-            Self::BackupsStopped { .. } => Cause::BackupsStopped,
+            Self::BackupsStopped { .. } | Self::NoBackupYet => Cause::BackupsStopped,
             Self::LevelHeld(_) => Cause::LevelHeld,
             Self::Certificate { .. } => Cause::CertificateExpiring,
             Self::ZoneDataOld { .. } => Cause::ZoneDataOld,
@@ -133,7 +144,7 @@ impl ClusterProblem {
         match self {
             Self::WentBack { .. } | Self::WentBackUnrecorded => "Went back in time",
             Self::Paused => "Paused",
-            Self::BackupsStopped { .. } => "No backup",
+            Self::BackupsStopped { .. } | Self::NoBackupYet => "No backup",
             Self::LevelHeld(_) => "Upgrade unfinished",
             Self::Certificate { has_ended: true, .. } => "Certificate expired",
             Self::Certificate { has_ended: false, .. } => "Certificate expires soon",
@@ -174,6 +185,7 @@ impl ClusterProblem {
             Self::BackupsStopped { saved_at } => {
                 format!("No snapshot has been saved since {}", time(*saved_at))
             }
+            Self::NoBackupYet => "The cluster has run for over a week, and no snapshot of it was saved".to_owned(),
             Self::LevelHeld(HeldLevel { level, since }) => {
                 format!(
                     "All nodes have understood feature level {level} since {}, and it is still held",
@@ -210,6 +222,12 @@ impl ClusterProblem {
                 advice("Check the timer or the CronJob that saves snapshots", "journalctl -u belfry-backup"),
                 advice("Save one now", "belfry cluster snapshot save FILE"),
             ],
+            Self::NoBackupYet => {
+                vec![advice(
+                    "Save one now, and then each day by a timer",
+                    "belfry cluster snapshot save FILE",
+                )]
+            }
             Self::LevelHeld(_) => {
                 vec![advice(
                     "If this release works, raise the level. Older programs cannot start then",
@@ -256,6 +274,15 @@ mod tests {
         assert_eq!(count(&cluster.of_teams(), 366), 0);
         cluster.snapshot_age_max = Duration::ZERO;
         assert_eq!(count(&cluster, 6), 0);
+    }
+
+    #[test]
+    fn a_cluster_gets_a_week_for_its_first_snapshot() {
+        let cluster = Cluster { in_use_since: Some(day(0)), snapshot_age_max: 2 * DAY, ..Cluster::default() };
+        assert_eq!(causes(&cluster, None, day(6)), []);
+        assert_eq!(causes(&cluster, None, day(7)), [(Cause::BackupsStopped, true)]);
+        assert_eq!(causes(&cluster.of_teams(), None, day(7)), []);
+        assert_eq!(causes(&Cluster { snapshot_age_max: Duration::ZERO, ..cluster }, None, day(7)), []);
     }
 
     #[test]

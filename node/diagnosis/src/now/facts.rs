@@ -178,7 +178,7 @@ pub struct Suspect {
     pub(super) need: Need,
     /// The run that has waited longest.
     pub(super) waiting: Option<WaitingRun>,
-    /// The step for the waiting run, if it waits for the executors of a former definition.
+    /// The step for the waiting run, if it has a former definition.
     pub(super) replace_step: Option<Box<belfry_proto::v1::Step>>,
     /// The step for the waiting run in case its service was rolled back.
     pub(super) roll_back_step: Option<Box<pb::Step>>,
@@ -191,6 +191,8 @@ pub struct Suspect {
     /// The owed periods that the report of the last day counts, including those that need no attention.
     pub(super) reported: Option<OwedWork>,
     pub(super) owes_each: bool,
+    /// True if a freeze holds its runs now.
+    pub(super) is_frozen: bool,
     /// True if an open run is for past work: it belongs to a backfill, a repair, a repeat or a resume.
     pub(super) is_making_up: bool,
     /// Its newest repair, if that has ended early and work is left.
@@ -373,6 +375,11 @@ impl Suspect {
         let periods = owed::periods(state, schedule, looked_at);
         let reported = owed::reported(schedule, &periods, last_day(now));
         let is_stopped = pause.is_some() || freeze == Freeze::Frozen;
+        let held_repair = || {
+            (is_stopped && owed::owes_each(schedule))
+                .then(|| OwedWork::of_waiting_repair(state, schedule))
+                .flatten()
+        };
         let was_troubled = schedule.counters.consecutive_failures > 0
             || periods.spans(Window::ALL).any(|span| span.kind.is_owed() && span.is_latest);
         let is_kept_waiting = |run: &Run| {
@@ -398,7 +405,9 @@ impl Suspect {
             is_outside: false,
             need,
             waiting,
-            replace_step: longest.and_then(|(_, run)| crate::steps::for_stranded(state, run)).map(Box::new),
+            replace_step: longest
+                .and_then(|(_, run)| crate::steps::for_former_definition(state, run))
+                .map(Box::new),
             roll_back_step: longest
                 .and_then(|_| crate::steps::use_other_version(state, schedule))
                 .map(Box::new),
@@ -415,7 +424,8 @@ impl Suspect {
                 reason: clipped(&pause.reason),
             }),
             blocked_run: if freeze == Freeze::Open { blocked_run(state, schedule, now) } else { None },
-            owed: OwedWork::needing_attention(state, schedule, &periods),
+            owed: OwedWork::needing_attention(state, schedule, &periods).or_else(held_repair),
+            is_frozen: freeze == Freeze::Frozen,
             reported: OwedWork::of(state, schedule, &reported),
             owes_each: owed::owes_each(schedule),
             stopped_repair: None,
@@ -464,6 +474,13 @@ impl Suspect {
             || self.owed.is_some()
             || self.reported.is_some()
             || self.late.is_some()
+    }
+
+    /// Reports whether a repair is running its owed work, so that no person is needed for that.
+    pub(super) fn is_being_repaired(&self) -> bool {
+        self.owed.as_ref().is_some_and(|owed| owed.repair.is_some())
+            && self.pause.is_none()
+            && !self.is_frozen
     }
 
     /// The id of the schedule.

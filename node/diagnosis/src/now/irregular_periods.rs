@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use belfry_core::coverage::{PeriodKind, Window};
-use belfry_core::definition::{MisfirePolicy, OverlapPolicy, WindowPolicy};
 use belfry_core::run::Series;
 use belfry_core::{Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -42,7 +41,7 @@ impl DoubledWork {
     pub(super) fn text(&self) -> String {
         let more = if self.count > 1 { format!(" ({} periods in all)", self.count) } else { String::new() };
         format!(
-            "{} may have done the work of {} twice{more}: it began again before the first attempt was known",
+            "{} may have done the work of {} twice{more}: a second run began for that period",
             short(&self.schedule),
             time(self.at)
         )
@@ -72,14 +71,9 @@ pub(super) struct MergedPeriods {
 }
 
 impl MergedPeriods {
-    /// Reports whether a schedule may have merged periods by accident. If only one policy merges, its author has chosen that.
+    /// Reports whether a schedule may have merged periods by accident.
     pub(super) fn is_possible(schedule: &Schedule) -> bool {
-        let policies = &schedule.definition.policies;
-        owed::owes_each(schedule)
-            && schedule.counters.not_started > 0
-            && policies.overlap == OverlapPolicy::HoldOne
-            && policies.misfire == MisfirePolicy::Coalesce
-            && policies.window != WindowPolicy::SinceSuccess
+        schedule.counters.not_started > 0 && schedule.definition.merges_by_accident()
     }
 
     pub(super) fn of(state: &State, schedule: &Schedule, now: UnixMillis) -> Option<Self> {
@@ -104,19 +98,9 @@ impl MergedPeriods {
     }
 
     pub(super) fn steps(&self) -> Vec<pb::Step> {
-        let name = short(&self.schedule);
         vec![
-            steps::advice(
-                "Give each period a run of its own",
-                format!(
-                    "belfry schedule set {name} --overlap buffer-all --misfire fire-all --misfire-window 30d"
-                ),
-            ),
-            steps::inspect(
-                &self.schedule,
-                "Look at the MERGED runs, and repeat those whose work is missing",
-                "run list",
-            ),
+            steps::stop_merging(&short(&self.schedule)),
+            steps::inspect(&self.schedule, "Check the work of the MERGED runs", "run list"),
         ]
     }
 }

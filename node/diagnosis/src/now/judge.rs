@@ -207,6 +207,12 @@ impl<'a> Affected<'a> {
         }
     }
 
+    /// Reports whether a problem is owed work, and repairs are running all of it.
+    pub(super) fn is_being_repaired(&self, problem: &Problem) -> bool {
+        matches!(problem.cause(), Cause::Failing | Cause::NotServed)
+            && self.schedules.values().all(|suspect| suspect.is_some_and(Suspect::is_being_repaired))
+    }
+
     /// The schedules that users have declared: items count as their group.
     pub(super) fn declared(&self) -> BTreeSet<&str> {
         self.schedules.keys().map(|name| declared(name)).collect()

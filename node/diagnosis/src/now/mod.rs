@@ -86,7 +86,11 @@ pub fn attention(facts: &Facts) -> pb::Attention {
     past.sort_by_key(|(_, owed)| Reverse(owed.last));
     let shown = &problems[..problems.len().min(CONCERNS_MAX)];
     let explanations = card::explanations(shown);
-    let headline = match urgent - explanations.iter().filter(|causes| !causes.is_empty()).count() {
+    let explained = explanations.iter().filter(|causes| !causes.is_empty()).count();
+    let urgent_problems = problems.iter().filter(|(problem, _)| !problem.can_wait());
+    let repairing = urgent_problems.filter(|(problem, affected)| affected.is_being_repaired(problem)).count();
+    let headline = match urgent - explained - repairing {
+        0 if repairing > 0 => "A repair is under way".to_owned(),
         0 if unjudged.is_empty() => "Nothing needs attention now".to_owned(),
         0 => "This answer is incomplete".to_owned(),
         urgent => format!("{} you", counted(urgent as u64, "thing needs", "things need")),

@@ -38,6 +38,7 @@ fn suspect(name: &str) -> Suspect {
         owed: None,
         reported: None,
         owes_each: false,
+        is_frozen: false,
         is_making_up: false,
         stopped_repair: None,
         failures_in_a_row: 0,

@@ -219,6 +219,10 @@ pub(super) fn held_up_clause(affected: &Affected<'_>) -> String {
 /// The sentence about the owed periods of one schedule.
 pub(super) fn owed_sentence(owed: &OwedWork, failures_in_a_row: u32) -> String {
     let (schedule, at) = (short(&owed.schedule), time(owed.at));
+    if let Some(repair) = &owed.repair {
+        let periods = counted(owed.count, "owed period", "owed periods");
+        return format!("{schedule} has {periods}: the repair {} has not ended", short(repair));
+    }
     if let Some(person) = owed.canceller() {
         return format!(
             "The run of {schedule} for {at} was cancelled{}, and its work is still owed",
@@ -228,7 +232,9 @@ pub(super) fn owed_sentence(owed: &OwedWork, failures_in_a_row: u32) -> String {
     if owed.cause == Cause::Failing
         && let Some(run) = &owed.run
     {
-        let often = if failures_in_a_row > 1 {
+        let often = if owed.stopped_a_repair && owed.count > 1 {
+            format!(" in the repair of {at}")
+        } else if failures_in_a_row > 1 {
             format!(", {failures_in_a_row} runs in a row")
         } else {
             String::new()

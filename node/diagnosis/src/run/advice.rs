@@ -61,6 +61,7 @@ fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>
             matches!(step.action(), pb::step::Action::RepeatRun | pb::step::Action::MakeUp)
                 || (has_repair && step.action() == pb::step::Action::Settle)
                 || step.text == REPAIR_UPSTREAM
+                || step.command.contains(" --reprocess ")
         };
         let index = own.iter().position(is_former).unwrap_or(0);
         own.retain(|step| !is_former(step));
@@ -129,6 +130,9 @@ fn headline(answer: &pb::RunExplanation) -> String {
     let time = both(answer.time).unwrap_or_else(|| "that time".to_owned());
     let is = |run: &pb::Run| format!("{} is {}", short(&run.name), run.state().as_str_name());
     match (answer.finding(), &answer.run, &answer.stands_for) {
+        (Finding::Row, Some(run), Some(by)) if by.state() == State::Succeeded && by.attempt == 0 => {
+            format!("{}; a person has recorded its work as done, and no further run took place.", is(run))
+        }
         (Finding::Row, Some(run), Some(by)) if !by.backfill.is_empty() => {
             format!("{}; backfill {} makes up for it: {}.", is(run), last_segment(&by.backfill), is(by))
         }
@@ -247,6 +251,12 @@ fn needs_no_run(period: &pb::Period) -> bool {
 fn on_ended(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
     match &answer.period {
         Some(period) if period.owing => on_owed(answer),
+        Some(_) if run.attempt > 0 => {
+            vec![steps::repeat(
+                &run.name,
+                "Check whether its attempt has done the work. If that is missing and needed, run it",
+            )]
+        }
         Some(_) => vec![steps::repeat(&run.name, "If you still need its work, run it")],
         // A trigger has no period, and an older node sends none.
         None => {

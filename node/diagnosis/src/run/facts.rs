@@ -125,6 +125,10 @@ fn origin(schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
         Trigger::Timer | Trigger::CatchUp => vec![at(Kind::Nominal, run.nominal_at)],
         Trigger::Manual => vec![by_actor(Kind::Triggered)],
         Trigger::Resume => vec![by_actor(Kind::Resumed)],
+        // The row only records work that a person has done.
+        Trigger::Repeat if run.attempt.0 == 0 && run.rare.resolution.is_some() => {
+            vec![at(Kind::Nominal, run.nominal_at)]
+        }
         Trigger::Repeat => vec![
             at(Kind::Nominal, run.nominal_at),
             pb::Fact {
@@ -148,7 +152,7 @@ fn origin(schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
         let late = run.created_at.since(run.scheduled_at);
         let late = (late > Duration::from_millis(LATE_AFTER_MS.unsigned_abs())).then(|| wire::duration(late));
         let mut recorded = pb::Fact { duration: late, ..at(Kind::Recorded, run.created_at) };
-        if late.is_some() && was_asked_for_late(schedule, run) {
+        if late.is_some() && (was_asked_for_late(schedule, run) || run.reason() == Some(Reason::LeftOut)) {
             recorded.text = "its instant had passed when the schedule was stored".into();
         }
         facts.push(recorded);

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use belfry_core::chain::Obstacle;
 use belfry_core::{Feature, Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
+use pb::period::Cause;
 
 use crate::repair::is_skipped_link;
 use crate::{OwedWork, names, steps, wire};
@@ -33,6 +34,13 @@ pub(super) fn steps(
             OwedWork::of_trigger(state, schedule)
         }
         (_, Some(period)) if period.owing => OwedWork::at(state, schedule, wire::instant(period.end_time)?),
+        (Some(run), Some(period)) if matches!(period.cause(), Cause::Paused | Cause::Frozen) => {
+            return Some(vec![steps::make_up_excused(
+                state,
+                &schedule.key,
+                (run.nominal_at, run.nominal_at),
+            )]);
+        }
         (Some(run), _) if is_skipped_link(run) => {
             let all = for_skipped(state, schedule, run.nominal_at);
             return (!all.is_empty()).then_some(all);
@@ -68,7 +76,7 @@ fn for_skipped(state: &State, schedule: &Schedule, at: UnixMillis) -> Vec<pb::St
     all
 }
 
-/// For a waiting run, the repairs of all that holds it up: owed periods, UNKNOWN runs, and runs that wait for former executors.
+/// For a waiting run, the repairs of all that holds it up: owed periods, UNKNOWN runs, and runs of a former definition.
 fn for_waiting(state: &State, run: &Run) -> Vec<pb::Step> {
     let mut all = Vec::new();
     let mut visited = BTreeSet::new();
@@ -79,7 +87,7 @@ fn for_waiting(state: &State, run: &Run) -> Vec<pb::Step> {
         if !visited.insert(run.id) {
             continue;
         }
-        all.extend(steps::for_stranded(state, run));
+        all.extend(steps::for_former_definition(state, run));
         for wait in state.waits_of(run) {
             match wait.obstacle {
                 Obstacle::Open(other) => next.extend(state.run(other)),

@@ -68,6 +68,7 @@ fn step_2_an_instant_that_a_backfill_made_up_for_has_no_step() {
     let made_up = pb::Run {
         name: format!("{SCHEDULE}/runs/20261123T020000Z-backfill6"),
         backfill: "6".into(),
+        attempt: 1,
         ..run(State::Succeeded, Reason::Unspecified)
     };
     let answer = pb::RunExplanation {
@@ -92,10 +93,7 @@ fn step_2_a_failure_is_repeated_and_work_of_a_former_cluster_is_checked_first() 
     let deleted = of_run(run(State::Failed, Reason::Unspecified), vec![fact(Kind::Deleted)]);
     assert_eq!(commands(deleted), ["run get RUN"]);
     let restored = of_run(run(State::Skipped, Reason::Restored), vec![]);
-    assert_eq!(
-        commands(restored),
-        ["backfill create ops/backup --from 02:00:00Z --to 02:00:00.001Z --reprocess"]
-    );
+    assert_eq!(commands(restored), ["backfill create ops/backup --from TIME --to TIME --reprocess"]);
 }
 
 #[test]
