@@ -467,6 +467,10 @@ impl Inquiry {
         let published = belfry_timing::parse_date(&belfry_timing::tzdata_day());
         Cluster {
             recovery: self.replica.read(State::recovery),
+            in_use_since: self.replica.read(|state| {
+                let oldest = state.schedule(state.schedule_ids_from(Default::default()).next()?)?;
+                state.has(belfry_core::Feature::Recovery).then_some(oldest.created_at)
+            }),
             snapshot_age_max: self.snapshot_age_max,
             has_unrecorded_set_back: self.leader.has_unrecorded_set_back(),
             held: self.leader.held_level(),

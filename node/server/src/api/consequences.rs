@@ -90,7 +90,10 @@ impl Api {
         {
             consequences.notes.push(note);
         }
-        consequences.notes.extend(of_trigger(&forecast.state, action));
+        if let Some(note) = of_trigger(&forecast.state, action) {
+            consequences.notes.push(note);
+            consequences.needs_confirmation = true;
+        }
         Ok(Foreseen {
             checked: flags.validate_only.then_some(forecast),
             consequences: explain.then(|| Box::new(consequences)),

@@ -124,7 +124,7 @@ impl Api {
         Ok(made.encode_to_vec())
     }
 
-    /// The notes on a new schedule. Only one with links or with a deleted namesake can have any.
+    /// The notes on a new schedule. Only one with links or with a deleted namesake needs its first instant for them.
     pub(super) fn creation_notes(&self, creation: &Creation) -> Vec<String> {
         let Creation { key, definition, assumed, past, .. } = creation;
         let has_namesake = self.0.replica.read(|state| state.deleted_named(key).next().is_some());
@@ -134,7 +134,7 @@ impl Api {
         {
             return self.edit_notes(key, definition, Retime::From(next), assumed, now);
         }
-        Vec::new()
+        Vec::from_iter(belfry_diagnosis::consequences::of_period_key(key, None, definition))
     }
 
     /// Creates the schedule, or returns the refusal.

@@ -1,14 +1,15 @@
 //! Reads and compiles the facts for [`belfry_diagnosis::edits`] and [`CalendarChange`], and puts their sentences into answers.
 
-use belfry_diagnosis::consequences::of_owes;
+use belfry_diagnosis::consequences::{of_owes, of_period_key};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_core::command::Retime;
+use belfry_core::command::{Retime, Slip};
+use belfry_core::definition::Owes;
 use belfry_core::{Definition, ScheduleKey, UnixMillis};
 use belfry_diagnosis::calendar_change::CalendarChange;
-use belfry_diagnosis::edits::{After, Before, contradiction, kept_items};
+use belfry_diagnosis::edits::{After, Before, Effects, changed_items, contradiction, kept_items};
 use belfry_proto::v1 as pb;
 use belfry_timing::{Budget, Calendar, Comparison};
 use tokio::time::Instant;
@@ -43,25 +44,48 @@ impl Api {
         now: UnixMillis,
     ) -> Vec<String> {
         let mut notes = Vec::new();
-        let before = self.0.replica.read(|state| {
+        self.0.replica.read(|state| {
             let stored = state.schedule_named(key).map(|schedule| &schedule.definition);
             if stored.is_none_or(|stored| stored.chain != definition.chain) {
                 notes.extend(contradiction(state, key, definition));
             }
+            notes.extend(changed_items(state, key, definition));
             notes.extend(kept_items(state, key, definition));
+            notes.extend(of_period_key(key, stored.map(|it| &**it), definition));
             notes.extend(stored.and_then(|stored| of_owes(key, stored, definition)));
-            let keeps_timing = stored.is_some_and(|stored| stored.timing == definition.timing);
-            if keeps_timing { None } else { Before::of(state, key) }
         });
-        if let Some(before) = before
-            && let Retime::From(Some(next)) = retime
-            && let Some(timing) = self.timing_assuming(key, definition, assumed)
-        {
-            let former = self.timing_assuming(key, &before.definition, &Assumed::new());
-            let after = After { definition, timing: &timing, next };
-            notes.extend(before.notes(former.as_ref(), after, now, &mut Budget::new(freeze::QUESTIONS_MAX)));
-        }
+        notes.extend(self.timing_effects(key, definition, retime, assumed, now).unwrap_or_default().notes);
         notes
+    }
+
+    /// The periods that a new definition of a stored schedule leaves out or doubles, if the cluster must remember them.
+    pub(super) fn slip_of(
+        &self,
+        key: &ScheduleKey,
+        definition: &Definition,
+        retime: Retime,
+        now: UnixMillis,
+    ) -> Option<Slip> {
+        if definition.liveness.owes != Owes::Each {
+            return None;
+        }
+        self.timing_effects(key, definition, retime, &Assumed::new(), now)?.slip
+    }
+
+    fn timing_effects(
+        &self,
+        key: &ScheduleKey,
+        definition: &Definition,
+        retime: Retime,
+        assumed: &Assumed,
+        now: UnixMillis,
+    ) -> Option<Effects> {
+        let Retime::From(Some(next)) = retime else { return None };
+        let before = self.0.replica.read(|state| Before::of_edit(state, key, definition))?;
+        let timing = self.timing_assuming(key, definition, assumed)?;
+        let former = self.timing_assuming(key, &before.definition, &Assumed::new());
+        let after = After { definition, timing: &timing, next };
+        Some(before.effects(former.as_ref(), after, now, &mut Budget::new(freeze::QUESTIONS_MAX)))
     }
 
     /// The warning for a history that another limit overrules.
@@ -126,7 +150,7 @@ impl Api {
             }
             if let Ok(Some(next)) = passed.next(timing, now.max(watermark).0, &mut budget) {
                 let after = After { definition, timing, next: UnixMillis(next) };
-                told.notes.extend(before.notes(None, after, now, &mut budget));
+                told.notes.extend(before.effects(None, after, now, &mut budget).notes);
             }
         }
         if told.incomplete {

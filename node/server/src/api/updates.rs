@@ -100,14 +100,16 @@ impl Update {
 
     fn action(
         &self,
+        api: &Api,
         current: &Schedule,
         definition: Arc<Definition>,
-        retime: Retime,
-        calendars: Revision,
+        (retime, calendars): (Retime, Revision),
+        now: UnixMillis,
     ) -> Action {
+        let slip = api.slip_of(&current.key, &definition, retime, now);
         // Without an etag, expect the revision that was merged, so that no concurrent change is lost.
         let expected = Some(self.etag.unwrap_or(current.revision));
-        Action::UpdateSchedule { key: self.key.clone(), expected, definition, retime, calendars }
+        Action::UpdateSchedule { key: self.key.clone(), expected, definition, retime, calendars, slip }
     }
 }
 
@@ -144,7 +146,7 @@ impl Single for Update {
         if api.overruled_history(&self.key, &definition).is_some() {
             return None;
         }
-        let action = self.action(&current, definition, retime, calendars);
+        let action = self.action(api, &current, definition, (retime, calendars), now);
         if self.explain && !api.0.replica.read(|state| state.meets_no_work(&action)) {
             return None;
         }
@@ -239,7 +241,7 @@ impl Api {
         let (definition, _) = self.merge(update, &current.definition).ok()?;
         let now = self.0.clock.now();
         let (retime, calendars) = self.retimed(update, &current, &definition, now).ok()?;
-        let action = update.action(&current, definition, retime, calendars);
+        let action = update.action(self, &current, definition, (retime, calendars), now);
         self.explain_edit(now, update.request.as_ref(), &action, update.forecast_deadline, |excerpt| excerpt)
             .await
     }
@@ -291,7 +293,7 @@ impl Api {
             return Ok(with_consequences(unchanged, update.explain.then(Box::default)));
         }
         let (retime, calendars) = self.retimed(update, &current.schedule, &definition, now)?;
-        let action = update.action(&current.schedule, definition.clone(), retime, calendars);
+        let action = update.action(self, &current.schedule, definition.clone(), (retime, calendars), now);
         let notes =
             if update.explain { self.edit_notes(key, &definition, retime, assumed, now) } else { Vec::new() };
         let overruled = self.overruled_history(key, &definition);

@@ -12,6 +12,7 @@ use std::cmp::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use belfry_core::change::Note;
 use belfry_core::command::{Action, Command, Outcome};
 use belfry_core::recovery::LostHistory;
 use belfry_core::{Feature, FencingToken, State, UnixMillis};
@@ -223,7 +224,8 @@ async fn settle(shared: &Shared, mark: &Mark, has_warned: &mut bool) -> bool {
         token: FencingToken(mark.fencing_token),
     };
     let action = Action::NoteSetBack(Box::new(lost));
-    let command = Command { now: shared.clock.now(), request: None, note: None, action };
+    let note = Note { method: "NoteSetBack".into(), resource: "cluster".into(), ..Note::default() };
+    let command = Command { now: shared.clock.now(), request: None, note: Some(note), action };
     let Some(Outcome::Recovery(_)) = shared.propose("set-back", &command).await else { return false };
     tracing::error!(
         copy_of = belfry_timing::format_time(marks.dated_at.0),

@@ -634,8 +634,12 @@ const FOLLOW_AT_BYTES_MAX: usize = 2048;
 /// Takes the details out of a completion that some members could not read in the log.
 fn drop_newer_details(state: &belfry_core::State, completion: &mut pb::Completion) {
     let knows_doubts = state.has(Feature::Doubts);
-    let is_doubtful = completion.detail() == pb::completion::Detail::Doubtful;
-    if !state.has(Feature::AttemptDetails) || (is_doubtful && !knows_doubts) {
+    let needed = match completion.detail() {
+        pb::completion::Detail::Killed => Feature::SignsOfWork,
+        pb::completion::Detail::Doubtful => Feature::Doubts,
+        _older => Feature::AttemptDetails,
+    };
+    if !state.has(needed) {
         completion.detail = 0;
     }
     if !knows_doubts {
@@ -652,6 +656,7 @@ fn completion(completion: pb::Completion, now: UnixMillis) -> Option<Completion>
         (Wire::Failed, Detail::Unknown) => AttemptResult::Unknown,
         (Wire::Failed, Detail::Unanswered) => AttemptResult::Unanswered,
         (Wire::Failed, Detail::Doubtful) => AttemptResult::Doubtful,
+        (Wire::Failed, Detail::Killed) => AttemptResult::Killed,
         (Wire::Succeeded, _) => AttemptResult::Succeeded,
         (Wire::Failed, _) => AttemptResult::Failed,
         (Wire::TimedOut, _) => AttemptResult::TimedOut,

@@ -173,6 +173,7 @@ impl Api {
             current,
             uid: crate::random::ulid().into(),
             pause: None,
+            slip: self.slip_of(&key, &definition, retime, now),
             definition,
             retime,
             calendars,

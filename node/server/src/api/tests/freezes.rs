@@ -196,6 +196,7 @@ async fn periods_that_a_freeze_skips_are_a_cause_if_each_is_owed_and_their_backf
     let step = plan.unwrap().into_inner().entries.remove(0).steps.remove(0);
     assert!(step.command.ends_with(" --downstream --reason …"), "{step:?}");
     pass(&alone, 7 * 24 * 60 * MINUTE).await;
-    assert_eq!(concerns().await, []);
+    let causes: Vec<_> = concerns().await.iter().map(pb::Concern::cause).collect();
+    assert_eq!(causes, [pb::concern::Cause::BackupsStopped]);
     alone.stop().await;
 }

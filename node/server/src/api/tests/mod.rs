@@ -10,6 +10,7 @@ mod clocks;
 mod consequences;
 mod coverage;
 mod done;
+mod earned;
 mod edge;
 mod endings;
 mod executors;

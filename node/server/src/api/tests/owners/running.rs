@@ -353,7 +353,7 @@ async fn a_declaration_has_consequences_and_names_the_runs_that_keep_their_targe
     let notes = service.declare(alone).await.consequences.unwrap().notes;
     assert!(
         notes[0].starts_with(
-            "load keeps its former target for 1 waiting run. To stop that: `belfry run cancel team/load/"
+            "load keeps its former target for 1 waiting run. To pass the edit on: `belfry repair team/load "
         ),
         "{notes:?}"
     );

@@ -1,0 +1,332 @@
+//! Under `--owes each`, a clean report is earned: signs of work, mended commands, bad periods, and edits that drop or double time.
+
+use std::time::Duration;
+
+use pb::audit_service_client::AuditServiceClient;
+use pb::repair_service_client::RepairServiceClient;
+
+use super::freezes::freeze;
+use super::hand::Hand;
+use super::report::{pass, start};
+use super::*;
+
+const TEAM: &str = "namespaces/team";
+const NAME: &str = "namespaces/team/schedules/pay";
+const MINUTE: Duration = Duration::from_secs(60);
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// A node with the schedule `pay`, which owes each period, and an executor with one slot.
+struct Desk {
+    alone: Alone,
+    hand: Hand,
+}
+
+/// A timing with one instant in each `period`, which a freeze calendar can hold.
+fn every(period: Duration, phase: Duration) -> Option<pb::Timing> {
+    let [every, phase] = [period, phase].map(|it| it.try_into().ok());
+    let include = vec![pb::Rule { rule: Some(pb::rule::Rule::Interval(pb::Interval { every, phase })) }];
+    let used = pb::CalendarUse { calendar: "release".into(), mode: pb::calendar_use::Mode::Freeze.into() };
+    Some(pb::Timing { include, calendars: vec![used], ..Default::default() })
+}
+
+impl Desk {
+    async fn start(period: Duration, change: impl FnOnce(&mut pb::Schedule)) -> Self {
+        let alone = start().await;
+        // The clock stands just behind the start of a period.
+        let period_ms = i64::try_from(period.as_millis()).unwrap();
+        alone.clock.step_ms(period_ms + 1000 - alone.clock.now().0.rem_euclid(period_ms));
+        freeze(&alone, -20, -10).await;
+        let liveness = Some(pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() });
+        let mut schedule = pb::Schedule { timing: every(period, Duration::ZERO), liveness, ..schedule() };
+        change(&mut schedule);
+        let request = pb::CreateScheduleRequest { schedule: Some(schedule), ..creation("team", "pay") };
+        alone.schedules().create_schedule(request).await.unwrap();
+        let hand = Hand::dial(&alone, "bill", 1).await;
+        Self { alone, hand }
+    }
+
+    /// Ends the next run that is offered, and returns its grant.
+    async fn work(&mut self, result: pb::completion::Result, message: &str) -> pb::Grant {
+        let mut grants = self.hand.take(1).await;
+        let leases = self.hand.begin(&grants).await;
+        self.hand.complete(&leases, result, message).await;
+        grants.remove(0)
+    }
+
+    async fn succeed(&mut self) -> pb::Grant {
+        self.work(pb::completion::Result::Succeeded, "").await
+    }
+
+    async fn fail_minutes(&mut self, count: u32) {
+        for _ in 0..count {
+            pass(&self.alone, MINUTE).await;
+            self.work(pb::completion::Result::Failed, "the bank is down").await;
+        }
+    }
+
+    /// Edits the schedule, and returns the notes of the answer.
+    async fn edit(&self, change: impl FnOnce(&mut pb::Schedule)) -> String {
+        let mut schedule = self.alone.get(NAME).await;
+        change(&mut schedule);
+        let request =
+            pb::UpdateScheduleRequest { schedule: Some(schedule), explain: true, ..Default::default() };
+        let edited = self.alone.schedules().update_schedule(request).await.unwrap().into_inner();
+        // The leader makes the rows of instants that the edit has brought back.
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        edited.status.unwrap().consequences.unwrap_or_default().notes.join(" ")
+    }
+
+    fn repairs(&self) -> RepairServiceClient<Channel> {
+        RepairServiceClient::new(self.alone.channel.clone())
+    }
+
+    async fn repair(&self, request: pb::RepairRequest) -> pb::RepairResponse {
+        let (parent, reason, actor) = (TEAM.into(), "it is back".into(), "ana".into());
+        let request = pb::RepairRequest { parent, reason, actor, explain: true, ..request };
+        self.repairs().repair(request).await.unwrap().into_inner()
+    }
+
+    async fn plan(&self) -> pb::RepairResponse {
+        self.repair(pb::RepairRequest { validate_only: true, ..Default::default() }).await
+    }
+
+    async fn try_trigger(&self) -> Box<pb::Consequences> {
+        let tried = pb::TriggerScheduleRequest {
+            name: NAME.into(),
+            validate_only: true,
+            explain: true,
+            ..Default::default()
+        };
+        self.alone.schedules().trigger_schedule(tried).await.unwrap().into_inner().consequences.unwrap()
+    }
+
+    async fn attention(&self) -> pb::Attention {
+        let request = pb::GetAttentionRequest { parent: TEAM.into(), ..Default::default() };
+        self.alone.runs().get_attention(request).await.unwrap().into_inner()
+    }
+
+    async fn last_change(&self) -> pb::Change {
+        let request = pb::ListChangesRequest { parent: TEAM.into(), ..Default::default() };
+        let page = AuditServiceClient::new(self.alone.channel.clone()).list_changes(request).await;
+        page.unwrap().into_inner().changes.remove(0)
+    }
+}
+
+#[track_caller]
+fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "`{part}` is not in `{text}`");
+}
+
+#[belfry_limit::test(paused)]
+async fn a_plan_asks_about_a_killed_attempt_and_the_audit_keeps_the_answer() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    pass(&desk.alone, MINUTE).await;
+    desk.work(pb::completion::Result::TimedOut, "").await;
+    assert_has(
+        &desk.attention().await.concerns[0].remedy,
+        "Check whether the work was done: its attempt was killed.",
+    );
+    let plan = desk.plan().await;
+    assert_has(&plan.summary, "There is nothing to run");
+    let [done, run] = &plan.entries[0].steps[..] else { panic!("{plan:?}") };
+    assert_eq!(done.action(), pb::step::Action::RecordDone);
+    assert_has(&done.command, " --done ");
+    assert_has(&run.command, " --possibly-done ");
+
+    desk.repair(pb::RepairRequest { possibly_done: true, ..Default::default() }).await;
+    let change = desk.last_change().await;
+    assert!(change.possibly_done && !change.restored, "{change:?}");
+    assert_has(&change.summary, "vouched for work that may be done already");
+    desk.succeed().await;
+    assert!(desk.attention().await.all_clear);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_trigger_offers_the_repair_first_and_leaves_a_doubt() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    desk.fail_minutes(1).await;
+    let forecast = desk.try_trigger().await;
+    assert!(forecast.needs_confirmation);
+    assert_has(&forecast.notes[0], "To run the owed work: `belfry repair team/pay");
+
+    desk.alone.trigger(NAME).await;
+    desk.succeed().await;
+    assert!(!desk.attention().await.all_clear);
+    let plan = desk.plan().await;
+    assert_eq!(plan.entries[0].run_count, 0);
+    assert_has(&plan.entries[0].text, "ann ran the job once by hand at ");
+    let mode = pb::repair_request::Mode::Done.into();
+    desk.repair(pb::RepairRequest { schedules: vec!["pay".into()], mode, ..Default::default() }).await;
+    assert!(desk.attention().await.all_clear);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_mended_command_reaches_the_retry_that_waits() {
+    let retry = Some(pb::Retry {
+        max_attempts: 2,
+        initial_backoff: (10 * MINUTE).try_into().ok(),
+        ..Default::default()
+    });
+    let mut desk =
+        Desk::start(HOUR, |it| it.policies = Some(pb::Policies { retry, ..Default::default() })).await;
+    pass(&desk.alone, HOUR).await;
+    let first = desk.work(pb::completion::Result::Failed, "no such file").await;
+    assert_has(
+        &desk.try_trigger().await.notes[0],
+        "again by itself. A trigger would do that work a second time",
+    );
+    let mended = pb::HandlerTarget { handler: "bill".into(), payload: "mended".into() };
+    let notes = desk
+        .edit(|it| it.target = Some(pb::Target { target: Some(pb::target::Target::Handler(mended)) }))
+        .await;
+    assert_has(&notes, "To pass the edit on: `belfry repair team/pay");
+    assert_has(
+        &desk.repair(pb::RepairRequest::default()).await.entries[0].text,
+        "1 waiting run gets the new definition",
+    );
+    assert_eq!(desk.last_change().await.work[0].runs.len(), 1);
+    pass(&desk.alone, 20 * MINUTE).await;
+    let second = desk.succeed().await;
+    assert_eq!((&second.run, second.attempt, &second.payload[..]), (&first.run, 2, &b"mended"[..]));
+    assert!(desk.attention().await.all_clear);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn one_bad_period_is_named_and_blocks_no_others() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    desk.fail_minutes(3).await;
+    desk.repair(pb::RepairRequest::default()).await;
+    desk.work(pb::completion::Result::Failed, "account 7 is closed").await;
+    let concern = desk.attention().await.concerns.remove(0);
+    assert_has(&concern.text, "account 7 is closed");
+    assert_has(&concern.text, " in the repair of ");
+    let texts: String = concern.steps.iter().map(|step| &*step.text).collect();
+    assert_has(&texts, "is bad, repair the later periods");
+    assert_has(&texts, "dismiss that period alone");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_repair_is_not_offered_twice_and_is_not_clean_while_a_freeze_holds_it() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    desk.fail_minutes(2).await;
+    let name = desk.repair(pb::RepairRequest::default()).await.repairs.remove(0);
+    let attention = desk.attention().await;
+    assert_eq!(attention.headline, "A repair is under way");
+    let [step] = &attention.concerns[0].steps[..] else { panic!("{attention:?}") };
+    assert_has(&step.command, "belfry repairs follow team/");
+
+    freeze(&desk.alone, 0, 3600).await;
+    let stop = pb::StopRepairRequest { name, reason: "too soon".into(), ..Default::default() };
+    desk.repairs().stop_repair(stop).await.unwrap();
+    assert_has(&desk.last_change().await.summary, "pay");
+    let first = desk.plan().await.entries[0].first_time.unwrap();
+    let to_time = Some(prost_types::Timestamp { seconds: first.seconds + 1, ..first });
+    let (schedules, mode) = (vec!["pay".into()], pb::repair_request::Mode::Done.into());
+    desk.repair(pb::RepairRequest { schedules, mode, from_time: Some(first), to_time, ..Default::default() })
+        .await;
+    // The waiting run of the repair now holds the only owed period.
+    desk.repair(pb::RepairRequest::default()).await;
+    let attention = desk.attention().await;
+    assert!(!attention.all_clear, "{attention:?}");
+    assert_has(&attention.concerns[0].card.as_ref().unwrap().text, "A freeze holds its runs.");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_timing_that_returns_owes_the_instants_in_between() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    desk.edit(|it| it.timing = Some(yearly())).await;
+    pass(&desk.alone, 3 * MINUTE).await;
+    let notes = desk.edit(|it| it.timing = every(MINUTE, Duration::ZERO)).await;
+    assert_has(&notes, "That work is owed until you repair or dismiss it");
+    assert_has(&desk.attention().await.concerns[0].text, "an edit had left its instant out");
+    assert_eq!(desk.repair(pb::RepairRequest::default()).await.summary, "Plan: 3 owed periods, 3 runs.");
+    for _ in 0..3 {
+        desk.succeed().await;
+    }
+    assert!(desk.attention().await.all_clear);
+    desk.alone.stop().await;
+}
+
+/// dagster#13597: an edit of the time makes a period run twice, or not at all.
+#[belfry_limit::test(paused)]
+async fn an_edit_that_doubles_or_drops_a_period_keeps_the_report_unclean() {
+    let mut desk = Desk::start(HOUR, |_| {}).await;
+    pass(&desk.alone, HOUR).await;
+    desk.succeed().await;
+    assert_has(&desk.edit(|it| it.timing = every(HOUR, 10 * MINUTE)).await, "may be worked twice");
+    assert!(desk.attention().await.all_clear);
+    pass(&desk.alone, 10 * MINUTE).await;
+    desk.succeed().await;
+    assert_eq!(desk.attention().await.concerns[0].cause(), pb::concern::Cause::DoneTwice);
+
+    pass(&desk.alone, 55 * MINUTE).await;
+    assert_has(&desk.edit(|it| it.timing = every(HOUR, MINUTE)).await, "which has passed. That work is owed");
+    assert_has(&desk.plan().await.summary, "Plan: 1 owed period, 1 run.");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn an_undone_move_of_the_time_of_day_runs_no_period_twice() {
+    let mut desk = Desk::start(HOUR, |it| it.timing = every(HOUR, 40 * MINUTE)).await;
+    pass(&desk.alone, 20 * MINUTE).await;
+    desk.edit(|it| it.timing = every(HOUR, 10 * MINUTE)).await;
+    assert_has(
+        &desk.edit(|it| it.timing = every(HOUR, 40 * MINUTE)).await,
+        "A repair asks before it runs that work, too.",
+    );
+    assert_has(&desk.plan().await.entries[0].text, "an edit has moved its run to ");
+    pass(&desk.alone, 20 * MINUTE).await;
+    desk.succeed().await;
+    let causes: Vec<_> = desk.attention().await.concerns.iter().map(pb::Concern::cause).collect();
+    assert_eq!(causes, [pb::concern::Cause::NotServed]);
+    let (schedules, mode) = (vec!["pay".into()], pb::repair_request::Mode::Done.into());
+    desk.repair(pb::RepairRequest { schedules, mode, ..Default::default() }).await;
+
+    // A move to a later time is undone, and made again once that time has passed.
+    desk.edit(|it| it.timing = every(HOUR, 50 * MINUTE)).await;
+    desk.edit(|it| it.timing = every(HOUR, 40 * MINUTE)).await;
+    pass(&desk.alone, 15 * MINUTE).await;
+    assert_eq!(desk.edit(|it| it.timing = every(HOUR, 50 * MINUTE)).await, "");
+    assert!(desk.attention().await.all_clear);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn an_item_that_returns_owes_its_absence() {
+    let each = |items: &[&str]| {
+        Some(Box::new(pb::Each {
+            items: items.iter().map(|it| (*it).into()).collect(),
+            ..Default::default()
+        }))
+    };
+    let desk = Desk::start(MINUTE, |it| it.each = each(&["berlin", "lyon"])).await;
+    assert_has(&desk.edit(|it| it.each = each(&["berlin"])).await, "get no further run: lyon.");
+    pass(&desk.alone, 2 * MINUTE).await;
+    assert_has(
+        &desk.edit(|it| it.each = each(&["berlin", "lyon"])).await,
+        "owe the time since they left: lyon.",
+    );
+    assert_eq!(desk.plan().await.summary, "Plan: 2 owed periods, 2 runs.");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn the_period_key_is_promised_only_where_it_holds() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    desk.fail_minutes(2).await;
+    let notes = |plan: pb::RepairResponse| plan.consequences.unwrap().notes.concat();
+    assert_has(&notes(desk.plan().await), "Its rerun has the same period key.");
+    let keyed = pb::HandlerTarget { handler: "bill".into(), payload: "pay --key $BELFRY_PERIOD_KEY".into() };
+    let hint = desk.edit(|it| {
+        it.target = Some(pb::Target { target: Some(pb::target::Target::Handler(keyed)) });
+        (it.liveness, it.policies) = (None, None);
+    });
+    assert_has(&hint.await, "guards each period only with `--owes each`");
+    assert_has(&notes(desk.plan().await), "its rerun may have another period key.");
+    desk.alone.stop().await;
+}
