@@ -41,7 +41,7 @@ pub(crate) struct RepairArgs {
     /// Also run work again that went ahead without its input or whose rerun broke off, and the work downstream of it.
     #[arg(long)]
     stale: bool,
-    /// Also run work that may be done already, as after a proxy's 504. Check that first.
+    /// Also run work that may be done already, as after a 504, a kill or a trigger. Check that first.
     #[arg(long, conflicts_with = "done")]
     possibly_done: bool,
     /// After a restore: also run the possibly done periods from --from on. With --done: record those from --from to --to as done.
@@ -182,9 +182,9 @@ async fn plan(
     mut request: pb::RepairRequest,
     asks: bool,
 ) -> Result<Vec<pb::RepairResponse>, Failure> {
-    let (mut left, mut offered) = (Vec::new(), Vec::new());
+    let (mut left, mut offered, mut done) = (Vec::new(), Vec::new(), Vec::new());
     loop {
-        let pages = client.repair_all(request.clone()).await?;
+        let mut pages = client.repair_all(request.clone()).await?;
         let given = request.verdicts.len();
         for (run, page) in pages.iter().flat_map(|page| page.unknown_runs.iter().map(move |run| (run, page)))
         {
@@ -197,17 +197,66 @@ async fn plan(
                 None => left.push(run.clone()),
             }
         }
-        if request.verdicts.len() == given && !(asks && widen(&mut request, &pages, &mut offered)?) {
+        if request.verdicts.len() == given && !(asks && widen(&mut request, &pages, &mut offered, &mut done)?)
+        {
+            if !done.is_empty() && request.verdicts.is_empty() {
+                // These pages would only say that they leave out the work which is about to be recorded.
+                pages.retain(|page| page.has_work);
+            }
+            for request in done.into_iter().rev() {
+                pages.splice(..0, client.repair_all(request).await?);
+            }
             return Ok(pages);
         }
     }
 }
 
-/// Offers the work that a plan leaves out, each kind once. Returns true as soon as the request takes more.
+/// The answer to the offer of work that a plan leaves out.
+enum Answer {
+    Run,
+    Done,
+    Leave,
+}
+
+/// Names the signs that work may be done, and asks whether it is.
+fn ask_about_doubts(records: &[&pb::Step]) -> io::Result<Answer> {
+    records.iter().for_each(|step| prose(&format!("{}.", step.text)));
+    loop {
+        match ask("Is all of this work done, or should it run? [done/run/leave]")?.as_str() {
+            "done" => return Ok(Answer::Done),
+            "run" => return Ok(Answer::Run),
+            "leave" | "" => return Ok(Answer::Leave),
+            _other => prose(
+                "Type one of the three answers. If only a part is done, leave it: the plan has the commands.",
+            ),
+        }
+    }
+}
+
+/// The request that carries out a step which records work as done.
+fn record_done(step: &pb::Step) -> Option<pb::RepairRequest> {
+    let (parent, own) = step.subject.rsplit_once("/schedules/")?;
+    let last = step.time?;
+    let after_last = prost_types::Timestamp { nanos: last.nanos + 1_000_000, ..last }.normalized();
+    Some(pb::RepairRequest {
+        parent: parent.to_owned(),
+        schedules: vec![own.to_owned()],
+        from_time: step.first_time,
+        to_time: Some(after_last),
+        mode: Mode::Done.into(),
+        validate_only: true,
+        explain: true,
+        ..Default::default()
+    })
+}
+
+/// Offers the work that a plan leaves out, each kind once. Returns true as soon as the request takes more. `done` gets the
+/// requests for work that the person calls done.
 fn widen(
     request: &mut pb::RepairRequest,
     pages: &[pb::RepairResponse],
     offered: &mut Vec<Kind>,
+    done: &mut Vec<pb::RepairRequest>,
 ) -> io::Result<bool> {
     for kind in [Kind::Overtaken, Kind::PossiblyDone, Kind::Stale] {
         let all: Vec<_> =
@@ -220,8 +269,23 @@ fn widen(
         all.iter()
             .filter_map(|it| it.step.as_ref())
             .for_each(|step| prose(&format!("The plan leaves out {}.", step.text)));
-        if !matches!(ask(&format!("{} [y/N]", first.question))?.to_lowercase().as_str(), "y" | "yes") {
-            continue;
+        let steps = pages.iter().flat_map(|page| &page.entries).flat_map(|entry| &entry.steps);
+        let records: Vec<_> = steps.filter(|step| step.action() == pb::step::Action::RecordDone).collect();
+        // A node of an older release has no such steps.
+        let answer = if kind == Kind::PossiblyDone && !records.is_empty() {
+            ask_about_doubts(&records)?
+        } else if matches!(ask(&format!("{} [y/N]", first.question))?.to_lowercase().as_str(), "y" | "yes") {
+            Answer::Run
+        } else {
+            Answer::Leave
+        };
+        match answer {
+            Answer::Run => {}
+            Answer::Done => {
+                done.extend(records.into_iter().filter_map(record_done));
+                continue;
+            }
+            Answer::Leave => continue,
         }
         match kind {
             Kind::Overtaken => {

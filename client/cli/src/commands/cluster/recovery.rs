@@ -20,6 +20,7 @@ pub(super) async fn raise_level(context: &Context, check: &CheckArgs) -> Result<
             "the feature level has risen from {former} to {level}: older programs cannot start any more"
         ),
     });
+    answer.notes.iter().for_each(|note| prose(note));
     check.remark("changed");
     Ok(())
 }
