@@ -284,6 +284,7 @@ export class Leases {
       completion = result === "not started" ? { result: "FAILED", detail: "BLOCKED" } : { result: "TIMED_OUT" };
     }
     if (cause === Cell.CANCELLED && (result === "cancelled" || result === "not started")) completion = { result: "CANCELLED" };
+    if (cause === Cell.DRAINED && completion.result === "FAILED") completion = { detail: "KILLED", ...completion };
     const words = completion.result === "SUCCEEDED" ? [] : [entry.told, result === "cancelled" ? "" : message];
     const texts = { message: words.filter(Boolean).join(": "), outputTail: tailOf(entry), outputBytes: entry.outputBytes };
     const end = () => { this.#end(entry.grant, entry.token, { ...completion, ...texts }); };

@@ -116,7 +116,12 @@ async fn watch(
         leave(output);
     }
     match exit.expect("the loop ends after the process") {
-        Ok(status) => outcome(status, cancelled),
+        Ok(status) => {
+            if status.signal().is_some() {
+                run.note_killed();
+            }
+            outcome(status, cancelled)
+        }
         Err(error) => run.unknown(format!("the exit status of the command cannot be read: {error}")),
     }
 }

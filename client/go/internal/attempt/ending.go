@@ -154,6 +154,10 @@ func (e ending) completion(told error, acceptsLateSuccess bool) *belfryv1.Comple
 	case e.marks == NotStarted:
 		c.Result, c.Detail = belfryv1.Completion_NOT_STARTED, belfryv1.Completion_BLOCKED
 	}
+	isPlainFailure := c.Result == belfryv1.Completion_FAILED && c.Detail == belfryv1.Completion_DETAIL_UNSPECIFIED
+	if isPlainFailure && errors.Is(told, ErrGraceOver) {
+		c.Detail = belfryv1.Completion_KILLED
+	}
 	return c
 }
 

@@ -130,6 +130,9 @@ async fn within_its_time(lease: Lease, told: &Told, abort_after: Duration) -> Ou
     if matches!(ended, Some(Outcome::NotStarted { .. })) {
         told.choose(obstacle(cancellation.as_ref(), told.detail()));
     }
+    if cancellation == Some(Cancellation::Draining) && told.detail() == Detail::Unspecified {
+        told.choose(Detail::Killed);
+    }
     if matches!(cancellation, Some(Cancellation::AttemptTimeout { .. }))
         && let Some(success @ (Outcome::Succeeded | Outcome::SucceededWith { .. })) = &ended
     {
@@ -160,7 +163,9 @@ fn detail(result: RunResult, chosen: Detail) -> Detail {
         Detail::Unspecified => false,
         Detail::Blocked => matches!(result, RunResult::NotStarted | RunResult::Failed),
         Detail::BlockedHere => result == RunResult::NotStarted,
-        Detail::Unknown | Detail::Unanswered | Detail::Doubtful => result == RunResult::Failed,
+        Detail::Unknown | Detail::Unanswered | Detail::Doubtful | Detail::Killed => {
+            result == RunResult::Failed
+        }
     };
     if fits { chosen } else { Detail::Unspecified }
 }
@@ -433,6 +438,11 @@ mod tests {
             (unanswered, None, (RunResult::Failed, Detail::Unanswered)),
             (unanswered, Some(Cancellation::Draining), (RunResult::Failed, Detail::Unanswered)),
             (unanswered, Some(timeout), (RunResult::TimedOut, Detail::Unspecified)),
+            (
+                |_| Some(Outcome::cancelled("cut")),
+                Some(Cancellation::Draining),
+                (RunResult::Failed, Detail::Killed),
+            ),
             (after_all, None, (RunResult::Succeeded, Detail::Unspecified)),
         ] {
             let (lease, told) = lease(move |run: RunContext| {

@@ -416,6 +416,14 @@ impl RunContext {
         }
     }
 
+    /// Notes that a signal has ended the work whose failure the handler returns. The run fails and is retried as usual. If its
+    /// schedule owes each period, a repair asks before it runs that period.
+    pub fn note_killed(&self) {
+        if self.told.detail() == Detail::Unspecified {
+            self.told.choose(Detail::Killed);
+        }
+    }
+
     /// Sets the least time until the next try of a handler that returns [`Outcome::NotStarted`]. The attempt timeout limits it.
     pub fn retry_after(&self, wait: Duration) {
         self.told.sequel().get_or_insert_default().retry_after_ms =

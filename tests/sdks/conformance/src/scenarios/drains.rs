@@ -82,6 +82,8 @@ pub(super) async fn terminated_with_long_run(stage: &mut Stage) -> Result<(), Br
     let is_reported = |book: &Book| book.of(id).report().is_some();
     stage.within(GRACE + END_WITHIN, "DRAIN-2", expected, is_reported).await?;
     stage.ended_by("DRAIN-2", id, Failed).await?;
+    let detail = stage.reported(id, Failed).await?.detail();
+    check("DRAIN-2", detail == pb::completion::Detail::Killed, "the detail KILLED", detail.as_str_name())?;
     ends(stage).await
 }
 

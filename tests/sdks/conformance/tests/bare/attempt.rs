@@ -115,6 +115,7 @@ pub(crate) async fn carry_out(
         _ if broken == "RESULT-8" => Detail::Unspecified,
         (Ending::Failed, "unknown") => Detail::Unknown,
         (Ending::Failed, "unanswered") => Detail::Unanswered,
+        (Ending::Failed, _) if why == Some(Ending::Failed) => Detail::Killed,
         _ => Detail::Unspecified,
     };
     pb::Completion {

@@ -80,6 +80,9 @@ record Ending(Throwable failure, Set<Mark> marks) {
     } else if (hasNotStarted) {
       completion.setResult(Result.NOT_STARTED).setDetail(Detail.BLOCKED);
     }
+    if (reason == StopReason.GRACE_OVER && completion.getDetail() == Detail.DETAIL_UNSPECIFIED) {
+      completion.setDetail(Detail.KILLED);
+    }
     return completion;
   }
 
