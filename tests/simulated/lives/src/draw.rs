@@ -69,12 +69,21 @@ pub(crate) enum Verb {
     SmallBatches,
     /// A service declares its schedules. The first time, it adopts them.
     Release(Release),
-    /// The last node is upgraded. The life has begun at this former feature level.
+    /// The feature level rises. The life has begun at this former one, as during an upgrade or while the level is held.
     RaiseFrom(u32),
     /// The jobs of this life are ordinary ones. It is the first act.
     Ordinary,
     /// A person repeats a run by mistake, and cancels the repeat.
     TakeBack,
+    /// A person slows the timing down by mistake, or leaves an item out.
+    Mistake,
+    /// That edit is undone.
+    Undo,
+    /// A person stops a repair.
+    Stop,
+    /// The cluster works on for some seconds and is destroyed. A snapshot from before is restored as paused.
+    Restore(u64),
+    ResumeCluster,
 }
 
 /// The change that a version of the service brings, besides the options of its act.
@@ -108,6 +117,10 @@ pub(crate) enum Trouble {
     FailsAfterEffect,
     /// A proxy gives up on the request, and answers in the place of the job.
     Proxied {
+        has_worked: bool,
+    },
+    /// A shutdown or a signal ends the job.
+    Killed {
         has_worked: bool,
     },
     /// The cluster loses the executor, which goes on and reports later.
@@ -159,7 +172,7 @@ const ORDINARY: &[(&str, u64, &[&str])] = &[
     ("job", 1, &["current", "period", "window"]),
     ("keyed", 2, &["yes"]),
     ("each", 8, &["p,q"]),
-    ("attempts", 8, &["2"]),
+    ("attempts", 5, &["2"]),
 ];
 
 /// Timings: a period and its phase in seconds, or no instants.
@@ -223,9 +236,9 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
         let (at, place) = (chance.within(DUSK..dawn), chance.within(0..count as u64) as usize);
         let (verb, later) = (ordinary_verb(chance), at + chance.within(1..30));
         let mut first = act(chance, at, verb, place);
-        first
-            .options
-            .retain(|option, value| ["named", "range", "verdicts"].contains(option) || value == "stale");
+        first.options.retain(|option, value| {
+            ["named", "range", "verdicts", "except"].contains(option) || value == "stale"
+        });
         let payload = |value: &str| Options::from([("payload", value.to_owned())]);
         match verb {
             // A bad deploy is undone.
@@ -234,6 +247,13 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
                 acts.push(Act { at: later, options: payload(""), ..first.clone() });
             }
             Verb::Pause => acts.push(Act { at: later, verb: Verb::Resume, ..first.clone() }),
+            Verb::Mistake => acts.push(Act { at: later, verb: Verb::Undo, ..first.clone() }),
+            Verb::Restore(seconds) => {
+                acts.push(Act { at: later + seconds, verb: Verb::ResumeCluster, ..first.clone() })
+            }
+            Verb::Repair if chance.one_in(3) => {
+                acts.push(Act { at: at + 1 + later % 4, verb: Verb::Stop, ..first.clone() })
+            }
             // A person answers the alert at once.
             Verb::Break(Trouble::Stalls { .. }, _) => {
                 let options = Options::from([("verdicts", "yes".to_owned())]);
@@ -242,6 +262,11 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
             _other => {}
         }
         acts.push(first);
+    }
+    if seed % 5 == 4 {
+        let former = chance.within(Feature::Repairs.level().into()..FEATURE_LEVEL.into()) as u32;
+        let at = chance.within(DUSK..dawn);
+        acts.push(act(chance, at, Verb::RaiseFrom(former), 0));
     }
     acts.sort_by_key(|act| act.at);
     acts
@@ -255,12 +280,16 @@ fn ordinary_verb(chance: &mut Chance) -> Verb {
             (5, Verb::Break(Trouble::Fails, seconds)),
             (3, Verb::Break(Trouble::FailsAfterEffect, seconds)),
             (3, Verb::Break(Trouble::Proxied { has_worked }, seconds)),
+            (3, Verb::Break(Trouble::Killed { has_worked }, seconds)),
             (2, Verb::Break(Trouble::Vanishes { has_worked }, seconds)),
             (3, Verb::Break(Trouble::Stalls { succeeds: has_worked }, seconds)),
             (2, Verb::Break(Trouble::Slow, seconds)),
             (2, Verb::Break(Trouble::NoExecutor, seconds)),
             (3, Verb::Outage(seconds)),
             (2, Verb::Edit),
+            (3, Verb::Mistake),
+            (4, Verb::Trigger),
+            (1, Verb::Restore(seconds)),
             (1, Verb::Pause),
             (1, Verb::Cancel),
             (2, Verb::TakeBack),
@@ -373,10 +402,13 @@ fn act(chance: &mut Chance, at: u64, verb: Verb, place: usize) -> Act {
                 ("range", 3, &["yes"]),
                 ("verdicts", 2, &["yes"]),
                 ("mode", 3, &["done", "stale"]),
+                ("except", 6, &NAMES),
             ],
         ),
         Verb::Roster => some(chance, &[("join", 2, &["p", "q", "r"]), ("leave", 2, &["p", "q"])]),
-        Verb::Pool => some(chance, &[("slots", 2, &["1", "2"]), ("paused", 4, &["why"])]),
+        Verb::Pool => {
+            some(chance, &[("slots", 2, &["1", "2"]), ("rate", 3, &["1"]), ("paused", 4, &["why"])])
+        }
         Verb::Namespace => some(chance, &[("running", 1, &["1", "2"])]),
         _other => Options::new(),
     };

@@ -54,6 +54,24 @@ fn the_faults_of_level_8_are_found() {
     }
 }
 
+/// The rules of level 9 take no kill and no trigger for a sign of work, forget the time that an edit leaves out, and let a stopped
+/// repair go on.
+#[test]
+fn the_faults_of_level_9_are_found() {
+    let mut missing = BTreeSet::from([
+        "EFFECT-1",
+        "EFFECT-3: done work runs again",
+        "EFFECT-3: work that may be done runs again",
+        "EFFECT-6: a stopped repair",
+        "EFFECT-6: periods begin out of order",
+    ]);
+    let mut breaches = (0..5000).filter_map(|seed| life::live(&draw::ordinary_acts(seed), 9).breach);
+    while !missing.is_empty() {
+        let breach = breaches.next().unwrap_or_else(|| panic!("no life shows {missing:?}"));
+        missing.retain(|kind| !breach.kind.starts_with(kind));
+    }
+}
+
 /// `--after-failures 3` must not hide a failure that an `--owes each` schedule waits for.
 #[test]
 fn a_life_with_a_tolerant_channel_and_a_strict_link() {

@@ -20,6 +20,8 @@ pub(super) struct Executors {
     /// True if even the payload `broken` works.
     pub(super) is_payload_fixed: bool,
     running: Vec<Attempt>,
+    /// The second of the last begin. A pool with a rate allows one in each second.
+    begun_at: u64,
     /// The token of each lost attempt, and true if its work was done.
     pub(super) lost: BTreeMap<RunId, (FencingToken, bool)>,
 }
@@ -81,8 +83,9 @@ impl Life {
             self.apply(&format!("begin A #{id}.{} work={work}", run.attempt.0 + 1))
             && let [BeginResult::Begun { token, .. }] = results[..]
         {
+            self.executors.begun_at = self.now;
             self.executors.running.push(Attempt { run: id, token, trouble, ends_at: self.now + takes });
-            match &self.ordinary {
+            match &mut self.ordinary {
                 Some(ordinary) => ordinary.effects.begin(self.now, &offer)?,
                 None => self.witness.begin(offer)?,
             }
@@ -96,7 +99,9 @@ impl Life {
         let schedule = self.schedule(run.schedule);
         let pool = &schedule.definition_of(run.generation).pool;
         let is_closed = state.pool(pool).is_some_and(|limits| {
-            limits.paused.is_some() || limits.slots.is_some_and(|slots| state.running_in_pool(pool) >= slots)
+            limits.paused.is_some()
+                || (limits.rate.is_some() && self.executors.begun_at == self.now)
+                || limits.slots.is_some_and(|slots| state.running_in_pool(pool) >= slots)
         });
         let running_max = state.namespace("default").and_then(|namespace| namespace.running_max);
         let is_full = running_max.is_some_and(|max| state.running_in_namespace("default") >= max)
@@ -105,7 +110,7 @@ impl Life {
         let is_retired = pool == "old" && self.executors.is_pool_retired;
         state.ready().contains(&run.id)
             && run.not_before() <= self.clock()
-            && !(is_closed || is_full || is_frozen || is_retired)
+            && !(is_closed || state.recovery().is_paused || is_full || is_frozen || is_retired)
     }
 
     fn end(&mut self, attempt: &Attempt) -> Checked {
@@ -113,6 +118,7 @@ impl Life {
             None | Some(Trouble::Slow) => Some(Told::Success),
             Some(Trouble::FailsAfterEffect) => Some(Told::Failure),
             Some(Trouble::Proxied { has_worked: true }) => Some(Told::Doubt),
+            Some(Trouble::Killed { has_worked: true }) => Some(Told::Killed),
             Some(Trouble::Vanishes { has_worked: true }) => Some(Told::Nothing),
             Some(_without_effect) => None,
         };
@@ -124,6 +130,12 @@ impl Life {
                 self.complete(attempt, "doubtful exit=504")
             }
             Some(Trouble::Proxied { .. }) => self.complete(attempt, "failed exit=504"),
+            Some(Trouble::Killed { .. })
+                if self.state().has(Feature::SignsOfWork) && self.now.is_multiple_of(2) =>
+            {
+                self.complete(attempt, "killed")
+            }
+            Some(Trouble::Killed { .. }) => self.complete(attempt, "failed exit=143"),
             Some(Trouble::Stalls { succeeds }) => {
                 self.apply(&format!("lose #{} t{}", attempt.run, attempt.token));
                 self.executors.lost.insert(attempt.run, (attempt.token, succeeds));
@@ -154,6 +166,10 @@ impl Life {
             "not-started" => self.witness.hand_back(attempt.run),
             _ended => self.witness.end(attempt.run, result == "succeeded"),
         }
+    }
+
+    pub(super) fn is_any_running(&self) -> bool {
+        !self.executors.running.is_empty()
     }
 
     pub(super) fn hangs(&self, run: RunId) -> bool {

@@ -1,8 +1,10 @@
 //! One life: the night with its acts, and the morning after. Time passes in whole seconds.
 
 mod channel;
+mod doubts;
 mod executors;
 mod leader;
+mod mistakes;
 mod operator;
 mod ordinary;
 mod people;
@@ -131,7 +133,8 @@ impl Life {
         }
     }
 
-    /// Raises the level in the night. Time that Belfry's own pause has excused at the former level stays excused.
+    /// Raises the level in the night. Time that Belfry's own pause has excused at the former level stays excused, and an item
+    /// that it has removed stays forgotten.
     fn upgrade(&mut self) -> Checked {
         if !self.state().has(Feature::ExcusesByPeople) && self.first_level < self.last_level {
             let mut skipped = Vec::new();
@@ -141,6 +144,12 @@ impl Life {
                 skipped.extend(paused.into_iter().map(|window| (first_name(&schedule.key.name), window)));
             }
             skipped.iter().for_each(|(name, window)| self.witness.excuse(name, *window));
+        }
+        if !self.state().has(Feature::KeptItems) && self.first_level < self.last_level {
+            self.witness.forget_removed_items();
+        }
+        if self.first_level < self.last_level {
+            self.ordinary.iter_mut().for_each(|it| it.effects.forget_signs());
         }
         self.raise(self.last_level);
         self.check_state()

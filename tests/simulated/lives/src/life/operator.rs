@@ -1,7 +1,7 @@
 //! The morning: the faults heal, and an operator gives the commands that the diagnosis prints.
 //!
-//! The operator gives up only work that cannot run, and knows only two things beyond the printed text: which runs hang, and what lost
-//! attempts really did.
+//! The operator gives up only work that cannot run, and knows only two things beyond the printed text: which runs hang, and which work
+//! was really done.
 
 use belfry_core::backfill::BackfillState;
 use belfry_core::command::Freeze;
@@ -68,11 +68,18 @@ impl Life {
             if self.files[name].get("params").is_some_and(|params| params.ends_with("customer")) {
                 fixes.insert("params", "mode:final,customer:1".into());
             }
+            // The advice of `raise-level` and of the report.
+            if self.named(name).is_some_and(|it| it.definition.merges_by_accident())
+                || fixes.contains_key("overlap")
+            {
+                fixes.extend(self.policies_of_each(&self.files[name]));
+            }
             if !fixes.is_empty() {
                 self.edit(name, &fixes)?;
             }
         }
         let mut lines = Vec::new();
+        lines.extend(self.state().recovery().is_paused.then(|| "resume-cluster".to_owned()));
         lines.extend(self.state().pool("default").map(|_| "pool default".to_owned()));
         lines.extend(self.state().namespace("default").map(|_| "namespace default".to_owned()));
         for schedule in self.schedules() {
@@ -175,6 +182,7 @@ impl Life {
             window_start_time: times.start_time,
             nominal_time: times.end_time,
             merged_count: run.merged_count,
+            attempt: run.attempt.0,
             ..Default::default()
         };
         let mut answer = pb::RunExplanation {
@@ -192,17 +200,26 @@ impl Life {
     /// Gives the commands of some steps. Of several ways, the operator takes the first.
     pub(super) fn follow(&mut self, steps: &[pb::Step]) -> Checked {
         for step in steps.iter().filter(|step| !step.text.starts_with("Or ")) {
-            let Some(line) = self.typed(step) else { continue };
-            // A person who follows the report wants each period done once. So these commands excuse and permit nothing.
-            self.witness.is_advised = true;
-            self.say(&line)?;
-            self.witness.is_advised = false;
+            if step.text.contains("cannot tell") || step.command.contains(" --restored ") {
+                self.check_possibly_done(step)?;
+            } else if let Some(line) = self.typed(step) {
+                self.answer_plan(&line)?;
+                self.obey(&line)?;
+            }
         }
         Ok(())
     }
 
+    /// Gives a printed command. A person who follows the report wants each period done once, so it excuses and permits nothing.
+    pub(super) fn obey(&mut self, line: &str) -> Checked {
+        self.witness.is_advised = true;
+        self.say(line)?;
+        self.witness.is_advised = false;
+        Ok(())
+    }
+
     /// A printed command as a line of a script. `None` if it changes nothing, gives work up, or does not apply.
-    fn typed(&self, step: &pb::Step) -> Option<String> {
+    pub(super) fn typed(&self, step: &pb::Step) -> Option<String> {
         let words: Vec<_> = step.command.split(' ').map(|word| word.trim_start_matches("default/")).collect();
         let mut options = String::new();
         for (place, word) in words.iter().enumerate() {
@@ -215,7 +232,9 @@ impl Life {
                 "--to" => options += &format!(" until={}", time()),
                 "--reprocess" | "--stale" => options += &format!(" mode={}", &word[2..]),
                 "--unless-served" => options += " unless-done=yes",
-                "--failed" | "--downstream" => options += &format!(" {}=yes", &word[2..]),
+                "--failed" | "--downstream" | "--possibly-done" | "--restored" => {
+                    options += &format!(" {}=yes", &word[2..])
+                }
                 _other => {}
             }
         }
@@ -223,23 +242,18 @@ impl Life {
         Some(match words[1..] {
             [.., "--dry-run"] => return None,
             ["run", "cancel", ..] if step.text.contains("hangs") && !self.hangs(run()?) => return None,
+            ["run", "repeat", ..] if step.text.starts_with("Check whether") && self.has_worked(run()?) => {
+                return None;
+            }
             ["run", verb @ ("cancel" | "repeat"), ..] => {
                 format!("{verb} #{} reason=printed{options}", run()?)
             }
             ["run", "resolve", ..] => format!("resolve #{} {} reason=printed", run()?, self.verdict(run()?)),
             ["schedule", verb @ ("resume" | "trigger"), name, ..] => format!("{verb} {name}{options}"),
-            // The operator has checked the work, as the step says, and answers the question of the plan.
-            ["repair", name, ..] if step.text.contains("asks before") => {
-                format!("repair {name}{options} possibly-done=yes")
-            }
             ["repair", name, ..] if step.text.contains("asks for each result") => {
                 format!("repair {name}{options}{}", self.verdicts())
             }
             ["repair", name, ..] => format!("repair {name}{options}"),
-            // The operator checks possibly done time by hand.
-            ["backfill", "create", name, ..] if step.text.contains("cannot tell") => {
-                format!("dismiss {name}{options}")
-            }
             ["backfill", "create", name, ..] => format!("backfill {name}{options}"),
 
             ["schedule", "dismiss", name, ..]

@@ -4,6 +4,8 @@
 //!
 //! - Checks REPAIR-5: a plan takes or names each owed period of the schedules that it is about.
 
+use std::collections::BTreeMap;
+
 use belfry_core::Feature;
 use belfry_core::coverage::Window;
 use belfry_core::repair::{Mode, Plan, Planner, Request};
@@ -12,6 +14,7 @@ use belfry_core::{Action, FencingToken, Run, RunId};
 use belfry_diagnosis::names;
 
 use super::Life;
+use super::mistakes::Mistake;
 use crate::draw::{Act, Options};
 use crate::witness::effects::{Authored, Effects, Job, Told};
 use crate::witness::{Checked, Offer, breach, second};
@@ -27,6 +30,8 @@ pub(super) struct Ordinary {
     pub(super) effects: Effects,
     /// The attempts whose executors are silent, and will come back.
     stalled: Vec<Stalled>,
+    /// The edits that have yet to be undone.
+    mistakes: BTreeMap<&'static str, Mistake>,
 }
 
 struct Stalled {
@@ -52,8 +57,13 @@ impl Life {
         if let Some(ordinary) = &mut self.ordinary {
             ordinary.effects.create(name, Authored { job, owes_each, has_key, upstream });
         }
+        self.policies_of_each(file)
+    }
+
+    /// The policies that give each period a run of its own, if a file owes each period and the cluster has them.
+    pub(super) fn policies_of_each(&self, file: &Options) -> Options {
         let mut added = Options::new();
-        if owes_each && self.state().has(Feature::OwnRuns) {
+        if file.contains_key("owes-each") && self.state().has(Feature::OwnRuns) {
             added.extend(OF_EACH.map(|(option, value)| (option, value.to_owned())));
         }
         added
@@ -62,7 +72,7 @@ impl Life {
     /// Notes the instant of a timing for its schedule or item, and for all that follow it.
     pub(super) fn note_instant(&mut self, at: u64) {
         let has_it = |it: &&belfry_core::Schedule| {
-            !it.is_group() && second(it.watermark) == at && second(it.created_at) < at
+            !it.is_group() && !it.is_removed() && second(it.watermark) == at && second(it.created_at) < at
         };
         let all = self.schedules().filter(has_it).map(|it| {
             let is_paused = it.pause.as_ref().is_some_and(|pause| pause.covers(it.watermark));
@@ -125,6 +135,10 @@ impl Life {
         self.attention().concerns.iter().any(|concern| concern.text.contains("twice") && !concern.can_wait)
     }
 
+    pub(super) fn is_any_stalled(&self) -> bool {
+        self.ordinary.iter().any(|it| !it.stalled.is_empty())
+    }
+
     pub(super) fn is_stalled(&self, run: RunId) -> bool {
         self.ordinary.iter().flat_map(|it| &it.stalled).any(|it| it.offer.run.id == run)
     }
@@ -169,6 +183,7 @@ impl Life {
                     self.effects().permit_double(name, run.window());
                 }
             }
+            (Action::TriggerSchedule { .. }, _) => self.hear_trigger(made),
             (Action::Dismiss { key, within, .. }, _) => {
                 let names: Vec<_> = self
                     .schedules()
@@ -186,11 +201,10 @@ impl Life {
 
     fn hear_plan(&mut self, plan: &Plan) {
         for target in &plan.targets {
-            if plan.request.takes_doubtful {
-                let name = self.schedule(target.schedule).key.name.clone();
-                target.windows.owed.iter().for_each(|window| self.effects().permit_double(&name, *window));
-            }
             let name = self.schedule(target.schedule).key.name.clone();
+            if plan.request.mode == Mode::Done {
+                target.windows.owed.iter().for_each(|window| self.effects().accept(&name, *window));
+            }
             if plan.request.mode == Mode::Stale {
                 target.windows.stale.iter().for_each(|window| self.effects().permit_redo(&name, *window));
             }
@@ -227,7 +241,11 @@ impl Life {
         Ok(())
     }
 
-    fn effects(&mut self) -> &mut Effects {
+    pub(super) fn mistakes(&mut self) -> &mut BTreeMap<&'static str, Mistake> {
+        &mut self.ordinary.as_mut().expect("the life has ordinary jobs").mistakes
+    }
+
+    pub(super) fn effects(&mut self) -> &mut Effects {
         &mut self.ordinary.as_mut().expect("the life has ordinary jobs").effects
     }
 }

@@ -16,6 +16,11 @@ impl Life {
         match act.verb {
             Verb::Ordinary => self.ordinary = Some(Default::default()),
             Verb::TakeBack => self.take_back(act)?,
+            Verb::Mistake => self.make_mistake(act)?,
+            Verb::Undo => self.undo_mistake(act.schedule)?,
+            Verb::Stop => self.stop_repair(act)?,
+            Verb::Restore(seconds) => self.restore_paused(seconds),
+            Verb::ResumeCluster => drop(self.apply("resume-cluster")),
             Verb::Create => {
                 let mut file = act.options.clone();
                 if self.ordinary.is_some() {
@@ -132,6 +137,8 @@ impl Life {
             line += " by=ops";
         }
         if self.say(&line)? {
+            // A slip belongs to one edit.
+            file.remove("slip");
             if verb == "create" && file.contains_key("roster") {
                 self.say(&format!("roster {name} join=p,q"))?;
             }
@@ -231,7 +238,7 @@ pub(super) fn named_run(action: &Action) -> Option<RunId> {
     }
 }
 
-fn pick<T>(all: impl Iterator<Item = T>, number: usize) -> Option<T> {
+pub(super) fn pick<T>(all: impl Iterator<Item = T>, number: usize) -> Option<T> {
     let mut all: Vec<_> = all.collect();
     Some(all.swap_remove(number.checked_rem(all.len())?))
 }

@@ -3,9 +3,9 @@
 //! - Checks REPAIR-3: once faults are healed and doubts settled, one repair and one for stale runs clear the report.
 
 use belfry_core::coverage::Window;
-use belfry_core::definition::WindowPolicy;
+use belfry_core::definition::{Owes, WindowPolicy};
 use belfry_core::repair::{Hindrance, Plan, Planner, Request};
-use belfry_core::run::{Reason, Resolution};
+use belfry_core::run::{Reason, Resolution, Trigger};
 use belfry_core::{Feature, Run, Schedule};
 use belfry_proto::v1::concern::Cause;
 
@@ -36,6 +36,8 @@ impl Life {
         if act.options.contains_key("verdicts") {
             request += &self.verdicts();
         }
+        let left_out = act.options.get("except").and_then(|name| self.named(name));
+        request.extend(left_out.map(|schedule| format!(" except={}", schedule.key.name)));
         request.extend(act.options.get("mode").map(|mode| format!(" mode={mode}")));
         if act.verb != Verb::GivePlan {
             self.ask(format!("plan{request}"));
@@ -74,7 +76,9 @@ impl Life {
             return Ok(());
         }
         let range = if has_range { format!(" from=0 until={}", self.now + 1) } else { String::new() };
-        self.say(&format!("repair{range}{}", self.verdicts()))?;
+        // The person answers the questions of the plan.
+        self.record_all_done_work()?;
+        self.say(&format!("repair{range}{} possibly-done=yes", self.verdicts()))?;
         self.wait(self.now)?;
         if self.state().stale_schedules().next().is_some() {
             // A stale run makes the overtaken owed periods upstream press, whose repair can make further runs stale.
@@ -124,8 +128,31 @@ impl Life {
                     || lacks_instants(schedule)
                     || self.first_level < Feature::OwedTimeGoesDownstream.level())
         };
+        // A trigger or a merged run that ends after the plan raises new questions.
+        let leaves_signs = |schedule: &Schedule| {
+            let is_sign = |run: &Run| (run.window().is_empty() && !run.is_guarded()) || run.merged_count > 0;
+            let mut open = state.active_runs(schedule.id).chain(state.unknown_runs(schedule.id));
+            schedule.definition.liveness.owes == Owes::Each && open.any(is_sign)
+        };
+        // A plan does not see the owed periods that a stranded run has grown over, so it answers none of their doubts.
+        let hides_doubts = |schedule: &Schedule| {
+            state
+                .active_runs(schedule.id)
+                .any(|run| state.is_stranded(run) && schedule.has_open_doubt(run.window()))
+        };
+        // A repair has one row for each period. If a trigger has taken that back, only the next repair runs the period.
+        let has_lost_row = |schedule: &Schedule| {
+            let open = state.open_repair(schedule.id).map(Trigger::Backfill);
+            state
+                .rows(schedule.id)
+                .any(|run| Some(run.trigger) == open && run.reason() == Some(Reason::Replaced))
+        };
         let mut unknown = state.unknown().iter().filter_map(|run| state.run(run));
-        if self.schedules().any(may_reopen) || unknown.any(|run| self.schedule(run.schedule).is_deleted()) {
+        if self
+            .schedules()
+            .any(|it| may_reopen(it) || leaves_signs(it) || hides_doubts(it) || has_lost_row(it))
+            || unknown.any(|run| self.schedule(run.schedule).is_deleted())
+        {
             return true;
         }
         let mut planner = Planner::new(Request { range: Some(Window::ALL), ..Request::default() });

@@ -7,11 +7,13 @@
 //! - EFFECT-3: no job has an effect twice, unless Belfry said before that it might, or says afterwards that it did.
 //! - EFFECT-4: a job that reads the clock starts once after an outage, and for no past period unless a person asks.
 //! - EFFECT-5: after the printed steps, each period has reached each window job of a chain, after its input.
+//! - EFFECT-6: under `--owes each`, the periods of a timing begin in order. A stopped repair begins no attempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belfry_core::RunId;
 use belfry_core::coverage::Window;
+use belfry_core::run::Trigger;
+use belfry_core::{BackfillId, RunId};
 
 use super::{Checked, Offer, breach, declared_name, is_within, second};
 
@@ -45,6 +47,8 @@ pub(crate) enum Told {
     Failure,
     /// A proxy has answered in its place.
     Doubt,
+    /// A shutdown or a signal has ended it.
+    Killed,
     /// Its executor is lost.
     Nothing,
 }
@@ -58,6 +62,12 @@ pub(crate) struct Effects {
     keys: BTreeSet<(String, String)>,
     /// The runs that a person has asked for by name, done or not.
     forced: BTreeSet<RunId>,
+    /// The triggers by which a person wants to do an owed period, each with that period.
+    by_hand: BTreeMap<RunId, u64>,
+    /// The parts of repairs that a person has stopped.
+    stopped: BTreeSet<BackfillId>,
+    /// The newest period that the timing of each schedule and item has begun.
+    newest_begun: BTreeMap<String, u64>,
     /// Number of effects so far. It orders them.
     count: u32,
 }
@@ -110,10 +120,73 @@ impl Effects {
         instants_in(window).for_each(|at| self.period(name, at).may_double = true);
     }
 
+    /// Lets a trigger do an owed period under `--owes each`. That is how people say "run it again".
+    pub(crate) fn run_by_hand(&mut self, run: RunId, name: &str, owed: Option<u64>) {
+        self.force(run);
+        if self.schedules[declared_name(name)].owes_each {
+            self.by_hand.extend(owed.map(|at| (run, at)));
+        }
+    }
+
+    /// Takes the signs of work so far for plain failures. A former level may have kept no record of them.
+    pub(crate) fn forget_signs(&mut self) {
+        for effect in self.periods.values_mut().flat_map(|period| &mut period.effects) {
+            if matches!(effect.told, Told::Doubt | Told::Killed) || self.by_hand.contains_key(&effect.run) {
+                effect.told = Told::Failure;
+            }
+        }
+    }
+
+    pub(crate) fn stop(&mut self, part: BackfillId) {
+        self.stopped.insert(part);
+    }
+
+    /// Notes an effect of a cluster whose history is lost.
+    pub(crate) fn act_unseen(&mut self, name: &str, at: u64) {
+        self.count += 1;
+        let effect = Effect { run: RunId(0), told: Told::Doubt, order: self.count };
+        // Its key is lost, too.
+        self.force(effect.run);
+        let period = self.period(name, at);
+        period.last_order = effect.order;
+        period.effects.push(effect);
+    }
+
+    /// Notes that a person has looked at the result of some periods and accepts it, whatever its input was.
+    pub(crate) fn accept(&mut self, name: &str, window: Window) {
+        instants_in(window).for_each(|at| self.period(name, at).last_order = u32::MAX);
+    }
+
+    /// Reports whether all the work of a window is there.
+    pub(crate) fn is_done(&self, name: &str, window: Window) -> bool {
+        let has_effect =
+            |at| self.periods.get(&(name.to_owned(), at)).is_some_and(|it| !it.effects.is_empty());
+        let wanted = self.work_in(name, window);
+        !wanted.is_empty() && wanted.into_iter().all(has_effect)
+    }
+
+    /// The periods that a job works on if it gets a window.
+    fn work_in(&self, name: &str, window: Window) -> Vec<u64> {
+        match self.schedules[declared_name(name)].job {
+            Job::Current => Vec::new(),
+            Job::Period => instants_in(window).last().into_iter().collect(),
+            Job::Window => instants_in(window).collect(),
+        }
+    }
+
     /// Judges the begin of an attempt.
-    pub(crate) fn begin(&self, now: u64, Offer { name, run, .. }: &Offer) -> Checked {
+    pub(crate) fn begin(&mut self, now: u64, Offer { name, run, definition, .. }: &Offer) -> Checked {
         let own = &self.schedules[declared_name(name)];
         let is_unasked = !run.is_remedy() && !run.window().is_empty() && run.attempt.0 == 0;
+        if matches!(run.trigger, Trigger::Backfill(part) if self.stopped.contains(&part)) {
+            return breach("EFFECT-6: a stopped repair goes on", format!("#{} of {name}", run.id));
+        }
+        if is_unasked && own.owes_each && own.upstream.is_none() && !definition.merges_by_accident() {
+            let at = second(run.nominal_at);
+            if self.newest_begun.insert(name.clone(), at) > Some(at) {
+                return breach("EFFECT-6: periods begin out of order", format!("#{} of {name}", run.id));
+            }
+        }
         let has_newer =
             self.periods.get(&(name.clone(), now / PERIOD * PERIOD)).is_some_and(|it| !it.is_excused)
                 && second(run.nominal_at) + PERIOD <= now;
@@ -136,11 +209,10 @@ impl Effects {
         let Offer { name, run, .. } = offer;
         let own = &self.schedules[declared_name(name)];
         let has_key = own.has_key;
-        let instants: Vec<_> = match own.job {
-            Job::Current => Vec::new(),
-            Job::Period => instants_in(run.window()).last().into_iter().collect(),
-            Job::Window => instants_in(run.window()).collect(),
-        };
+        // Under `latest`, a kill is a failure like any other.
+        let told = if told == Told::Killed && !own.owes_each { Told::Failure } else { told };
+        let mut instants = self.work_in(name, run.window());
+        instants.extend(self.by_hand.get(&run.id));
         self.count += 1;
         for at in &instants {
             self.period(name, *at).last_order = self.count;
@@ -168,11 +240,11 @@ impl Effects {
                     Told::Success if told != Told::Nothing => {
                         return breach("EFFECT-3: done work runs again unasked", details);
                     }
-                    Told::Doubt if !is_retry && !period.may_double => {
+                    Told::Doubt | Told::Killed if !is_retry && !period.may_double => {
                         return breach("EFFECT-3: work that may be done runs again unasked", details);
                     }
                     // A plan says that a failed run may have done a part of its work.
-                    Told::Success | Told::Doubt | Told::Failure | Told::Nothing => {}
+                    Told::Success | Told::Doubt | Told::Killed | Told::Failure | Told::Nothing => {}
                 }
             }
             period.effects.push(effect);
@@ -245,6 +317,6 @@ impl Effects {
     }
 }
 
-fn instants_in(window: Window) -> impl Iterator<Item = u64> {
+pub(crate) fn instants_in(window: Window) -> impl Iterator<Item = u64> {
     (second(window.start) / PERIOD + 1..=second(window.end) / PERIOD).map(|number| number * PERIOD)
 }

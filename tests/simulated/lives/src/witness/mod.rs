@@ -138,6 +138,8 @@ struct Second {
     is_waived: bool,
     /// An attempt for it was lost. If a person dismisses such time, it may count as done.
     was_lost: bool,
+    /// A run of another period has done it, and only a person knows that (MERGED-1).
+    is_merged: bool,
     /// A pause or a freeze has skipped it, and no person has asked for it since.
     is_skipped: bool,
     /// A person has asked to reprocess it.
@@ -227,6 +229,8 @@ impl Witness {
         let book = &self.books[name];
         let is_asked_for = |at: u64| {
             self.forced.contains(&run.id)
+                // The forecast of a repeat or a backfill asks about work in doubt.
+                || (book.at(at).is_merged && run.is_remedy() && !offer.is_repair)
                 || (offer.backfill == Some(BackfillMode::Reprocess) && book.at(at).may_redo)
                 || (offer.is_repair && book.at(at).may_refresh && book.at(at).done.is_some())
         };
@@ -282,6 +286,7 @@ impl Witness {
                 second.first_done.get_or_insert(if attempt.is_lost { *begun } else { event });
                 second.done_for = done_for;
                 second.is_broken = false;
+                second.is_merged = offer.run.merged_count > 0 && offer.definition.liveness.owes == Owes::Each;
             } else if second.done.is_some() && offer.run.rare.keys.is_some() {
                 // A second try that fails may have destroyed the former result.
                 second.is_broken |= !attempt.is_lost;

@@ -5,6 +5,7 @@
 //! - Checks REPAIR-4: adjoining periods share a run, and a repair stops at its first failure.
 
 use belfry_core::chain::When;
+use belfry_core::coverage::Window;
 use belfry_core::definition::MisfirePolicy;
 use belfry_core::repair::{Mode, Target};
 use belfry_core::run::Ending;
@@ -52,11 +53,19 @@ impl Witness {
     pub(crate) fn record_done(&mut self, made: Vec<Offer>) -> Checked {
         for offer in made.into_iter().filter(|it| it.run.state.ending() == Some(Ending::Succeeded)) {
             let run = offer.run.id;
+            // The record confirms the work of a merged run. Runs downstream cannot know that it is not new.
+            let seconds = self.book_mut(&offer.name).within(seconds_of(offer.run.window()));
+            seconds.iter_mut().filter(|second| second.is_merged).for_each(|second| second.done = None);
             self.check_once(&offer)?;
             self.note_begin(offer);
             self.end(run, true);
         }
         Ok(())
+    }
+
+    /// Reports whether the work of a period was done.
+    pub(crate) fn is_done(&self, name: &str, period: Window) -> bool {
+        self.books.get(name).is_some_and(|book| seconds_of(period).any(|at| book.at(at).done.is_some()))
     }
 
     pub(super) fn check_repair(&self, offer: &Offer) -> Checked {

@@ -149,6 +149,11 @@ impl Witness {
             .for_each(|second| second.is_waived |= !keeps_owed || second.is_paused || second.done.is_some());
     }
 
+    /// Lets the items that are removed return as new ones, even before the next instant.
+    pub(crate) fn forget_removed_items(&mut self) {
+        self.books.values_mut().filter(|book| book.is_removed).for_each(|book| book.since = None);
+    }
+
     /// Judges and forgets schedules that have deleted themselves. Under `--owes each` they must have done all their work.
     pub(crate) fn retire(&mut self, names: &[String], now: u64) -> Checked {
         for name in names {

@@ -1,0 +1,117 @@
+//! The operator's answers to doubts. The operator checks each period, records those that are done, and runs the rest.
+
+use belfry_core::coverage::{PeriodKind, Stretch, Window};
+use belfry_core::repair::Planner;
+use belfry_core::{Action, RunId, ScheduleId, UnixMillis};
+use belfry_proto::v1 as pb;
+
+use super::{Life, key, seconds};
+use crate::witness::{Checked, first_name};
+
+impl Life {
+    /// If a line is a repair, reads its plan and follows its steps for work that may be done.
+    pub(super) fn answer_plan(&mut self, line: &str) -> Checked {
+        let state = self.state();
+        let Action::Repair { plan, .. } = self.world.command(&format!("{} {line}", self.now)).action else {
+            return Ok(());
+        };
+        let mut planner = Planner::new(plan.request.clone());
+        let named = line.split(' ').nth(1).and_then(|name| state.schedule_named(&key(name)));
+        named.into_iter().for_each(|schedule| planner.select(state, schedule));
+        let mut steps = Vec::new();
+        while let Some((_, entry)) = planner.step(state, &mut 0) {
+            let schedule = self.schedule(entry.target.schedule);
+            let shown = belfry_diagnosis::repair::entry(state, schedule, &entry, plan.request.mode, 0);
+            steps.extend(shown.steps.into_iter().map(|step| (schedule.id, step)));
+        }
+        for (id, step) in steps {
+            if step.text.contains("check and record that first") {
+                self.record_all_done_work()?;
+            }
+            if step.action() == pb::step::Action::RecordDone {
+                self.record_done_work(id, range_of(&step))?;
+            } else if step.command.contains(" --possibly-done ")
+                && let Some(line) = self.typed(&step)
+            {
+                self.obey(&line)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn record_all_done_work(&mut self) -> Checked {
+        let schedules: Vec<_> = self.schedules().map(|it| it.id).collect();
+        schedules.into_iter().try_for_each(|id| self.record_done_work(id, Window::ALL))
+    }
+
+    /// Records the periods in doubt as done, as far as they are.
+    fn record_done_work(&mut self, id: ScheduleId, range: Window) -> Checked {
+        let (schedule, periods) = (self.schedule(id), self.state().periods(id));
+        let name = schedule.key.name.clone();
+        let owed = periods.ending_in(range).filter(|span| span.kind.is_failed_or_missed());
+        let is_done = |period: &Window| schedule.has_open_doubt(*period) && self.is_done(&name, *period);
+        let done: Vec<_> = owed.flat_map(Stretch::periods).filter(is_done).map(|period| period.end).collect();
+        done.into_iter().try_for_each(|at| self.obey(&format!("repair {name} {} mode=done", only(at))))
+    }
+
+    /// Follows a step for time of which Belfry cannot tell whether it was done.
+    pub(super) fn check_possibly_done(&mut self, step: &pb::Step) -> Checked {
+        // The step for a restore may be about the whole namespace.
+        let named = step.command.split(' ').find_map(|word| word.strip_prefix("default/")).map(key);
+        let is_restored = step.command.contains(" --restored ");
+        let range = if is_restored { Window::ALL } else { range_of(step) };
+        let mut lines = Vec::new();
+        for schedule in self.schedules().filter(|it| named.as_ref().is_none_or(|key| it.key.is_within(key))) {
+            let name = &schedule.key.name;
+            let parts = self
+                .state()
+                .periods(schedule.id)
+                .parts(range, |kind| kind == PeriodKind::PossiblyDoneAndOwed);
+            if self.ordinary.is_none() {
+                lines.extend(parts.iter().map(|part| format!("dismiss {name} {}", within(*part))));
+            } else if is_restored {
+                let restored = schedule.coverage().into_iter().flat_map(|it| it.restored_in(range));
+                lines.extend(restored.flat_map(Stretch::periods).map(|period| {
+                    let mode = if self.is_done(name, period) { " mode=done" } else { "" };
+                    format!("repair {name} {} restored=yes{mode}", only(period.end))
+                }));
+            } else {
+                // Only an item that has returned leaves such time, and it has done none of it.
+                lines.extend(
+                    parts.iter().map(|part| format!("backfill {name} {} mode=reprocess", within(*part))),
+                );
+            }
+        }
+        lines.iter().try_for_each(|line| self.answer_plan(line).and_then(|()| self.obey(line)))
+    }
+
+    pub(super) fn has_worked(&self, run: RunId) -> bool {
+        self.state()
+            .run(run)
+            .is_some_and(|run| self.is_done(&self.schedule(run.schedule).key.name, run.window()))
+    }
+
+    /// The truth about the work of a period, as a person finds it in the systems that the job writes to.
+    fn is_done(&self, name: &str, period: Window) -> bool {
+        match &self.ordinary {
+            Some(ordinary) => ordinary.effects.is_done(name, period),
+            None => self.witness.is_done(&first_name(name), period),
+        }
+    }
+}
+
+/// The instants that a step is about.
+fn range_of(step: &pb::Step) -> Window {
+    let times = [step.first_time, step.time].map(|at| at.expect("the step has times"));
+    let [first, last] = times.map(|at| UnixMillis(at.seconds * 1000 + i64::from(at.nanos) / 1_000_000));
+    Window::of_range(first, last.next())
+}
+
+/// The options that select the instants of a window.
+fn within(window: Window) -> String {
+    format!("from={} until={}", seconds(window.start.next()), seconds(window.end.next()))
+}
+
+fn only(at: UnixMillis) -> String {
+    within(Window::of_range(at, at.next()))
+}

@@ -1,0 +1,105 @@
+//! The hasty acts and the disasters of ordinary lives: an edit and its undoing, a trigger for owed work, a stop, and a restore.
+
+use belfry_core::coverage::Window;
+use belfry_core::{Feature, UnixMillis};
+
+use super::Life;
+use super::people::pick;
+use crate::draw::{Act, Options};
+use crate::witness::effects::instants_in;
+use crate::witness::{Checked, Offer, second};
+
+/// An edit that takes periods away from a schedule under `--owes each`.
+pub(super) struct Mistake {
+    at: UnixMillis,
+    /// The feature level at that time.
+    level: u32,
+    /// The item that it leaves out. Without one, it has slowed the timing down.
+    item: Option<&'static str>,
+}
+
+impl Life {
+    pub(super) fn make_mistake(&mut self, act: &Act) -> Checked {
+        let Some(file) = self.files.get(act.schedule).filter(|file| file.contains_key("owes-each")) else {
+            return Ok(());
+        };
+        let (change, item) = if file.contains_key("each") && act.pick.is_multiple_of(2) {
+            (("each", "p".to_owned()), Some("q"))
+        } else if file.contains_key("every") {
+            (("every", "1000".to_owned()), None)
+        } else {
+            return Ok(());
+        };
+        let (at, level) = (self.clock(), self.state().feature_level());
+        if self.mistakes().contains_key(act.schedule) {
+            return Ok(());
+        }
+        self.edit(act.schedule, &Options::from([change.clone()]))?;
+        if self.files[act.schedule][change.0] == change.1 {
+            self.mistakes().insert(act.schedule, Mistake { at, level, item });
+        }
+        Ok(())
+    }
+
+    /// Undoes a mistake. Its author wants the work of the time in between.
+    pub(super) fn undo_mistake(&mut self, name: &'static str) -> Checked {
+        let Some(Mistake { at, level, item }) = self.mistakes().remove(name) else { return Ok(()) };
+        let mut changes =
+            Options::from([if item.is_some() { ("each", "p,q".into()) } else { ("every", "10".into()) }]);
+        let gap = Window::new(at, self.clock());
+        if item.is_none() && instants_in(gap).next().is_some() && self.state().has(Feature::OwnPeriods) {
+            // The API finds this time in the audit.
+            changes.insert("slip", second(at).to_string());
+        }
+        self.edit(name, &changes)?;
+        // A former level has kept no record of the item.
+        if item.is_some() && level < self.state().feature_level() {
+            return Ok(());
+        }
+        let Some(declared) = self.named(name) else { return Ok(()) };
+        let is_wanted =
+            |it: &&belfry_core::Schedule| !it.is_group() && item.is_none_or(|item| it.item() == Some(item));
+        let all = self.state().items_under(declared).chain([declared]).filter(is_wanted);
+        for name in all.map(|it| it.key.name.clone()).collect::<Vec<_>>() {
+            instants_in(gap).for_each(|at| self.effects().instant(&name, at, false));
+        }
+        Ok(())
+    }
+
+    /// Notes that a person has triggered some runs in order to do the newest owed period of each.
+    pub(super) fn hear_trigger(&mut self, made: &[Offer]) {
+        for Offer { name, run, .. } in made {
+            let periods = self.state().periods(run.schedule);
+            let owed = periods.spans(Window::ALL).filter(|span| span.kind.is_failed_or_missed()).last();
+            self.effects().run_by_hand(run.id, name, owed.map(|span| second(span.end)));
+        }
+    }
+
+    pub(super) fn stop_repair(&mut self, act: &Act) -> Checked {
+        let all = self.schedules().flat_map(|it| self.state().backfills_of(it.id));
+        let open = all.filter(|it| it.repair.is_some() && !it.state.has_ended());
+        if let Some(part) = pick(open, act.pick).map(|it| it.id)
+            && self.state().has(Feature::WholeRepairs)
+            && self.say(&format!("control {part} stop-repair"))?
+        {
+            self.effects().stop(part);
+        }
+        Ok(())
+    }
+
+    /// Loses some seconds of history. In their first half, the lost cluster still did the work at the head of each chain.
+    pub(super) fn restore_paused(&mut self, seconds: u64) {
+        if self.is_any_running() || self.is_any_stalled() || !self.state().has(Feature::Recovery) {
+            return;
+        }
+        let worked = Window::new(self.clock(), UnixMillis((self.now + seconds / 2) as i64 * 1000));
+        let is_head = |it: &&belfry_core::Schedule| it.definition.chain.is_none() && it.pause.is_none();
+        for name in self.schedules().filter(is_head).map(|it| it.key.name.clone()).collect::<Vec<_>>() {
+            instants_in(worked).for_each(|at| self.effects().act_unseen(&name, at));
+        }
+        self.now += seconds;
+        self.lines.push(format!("restore {} paused=yes", self.now));
+        self.world.restore(self.clock(), true);
+        self.lead();
+    }
+}
