@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use belfry_core::UnixMillis;
 use belfry_core::coverage::Window;
-use belfry_sdk::{Client, ClientError, Misfire, Overlap, Schedule, pb};
+use belfry_sdk::{Client, ClientError, Misfire, Schedule, pb};
 use futures_util::future::BoxFuture;
 use prost_types::Timestamp;
 
@@ -322,7 +322,7 @@ impl Keeper {
 /// Lets one run stand for the instants of an outage, also under `owes each`. For the workload whose catch-up has a small
 /// budget (CATCH-1): a clock that jumps by minutes would leave more runs than it can start in [`CLEAN_WITHIN`].
 fn merging(schedule: Schedule) -> Schedule {
-    schedule.overlap(Overlap::HoldOne).misfire(Misfire::Coalesce)
+    schedule.misfire(Misfire::Coalesce)
 }
 
 fn window_of(run: &pb::Run) -> Window {

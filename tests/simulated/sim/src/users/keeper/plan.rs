@@ -97,6 +97,13 @@ impl Plan {
         if self.since_success && policies.overlap_policy() != OverlapPolicy::Allow {
             policies.set_window_policy(WindowPolicy::SinceSuccess);
         }
+        // With both policies that merge, each merged period would need a person (MERGED-1). The lives draw that.
+        if self.owes == pb::Owes::Each
+            && policies.overlap_policy() == OverlapPolicy::HoldOne
+            && policies.misfire_policy() == pb::MisfirePolicy::Coalesce
+        {
+            policies.set_overlap_policy(OverlapPolicy::BufferAll);
+        }
         if chance.one_in(6) {
             policies.pause_after_failures = 2;
         }
