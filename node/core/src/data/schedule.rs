@@ -33,7 +33,7 @@ pub struct Schedule {
     pub definition: Arc<Definition>,
     /// The first instant that has no row yet, or `None` if there is none left.
     pub next_fire_at: Option<UnixMillis>,
-    /// Every instant after the creation and up to this one has its row (LEDGER-1).
+    /// Every instant after the creation and up to this one has its row (LEDGER-1). Only SLIP-1 takes it back.
     pub watermark: UnixMillis,
     /// The end of the last window, where the next one begins. No edit moves it. Below feature level 7 it is the watermark.
     pub handed_until: UnixMillis,

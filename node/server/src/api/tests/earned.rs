@@ -272,15 +272,15 @@ async fn an_edit_that_doubles_or_drops_a_period_keeps_the_report_unclean() {
 
 #[belfry_limit::test(paused)]
 async fn an_undone_move_of_the_time_of_day_runs_no_period_twice() {
-    let mut desk = Desk::start(HOUR, |it| it.timing = every(HOUR, 40 * MINUTE)).await;
+    let mut desk = Desk::start(HOUR, |it| it.timing = every(HOUR, 30 * MINUTE)).await;
     pass(&desk.alone, 20 * MINUTE).await;
     desk.edit(|it| it.timing = every(HOUR, 10 * MINUTE)).await;
     assert_has(
-        &desk.edit(|it| it.timing = every(HOUR, 40 * MINUTE)).await,
+        &desk.edit(|it| it.timing = every(HOUR, 30 * MINUTE)).await,
         "A repair asks before it runs that work, too.",
     );
     assert_has(&desk.plan().await.entries[0].text, "an edit has moved its run to ");
-    pass(&desk.alone, 20 * MINUTE).await;
+    pass(&desk.alone, 10 * MINUTE).await;
     desk.succeed().await;
     let causes: Vec<_> = desk.attention().await.concerns.iter().map(pb::Concern::cause).collect();
     assert_eq!(causes, [pb::concern::Cause::NotServed]);
@@ -288,10 +288,10 @@ async fn an_undone_move_of_the_time_of_day_runs_no_period_twice() {
     desk.repair(pb::RepairRequest { schedules, mode, ..Default::default() }).await;
 
     // A move to a later time is undone, and made again once that time has passed.
-    desk.edit(|it| it.timing = every(HOUR, 50 * MINUTE)).await;
     desk.edit(|it| it.timing = every(HOUR, 40 * MINUTE)).await;
+    desk.edit(|it| it.timing = every(HOUR, 30 * MINUTE)).await;
     pass(&desk.alone, 15 * MINUTE).await;
-    assert_eq!(desk.edit(|it| it.timing = every(HOUR, 50 * MINUTE)).await, "");
+    assert_eq!(desk.edit(|it| it.timing = every(HOUR, 40 * MINUTE)).await, "");
     assert!(desk.attention().await.all_clear);
     desk.alone.stop().await;
 }

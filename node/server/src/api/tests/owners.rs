@@ -127,6 +127,23 @@ impl Service {
 }
 
 #[belfry_limit::test(paused)]
+async fn a_roll_back_to_a_timing_owes_the_instants_that_the_bad_version_left_out() {
+    let paying = |cron: &str| {
+        with("pay", |it| {
+            *it = declared("pay", cron, &[], None);
+            it.liveness = Some(pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() });
+        })
+    };
+    let service = Service::start(&[paying("0 2 * * *")]).await;
+    service.declare(set(2, &[paying("0 2 29 2 *")])).await;
+    super::report::pass(&service.site.alone, std::time::Duration::from_hours(48)).await;
+    service.use_version(1, false).await.unwrap();
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    assert_eq!(service.get("pay").await.status.unwrap().owed_count, 2);
+    service.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn only_a_new_highest_version_is_applied() {
     let urgent = [with("pay", |it| it.priority = 9)];
     let service = Service::start(&urgent).await;
