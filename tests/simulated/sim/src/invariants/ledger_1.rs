@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use belfry_core::definition::Timing;
+use belfry_core::definition::{Owes, Timing};
 use belfry_core::run::Series;
 use belfry_core::{Generation, Schedule, ScheduleId, UnixMillis};
 use belfry_sdk::pb;
@@ -71,6 +71,15 @@ impl Invariant for Instants {
                 self.0.entry((id, *generation)).or_insert_with(|| Beat::of(&definition.timing));
             }
             self.0.entry((id, schedule.generation)).or_insert_with(|| Beat::of(&schedule.definition.timing));
+            // A repair gives waiting rows a newer generation, and an edit under `each` makes rows for the past (SLIP-1). The witness
+            // judges such schedules once their timing has changed.
+            let has_repair = look.state.backfills_of(id).any(|it| it.repair.is_some());
+            let current = self.0[&(id, schedule.generation)];
+            let is_retimed =
+                (1..schedule.generation.0).any(|it| self.0.get(&(id, Generation(it))) != Some(&current));
+            if is_retimed && (has_repair || owes_each(schedule)) {
+                continue;
+            }
             let rows = look.state.rows(id).filter(|run| run.series() == Series::Timing);
             let mut rows: Vec<_> = rows.map(|run| (run.nominal_at.0, run.generation)).collect();
             rows.sort_unstable();
@@ -149,17 +158,23 @@ impl Invariant for Watermarks {
         self.index = look.index;
         for id in look.state.schedule_ids_from(ScheduleId::default()) {
             let Some(schedule) = look.state.schedule(id) else { continue };
-            let reached = self.reached.entry(id).or_insert(schedule.watermark);
-            if schedule.watermark < *reached {
-                let (now, before) = (since_epoch(schedule.watermark), since_epoch(*reached));
+            // SLIP-1 takes the watermark back as far as the end of the last window.
+            let watermark = if owes_each(schedule) { schedule.handed_until } else { schedule.watermark };
+            let reached = self.reached.entry(id).or_insert(watermark);
+            if watermark < *reached {
+                let (now, before) = (since_epoch(watermark), since_epoch(*reached));
                 say(
                     "LEDGER-1",
                     format!("the watermark of {} went back from {before} to {now}", schedule.key),
                 );
             }
-            *reached = schedule.watermark;
+            *reached = watermark;
         }
     }
+}
+
+fn owes_each(schedule: &Schedule) -> bool {
+    schedule.definition.liveness.owes == Owes::Each
 }
 
 /// Returns true if edits explain two neighbouring instants. The old timing has all its rows up to some

@@ -41,7 +41,8 @@ impl Invariant for Moves {
 fn may_become(before: &Run, after: &Run) -> bool {
     let same = before.schedule == after.schedule
         && before.nominal_at == after.nominal_at
-        && before.generation == after.generation
+        // A repair gives a waiting run the current definition.
+        && (before.generation == after.generation || (before.generation < after.generation && before.state.ending().is_none()))
         && before.trigger == after.trigger
         && before.created_at == after.created_at;
     let counted = before.attempt <= after.attempt || handed_back(before, after);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use belfry_core::coverage::Window;
 use belfry_core::{ScheduleKey, UnixMillis};
 use belfry_sdk::executor::{Event, Executor, Observer, Outcome, RunContext};
-use belfry_sdk::{Client, OnUnknown, Owes, Schedule, pb};
+use belfry_sdk::{Client, Misfire, OnUnknown, Overlap, Owes, Schedule, pb};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -52,6 +52,8 @@ fn schedules(release: u64) -> Vec<Schedule> {
             .on_unknown(OnUnknown::Retry)
     };
     let pay = if release < 2 { every(2, "pay") } else { every(3, "payments").formerly("pay") };
+    // Under `each`, a roll-back to the faster timing would need a person (SLIP-1).
+    let pay = pay.owes(Owes::Latest).overlap(Overlap::BufferAll).misfire(Misfire::FireAll);
     [every(1, "tick"), pay].into_iter().chain((release % 2 == 1).then(|| every(1, "extra"))).collect()
 }
 

@@ -127,6 +127,7 @@ impl Keeper {
             self.name = format!("{PREFIX}{link}");
             self.settle().await;
             self.make_up().await;
+            self.dismiss_possibly_done().await;
         }
     }
 }

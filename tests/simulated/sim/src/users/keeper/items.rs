@@ -42,7 +42,7 @@ impl Keeper {
                 }
             };
             self.name = name;
-            Box::pin(self.close()).await;
+            Box::pin(self.close(Self::dismiss_possibly_done)).await;
             each_4::worked(&self.record, &self.name, instant(item.create_time), until);
         }
         self.record.lock().users_done += 1;

@@ -116,7 +116,7 @@ impl Keeper {
         if self.plan.keep_count > 0 && self.chance.one_in(3) {
             tokio::time::sleep(PRUNED_AFTER).await;
         }
-        Box::pin(self.close()).await;
+        Box::pin(self.close(Self::clear_possibly_done)).await;
     }
 
     async fn do_something(&mut self, is_paused: bool) {
@@ -144,7 +144,7 @@ impl Keeper {
     }
 
     /// Applies remedies until the report is clean for all the time of the faults.
-    async fn close(&mut self) {
+    async fn close(&mut self, clear_possibly_done: impl AsyncFn(&mut Self)) {
         let (until, give_up_at) = {
             let record = self.record.lock();
             (self.plan.once_at.unwrap_or(record.latest_clock), record.now + CLEAN_WITHIN)
@@ -173,7 +173,7 @@ impl Keeper {
             if report.discrepancy_count > 0 {
                 self.settle().await;
                 self.make_up().await;
-                self.clear_possibly_done().await;
+                clear_possibly_done(self).await;
             }
             self.cancel_paused_backfill().await;
             tokio::time::sleep(self.chance.millis(200..900)).await;

@@ -146,19 +146,29 @@ impl Keeper {
 
     /// Reprocesses or dismisses the time that is possibly done and may hold an owed period.
     pub(super) async fn clear_possibly_done(&mut self) {
-        let request = pb::GetCoverageRequest { name: self.name.clone(), ..Default::default() };
-        let coverage =
-            self.ask(None, |client, _| client.get_coverage(request.clone())).await.unwrap_or_default();
-        for period in
-            coverage.periods.iter().filter(|one| one.owing && one.state() == pb::period::State::Blurred)
-        {
-            let window = Window::new(instant(period.start_time), instant(period.end_time));
+        for window in self.possibly_done().await {
             match self.chance.within(0..4) {
                 0 => self.create_backfill(window, Mode::Reprocess).await,
                 1 => self.vouch(window).await,
                 _ => self.dismiss_window(window).await,
             }
         }
+    }
+
+    /// Dismisses all such time. Without a restore, it is that of a slower timing which was taken back, and its windows are worked.
+    pub(super) async fn dismiss_possibly_done(&mut self) {
+        for window in self.possibly_done().await {
+            self.dismiss_window(window).await;
+        }
+    }
+
+    async fn possibly_done(&mut self) -> Vec<Window> {
+        let request = pb::GetCoverageRequest { name: self.name.clone(), ..Default::default() };
+        let coverage =
+            self.ask(None, |client, _| client.get_coverage(request.clone())).await.unwrap_or_default();
+        let all =
+            coverage.periods.iter().filter(|one| one.owing && one.state() == pb::period::State::Blurred);
+        all.map(|period| Window::new(instant(period.start_time), instant(period.end_time))).collect()
     }
 
     /// Repairs the restored periods of a window that come after all work in the witness. That allows no second work.
