@@ -189,4 +189,6 @@ features! {
     AuditChoices = 10,
     /// An item without instants neither releases downstream runs nor holds them up. Only items become stale, and not their group.
     IdleItems = 10,
+    /// A downstream run waits for owed upstream instants whose rows are dropped, also below a window that has grown over them.
+    HiddenInstants = 10,
 }

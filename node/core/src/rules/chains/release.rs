@@ -326,7 +326,9 @@ impl State {
                 between.has(stretch.first)
                     || (stretch.kind == PeriodKind::Failed && self.covers_since_success(newer))
             });
-            (newer.merged_count > 0 || is_widened) && newer.window_start_at == older.nominal_at
+            // A widened window may reach back beyond a row that a repair has made since.
+            let adjoins = newer.window_start_at == older.nominal_at;
+            (newer.merged_count > 0 && adjoins) || (is_widened && (adjoins || !self.trusts_widened_windows()))
         };
         let adjoins = |older: &&Run| {
             newer.is_some_and(|newer| {

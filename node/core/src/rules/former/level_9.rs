@@ -53,6 +53,11 @@ impl State {
         !self.has(Feature::AuditChoices)
     }
 
+    /// Reports whether a window that reaches back beyond a row proves that no instant lies between the two.
+    pub(crate) fn trusts_widened_windows(&self) -> bool {
+        !self.has(Feature::HiddenInstants)
+    }
+
     /// Reports whether punctual rows go before missed ones, whatever their schedule owes.
     pub(crate) fn passes_every_backlog(&self) -> bool {
         !self.has(Feature::OldestFirst)
