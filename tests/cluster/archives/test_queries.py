@@ -29,7 +29,7 @@ ANSWERS = {
     "03": [
         ("FAILED", "payout/runs/20260325T060000Z", ""),
         ("Repair", "anna", "paid by hand"),
-        ("DONE BY HAND", "payout/runs/20260325T060000Z-repeat", "paid by hand"),
+        ("WORKED BY HAND", "payout/runs/20260325T060000Z-repeat", "paid by hand"),
     ],
     "04": [
         ("ResolveRun", "ben", "the bank has it"),
