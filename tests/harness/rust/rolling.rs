@@ -152,8 +152,8 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
         let mut save = tokio::process::Command::new(former);
         let saved =
             save.args(["--endpoint", &endpoints, "cluster", "snapshot", "save"]).arg(&file).output().await?;
-        if level == 5 {
-            // That CLI decodes what it saves, and cannot read the definitions of any later release.
+        if [5, 9].contains(&level) {
+            // These CLIs decode what they save, and cannot read the records of any later release.
             let says_so = String::from_utf8_lossy(&saved.stderr).contains("cannot be used");
             ensure!(says_so && !saved.status.success() && !file.exists(), "no refusal: {saved:?}");
         } else {
