@@ -12,7 +12,8 @@
 //!   may have begun must not begin again.
 //! - BACKUP-3 the log of the new cluster begins at an index above those of all former clusters, so that
 //!   revisions and etags are not used twice.
-//! - BACKUP-4 a file of a newer feature level is refused as such. No node of this program could start from it.
+//! - BACKUP-4 a file of a newer feature level is refused as such. No node of this program could start from it. It can be saved all the
+//!   same, by its checksums, so that the daily backup of a host with an older CLI goes on after an upgrade.
 //! - BACKUP-5 saving a backup of a running cluster does not build its state. The daily one runs on a node's host, which may not have
 //!   the memory for a second state.
 
@@ -113,16 +114,21 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Reads and verifies a file (BACKUP-1), with the memory of one block (BACKUP-5).
+    /// Reads and verifies a file (BACKUP-1), with the memory of one block (BACKUP-5). The contents of a newer file are only those
+    /// that this program knows (BACKUP-4).
     pub fn read(path: &Path) -> io::Result<Self> {
-        let (info, head, blocks) = open(path)?;
+        let (info, head, mut blocks) = open(path)?;
+        let is_newer = level_of(&mut blocks) > FEATURE_LEVEL;
         let (mut decoder, mut digester) = (BlockDecoder::default(), Digester::default());
         let (mut stored, mut fault) = (Digest::default(), None);
-        let decoded = blocks.map(|block| decoder.decode(&block?.1).map_err(corrupt));
+        let decoded = blocks.map(|block| match decoder.decode(&block?.1) {
+            Err(_) if is_newer => Ok(Vec::new()),
+            records => records.map_err(corrupt),
+        });
         let sound = decoded.map_while(|records| records.map_err(|error| fault = Some(error)).ok());
         let contents =
             Contents::of(sound.inspect(|records| stored = stored.plus(digester.digest_of(records))));
-        fault.map_or_else(|| head.must_have(stored), Err)?;
+        fault.map_or_else(|| if is_newer { Ok(()) } else { head.must_have(stored) }, Err)?;
         Ok(Self {
             info,
             position: position_of(head.applied.as_ref()),
@@ -182,7 +188,8 @@ pub struct NewCluster {
 impl Backup {
     /// Reads and verifies a file (BACKUP-1).
     pub fn read(path: &Path) -> io::Result<Backup> {
-        let (info, head, blocks) = open(path)?;
+        let (info, head, mut blocks) = open(path)?;
+        refuse_newer(level_of(&mut blocks), &info)?;
         let (state, ledger) = read_state(blocks)?;
         head.must_have(ledger.total)?;
         let replicated = Replicated { state, applied: head.applied, membership: head.membership };
@@ -308,28 +315,31 @@ fn open(path: &Path) -> io::Result<(BackupInfo, Head, Peekable<BlockReader>)> {
     }
     let info = BackupInfo::decode(snapshot::read_frame(&mut input)?)?;
     let (head, blocks) = BlockReader::read(input)?;
-    let mut blocks = blocks.peekable();
-    if let Some(Ok((_, totals))) = blocks.peek() {
-        refuse_newer(totals, &info)?;
-    }
-    Ok((info, head, blocks))
+    Ok((info, head, blocks.peekable()))
 }
 
 fn members_of(membership: &StoredMembership) -> Vec<(NodeId, Member)> {
     membership.membership().nodes().map(|(id, member)| (NodeId(*id), member.clone())).collect()
 }
 
-/// Upholds BACKUP-4. The totals are the first block, and every release can read their level.
-fn refuse_newer(first_block: &Bytes, info: &BackupInfo) -> io::Result<()> {
-    let records = decode_block(first_block).unwrap_or_default();
-    let Some(Record::Totals(totals)) = records.first() else { return Ok(()) };
-    if totals.feature_level <= FEATURE_LEVEL {
+/// The feature level of a file, or 0 if it is damaged. The totals are the first block, and every release can read their level.
+fn level_of(blocks: &mut Peekable<BlockReader>) -> u32 {
+    let Some(Ok((_, first))) = blocks.peek() else { return 0 };
+    match decode_block(first).unwrap_or_default().first() {
+        Some(Record::Totals(totals)) => totals.feature_level,
+        Some(_) | None => 0,
+    }
+}
+
+/// Upholds BACKUP-4.
+fn refuse_newer(level: u32, info: &BackupInfo) -> io::Result<()> {
+    if level <= FEATURE_LEVEL {
         return Ok(());
     }
     let why = format!(
-        "it has feature level {}, and this program knows those up to {FEATURE_LEVEL}: use the release that saved it ({}), or \
+        "it has feature level {level}, and this program knows those up to {FEATURE_LEVEL}: use the release that saved it ({}), or \
          a snapshot from before that level",
-        totals.feature_level, info.release
+        info.release
     );
     Err(io::Error::new(io::ErrorKind::Unsupported, why))
 }

@@ -218,6 +218,13 @@ async fn save_as(context: &Context, file: &Path, args: &SaveArgs) -> Result<(), 
             match received.and_then(|()| put_in_place(&partial, file)) {
                 Ok(summary) => {
                     confirm(context, &summary).await?;
+                    if summary.contents.feature_level > belfry_core::FEATURE_LEVEL {
+                        warning(&format!(
+                            "the cluster is newer than this program, which has verified only the checksums of the file: \
+                             upgrade it to release {} for the full check, and for exact counts",
+                            summary.info.release
+                        ));
+                    }
                     summary.into()
                 }
                 Err(failure) => {

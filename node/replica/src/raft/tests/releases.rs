@@ -255,6 +255,24 @@ fn backup_5_a_summary_is_refused_for_a_file_that_is_not_whole() {
     }
 }
 
+#[test]
+fn backup_4_a_file_of_a_newer_level_can_be_saved_but_not_restored() {
+    let (files, _) = unpack(RELEASES[RELEASES.len() - 1]);
+    let path = files.path().join("snapshot");
+    let mut backup = Backup::read(&path).unwrap();
+    let action = belfry_core::Action::RaiseFeatureLevel(FEATURE_LEVEL + 1);
+    let command = belfry_core::Command { now: backup.info.saved_at, request: None, note: None, action };
+    let next = belfry_core::LogPosition { index: backup.position.index + 1, ..backup.position };
+    backup.state.apply(next, command).outcome.unwrap();
+    backup.write(&path).unwrap();
+    assert_eq!(Summary::read(&path).unwrap().contents.feature_level, FEATURE_LEVEL + 1);
+    assert_eq!(Backup::read(&path).err().map(|error| error.kind()), Some(std::io::ErrorKind::Unsupported));
+
+    let whole = fs::read(&path).unwrap();
+    fs::write(&path, &whole[..whole.len() - 1]).unwrap();
+    assert!(Summary::read(&path).is_err());
+}
+
 /// Checks CHECK-1. The first release has no journal.
 #[test]
 fn a_checkpoint_that_a_release_has_begun_is_finished() {
