@@ -49,8 +49,10 @@ impl Step<'_> {
 
     fn write_booking(&mut self, id: RunId, booking: Booking) {
         let run = &self.state.runs[&id];
+        // The removal of an item gives up none of its periods (EACH-7).
+        let is_removed = self.state.slots[&run.schedule].schedule.is_removed();
         let (merged, window) = match booking {
-            Booking::Period(kind) | Booking::PeriodAndOwed(kind) if kind.is_excused() => {
+            Booking::Period(kind) | Booking::PeriodAndOwed(kind) if kind.is_excused() && !is_removed => {
                 (Vec::new(), run.window())
             }
             _leaves_merged_periods_owed => self.state.split_off_merged(run),

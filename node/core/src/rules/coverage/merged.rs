@@ -7,7 +7,7 @@ use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::{Owes, WindowPolicy};
 use crate::data::ids::RunId;
 use crate::data::repair::joined;
-use crate::data::run::{Run, Series};
+use crate::data::run::{Run, Series, Trigger};
 use crate::rules::{State, Step};
 
 impl Step<'_> {
@@ -26,15 +26,18 @@ impl State {
     /// The policies that merge are not asked for, because a repair can give a merged run other ones.
     fn answers_for_one_period(&self, run: &Run) -> bool {
         let definition = self.slots[&run.schedule].schedule.definition_of(run.generation);
+        // A repeat without an attempt records work that a person has done.
+        let is_rerun = run.trigger == Trigger::Repeat && run.attempt.0 > 0;
         definition.liveness.owes == Owes::Each
             && definition.policies.window != WindowPolicy::SinceSuccess
-            && run.series() == Series::Timing
+            && (run.series() == Series::Timing || is_rerun)
             && !self.overlooks_gaps()
     }
 
     /// Divides the window of a run into the owed periods that were merged into it, and the rest.
     pub(crate) fn split_off_merged(&self, run: &Run) -> (Vec<Window>, Window) {
-        if run.merged_count == 0 || !self.answers_for_one_period(run) {
+        // The repeat of some of those periods has no count.
+        if (run.merged_count == 0 && run.trigger != Trigger::Repeat) || !self.answers_for_one_period(run) {
             return (Vec::new(), run.window());
         }
         let periods = self.stored_periods(run.schedule);
