@@ -189,6 +189,9 @@ features! {
     AuditChoices = 10,
     /// An item without instants neither releases downstream runs nor holds them up. Only items become stale, and not their group.
     IdleItems = 10,
-    /// A downstream run waits for owed upstream instants whose rows are dropped, also below a window that has grown over them.
+    /// A downstream run waits for upstream instants that had no row when it was judged: retention had dropped it below a widened
+    /// window, or the upstream schedule was retired.
     HiddenInstants = 10,
+    /// A hold has a field for its purpose.
+    HoldKinds = 10,
 }

@@ -78,7 +78,7 @@ impl Step<'_> {
             notes.extend(first.map(|(other, _)| ((id, other.id), nominal_at)));
         }
         if !notes.is_empty() {
-            self.state.await_instants(schedule, notes);
+            self.state.await_instants(schedule, notes, &[]);
         }
     }
 
@@ -191,7 +191,7 @@ impl Step<'_> {
             let awaited = state.named_by(schedule).filter_map(|(other, _)| runs.get(&other.id));
             let notes = awaited.map(|it| ((run, state.runs[it].schedule), state.runs[it].nominal_at));
             let notes: Vec<_> = notes.collect();
-            self.state.await_instants(*id, notes);
+            self.state.await_instants(*id, notes, &[]);
             self.state.watch_deadline(run);
             self.reconcile_extra(run);
         }

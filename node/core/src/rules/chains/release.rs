@@ -202,24 +202,27 @@ impl Step<'_> {
     fn note_awaited(&mut self, id: ScheduleId, rows: &[RunId]) {
         let state = &*self.state;
         let schedule = &state.slots[&id].schedule;
-        let (mut notes, mut reads) = (Vec::new(), 0);
+        let (mut notes, mut outdated, mut reads) = (Vec::new(), Vec::new(), 0);
         for (other, _) in
             state.named_by(schedule).skip(usize::from(schedule.definition.timing_upstream().is_some()))
         {
             let next = state.next_instant(other);
             let oldest = OnceCell::new();
             for run in rows.iter().map(|run| &state.runs[run]).filter(|run| run.is_guarded()) {
-                if schedule.awaited(run.id, other.id).is_none()
-                    && next.is_none_or(|next| next > run.nominal_at)
-                {
+                let is_noted = schedule.awaited(run.id, other.id).is_some();
+                let is_behind = next.is_some_and(|next| next <= run.nominal_at);
+                if !is_noted && !is_behind {
                     notes.push(((run.id, other.id), state.newest_instant(other, run.nominal_at, &oldest)));
+                } else if is_noted && is_behind && !state.overlooks_hidden_instants() {
+                    // A retired schedule has returned, and catches up (OWNER-3).
+                    outdated.push((run.id, other.id));
                 }
             }
             reads += oldest.get().map_or(0, |_| state.item_count_of(other));
         }
         self.spend(reads / READS_PER_ROW);
-        if !notes.is_empty() {
-            self.state.await_instants(id, notes);
+        if !notes.is_empty() || !outdated.is_empty() {
+            self.state.await_instants(id, notes, &outdated);
         }
     }
 
@@ -328,7 +331,8 @@ impl State {
             });
             // A widened window may reach back beyond a row that a repair has made since.
             let adjoins = newer.window_start_at == older.nominal_at;
-            (newer.merged_count > 0 && adjoins) || (is_widened && (adjoins || !self.trusts_widened_windows()))
+            (newer.merged_count > 0 && adjoins)
+                || (is_widened && (adjoins || !self.overlooks_hidden_instants()))
         };
         let adjoins = |older: &&Run| {
             newer.is_some_and(|newer| {

@@ -109,7 +109,7 @@ impl Step<'_> {
 impl State {
     /// A schedule that has got items keeps its former rows, but only the items can run that time again.
     pub(crate) fn can_be_stale(&self, id: ScheduleId) -> bool {
-        !self.slots[&id].schedule.is_group() || self.marks_groups_stale()
+        !self.slots[&id].schedule.is_group() || self.counts_idle_items()
     }
 
     /// Schedules that have stale windows or doubled work, in order of creation.

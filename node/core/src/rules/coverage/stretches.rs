@@ -123,13 +123,17 @@ impl State {
         self.change_coverage(id, |coverage| coverage.supersede(Window::ALL.end));
     }
 
-    /// Notes the upstream instants that runs of a schedule wait for.
+    /// Notes the upstream instants that runs of a schedule wait for, and forgets the outdated notes.
     pub(crate) fn await_instants(
         &mut self,
         id: ScheduleId,
         instants: Vec<((RunId, ScheduleId), UnixMillis)>,
+        outdated: &[(RunId, ScheduleId)],
     ) {
-        self.change_coverage(id, |coverage| coverage.awaited.extend(instants));
+        self.change_coverage(id, |coverage| {
+            outdated.iter().for_each(|note| _ = coverage.awaited.remove(note));
+            coverage.awaited.extend(instants);
+        });
     }
 
     /// Forgets the upstream instants that a run waits for, except those of some schedules.

@@ -38,14 +38,9 @@ impl State {
         !self.has(Feature::FinalStops)
     }
 
-    /// Reports whether an item without instants can release a downstream run, or hold it up.
+    /// Reports whether an item without instants can release a downstream run or hold it up, and a group can become stale.
     pub(crate) fn counts_idle_items(&self) -> bool {
         !self.has(Feature::IdleItems)
-    }
-
-    /// Reports whether late work marks the former rows of a schedule that has got items since.
-    pub(crate) fn marks_groups_stale(&self) -> bool {
-        self.counts_idle_items()
     }
 
     /// Reports whether the audit of a stop has only one part of the repair.
@@ -53,8 +48,8 @@ impl State {
         !self.has(Feature::AuditChoices)
     }
 
-    /// Reports whether a window that reaches back beyond a row proves that no instant lies between the two.
-    pub(crate) fn trusts_widened_windows(&self) -> bool {
+    /// Reports whether the guard takes a widened window or a retirement for proof that an upstream schedule has no instant.
+    pub(crate) fn overlooks_hidden_instants(&self) -> bool {
         !self.has(Feature::HiddenInstants)
     }
 

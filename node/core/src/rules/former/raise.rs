@@ -5,6 +5,7 @@ use crate::data::command::Outcome;
 use crate::data::feature::Feature;
 use crate::data::ids::ScheduleId;
 use crate::data::stored::BlockId;
+use crate::data::tables::Slot;
 use crate::rules::chains::Decision;
 use crate::rules::{State, Step};
 
@@ -49,8 +50,13 @@ impl Step<'_> {
             self.state.touch_items();
         }
         if gains(Feature::OldestFirst) {
-            let behind = self.state.slots.iter().filter(|(_, slot)| !slot.lanes().backlog.is_empty());
-            for id in behind.map(|(id, _)| id).collect::<Vec<_>>() {
+            // Backlogs get their order, and chains the judgement of today's guard.
+            let is_affected = |slot: &Slot| {
+                !slot.lanes().backlog.is_empty()
+                    || (slot.is_active() && slot.schedule.definition.chain.is_some())
+            };
+            let affected = self.state.slots.iter().filter(|(_, slot)| is_affected(slot));
+            for id in affected.map(|(id, _)| id).collect::<Vec<_>>() {
                 self.reconcile(id);
             }
         }

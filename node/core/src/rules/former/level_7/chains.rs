@@ -101,7 +101,7 @@ impl Step<'_> {
             }
         }
         if !notes.is_empty() {
-            self.state.await_instants(id, notes);
+            self.state.await_instants(id, notes, &[]);
         }
     }
 
