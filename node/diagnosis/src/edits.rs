@@ -316,7 +316,7 @@ pub fn changed_items(state: &State, key: &ScheduleKey, definition: &Definition) 
     let removed = state.item_changes(key, definition).removed;
     let removed = listed(removed.iter().filter_map(|id| state.schedule(*id)?.item()));
     let owes_gap = |item: &&str| {
-        group.rare().departed.get(*item).is_some_and(|end| *end < group.handed_until)
+        state.absence_of(group, item).is_some()
             && state.schedule_named(&key.with_item(item)).is_none_or(Schedule::is_removed)
     };
     let returning = listed(each.items.iter().map(|item| item.as_str()).filter(owes_gap));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 
 use crate::data::chain::Judgement;
-use crate::data::coverage::{Coverage, Window};
+use crate::data::coverage::{Coverage, Stretch, Window};
 use crate::data::deadline::LateEnds;
 use crate::data::definition::Definition;
 use crate::data::ids::{DrawnId, Generation, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
@@ -77,6 +77,8 @@ pub struct Rare {
     pub is_removed: bool,
     /// The items that have left a group lately, each with the end of its last window (EACH-8, EACH-9).
     pub departed: BTreeMap<ArcStr, UnixMillis>,
+    /// The periods of a group since the first of those items left, in order (EACH-9). Feature level 10.
+    pub absences: Vec<Stretch>,
     /// Its owner. An item has this only while it is retired.
     pub ownership: Option<Arc<Ownership>>,
     /// The triggers up to this time were trials (TRIED-1, SIGN-2).
@@ -108,6 +110,7 @@ impl Rare {
             kept_wait_ms: 0,
             is_removed: false,
             departed,
+            absences,
             ownership: None,
             trials_until: None,
             redefined_at: None,
@@ -119,7 +122,8 @@ impl Rare {
             && occurrences.is_empty()
             && judgements.is_empty()
             && took_ms.is_empty()
-            && departed.is_empty())
+            && departed.is_empty()
+ && absences.is_empty())
     }
 }
 
@@ -168,6 +172,7 @@ impl Schedule {
             kept_wait_ms: 0,
             is_removed: false,
             departed: BTreeMap::new(),
+            absences: Vec::new(),
             ownership: None,
             trials_until: None,
             redefined_at: None,

@@ -45,7 +45,7 @@ pub(crate) fn relief_of(definition: &Definition) -> u64 {
 /// A schedule without its definitions.
 pub(crate) fn of_schedule(schedule: &Schedule) -> u64 {
     let retired = schedule.rare().retired.len() as u64 * RETIRED_BYTES;
-    let departed = of_texts(schedule.rare().departed.keys());
+    let departed = of_texts(schedule.rare().departed.keys()) + size_of_val(&*schedule.rare().absences) as u64;
     let former_names = of_texts(schedule.rare().ownership.iter().flat_map(|it| &it.former_names));
     of_new_schedule(schedule.key.name.len(), &schedule.definition, schedule.pause.as_deref())
         + retired

@@ -9,7 +9,7 @@ use belfry_internal as pb;
 use super::CodecError;
 use super::records::{decode_series, encode_series};
 
-fn encode_stretches(stretches: &[Stretch]) -> Vec<pb::coverage::Stretch> {
+pub(super) fn encode_stretches(stretches: &[Stretch]) -> Vec<pb::coverage::Stretch> {
     let mut reached = UnixMillis::default();
     let stretch = |stretch: &Stretch| pb::coverage::Stretch {
         gap_ms: stretch.start.0 - std::mem::replace(&mut reached, stretch.end).0,
@@ -23,7 +23,7 @@ fn encode_stretches(stretches: &[Stretch]) -> Vec<pb::coverage::Stretch> {
     stretches.iter().map(stretch).collect()
 }
 
-fn decode_stretches(stored: &[pb::coverage::Stretch]) -> Result<Vec<Stretch>, CodecError> {
+pub(super) fn decode_stretches(stored: &[pb::coverage::Stretch]) -> Result<Vec<Stretch>, CodecError> {
     let mut reached = UnixMillis::default();
     let stretch = |stretch: &pb::coverage::Stretch| {
         let [start, first, end] = [stretch.gap_ms, stretch.first_ms, stretch.rest_ms].map(|millis| {

@@ -28,6 +28,7 @@ pub use doubts::{DOUBTS_MAX, Doubt, WorkSign};
 pub use periods::{Owed, OwedPeriods, Periods};
 pub use stale::STALE_MAX;
 pub(crate) use stale::cut_out;
+pub(crate) use stretch::replace as replace_stretches;
 pub use stretch::{PeriodKind, Stretch, Window};
 
 use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};

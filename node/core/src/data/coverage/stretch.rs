@@ -164,7 +164,7 @@ impl Stretch {
     }
 
     /// Its time, booked anew.
-    pub(super) fn as_kind(self, kind: PeriodKind, now: UnixMillis) -> Self {
+    pub(crate) fn as_kind(self, kind: PeriodKind, now: UnixMillis) -> Self {
         let (first, count) = if kind.has_periods() { (self.first, self.count) } else { (self.end, 1) };
         let booked_at = if kind.is_owed() { now } else { UnixMillis::default() };
         Self { first, count, kind, is_latest: kind.is_owed(), booked_at, ..self }
@@ -256,7 +256,7 @@ pub(super) fn find(stretches: &[Stretch], at: UnixMillis) -> Option<&Stretch> {
 }
 
 /// Replaces the stretches inside a window. Neighbours that fit together become one.
-pub(super) fn replace(
+pub(crate) fn replace(
     stretches: &mut Vec<Stretch>,
     window: Window,
     with: impl FnOnce(Vec<Stretch>) -> Vec<Stretch>,

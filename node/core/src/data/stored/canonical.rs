@@ -163,6 +163,9 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 out.option(at, |out, at| out.signed(at.0))
             })
             .unless_default(202, u64::from(schedule.rare().doubles_next), Canonical::number)
+            .unless_default(203, schedule.rare().absences.as_slice(), |out, all| {
+                out.each(all.iter(), write_stretch)
+            })
             .unless_default(130, schedule.rare().ownership.as_deref(), |out, it| {
                 out.option(it, write_ownership)
             })
@@ -361,12 +364,13 @@ fn write_session(out: Canonical, Session { kind, parent, account, person }: &Ses
     })
 }
 
+fn write_stretch(out: Canonical, stretch: &Stretch) -> Canonical {
+    let Stretch { start, first, end, count, kind, is_latest, booked_at } = *stretch;
+    let out = out.signed(start.0).signed(first.0).signed(end.0).number(count.into());
+    out.number(kind as u64).number(is_latest.into()).signed(booked_at.0)
+}
+
 fn write_coverage(out: Canonical, coverage: &Coverage) -> Canonical {
-    let write_stretch = |out: Canonical, stretch: &Stretch| {
-        let Stretch { start, first, end, count, kind, is_latest, booked_at } = *stretch;
-        let out = out.signed(start.0).signed(first.0).signed(end.0).number(count.into());
-        out.number(kind as u64).number(is_latest.into()).signed(booked_at.0)
-    };
     out.each(coverage.stretches.iter(), write_stretch)
         .each(coverage.own_starts.iter(), |out, (run, start)| out.number(run.0).signed(start.0))
         .each(coverage.awaited.iter(), |out, ((run, other), at)| {

@@ -1,6 +1,6 @@
 //! The stored coverage of schedules: its one way to change, its limits and its indexes.
 
-use crate::data::coverage::{Coverage, PeriodKind, STRETCHES_MAX, Window};
+use crate::data::coverage::{Coverage, PeriodKind, STRETCHES_MAX, Stretch, Window, replace_stretches};
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::Run;
 use crate::data::stored::BlockId;
@@ -17,6 +17,16 @@ impl Step<'_> {
     pub(crate) fn book(&mut self, schedule: ScheduleId, window: Window, kind: PeriodKind) {
         let (created_at, now) = (self.state.slots[&schedule].schedule.created_at, self.now);
         self.state.change_coverage(schedule, |coverage| coverage.book(created_at, window, kind, now));
+    }
+
+    /// Books some periods as their kinds say, inside time that is stored as not done.
+    pub(crate) fn book_periods(&mut self, schedule: ScheduleId, periods: &[Stretch]) {
+        let now = self.now;
+        self.state.change_coverage(schedule, |coverage| {
+            for it in periods {
+                replace_stretches(&mut coverage.stretches, it.window(), |_| vec![it.as_kind(it.kind, now)]);
+            }
+        });
     }
 
     /// Gives some stored periods of a schedule another kind.

@@ -53,6 +53,7 @@ impl Step<'_> {
         let follows_gap = self.state.may_follow_retirement(id, nominal_at);
         let window = self.move_on(nominal_at, &fire);
         if self.state.has_groups() && self.leaves_to_items(id, window) {
+            self.note_absence(id, window, self.state.obstacle_to(nominal_at, &fire));
             self.reconcile(id);
         } else if self.state.has_groups() && self.state.slots[&id].schedule.is_removed() {
             self.fire_removed(id, window);

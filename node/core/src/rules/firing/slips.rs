@@ -55,7 +55,7 @@ impl Step<'_> {
     }
 
     /// Has the leader make rows for the instants that have passed since a time, as far as no window has them (SLIP-1).
-    pub(crate) fn owe_instants_after(&mut self, id: ScheduleId, since: UnixMillis) {
+    fn owe_instants_after(&mut self, id: ScheduleId, since: UnixMillis) {
         let schedule = &self.state.slots[&id].schedule;
         let (from, until) = (since.max(schedule.handed_until), schedule.watermark);
         let definition = &schedule.definition;

@@ -160,6 +160,13 @@ impl Step<'_> {
         }
         items.iter().chain([&group]).try_for_each(|id| self.may_act(*id, &action))?;
         let mut own = action.clone();
+        let pause = self.state.slots[&group].schedule.pause.as_ref();
+        let made_up = match (&action, pause) {
+            (Action::ResumeSchedule { missed, .. }, Some(pause)) if *missed != ResumeMissed::Skip => {
+                Some(Window::new(pause.paused_at, Window::ALL.end))
+            }
+            _other => None,
+        };
         match &mut own {
             Action::TriggerSchedule { .. } => {
                 let why = if self.state.slots[&group].schedule.definition.has_roster() {
@@ -174,6 +181,7 @@ impl Step<'_> {
             _other => {}
         }
         let mut outcome = self.act_alone(own)?;
+        made_up.into_iter().for_each(|pause| self.owe_paused_absence(group, pause));
         if let Outcome::Deleted { cancelled, .. } = &mut outcome {
             for id in items {
                 if let Outcome::Deleted { cancelled: more, .. } = self.delete_and_forget(id) {
@@ -251,8 +259,8 @@ impl Step<'_> {
     }
 
     /// Adds an item. It has the next instant, the passed occurrences, the pause and the generation of its group.
-    pub(super) fn add_item(&mut self, group: ScheduleId, item: &str) {
-        let group = &self.state.slots[&group].schedule;
+    pub(super) fn add_item(&mut self, group_id: ScheduleId, item: &str) {
+        let group = &self.state.slots[&group_id].schedule;
         let Some(definition) = group.definition.of_items().cloned() else { return };
         let id = ScheduleId(self.state.totals.next_schedule);
         let uid = Ulid(xxhash_rust::xxh3::xxh3_128_with_seed(group.uid.as_bytes(), id.0)).into();
@@ -261,8 +269,7 @@ impl Step<'_> {
         let (key, occurrences) = (group.key.with_item(item), group.rare().occurrences.clone());
         let departed_at = group.rare().departed.get(item).copied();
         let is_retired = group.is_retired();
-        let gap = departed_at.filter(|end| self.state.owes_gaps(group) && *end < group.handed_until);
-        let gap = gap.map(|end| Window::new(end, group.handed_until));
+        let absence = self.state.absence_of(group, item);
         // The clock may be behind the last instant of the group, and downstream runs would wait for the item's row of it.
         let now = self.now;
         self.now = now.max(watermark);
@@ -276,9 +283,11 @@ impl Step<'_> {
             // EACH-8.
             self.state.start_first_window(id, end);
         }
-        if let Some(gap) = gap {
-            self.owe_absence(id, gap);
-        } else if !occurrences.is_empty() {
+        if let Some(absence) = absence {
+            self.state.hand_out(id, absence.end);
+            self.owe_absence(group_id, id, &[absence]);
+        }
+        if !occurrences.is_empty() {
             self.state.set_occurrences(id, occurrences);
         }
         if is_retired {

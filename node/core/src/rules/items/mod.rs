@@ -1,7 +1,8 @@
 //! Items: one schedule stands for a list of names, or for a roster of executors.
 //!
-//! This folder owns [`Items`], and in each schedule `is_removed` and `departed`.
+//! This folder owns [`Items`], and in each schedule `is_removed`, `departed` and `absences`.
 
+mod absences;
 mod groups;
 mod regrouping;
 mod removals;

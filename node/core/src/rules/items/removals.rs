@@ -5,8 +5,6 @@
 //!   waits until a person repairs or dismisses that.
 //! - EACH-8: a name that returns before the next instant continues at its last window. If `lyon` is removed on 15 June and
 //!   added again a minute later, its run of 30 June covers the time from 31 May.
-//! - EACH-9: under `Owes::Each`, a name that returns to a list within [`RETIRED_FOR`] owes the periods in between. If a wrong list
-//!   lacks `lyon` from Monday to Thursday, those days need a repair or a dismissal. An owned list catches up instead (OWNER-3).
 
 use arcstr::ArcStr;
 
@@ -15,8 +13,7 @@ use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::Owes;
 use crate::data::each::ITEMS_MAX;
 use crate::data::feature::Feature;
-use crate::data::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
-use crate::data::owner::RETIRED_FOR;
+use crate::data::ids::{RunId, ScheduleId, ScheduleKey};
 use crate::data::params::Values;
 use crate::data::run::{Run, RunState, Trigger, Verdict};
 use crate::data::schedule::{BELFRY, Rare, Schedule};
@@ -81,25 +78,13 @@ impl Step<'_> {
     /// Lets a removed item that was kept take instants again. It owes those that were cancelled meanwhile (EACH-9).
     pub(super) fn readmit_item(&mut self, group: ScheduleId, id: ScheduleId) {
         self.schedule_mut(id).change_rare(|rare| rare.is_removed = false);
-        let (group, item) = (&self.state.slots[&group].schedule, &self.state.slots[&id].schedule);
-        if self.state.owes_gaps(group)
-            && let Some(end) = item.item().and_then(|name| group.rare().departed.get(name))
-        {
-            let absence = [Window::new(*end, Window::ALL.end)];
-            let cancelled = self.state.time_of_kind(id, &absence, PeriodKind::Cancelled);
-            self.rebook(id, &cancelled, |_| Some(PeriodKind::Missed));
-            self.owe_downstream(id, &cancelled);
+        let name = self.state.slots[&id].schedule.item().unwrap_or_default();
+        if let Some(absence) = self.state.absence_of(&self.state.slots[&group].schedule, name) {
+            // A restore makes cancelled time possibly done.
+            let is_given_up = |kind| matches!(kind, PeriodKind::Cancelled | PeriodKind::PossiblyDone);
+            let given_up = self.state.periods_alone(id).parts(absence, is_given_up);
+            self.owe_absence(group, id, &given_up);
         }
-    }
-
-    /// Makes a new item owe the time since the last window of its name (EACH-9).
-    pub(super) fn owe_absence(&mut self, id: ScheduleId, gap: Window) {
-        if self.state.slots[&id].schedule.definition.timing_upstream().is_none() {
-            return self.owe_instants_after(id, gap.start);
-        }
-        // The instants of its upstream schedule do not come again.
-        self.state.hand_out(id, gap.end);
-        self.book(id, gap, PeriodKind::PossiblyDoneAndOwed);
     }
 
     /// Gives an instant of a removed item a CANCELLED row, and deletes the item unless it must stay (EACH-7).
@@ -145,26 +130,14 @@ impl Step<'_> {
         });
     }
 
-    /// Forgets the departed items of a group that has had another instant, unless their return would owe it.
-    pub(super) fn age_departed(&mut self, id: ScheduleId, window: Window) {
-        let group = &self.state.slots[&id].schedule;
-        if !self.state.owes_gaps(group) {
-            return self.forget_departed(id);
-        }
-        let is_recent = |end: &UnixMillis| end.plus(RETIRED_FOR) >= window.start;
-        if !group.rare().departed.values().all(is_recent) {
-            self.change_departed(id, |rare| rare.departed.retain(|_, end| is_recent(end)));
-        }
-    }
-
     /// Forgets all departed items of a group.
     pub(super) fn forget_departed(&mut self, group: ScheduleId) {
         if !self.state.slots[&group].schedule.rare().departed.is_empty() {
-            self.change_departed(group, |rare| rare.departed.clear());
+            self.change_departed(group, |rare| (rare.departed, rare.absences) = Default::default());
         }
     }
 
-    fn change_departed(&mut self, group: ScheduleId, change: impl FnOnce(&mut Rare)) {
+    pub(super) fn change_departed(&mut self, group: ScheduleId, change: impl FnOnce(&mut Rare)) {
         self.state.touch(BlockId::of_schedule(group));
         self.state.weigh(Sign::Minus, group);
         self.state.slot_mut(group).schedule.change_rare(change);
@@ -185,14 +158,6 @@ impl State {
         }
         let may_stay = !item.definition.has_roster() || item.definition.liveness.owes == Owes::Each;
         may_stay && self.has_unfinished_periods(item.id)
-    }
-
-    /// Reports whether an item of a group that leaves and returns owes the time in between (EACH-9).
-    pub fn owes_gaps(&self, group: &Schedule) -> bool {
-        group.definition.liveness.owes == Owes::Each
-            && !group.definition.has_roster()
-            && self.ownership(group).is_none()
-            && !self.overlooks_gaps()
     }
 
     fn retires_on_removal(&self, item: &Schedule) -> bool {

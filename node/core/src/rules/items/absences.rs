@@ -1,0 +1,97 @@
+//! The time in which an item was off its list.
+//!
+//! - EACH-9: under `Owes::Each`, a name that returns to a list within [`RETIRED_FOR`] owes the periods in between. If a wrong list
+//!   lacks `lyon` from Monday to Thursday, those days need a repair or a dismissal. An owned list catches up instead (OWNER-3).
+//!
+//! The group keeps its periods while a name may return. The timing of the return could not tell them: it may have changed, and that of
+//! a downstream schedule has no instants.
+
+use crate::data::coverage::{PeriodKind, STRETCHES_MAX, Stretch, Window, replace_stretches};
+use crate::data::definition::Owes;
+use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::data::owner::RETIRED_FOR;
+use crate::data::run::Reason;
+use crate::data::schedule::Schedule;
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Keeps a period of a group for its departed items. `skipped` is the reason for which the group's items skip it.
+    pub(crate) fn note_absence(&mut self, id: ScheduleId, window: Window, skipped: Option<Reason>) {
+        if self.state.slots[&id].schedule.rare().departed.is_empty() {
+            return;
+        }
+        let kind = match skipped {
+            Some(Reason::Paused) => PeriodKind::Paused,
+            Some(Reason::Blackout) => PeriodKind::Frozen,
+            Some(Reason::MaxRuns) => PeriodKind::Cancelled,
+            _wanted => PeriodKind::Missed,
+        };
+        let period = Stretch::one(window, kind, UnixMillis::default());
+        self.change_departed(id, |rare| {
+            let (periods, since) = (&mut rare.absences, rare.departed.values().min());
+            replace_stretches(periods, window, |_| vec![period]);
+            periods.retain(|stretch| since.is_some_and(|since| *since < stretch.end));
+            periods.drain(..periods.len().saturating_sub(STRETCHES_MAX));
+        });
+    }
+
+    /// Forgets the departed items of a group that has had another instant, unless their return would owe it.
+    pub(super) fn age_departed(&mut self, id: ScheduleId, window: Window) {
+        let group = &self.state.slots[&id].schedule;
+        let is_recent = |end: &UnixMillis| end.plus(RETIRED_FOR) >= window.start;
+        if !self.state.owes_gaps(group) || !group.rare().departed.values().any(is_recent) {
+            self.forget_departed(id);
+        } else if !group.rare().departed.values().all(is_recent) {
+            self.change_departed(id, |rare| rare.departed.retain(|_, end| is_recent(end)));
+        }
+    }
+
+    /// Lets departed items owe the pause of a group, because a resume makes up for it.
+    pub(super) fn owe_paused_absence(&mut self, id: ScheduleId, pause: Window) {
+        if self.state.slots[&id].schedule.rare().absences.is_empty() {
+            return;
+        }
+        self.change_departed(id, |rare| {
+            let paused = rare.absences.iter().filter(|stretch| stretch.kind == PeriodKind::Paused);
+            for periods in paused.filter_map(|it| it.ending_in(pause)).collect::<Vec<_>>() {
+                let missed = Stretch { kind: PeriodKind::Missed, ..periods };
+                replace_stretches(&mut rare.absences, periods.window(), |_| vec![missed]);
+            }
+        });
+    }
+
+    /// Gives a returning item the periods that its group has had in some windows.
+    pub(super) fn owe_absence(&mut self, group: ScheduleId, id: ScheduleId, windows: &[Window]) {
+        let kept = &self.state.slots[&group].schedule.rare().absences;
+        let periods: Vec<_> =
+            kept.iter().flat_map(|stretch| windows.iter().flat_map(|it| stretch.cut(*it))).collect();
+        // This remains only where the group has dropped periods at its limit.
+        windows.iter().for_each(|window| self.book(id, *window, PeriodKind::PossiblyDoneAndOwed));
+        self.book_periods(id, &periods);
+        if let Some(until) = self.state.totals.restored_until {
+            // RESTORE-1: the name may have returned in the former cluster, too.
+            let before = Window::new(Window::ALL.start, until);
+            let restored: Vec<_> =
+                periods.iter().filter_map(|it| Some(it.ending_in(before)?.window())).collect();
+            self.book_as_restored(id, &restored, PeriodKind::is_failed_or_missed);
+        }
+        let owed = self.state.time_of_kind(id, windows, PeriodKind::Missed);
+        self.owe_downstream(id, &owed);
+    }
+}
+
+impl State {
+    /// Reports whether an item of a group that leaves and returns owes the time in between.
+    pub fn owes_gaps(&self, group: &Schedule) -> bool {
+        group.definition.liveness.owes == Owes::Each
+            && !group.definition.has_roster()
+            && self.ownership(group).is_none()
+            && !self.overlooks_gaps()
+    }
+
+    /// The time that a name owes if it returns to a group now.
+    pub fn absence_of(&self, group: &Schedule, name: &str) -> Option<Window> {
+        let absence = Window::new(*group.rare().departed.get(name)?, group.handed_until);
+        (self.owes_gaps(group) && !absence.is_empty()).then_some(absence)
+    }
+}
