@@ -26,6 +26,9 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Simulates bad nights on the state machine, and prints failures as golden scripts.
 #[derive(Parser)]
 struct Flags {

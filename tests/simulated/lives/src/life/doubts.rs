@@ -6,6 +6,7 @@ use belfry_core::{Action, RunId, ScheduleId, UnixMillis};
 use belfry_proto::v1 as pb;
 
 use super::{Life, key, seconds};
+use crate::witness::effects::instants_in;
 use crate::witness::{Checked, first_name};
 
 impl Life {
@@ -33,6 +34,9 @@ impl Life {
             } else if step.command.contains(" --possibly-done ")
                 && let Some(line) = self.typed(&step)
             {
+                if step.command.contains(" --restored ") {
+                    self.record_restored_work(id)?;
+                }
                 self.obey(&line)?;
             }
         }
@@ -50,8 +54,26 @@ impl Life {
         let name = schedule.key.name.clone();
         let owed = periods.ending_in(range).filter(|span| span.kind.is_failed_or_missed());
         let is_done = |period: &Window| schedule.has_open_doubt(*period) && self.is_done(&name, *period);
-        let done: Vec<_> = owed.flat_map(Stretch::periods).filter(is_done).map(|period| period.end).collect();
-        done.into_iter().try_for_each(|at| self.obey(&format!("repair {name} {} mode=done", only(at))))
+        let (done, undone): (Vec<_>, Vec<_>) = owed.flat_map(Stretch::periods).partition(is_done);
+        // A former level has merged these periods into one. If it is done in part, the person can only run it whole.
+        let is_merged =
+            |period: &Window| schedule.has_open_doubt(*period) && instants_in(*period).count() > 1;
+        let merged: Vec<_> = undone.into_iter().filter(is_merged).collect();
+        if self.ordinary.is_some() && self.first_level < self.last_level {
+            merged.into_iter().for_each(|period| self.effects().permit_redo(&name, period));
+        }
+        done.into_iter().try_for_each(|it| self.obey(&format!("repair {name} {} mode=done", only(it.end))))
+    }
+
+    /// Records the restored periods as done, as far as they are.
+    fn record_restored_work(&mut self, id: ScheduleId) -> Checked {
+        let schedule = self.schedule(id);
+        let name = schedule.key.name.clone();
+        let restored = schedule.coverage().into_iter().flat_map(|it| it.restored_in(Window::ALL));
+        let done: Vec<_> =
+            restored.flat_map(Stretch::periods).filter(|it| self.is_done(&name, *it)).collect();
+        done.iter()
+            .try_for_each(|it| self.obey(&format!("repair {name} {} restored=yes mode=done", only(it.end))))
     }
 
     /// Follows a step for time of which Belfry cannot tell whether it was done.
@@ -75,11 +97,6 @@ impl Life {
                     let mode = if self.is_done(name, period) { " mode=done" } else { "" };
                     format!("repair {name} {} restored=yes{mode}", only(period.end))
                 }));
-            } else {
-                // Only an item that has returned leaves such time, and it has done none of it.
-                lines.extend(
-                    parts.iter().map(|part| format!("backfill {name} {} mode=reprocess", within(*part))),
-                );
             }
         }
         lines.iter().try_for_each(|line| self.answer_plan(line).and_then(|()| self.obey(line)))

@@ -133,20 +133,26 @@ impl Life {
         }
     }
 
-    /// Raises the level in the night. Time that Belfry's own pause has excused at the former level stays excused, and an item
+    /// Raises the level in the night. Time that Belfry's own pause or a cancel has excused at the former level stays excused, and an item
     /// that it has removed stays forgotten.
     fn upgrade(&mut self) -> Checked {
         if !self.state().has(Feature::ExcusesByPeople) && self.first_level < self.last_level {
             let mut skipped = Vec::new();
             for schedule in self.schedules() {
-                let paused =
-                    self.state().periods(schedule.id).parts(Window::ALL, |kind| kind == PeriodKind::Paused);
-                skipped.extend(paused.into_iter().map(|window| (first_name(&schedule.key.name), window)));
+                let excused = self
+                    .state()
+                    .periods(schedule.id)
+                    .parts(Window::ALL, |kind| matches!(kind, PeriodKind::Paused | PeriodKind::Cancelled));
+                skipped.extend(excused.into_iter().map(|window| (first_name(&schedule.key.name), window)));
             }
             skipped.iter().for_each(|(name, window)| self.witness.excuse(name, *window));
         }
         if !self.state().has(Feature::KeptItems) && self.first_level < self.last_level {
             self.witness.forget_removed_items();
+            // That level has not kept the `unless_done` of a repeat.
+            let open = self.schedules().flat_map(|it| self.state().active_runs(it.id));
+            let repeats: Vec<_> = open.filter(|run| run.rare.repeats.is_some()).map(|run| run.id).collect();
+            repeats.into_iter().for_each(|run| self.witness.force(run));
         }
         if self.first_level < self.last_level {
             self.ordinary.iter_mut().for_each(|it| it.effects.forget_signs());

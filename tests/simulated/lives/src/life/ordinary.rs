@@ -120,6 +120,11 @@ impl Life {
         for stalled in ordinary.stalled.extract_if(.., |it| it.ends_at <= now).collect::<Vec<_>>() {
             let Stalled { offer, key, token, succeeds, .. } = stalled;
             let id = offer.run.id;
+            let is_gone = self.state().schedule(offer.run.schedule).is_none_or(|it| it.is_deleted());
+            if is_gone && !succeeds {
+                // A person has removed the item, and has called its last work done. Only its row can still tell.
+                self.effects().excuse(&offer.name, offer.run.window());
+            }
             if succeeds {
                 self.effects().act(&offer, &key, Told::Nothing)?;
             }

@@ -130,7 +130,12 @@ impl Life {
         };
         // A trigger or a merged run that ends after the plan raises new questions.
         let leaves_signs = |schedule: &Schedule| {
-            let is_sign = |run: &Run| (run.window().is_empty() && !run.is_guarded()) || run.merged_count > 0;
+            let is_sign = |run: &Run| {
+                let mut signs = schedule.doubted_parts(run.window()).into_iter();
+                (run.window().is_empty() && !run.is_guarded())
+                    || run.merged_count > 0
+                    || signs.any(|(_, sign)| sign.other_run().is_some())
+            };
             let mut open = state.active_runs(schedule.id).chain(state.unknown_runs(schedule.id));
             schedule.definition.liveness.owes == Owes::Each && open.any(is_sign)
         };

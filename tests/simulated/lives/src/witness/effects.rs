@@ -108,6 +108,10 @@ impl Effects {
         instants_in(window).for_each(|at| self.period(name, at).is_excused = true);
     }
 
+    pub(crate) fn is_given_up(&mut self, name: &str, at: u64) -> bool {
+        self.period(name, at).is_excused
+    }
+
     pub(crate) fn force(&mut self, run: RunId) {
         self.forced.insert(run);
     }

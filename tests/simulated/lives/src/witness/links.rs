@@ -195,7 +195,9 @@ impl Witness {
     /// Reports whether no item of a schedule has done or owes any of some seconds.
     fn is_excused(&self, name: &str, seconds: Range<u64>) -> bool {
         self.books_of(name).all(|(item, book)| {
-            seconds.clone().all(|at| book.at(at).done.is_none())
+            // The cluster does not know the work of a merged run, so a dismissal gives it up (MERGED-1).
+            let is_undone = |it: super::Second| it.done.is_none() || (it.is_merged && it.is_waived);
+            seconds.clone().all(|at| is_undone(book.at(at)))
                 && self.first_gap(item, seconds.clone()).is_none()
         })
     }

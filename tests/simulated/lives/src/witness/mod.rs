@@ -279,6 +279,8 @@ impl Witness {
             part.is_partly_done |= is_done;
             part.has_partly_failed = !is_done;
         }
+        let has_several = book.borders.iter().filter(|at| seconds_of(window).contains(at)).count() > 1;
+        let is_merged = offer.run.merged_count > 0 || (offer.run.trigger == Trigger::Repeat && has_several);
         for second in book.within(seconds_of(offer.run.window())) {
             if is_done {
                 second.done = Some((*begun, event));
@@ -286,7 +288,7 @@ impl Witness {
                 second.first_done.get_or_insert(if attempt.is_lost { *begun } else { event });
                 second.done_for = done_for;
                 second.is_broken = false;
-                second.is_merged = offer.run.merged_count > 0 && offer.definition.liveness.owes == Owes::Each;
+                second.is_merged = is_merged && offer.definition.liveness.owes == Owes::Each;
             } else if second.done.is_some() && offer.run.rare.keys.is_some() {
                 // A second try that fails may have destroyed the former result.
                 second.is_broken |= !attempt.is_lost;

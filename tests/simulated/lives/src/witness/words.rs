@@ -149,6 +149,11 @@ impl Witness {
             .for_each(|second| second.is_waived |= !keeps_owed || second.is_paused || second.done.is_some());
     }
 
+    /// Takes a repeat for one that a person has asked for, whatever its input is.
+    pub(crate) fn force(&mut self, run: belfry_core::RunId) {
+        self.forced.insert(run);
+    }
+
     /// Lets the items that are removed return as new ones, even before the next instant.
     pub(crate) fn forget_removed_items(&mut self) {
         self.books.values_mut().filter(|book| book.is_removed).for_each(|book| book.since = None);
