@@ -747,6 +747,48 @@ fn a_person_is_asked_before_work_is_redone_and_a_script_is_told() {
 }
 
 #[belfry_limit::test]
+fn a_repair_asks_about_a_killed_attempt_and_pays_only_if_the_person_says_so() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    for (name, answers, payments) in
+        [("done", "done\ny\n", 1), ("run", "run\ny\n", 2), ("leave", "leave\n", 1)]
+    {
+        let paid = folder.path().join(name);
+        let pay = format!("echo >> {0}; test $(wc -l < {0}) -gt 1 || kill $$", paid.display());
+        dev.json(&[
+            "schedule",
+            "create",
+            name,
+            "--every=1s",
+            "--max-runs=1",
+            "--owes=each",
+            "--command",
+            &pay,
+        ]);
+        while dev.run(&["run", "list", name, "--state", "failed", "-o", "name"]).stdout.is_empty() {}
+
+        let terminal = nix::pty::openpty(None, None).unwrap();
+        nix::unistd::write(&terminal.master, answers.as_bytes()).unwrap();
+        let side = || terminal.slave.try_clone().unwrap();
+        let mut repair = Command::new("setsid");
+        repair.args([
+            "--ctty",
+            "--wait",
+            env!("CARGO_BIN_EXE_belfry"),
+            "repair",
+            name,
+            "--reason=looked",
+            "--wait",
+        ]);
+        repair.env_clear().env("BELFRY_ENDPOINT", &dev.endpoint).env("BELFRY_TIMEOUT", "60s");
+        repair.stdin(side()).stdout(side()).stderr(side()).status().unwrap();
+
+        assert_eq!(std::fs::read_to_string(paid).unwrap().lines().count(), payments, "{name}");
+        assert_eq!(dev.run(&["report"]).code, Some((name == "leave").into()), "{name}");
+    }
+}
+
+#[belfry_limit::test]
 fn a_resume_makes_up_for_the_instants_that_pass_during_its_question() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(folder.path());

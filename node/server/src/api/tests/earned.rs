@@ -312,6 +312,28 @@ async fn an_item_that_returns_owes_its_absence() {
         "owe the time since they left: lyon.",
     );
     assert_eq!(desk.plan().await.summary, "Plan: 2 owed periods, 2 runs.");
+    let at = desk.plan().await.entries[0].first_time.unwrap().to_string();
+    let request = pb::ExplainRunRequest { name: format!("{NAME}@lyon"), at };
+    let why = desk.alone.runs().explain_run(request).await.unwrap().into_inner();
+    assert_has(&why.headline, "Its period is owed");
+    assert_eq!(why.steps[0].action(), pb::step::Action::Repair);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_stop_names_the_downstream_runs_that_the_repair_has_released() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    let after = vec![pb::After { schedule: "pay".into(), ..Default::default() }];
+    let liveness = Some(pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() });
+    let book = pb::Schedule { timing: None, after, liveness, pool: "away".into(), ..schedule() };
+    let request = pb::CreateScheduleRequest { schedule: Some(book), ..creation("team", "book") };
+    desk.alone.schedules().create_schedule(request).await.unwrap();
+    desk.fail_minutes(3).await;
+    let name = desk.repair(pb::RepairRequest::default()).await.repairs.remove(0);
+    desk.succeed().await;
+    let stop = pb::StopRepairRequest { name: name.clone(), reason: "too soon".into(), ..Default::default() };
+    let stopped = desk.repairs().stop_repair(stop).await.unwrap().into_inner();
+    assert_has(&format!("{stopped:?}"), "It releases 1 run of book, which a stop does not end.");
     desk.alone.stop().await;
 }
 
