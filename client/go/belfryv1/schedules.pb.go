@@ -646,6 +646,65 @@ func (Cron_Dialect) EnumDescriptor() ([]byte, []int) {
 	return file_belfry_v1_schedules_proto_rawDescGZIP(), []int{13, 0}
 }
 
+// The purpose of a hold.
+type Pause_Kind int32
+
+const (
+	Pause_KIND_UNSPECIFIED Pause_Kind = 0 // PLAIN
+	Pause_KIND_PLAIN       Pause_Kind = 1
+	// Another scheduler does the work of an imported schedule. A trigger is a trial, whose failure needs no repair.
+	Pause_KIND_IMPORT Pause_Kind = 2
+	// As IMPORT, while a command takes the work over from that scheduler.
+	Pause_KIND_TAKE_OVER Pause_Kind = 3
+	// A command gives the work back to that scheduler.
+	Pause_KIND_GIVE_BACK Pause_Kind = 4
+)
+
+// Enum value maps for Pause_Kind.
+var (
+	Pause_Kind_name = map[int32]string{
+		0: "KIND_UNSPECIFIED",
+		1: "KIND_PLAIN",
+		2: "KIND_IMPORT",
+		3: "KIND_TAKE_OVER",
+		4: "KIND_GIVE_BACK",
+	}
+	Pause_Kind_value = map[string]int32{
+		"KIND_UNSPECIFIED": 0,
+		"KIND_PLAIN":       1,
+		"KIND_IMPORT":      2,
+		"KIND_TAKE_OVER":   3,
+		"KIND_GIVE_BACK":   4,
+	}
+)
+
+func (x Pause_Kind) Enum() *Pause_Kind {
+	p := new(Pause_Kind)
+	*p = x
+	return p
+}
+
+func (x Pause_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Pause_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_belfry_v1_schedules_proto_enumTypes[11].Descriptor()
+}
+
+func (Pause_Kind) Type() protoreflect.EnumType {
+	return &file_belfry_v1_schedules_proto_enumTypes[11]
+}
+
+func (x Pause_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Pause_Kind.Descriptor instead.
+func (Pause_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_belfry_v1_schedules_proto_rawDescGZIP(), []int{23, 0}
+}
+
 // The treatment of the instants inside the pause. Their SKIPPED rows stay in any case.
 type ResumeScheduleRequest_Missed int32
 
@@ -685,11 +744,11 @@ func (x ResumeScheduleRequest_Missed) String() string {
 }
 
 func (ResumeScheduleRequest_Missed) Descriptor() protoreflect.EnumDescriptor {
-	return file_belfry_v1_schedules_proto_enumTypes[11].Descriptor()
+	return file_belfry_v1_schedules_proto_enumTypes[12].Descriptor()
 }
 
 func (ResumeScheduleRequest_Missed) Type() protoreflect.EnumType {
-	return &file_belfry_v1_schedules_proto_enumTypes[11]
+	return &file_belfry_v1_schedules_proto_enumTypes[12]
 }
 
 func (x ResumeScheduleRequest_Missed) Number() protoreflect.EnumNumber {
@@ -738,11 +797,11 @@ func (x CheckScheduleResponse_Result) String() string {
 }
 
 func (CheckScheduleResponse_Result) Descriptor() protoreflect.EnumDescriptor {
-	return file_belfry_v1_schedules_proto_enumTypes[12].Descriptor()
+	return file_belfry_v1_schedules_proto_enumTypes[13].Descriptor()
 }
 
 func (CheckScheduleResponse_Result) Type() protoreflect.EnumType {
-	return &file_belfry_v1_schedules_proto_enumTypes[12]
+	return &file_belfry_v1_schedules_proto_enumTypes[13]
 }
 
 func (x CheckScheduleResponse_Result) Number() protoreflect.EnumNumber {
@@ -793,11 +852,11 @@ func (x TriggerScheduleRequest_Overlap) String() string {
 }
 
 func (TriggerScheduleRequest_Overlap) Descriptor() protoreflect.EnumDescriptor {
-	return file_belfry_v1_schedules_proto_enumTypes[13].Descriptor()
+	return file_belfry_v1_schedules_proto_enumTypes[14].Descriptor()
 }
 
 func (TriggerScheduleRequest_Overlap) Type() protoreflect.EnumType {
-	return &file_belfry_v1_schedules_proto_enumTypes[13]
+	return &file_belfry_v1_schedules_proto_enumTypes[14]
 }
 
 func (x TriggerScheduleRequest_Overlap) Number() protoreflect.EnumNumber {
@@ -845,11 +904,11 @@ func (x ScheduleEvent_Kind) String() string {
 }
 
 func (ScheduleEvent_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_belfry_v1_schedules_proto_enumTypes[14].Descriptor()
+	return file_belfry_v1_schedules_proto_enumTypes[15].Descriptor()
 }
 
 func (ScheduleEvent_Kind) Type() protoreflect.EnumType {
-	return &file_belfry_v1_schedules_proto_enumTypes[14]
+	return &file_belfry_v1_schedules_proto_enumTypes[15]
 }
 
 func (x ScheduleEvent_Kind) Number() protoreflect.EnumNumber {
@@ -2984,7 +3043,9 @@ type Pause struct {
 	// The pause ends by itself at this time.
 	Until *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=until,proto3" json:"until,omitempty"`
 	// Output only. Instants that became SKIPPED in the pause so far.
-	SkippedCount  uint64 `protobuf:"varint,5,opt,name=skipped_count,json=skippedCount,proto3" json:"skipped_count,omitempty"`
+	SkippedCount uint64 `protobuf:"varint,5,opt,name=skipped_count,json=skippedCount,proto3" json:"skipped_count,omitempty"`
+	// Always set in `status.holds`.
+	Kind          Pause_Kind `protobuf:"varint,200,opt,name=kind,proto3,enum=belfry.v1.Pause_Kind" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3052,6 +3113,13 @@ func (x *Pause) GetSkippedCount() uint64 {
 		return x.SkippedCount
 	}
 	return 0
+}
+
+func (x *Pause) GetKind() Pause_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return Pause_KIND_UNSPECIFIED
 }
 
 type ScheduleStatus struct {
@@ -4290,6 +4358,7 @@ type PauseScheduleRequest struct {
 	ValidateOnly bool   `protobuf:"varint,6,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// The pause ends by itself at this time.
 	Until *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=until,proto3" json:"until,omitempty"`
+	Kind  Pause_Kind             `protobuf:"varint,200,opt,name=kind,proto3,enum=belfry.v1.Pause_Kind" json:"kind,omitempty"`
 	// Fills `status.consequences` in the answer.
 	Explain       bool `protobuf:"varint,160,opt,name=explain,proto3" json:"explain,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4373,6 +4442,13 @@ func (x *PauseScheduleRequest) GetUntil() *timestamppb.Timestamp {
 		return x.Until
 	}
 	return nil
+}
+
+func (x *PauseScheduleRequest) GetKind() Pause_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return Pause_KIND_UNSPECIFIED
 }
 
 func (x *PauseScheduleRequest) GetExplain() bool {
@@ -5843,14 +5919,23 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x0finitial_backoff\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0einitialBackoff\x12:\n" +
 	"\vmax_backoff\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"maxBackoff\x12.\n" +
-	"\x13non_retryable_codes\x18\x04 \x03(\x05R\x11nonRetryableCodes\"\xdf\x01\n" +
+	"\x13non_retryable_codes\x18\x04 \x03(\x05R\x11nonRetryableCodes\"\xfc\x02\n" +
 	"\x05Pause\x12\x1e\n" +
 	"\x06reason\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x06reason\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12A\n" +
 	"\n" +
 	"pause_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x02\x18\x01R\tpauseTime\x120\n" +
 	"\x05until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12+\n" +
-	"\rskipped_count\x18\x05 \x01(\x04B\x06\u0083\x1c\x02\x18\x01R\fskippedCount\"\xc8\v\n" +
+	"\rskipped_count\x18\x05 \x01(\x04B\x06\u0083\x1c\x02\x18\x01R\fskippedCount\x124\n" +
+	"\x04kind\x18\xc8\x01 \x01(\x0e2\x15.belfry.v1.Pause.KindB\b\u0083\x1c\x048\n" +
+	"@\x01R\x04kind\"e\n" +
+	"\x04Kind\x12\x14\n" +
+	"\x10KIND_UNSPECIFIED\x10\x00\x12\x0e\n" +
+	"\n" +
+	"KIND_PLAIN\x10\x01\x12\x0f\n" +
+	"\vKIND_IMPORT\x10\x02\x12\x12\n" +
+	"\x0eKIND_TAKE_OVER\x10\x03\x12\x12\n" +
+	"\x0eKIND_GIVE_BACK\x10\x04\"\xc8\v\n" +
 	"\x0eScheduleStatus\x129\n" +
 	"\n" +
 	"next_times\x18\x01 \x03(\v2\x1a.google.protobuf.TimestampR\tnextTimes\x12L\n" +
@@ -5974,7 +6059,7 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\adeleted\x18\x02 \x01(\v2\x16.google.protobuf.EmptyH\x00R\adeleted\x12*\n" +
 	"\x05error\x18\x03 \x01(\v2\x12.google.rpc.StatusH\x00R\x05error\x12F\n" +
 	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\b\u0083\x1c\x04\x18\x018\bR\fconsequencesB\b\n" +
-	"\x06result\"\x8f\x02\n" +
+	"\x06result\"\xc5\x02\n" +
 	"\x14PauseScheduleRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\x06reason\x18\x02 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x06reason\x12\x14\n" +
@@ -5983,7 +6068,9 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\x120\n" +
-	"\x05until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12#\n" +
+	"\x05until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x124\n" +
+	"\x04kind\x18\xc8\x01 \x01(\x0e2\x15.belfry.v1.Pause.KindB\b\u0083\x1c\x048\n" +
+	"@\x01R\x04kind\x12#\n" +
 	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\"\xc4\x03\n" +
 	"\x15ResumeScheduleRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -6172,7 +6259,7 @@ func file_belfry_v1_schedules_proto_rawDescGZIP() []byte {
 	return file_belfry_v1_schedules_proto_rawDescData
 }
 
-var file_belfry_v1_schedules_proto_enumTypes = make([]protoimpl.EnumInfo, 15)
+var file_belfry_v1_schedules_proto_enumTypes = make([]protoimpl.EnumInfo, 16)
 var file_belfry_v1_schedules_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_belfry_v1_schedules_proto_goTypes = []any{
 	(CompletionAction)(0),                 // 0: belfry.v1.CompletionAction
@@ -6186,256 +6273,259 @@ var file_belfry_v1_schedules_proto_goTypes = []any{
 	(After_When)(0),                       // 8: belfry.v1.After.When
 	(CalendarUse_Mode)(0),                 // 9: belfry.v1.CalendarUse.Mode
 	(Cron_Dialect)(0),                     // 10: belfry.v1.Cron.Dialect
-	(ResumeScheduleRequest_Missed)(0),     // 11: belfry.v1.ResumeScheduleRequest.Missed
-	(CheckScheduleResponse_Result)(0),     // 12: belfry.v1.CheckScheduleResponse.Result
-	(TriggerScheduleRequest_Overlap)(0),   // 13: belfry.v1.TriggerScheduleRequest.Overlap
-	(ScheduleEvent_Kind)(0),               // 14: belfry.v1.ScheduleEvent.Kind
-	(*Schedule)(nil),                      // 15: belfry.v1.Schedule
-	(*Param)(nil),                         // 16: belfry.v1.Param
-	(*After)(nil),                         // 17: belfry.v1.After
-	(*Each)(nil),                          // 18: belfry.v1.Each
-	(*ItemCounts)(nil),                    // 19: belfry.v1.ItemCounts
-	(*History)(nil),                       // 20: belfry.v1.History
-	(*Liveness)(nil),                      // 21: belfry.v1.Liveness
-	(*Timing)(nil),                        // 22: belfry.v1.Timing
-	(*Rule)(nil),                          // 23: belfry.v1.Rule
-	(*CalendarRule)(nil),                  // 24: belfry.v1.CalendarRule
-	(*Weekday)(nil),                       // 25: belfry.v1.Weekday
-	(*FixedDelay)(nil),                    // 26: belfry.v1.FixedDelay
-	(*CalendarUse)(nil),                   // 27: belfry.v1.CalendarUse
-	(*Cron)(nil),                          // 28: belfry.v1.Cron
-	(*Quartz)(nil),                        // 29: belfry.v1.Quartz
-	(*Interval)(nil),                      // 30: belfry.v1.Interval
-	(*Target)(nil),                        // 31: belfry.v1.Target
-	(*CommandTarget)(nil),                 // 32: belfry.v1.CommandTarget
-	(*HttpTarget)(nil),                    // 33: belfry.v1.HttpTarget
-	(*ContainerTarget)(nil),               // 34: belfry.v1.ContainerTarget
-	(*HandlerTarget)(nil),                 // 35: belfry.v1.HandlerTarget
-	(*Policies)(nil),                      // 36: belfry.v1.Policies
-	(*Retry)(nil),                         // 37: belfry.v1.Retry
-	(*Pause)(nil),                         // 38: belfry.v1.Pause
-	(*ScheduleStatus)(nil),                // 39: belfry.v1.ScheduleStatus
-	(*Ownership)(nil),                     // 40: belfry.v1.Ownership
-	(*ScheduleWords)(nil),                 // 41: belfry.v1.ScheduleWords
-	(*CreateScheduleRequest)(nil),         // 42: belfry.v1.CreateScheduleRequest
-	(*GetScheduleRequest)(nil),            // 43: belfry.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),          // 44: belfry.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),         // 45: belfry.v1.ListSchedulesResponse
-	(*UpdateScheduleRequest)(nil),         // 46: belfry.v1.UpdateScheduleRequest
-	(*DeleteScheduleRequest)(nil),         // 47: belfry.v1.DeleteScheduleRequest
-	(*BatchGetSchedulesRequest)(nil),      // 48: belfry.v1.BatchGetSchedulesRequest
-	(*BatchCreateSchedulesRequest)(nil),   // 49: belfry.v1.BatchCreateSchedulesRequest
-	(*BatchUpdateSchedulesRequest)(nil),   // 50: belfry.v1.BatchUpdateSchedulesRequest
-	(*BatchDeleteSchedulesRequest)(nil),   // 51: belfry.v1.BatchDeleteSchedulesRequest
-	(*BatchSchedulesResponse)(nil),        // 52: belfry.v1.BatchSchedulesResponse
-	(*PauseScheduleRequest)(nil),          // 53: belfry.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),         // 54: belfry.v1.ResumeScheduleRequest
-	(*CheckScheduleRequest)(nil),          // 55: belfry.v1.CheckScheduleRequest
-	(*CheckScheduleResponse)(nil),         // 56: belfry.v1.CheckScheduleResponse
-	(*TriggerScheduleRequest)(nil),        // 57: belfry.v1.TriggerScheduleRequest
-	(*ListOwedPeriodsRequest)(nil),        // 58: belfry.v1.ListOwedPeriodsRequest
-	(*ListOwedPeriodsResponse)(nil),       // 59: belfry.v1.ListOwedPeriodsResponse
-	(*PreviewTimingRequest)(nil),          // 60: belfry.v1.PreviewTimingRequest
-	(*TimingPreview)(nil),                 // 61: belfry.v1.TimingPreview
-	(*Fire)(nil),                          // 62: belfry.v1.Fire
-	(*WatchSchedulesRequest)(nil),         // 63: belfry.v1.WatchSchedulesRequest
-	(*WatchSchedulesResponse)(nil),        // 64: belfry.v1.WatchSchedulesResponse
-	(*ScheduleEvent)(nil),                 // 65: belfry.v1.ScheduleEvent
-	(*DeadlineStatus)(nil),                // 66: belfry.v1.DeadlineStatus
-	nil,                                   // 67: belfry.v1.Schedule.LabelsEntry
-	nil,                                   // 68: belfry.v1.Schedule.ExecutorLabelsEntry
-	nil,                                   // 69: belfry.v1.CommandTarget.EnvironmentEntry
-	nil,                                   // 70: belfry.v1.CommandTarget.SecretsEntry
-	nil,                                   // 71: belfry.v1.HttpTarget.HeadersEntry
-	nil,                                   // 72: belfry.v1.HttpTarget.SecretHeadersEntry
-	(*ScheduleStatus_Freeze)(nil),         // 73: belfry.v1.ScheduleStatus.Freeze
-	(*ScheduleWords_Setting)(nil),         // 74: belfry.v1.ScheduleWords.Setting
-	(*BatchSchedulesResponse_Result)(nil), // 75: belfry.v1.BatchSchedulesResponse.Result
-	(*CheckScheduleResponse_Answer)(nil),  // 76: belfry.v1.CheckScheduleResponse.Answer
-	nil,                                   // 77: belfry.v1.TriggerScheduleRequest.ParamsEntry
-	(*timestamppb.Timestamp)(nil),         // 78: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),           // 79: google.protobuf.Duration
-	(*Consequences)(nil),                  // 80: belfry.v1.Consequences
-	(*Calendar)(nil),                      // 81: belfry.v1.Calendar
-	(*fieldmaskpb.FieldMask)(nil),         // 82: google.protobuf.FieldMask
-	(Run_State)(0),                        // 83: belfry.v1.Run.State
-	(*Period)(nil),                        // 84: belfry.v1.Period
-	(*MissedDeadline)(nil),                // 85: belfry.v1.MissedDeadline
-	(*emptypb.Empty)(nil),                 // 86: google.protobuf.Empty
-	(*status.Status)(nil),                 // 87: google.rpc.Status
-	(*GetCoverageRequest)(nil),            // 88: belfry.v1.GetCoverageRequest
-	(*MakeUpRequest)(nil),                 // 89: belfry.v1.MakeUpRequest
-	(*DismissDebtRequest)(nil),            // 90: belfry.v1.DismissDebtRequest
-	(*Run)(nil),                           // 91: belfry.v1.Run
-	(*Coverage)(nil),                      // 92: belfry.v1.Coverage
-	(*DismissDebtResponse)(nil),           // 93: belfry.v1.DismissDebtResponse
+	(Pause_Kind)(0),                       // 11: belfry.v1.Pause.Kind
+	(ResumeScheduleRequest_Missed)(0),     // 12: belfry.v1.ResumeScheduleRequest.Missed
+	(CheckScheduleResponse_Result)(0),     // 13: belfry.v1.CheckScheduleResponse.Result
+	(TriggerScheduleRequest_Overlap)(0),   // 14: belfry.v1.TriggerScheduleRequest.Overlap
+	(ScheduleEvent_Kind)(0),               // 15: belfry.v1.ScheduleEvent.Kind
+	(*Schedule)(nil),                      // 16: belfry.v1.Schedule
+	(*Param)(nil),                         // 17: belfry.v1.Param
+	(*After)(nil),                         // 18: belfry.v1.After
+	(*Each)(nil),                          // 19: belfry.v1.Each
+	(*ItemCounts)(nil),                    // 20: belfry.v1.ItemCounts
+	(*History)(nil),                       // 21: belfry.v1.History
+	(*Liveness)(nil),                      // 22: belfry.v1.Liveness
+	(*Timing)(nil),                        // 23: belfry.v1.Timing
+	(*Rule)(nil),                          // 24: belfry.v1.Rule
+	(*CalendarRule)(nil),                  // 25: belfry.v1.CalendarRule
+	(*Weekday)(nil),                       // 26: belfry.v1.Weekday
+	(*FixedDelay)(nil),                    // 27: belfry.v1.FixedDelay
+	(*CalendarUse)(nil),                   // 28: belfry.v1.CalendarUse
+	(*Cron)(nil),                          // 29: belfry.v1.Cron
+	(*Quartz)(nil),                        // 30: belfry.v1.Quartz
+	(*Interval)(nil),                      // 31: belfry.v1.Interval
+	(*Target)(nil),                        // 32: belfry.v1.Target
+	(*CommandTarget)(nil),                 // 33: belfry.v1.CommandTarget
+	(*HttpTarget)(nil),                    // 34: belfry.v1.HttpTarget
+	(*ContainerTarget)(nil),               // 35: belfry.v1.ContainerTarget
+	(*HandlerTarget)(nil),                 // 36: belfry.v1.HandlerTarget
+	(*Policies)(nil),                      // 37: belfry.v1.Policies
+	(*Retry)(nil),                         // 38: belfry.v1.Retry
+	(*Pause)(nil),                         // 39: belfry.v1.Pause
+	(*ScheduleStatus)(nil),                // 40: belfry.v1.ScheduleStatus
+	(*Ownership)(nil),                     // 41: belfry.v1.Ownership
+	(*ScheduleWords)(nil),                 // 42: belfry.v1.ScheduleWords
+	(*CreateScheduleRequest)(nil),         // 43: belfry.v1.CreateScheduleRequest
+	(*GetScheduleRequest)(nil),            // 44: belfry.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),          // 45: belfry.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),         // 46: belfry.v1.ListSchedulesResponse
+	(*UpdateScheduleRequest)(nil),         // 47: belfry.v1.UpdateScheduleRequest
+	(*DeleteScheduleRequest)(nil),         // 48: belfry.v1.DeleteScheduleRequest
+	(*BatchGetSchedulesRequest)(nil),      // 49: belfry.v1.BatchGetSchedulesRequest
+	(*BatchCreateSchedulesRequest)(nil),   // 50: belfry.v1.BatchCreateSchedulesRequest
+	(*BatchUpdateSchedulesRequest)(nil),   // 51: belfry.v1.BatchUpdateSchedulesRequest
+	(*BatchDeleteSchedulesRequest)(nil),   // 52: belfry.v1.BatchDeleteSchedulesRequest
+	(*BatchSchedulesResponse)(nil),        // 53: belfry.v1.BatchSchedulesResponse
+	(*PauseScheduleRequest)(nil),          // 54: belfry.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),         // 55: belfry.v1.ResumeScheduleRequest
+	(*CheckScheduleRequest)(nil),          // 56: belfry.v1.CheckScheduleRequest
+	(*CheckScheduleResponse)(nil),         // 57: belfry.v1.CheckScheduleResponse
+	(*TriggerScheduleRequest)(nil),        // 58: belfry.v1.TriggerScheduleRequest
+	(*ListOwedPeriodsRequest)(nil),        // 59: belfry.v1.ListOwedPeriodsRequest
+	(*ListOwedPeriodsResponse)(nil),       // 60: belfry.v1.ListOwedPeriodsResponse
+	(*PreviewTimingRequest)(nil),          // 61: belfry.v1.PreviewTimingRequest
+	(*TimingPreview)(nil),                 // 62: belfry.v1.TimingPreview
+	(*Fire)(nil),                          // 63: belfry.v1.Fire
+	(*WatchSchedulesRequest)(nil),         // 64: belfry.v1.WatchSchedulesRequest
+	(*WatchSchedulesResponse)(nil),        // 65: belfry.v1.WatchSchedulesResponse
+	(*ScheduleEvent)(nil),                 // 66: belfry.v1.ScheduleEvent
+	(*DeadlineStatus)(nil),                // 67: belfry.v1.DeadlineStatus
+	nil,                                   // 68: belfry.v1.Schedule.LabelsEntry
+	nil,                                   // 69: belfry.v1.Schedule.ExecutorLabelsEntry
+	nil,                                   // 70: belfry.v1.CommandTarget.EnvironmentEntry
+	nil,                                   // 71: belfry.v1.CommandTarget.SecretsEntry
+	nil,                                   // 72: belfry.v1.HttpTarget.HeadersEntry
+	nil,                                   // 73: belfry.v1.HttpTarget.SecretHeadersEntry
+	(*ScheduleStatus_Freeze)(nil),         // 74: belfry.v1.ScheduleStatus.Freeze
+	(*ScheduleWords_Setting)(nil),         // 75: belfry.v1.ScheduleWords.Setting
+	(*BatchSchedulesResponse_Result)(nil), // 76: belfry.v1.BatchSchedulesResponse.Result
+	(*CheckScheduleResponse_Answer)(nil),  // 77: belfry.v1.CheckScheduleResponse.Answer
+	nil,                                   // 78: belfry.v1.TriggerScheduleRequest.ParamsEntry
+	(*timestamppb.Timestamp)(nil),         // 79: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),           // 80: google.protobuf.Duration
+	(*Consequences)(nil),                  // 81: belfry.v1.Consequences
+	(*Calendar)(nil),                      // 82: belfry.v1.Calendar
+	(*fieldmaskpb.FieldMask)(nil),         // 83: google.protobuf.FieldMask
+	(Run_State)(0),                        // 84: belfry.v1.Run.State
+	(*Period)(nil),                        // 85: belfry.v1.Period
+	(*MissedDeadline)(nil),                // 86: belfry.v1.MissedDeadline
+	(*emptypb.Empty)(nil),                 // 87: google.protobuf.Empty
+	(*status.Status)(nil),                 // 88: google.rpc.Status
+	(*GetCoverageRequest)(nil),            // 89: belfry.v1.GetCoverageRequest
+	(*MakeUpRequest)(nil),                 // 90: belfry.v1.MakeUpRequest
+	(*DismissDebtRequest)(nil),            // 91: belfry.v1.DismissDebtRequest
+	(*Run)(nil),                           // 92: belfry.v1.Run
+	(*Coverage)(nil),                      // 93: belfry.v1.Coverage
+	(*DismissDebtResponse)(nil),           // 94: belfry.v1.DismissDebtResponse
 }
 var file_belfry_v1_schedules_proto_depIdxs = []int32{
-	67,  // 0: belfry.v1.Schedule.labels:type_name -> belfry.v1.Schedule.LabelsEntry
-	22,  // 1: belfry.v1.Schedule.timing:type_name -> belfry.v1.Timing
-	17,  // 2: belfry.v1.Schedule.after:type_name -> belfry.v1.After
-	31,  // 3: belfry.v1.Schedule.target:type_name -> belfry.v1.Target
-	36,  // 4: belfry.v1.Schedule.policies:type_name -> belfry.v1.Policies
-	16,  // 5: belfry.v1.Schedule.params:type_name -> belfry.v1.Param
+	68,  // 0: belfry.v1.Schedule.labels:type_name -> belfry.v1.Schedule.LabelsEntry
+	23,  // 1: belfry.v1.Schedule.timing:type_name -> belfry.v1.Timing
+	18,  // 2: belfry.v1.Schedule.after:type_name -> belfry.v1.After
+	32,  // 3: belfry.v1.Schedule.target:type_name -> belfry.v1.Target
+	37,  // 4: belfry.v1.Schedule.policies:type_name -> belfry.v1.Policies
+	17,  // 5: belfry.v1.Schedule.params:type_name -> belfry.v1.Param
 	7,   // 6: belfry.v1.Schedule.state:type_name -> belfry.v1.Schedule.State
-	38,  // 7: belfry.v1.Schedule.pause:type_name -> belfry.v1.Pause
-	78,  // 8: belfry.v1.Schedule.create_time:type_name -> google.protobuf.Timestamp
-	78,  // 9: belfry.v1.Schedule.update_time:type_name -> google.protobuf.Timestamp
-	39,  // 10: belfry.v1.Schedule.status:type_name -> belfry.v1.ScheduleStatus
+	39,  // 7: belfry.v1.Schedule.pause:type_name -> belfry.v1.Pause
+	79,  // 8: belfry.v1.Schedule.create_time:type_name -> google.protobuf.Timestamp
+	79,  // 9: belfry.v1.Schedule.update_time:type_name -> google.protobuf.Timestamp
+	40,  // 10: belfry.v1.Schedule.status:type_name -> belfry.v1.ScheduleStatus
 	0,   // 11: belfry.v1.Schedule.completion_action:type_name -> belfry.v1.CompletionAction
-	68,  // 12: belfry.v1.Schedule.executor_labels:type_name -> belfry.v1.Schedule.ExecutorLabelsEntry
-	18,  // 13: belfry.v1.Schedule.each:type_name -> belfry.v1.Each
-	20,  // 14: belfry.v1.Schedule.history:type_name -> belfry.v1.History
-	21,  // 15: belfry.v1.Schedule.liveness:type_name -> belfry.v1.Liveness
+	69,  // 12: belfry.v1.Schedule.executor_labels:type_name -> belfry.v1.Schedule.ExecutorLabelsEntry
+	19,  // 13: belfry.v1.Schedule.each:type_name -> belfry.v1.Each
+	21,  // 14: belfry.v1.Schedule.history:type_name -> belfry.v1.History
+	22,  // 15: belfry.v1.Schedule.liveness:type_name -> belfry.v1.Liveness
 	8,   // 16: belfry.v1.After.when:type_name -> belfry.v1.After.When
-	79,  // 17: belfry.v1.Each.forget_after:type_name -> google.protobuf.Duration
-	79,  // 18: belfry.v1.History.keep_for:type_name -> google.protobuf.Duration
-	79,  // 19: belfry.v1.Liveness.start_grace:type_name -> google.protobuf.Duration
-	79,  // 20: belfry.v1.Liveness.success_within:type_name -> google.protobuf.Duration
-	79,  // 21: belfry.v1.Liveness.warn_after:type_name -> google.protobuf.Duration
-	79,  // 22: belfry.v1.Liveness.done_within:type_name -> google.protobuf.Duration
+	80,  // 17: belfry.v1.Each.forget_after:type_name -> google.protobuf.Duration
+	80,  // 18: belfry.v1.History.keep_for:type_name -> google.protobuf.Duration
+	80,  // 19: belfry.v1.Liveness.start_grace:type_name -> google.protobuf.Duration
+	80,  // 20: belfry.v1.Liveness.success_within:type_name -> google.protobuf.Duration
+	80,  // 21: belfry.v1.Liveness.warn_after:type_name -> google.protobuf.Duration
+	80,  // 22: belfry.v1.Liveness.done_within:type_name -> google.protobuf.Duration
 	1,   // 23: belfry.v1.Liveness.owes:type_name -> belfry.v1.Owes
-	23,  // 24: belfry.v1.Timing.include:type_name -> belfry.v1.Rule
-	23,  // 25: belfry.v1.Timing.exclude:type_name -> belfry.v1.Rule
-	27,  // 26: belfry.v1.Timing.calendars:type_name -> belfry.v1.CalendarUse
-	78,  // 27: belfry.v1.Timing.start_time:type_name -> google.protobuf.Timestamp
-	78,  // 28: belfry.v1.Timing.end_time:type_name -> google.protobuf.Timestamp
-	79,  // 29: belfry.v1.Timing.spread:type_name -> google.protobuf.Duration
+	24,  // 24: belfry.v1.Timing.include:type_name -> belfry.v1.Rule
+	24,  // 25: belfry.v1.Timing.exclude:type_name -> belfry.v1.Rule
+	28,  // 26: belfry.v1.Timing.calendars:type_name -> belfry.v1.CalendarUse
+	79,  // 27: belfry.v1.Timing.start_time:type_name -> google.protobuf.Timestamp
+	79,  // 28: belfry.v1.Timing.end_time:type_name -> google.protobuf.Timestamp
+	80,  // 29: belfry.v1.Timing.spread:type_name -> google.protobuf.Duration
 	2,   // 30: belfry.v1.Timing.on_holiday:type_name -> belfry.v1.OnHoliday
-	28,  // 31: belfry.v1.Rule.cron:type_name -> belfry.v1.Cron
-	30,  // 32: belfry.v1.Rule.interval:type_name -> belfry.v1.Interval
-	78,  // 33: belfry.v1.Rule.at_time:type_name -> google.protobuf.Timestamp
-	24,  // 34: belfry.v1.Rule.calendar:type_name -> belfry.v1.CalendarRule
-	26,  // 35: belfry.v1.Rule.fixed_delay:type_name -> belfry.v1.FixedDelay
-	29,  // 36: belfry.v1.Rule.quartz:type_name -> belfry.v1.Quartz
-	25,  // 37: belfry.v1.CalendarRule.weekdays:type_name -> belfry.v1.Weekday
-	79,  // 38: belfry.v1.FixedDelay.delay:type_name -> google.protobuf.Duration
+	29,  // 31: belfry.v1.Rule.cron:type_name -> belfry.v1.Cron
+	31,  // 32: belfry.v1.Rule.interval:type_name -> belfry.v1.Interval
+	79,  // 33: belfry.v1.Rule.at_time:type_name -> google.protobuf.Timestamp
+	25,  // 34: belfry.v1.Rule.calendar:type_name -> belfry.v1.CalendarRule
+	27,  // 35: belfry.v1.Rule.fixed_delay:type_name -> belfry.v1.FixedDelay
+	30,  // 36: belfry.v1.Rule.quartz:type_name -> belfry.v1.Quartz
+	26,  // 37: belfry.v1.CalendarRule.weekdays:type_name -> belfry.v1.Weekday
+	80,  // 38: belfry.v1.FixedDelay.delay:type_name -> google.protobuf.Duration
 	9,   // 39: belfry.v1.CalendarUse.mode:type_name -> belfry.v1.CalendarUse.Mode
 	10,  // 40: belfry.v1.Cron.dialect:type_name -> belfry.v1.Cron.Dialect
-	79,  // 41: belfry.v1.Interval.every:type_name -> google.protobuf.Duration
-	79,  // 42: belfry.v1.Interval.phase:type_name -> google.protobuf.Duration
-	32,  // 43: belfry.v1.Target.command:type_name -> belfry.v1.CommandTarget
-	33,  // 44: belfry.v1.Target.http:type_name -> belfry.v1.HttpTarget
-	35,  // 45: belfry.v1.Target.handler:type_name -> belfry.v1.HandlerTarget
-	34,  // 46: belfry.v1.Target.container:type_name -> belfry.v1.ContainerTarget
-	69,  // 47: belfry.v1.CommandTarget.environment:type_name -> belfry.v1.CommandTarget.EnvironmentEntry
-	70,  // 48: belfry.v1.CommandTarget.secrets:type_name -> belfry.v1.CommandTarget.SecretsEntry
-	71,  // 49: belfry.v1.HttpTarget.headers:type_name -> belfry.v1.HttpTarget.HeadersEntry
-	72,  // 50: belfry.v1.HttpTarget.secret_headers:type_name -> belfry.v1.HttpTarget.SecretHeadersEntry
-	32,  // 51: belfry.v1.ContainerTarget.command:type_name -> belfry.v1.CommandTarget
+	80,  // 41: belfry.v1.Interval.every:type_name -> google.protobuf.Duration
+	80,  // 42: belfry.v1.Interval.phase:type_name -> google.protobuf.Duration
+	33,  // 43: belfry.v1.Target.command:type_name -> belfry.v1.CommandTarget
+	34,  // 44: belfry.v1.Target.http:type_name -> belfry.v1.HttpTarget
+	36,  // 45: belfry.v1.Target.handler:type_name -> belfry.v1.HandlerTarget
+	35,  // 46: belfry.v1.Target.container:type_name -> belfry.v1.ContainerTarget
+	70,  // 47: belfry.v1.CommandTarget.environment:type_name -> belfry.v1.CommandTarget.EnvironmentEntry
+	71,  // 48: belfry.v1.CommandTarget.secrets:type_name -> belfry.v1.CommandTarget.SecretsEntry
+	72,  // 49: belfry.v1.HttpTarget.headers:type_name -> belfry.v1.HttpTarget.HeadersEntry
+	73,  // 50: belfry.v1.HttpTarget.secret_headers:type_name -> belfry.v1.HttpTarget.SecretHeadersEntry
+	33,  // 51: belfry.v1.ContainerTarget.command:type_name -> belfry.v1.CommandTarget
 	3,   // 52: belfry.v1.Policies.overlap_policy:type_name -> belfry.v1.OverlapPolicy
 	4,   // 53: belfry.v1.Policies.misfire_policy:type_name -> belfry.v1.MisfirePolicy
 	5,   // 54: belfry.v1.Policies.unknown_outcome_policy:type_name -> belfry.v1.UnknownOutcomePolicy
-	79,  // 55: belfry.v1.Policies.start_deadline:type_name -> google.protobuf.Duration
-	79,  // 56: belfry.v1.Policies.attempt_timeout:type_name -> google.protobuf.Duration
-	79,  // 57: belfry.v1.Policies.lease_duration:type_name -> google.protobuf.Duration
-	79,  // 58: belfry.v1.Policies.misfire_window:type_name -> google.protobuf.Duration
-	37,  // 59: belfry.v1.Policies.retry:type_name -> belfry.v1.Retry
-	79,  // 60: belfry.v1.Policies.cancel_grace:type_name -> google.protobuf.Duration
+	80,  // 55: belfry.v1.Policies.start_deadline:type_name -> google.protobuf.Duration
+	80,  // 56: belfry.v1.Policies.attempt_timeout:type_name -> google.protobuf.Duration
+	80,  // 57: belfry.v1.Policies.lease_duration:type_name -> google.protobuf.Duration
+	80,  // 58: belfry.v1.Policies.misfire_window:type_name -> google.protobuf.Duration
+	38,  // 59: belfry.v1.Policies.retry:type_name -> belfry.v1.Retry
+	80,  // 60: belfry.v1.Policies.cancel_grace:type_name -> google.protobuf.Duration
 	6,   // 61: belfry.v1.Policies.window_policy:type_name -> belfry.v1.WindowPolicy
-	79,  // 62: belfry.v1.Retry.initial_backoff:type_name -> google.protobuf.Duration
-	79,  // 63: belfry.v1.Retry.max_backoff:type_name -> google.protobuf.Duration
-	78,  // 64: belfry.v1.Pause.pause_time:type_name -> google.protobuf.Timestamp
-	78,  // 65: belfry.v1.Pause.until:type_name -> google.protobuf.Timestamp
-	78,  // 66: belfry.v1.ScheduleStatus.next_times:type_name -> google.protobuf.Timestamp
-	78,  // 67: belfry.v1.ScheduleStatus.ledger_complete_time:type_name -> google.protobuf.Timestamp
-	78,  // 68: belfry.v1.ScheduleStatus.last_success_time:type_name -> google.protobuf.Timestamp
-	78,  // 69: belfry.v1.ScheduleStatus.last_failure_time:type_name -> google.protobuf.Timestamp
-	19,  // 70: belfry.v1.ScheduleStatus.items:type_name -> belfry.v1.ItemCounts
-	73,  // 71: belfry.v1.ScheduleStatus.freeze:type_name -> belfry.v1.ScheduleStatus.Freeze
-	41,  // 72: belfry.v1.ScheduleStatus.words:type_name -> belfry.v1.ScheduleWords
-	78,  // 73: belfry.v1.ScheduleStatus.oldest_owed_time:type_name -> google.protobuf.Timestamp
-	38,  // 74: belfry.v1.ScheduleStatus.holds:type_name -> belfry.v1.Pause
-	66,  // 75: belfry.v1.ScheduleStatus.deadline:type_name -> belfry.v1.DeadlineStatus
-	80,  // 76: belfry.v1.ScheduleStatus.consequences:type_name -> belfry.v1.Consequences
-	40,  // 77: belfry.v1.ScheduleStatus.ownership:type_name -> belfry.v1.Ownership
-	78,  // 78: belfry.v1.Ownership.retire_time:type_name -> google.protobuf.Timestamp
-	74,  // 79: belfry.v1.ScheduleWords.settings:type_name -> belfry.v1.ScheduleWords.Setting
-	15,  // 80: belfry.v1.CreateScheduleRequest.schedule:type_name -> belfry.v1.Schedule
-	81,  // 81: belfry.v1.CreateScheduleRequest.assumed_calendars:type_name -> belfry.v1.Calendar
-	78,  // 82: belfry.v1.CreateScheduleRequest.after_time:type_name -> google.protobuf.Timestamp
-	15,  // 83: belfry.v1.ListSchedulesResponse.schedules:type_name -> belfry.v1.Schedule
-	15,  // 84: belfry.v1.UpdateScheduleRequest.schedule:type_name -> belfry.v1.Schedule
-	82,  // 85: belfry.v1.UpdateScheduleRequest.update_mask:type_name -> google.protobuf.FieldMask
-	81,  // 86: belfry.v1.UpdateScheduleRequest.assumed_calendars:type_name -> belfry.v1.Calendar
-	42,  // 87: belfry.v1.BatchCreateSchedulesRequest.requests:type_name -> belfry.v1.CreateScheduleRequest
-	46,  // 88: belfry.v1.BatchUpdateSchedulesRequest.requests:type_name -> belfry.v1.UpdateScheduleRequest
-	47,  // 89: belfry.v1.BatchDeleteSchedulesRequest.requests:type_name -> belfry.v1.DeleteScheduleRequest
-	75,  // 90: belfry.v1.BatchSchedulesResponse.results:type_name -> belfry.v1.BatchSchedulesResponse.Result
-	78,  // 91: belfry.v1.PauseScheduleRequest.until:type_name -> google.protobuf.Timestamp
-	11,  // 92: belfry.v1.ResumeScheduleRequest.missed:type_name -> belfry.v1.ResumeScheduleRequest.Missed
-	78,  // 93: belfry.v1.ResumeScheduleRequest.missed_since:type_name -> google.protobuf.Timestamp
-	15,  // 94: belfry.v1.CheckScheduleRequest.schedule:type_name -> belfry.v1.Schedule
-	76,  // 95: belfry.v1.CheckScheduleResponse.answers:type_name -> belfry.v1.CheckScheduleResponse.Answer
-	77,  // 96: belfry.v1.TriggerScheduleRequest.params:type_name -> belfry.v1.TriggerScheduleRequest.ParamsEntry
-	13,  // 97: belfry.v1.TriggerScheduleRequest.overlap:type_name -> belfry.v1.TriggerScheduleRequest.Overlap
-	78,  // 98: belfry.v1.ListOwedPeriodsRequest.from_time:type_name -> google.protobuf.Timestamp
-	78,  // 99: belfry.v1.ListOwedPeriodsRequest.to_time:type_name -> google.protobuf.Timestamp
-	83,  // 100: belfry.v1.ListOwedPeriodsRequest.states:type_name -> belfry.v1.Run.State
-	84,  // 101: belfry.v1.ListOwedPeriodsResponse.periods:type_name -> belfry.v1.Period
-	22,  // 102: belfry.v1.PreviewTimingRequest.timing:type_name -> belfry.v1.Timing
-	78,  // 103: belfry.v1.PreviewTimingRequest.from_time:type_name -> google.protobuf.Timestamp
-	62,  // 104: belfry.v1.TimingPreview.fires:type_name -> belfry.v1.Fire
-	62,  // 105: belfry.v1.TimingPreview.added:type_name -> belfry.v1.Fire
-	62,  // 106: belfry.v1.TimingPreview.removed:type_name -> belfry.v1.Fire
-	78,  // 107: belfry.v1.Fire.time:type_name -> google.protobuf.Timestamp
-	65,  // 108: belfry.v1.WatchSchedulesResponse.events:type_name -> belfry.v1.ScheduleEvent
-	14,  // 109: belfry.v1.ScheduleEvent.kind:type_name -> belfry.v1.ScheduleEvent.Kind
-	15,  // 110: belfry.v1.ScheduleEvent.schedule:type_name -> belfry.v1.Schedule
-	78,  // 111: belfry.v1.DeadlineStatus.due_time:type_name -> google.protobuf.Timestamp
-	78,  // 112: belfry.v1.DeadlineStatus.expected_end_time:type_name -> google.protobuf.Timestamp
-	85,  // 113: belfry.v1.DeadlineStatus.last_missed:type_name -> belfry.v1.MissedDeadline
-	78,  // 114: belfry.v1.ScheduleStatus.Freeze.end_time:type_name -> google.protobuf.Timestamp
-	15,  // 115: belfry.v1.BatchSchedulesResponse.Result.schedule:type_name -> belfry.v1.Schedule
-	86,  // 116: belfry.v1.BatchSchedulesResponse.Result.deleted:type_name -> google.protobuf.Empty
-	87,  // 117: belfry.v1.BatchSchedulesResponse.Result.error:type_name -> google.rpc.Status
-	80,  // 118: belfry.v1.BatchSchedulesResponse.Result.consequences:type_name -> belfry.v1.Consequences
-	12,  // 119: belfry.v1.CheckScheduleResponse.Answer.result:type_name -> belfry.v1.CheckScheduleResponse.Result
-	42,  // 120: belfry.v1.ScheduleService.CreateSchedule:input_type -> belfry.v1.CreateScheduleRequest
-	43,  // 121: belfry.v1.ScheduleService.GetSchedule:input_type -> belfry.v1.GetScheduleRequest
-	44,  // 122: belfry.v1.ScheduleService.ListSchedules:input_type -> belfry.v1.ListSchedulesRequest
-	46,  // 123: belfry.v1.ScheduleService.UpdateSchedule:input_type -> belfry.v1.UpdateScheduleRequest
-	47,  // 124: belfry.v1.ScheduleService.DeleteSchedule:input_type -> belfry.v1.DeleteScheduleRequest
-	53,  // 125: belfry.v1.ScheduleService.PauseSchedule:input_type -> belfry.v1.PauseScheduleRequest
-	54,  // 126: belfry.v1.ScheduleService.ResumeSchedule:input_type -> belfry.v1.ResumeScheduleRequest
-	57,  // 127: belfry.v1.ScheduleService.TriggerSchedule:input_type -> belfry.v1.TriggerScheduleRequest
-	55,  // 128: belfry.v1.ScheduleService.CheckSchedule:input_type -> belfry.v1.CheckScheduleRequest
-	88,  // 129: belfry.v1.ScheduleService.GetCoverage:input_type -> belfry.v1.GetCoverageRequest
-	58,  // 130: belfry.v1.ScheduleService.ListOwedPeriods:input_type -> belfry.v1.ListOwedPeriodsRequest
-	89,  // 131: belfry.v1.ScheduleService.MakeUp:input_type -> belfry.v1.MakeUpRequest
-	90,  // 132: belfry.v1.ScheduleService.DismissDebt:input_type -> belfry.v1.DismissDebtRequest
-	60,  // 133: belfry.v1.ScheduleService.PreviewTiming:input_type -> belfry.v1.PreviewTimingRequest
-	63,  // 134: belfry.v1.ScheduleService.WatchSchedules:input_type -> belfry.v1.WatchSchedulesRequest
-	48,  // 135: belfry.v1.ScheduleService.BatchGetSchedules:input_type -> belfry.v1.BatchGetSchedulesRequest
-	49,  // 136: belfry.v1.ScheduleService.BatchCreateSchedules:input_type -> belfry.v1.BatchCreateSchedulesRequest
-	50,  // 137: belfry.v1.ScheduleService.BatchUpdateSchedules:input_type -> belfry.v1.BatchUpdateSchedulesRequest
-	51,  // 138: belfry.v1.ScheduleService.BatchDeleteSchedules:input_type -> belfry.v1.BatchDeleteSchedulesRequest
-	44,  // 139: belfry.v1.ScheduleService.StreamSchedules:input_type -> belfry.v1.ListSchedulesRequest
-	15,  // 140: belfry.v1.ScheduleService.CreateSchedule:output_type -> belfry.v1.Schedule
-	15,  // 141: belfry.v1.ScheduleService.GetSchedule:output_type -> belfry.v1.Schedule
-	45,  // 142: belfry.v1.ScheduleService.ListSchedules:output_type -> belfry.v1.ListSchedulesResponse
-	15,  // 143: belfry.v1.ScheduleService.UpdateSchedule:output_type -> belfry.v1.Schedule
-	86,  // 144: belfry.v1.ScheduleService.DeleteSchedule:output_type -> google.protobuf.Empty
-	15,  // 145: belfry.v1.ScheduleService.PauseSchedule:output_type -> belfry.v1.Schedule
-	15,  // 146: belfry.v1.ScheduleService.ResumeSchedule:output_type -> belfry.v1.Schedule
-	91,  // 147: belfry.v1.ScheduleService.TriggerSchedule:output_type -> belfry.v1.Run
-	56,  // 148: belfry.v1.ScheduleService.CheckSchedule:output_type -> belfry.v1.CheckScheduleResponse
-	92,  // 149: belfry.v1.ScheduleService.GetCoverage:output_type -> belfry.v1.Coverage
-	59,  // 150: belfry.v1.ScheduleService.ListOwedPeriods:output_type -> belfry.v1.ListOwedPeriodsResponse
-	91,  // 151: belfry.v1.ScheduleService.MakeUp:output_type -> belfry.v1.Run
-	93,  // 152: belfry.v1.ScheduleService.DismissDebt:output_type -> belfry.v1.DismissDebtResponse
-	61,  // 153: belfry.v1.ScheduleService.PreviewTiming:output_type -> belfry.v1.TimingPreview
-	64,  // 154: belfry.v1.ScheduleService.WatchSchedules:output_type -> belfry.v1.WatchSchedulesResponse
-	52,  // 155: belfry.v1.ScheduleService.BatchGetSchedules:output_type -> belfry.v1.BatchSchedulesResponse
-	52,  // 156: belfry.v1.ScheduleService.BatchCreateSchedules:output_type -> belfry.v1.BatchSchedulesResponse
-	52,  // 157: belfry.v1.ScheduleService.BatchUpdateSchedules:output_type -> belfry.v1.BatchSchedulesResponse
-	52,  // 158: belfry.v1.ScheduleService.BatchDeleteSchedules:output_type -> belfry.v1.BatchSchedulesResponse
-	45,  // 159: belfry.v1.ScheduleService.StreamSchedules:output_type -> belfry.v1.ListSchedulesResponse
-	140, // [140:160] is the sub-list for method output_type
-	120, // [120:140] is the sub-list for method input_type
-	120, // [120:120] is the sub-list for extension type_name
-	120, // [120:120] is the sub-list for extension extendee
-	0,   // [0:120] is the sub-list for field type_name
+	80,  // 62: belfry.v1.Retry.initial_backoff:type_name -> google.protobuf.Duration
+	80,  // 63: belfry.v1.Retry.max_backoff:type_name -> google.protobuf.Duration
+	79,  // 64: belfry.v1.Pause.pause_time:type_name -> google.protobuf.Timestamp
+	79,  // 65: belfry.v1.Pause.until:type_name -> google.protobuf.Timestamp
+	11,  // 66: belfry.v1.Pause.kind:type_name -> belfry.v1.Pause.Kind
+	79,  // 67: belfry.v1.ScheduleStatus.next_times:type_name -> google.protobuf.Timestamp
+	79,  // 68: belfry.v1.ScheduleStatus.ledger_complete_time:type_name -> google.protobuf.Timestamp
+	79,  // 69: belfry.v1.ScheduleStatus.last_success_time:type_name -> google.protobuf.Timestamp
+	79,  // 70: belfry.v1.ScheduleStatus.last_failure_time:type_name -> google.protobuf.Timestamp
+	20,  // 71: belfry.v1.ScheduleStatus.items:type_name -> belfry.v1.ItemCounts
+	74,  // 72: belfry.v1.ScheduleStatus.freeze:type_name -> belfry.v1.ScheduleStatus.Freeze
+	42,  // 73: belfry.v1.ScheduleStatus.words:type_name -> belfry.v1.ScheduleWords
+	79,  // 74: belfry.v1.ScheduleStatus.oldest_owed_time:type_name -> google.protobuf.Timestamp
+	39,  // 75: belfry.v1.ScheduleStatus.holds:type_name -> belfry.v1.Pause
+	67,  // 76: belfry.v1.ScheduleStatus.deadline:type_name -> belfry.v1.DeadlineStatus
+	81,  // 77: belfry.v1.ScheduleStatus.consequences:type_name -> belfry.v1.Consequences
+	41,  // 78: belfry.v1.ScheduleStatus.ownership:type_name -> belfry.v1.Ownership
+	79,  // 79: belfry.v1.Ownership.retire_time:type_name -> google.protobuf.Timestamp
+	75,  // 80: belfry.v1.ScheduleWords.settings:type_name -> belfry.v1.ScheduleWords.Setting
+	16,  // 81: belfry.v1.CreateScheduleRequest.schedule:type_name -> belfry.v1.Schedule
+	82,  // 82: belfry.v1.CreateScheduleRequest.assumed_calendars:type_name -> belfry.v1.Calendar
+	79,  // 83: belfry.v1.CreateScheduleRequest.after_time:type_name -> google.protobuf.Timestamp
+	16,  // 84: belfry.v1.ListSchedulesResponse.schedules:type_name -> belfry.v1.Schedule
+	16,  // 85: belfry.v1.UpdateScheduleRequest.schedule:type_name -> belfry.v1.Schedule
+	83,  // 86: belfry.v1.UpdateScheduleRequest.update_mask:type_name -> google.protobuf.FieldMask
+	82,  // 87: belfry.v1.UpdateScheduleRequest.assumed_calendars:type_name -> belfry.v1.Calendar
+	43,  // 88: belfry.v1.BatchCreateSchedulesRequest.requests:type_name -> belfry.v1.CreateScheduleRequest
+	47,  // 89: belfry.v1.BatchUpdateSchedulesRequest.requests:type_name -> belfry.v1.UpdateScheduleRequest
+	48,  // 90: belfry.v1.BatchDeleteSchedulesRequest.requests:type_name -> belfry.v1.DeleteScheduleRequest
+	76,  // 91: belfry.v1.BatchSchedulesResponse.results:type_name -> belfry.v1.BatchSchedulesResponse.Result
+	79,  // 92: belfry.v1.PauseScheduleRequest.until:type_name -> google.protobuf.Timestamp
+	11,  // 93: belfry.v1.PauseScheduleRequest.kind:type_name -> belfry.v1.Pause.Kind
+	12,  // 94: belfry.v1.ResumeScheduleRequest.missed:type_name -> belfry.v1.ResumeScheduleRequest.Missed
+	79,  // 95: belfry.v1.ResumeScheduleRequest.missed_since:type_name -> google.protobuf.Timestamp
+	16,  // 96: belfry.v1.CheckScheduleRequest.schedule:type_name -> belfry.v1.Schedule
+	77,  // 97: belfry.v1.CheckScheduleResponse.answers:type_name -> belfry.v1.CheckScheduleResponse.Answer
+	78,  // 98: belfry.v1.TriggerScheduleRequest.params:type_name -> belfry.v1.TriggerScheduleRequest.ParamsEntry
+	14,  // 99: belfry.v1.TriggerScheduleRequest.overlap:type_name -> belfry.v1.TriggerScheduleRequest.Overlap
+	79,  // 100: belfry.v1.ListOwedPeriodsRequest.from_time:type_name -> google.protobuf.Timestamp
+	79,  // 101: belfry.v1.ListOwedPeriodsRequest.to_time:type_name -> google.protobuf.Timestamp
+	84,  // 102: belfry.v1.ListOwedPeriodsRequest.states:type_name -> belfry.v1.Run.State
+	85,  // 103: belfry.v1.ListOwedPeriodsResponse.periods:type_name -> belfry.v1.Period
+	23,  // 104: belfry.v1.PreviewTimingRequest.timing:type_name -> belfry.v1.Timing
+	79,  // 105: belfry.v1.PreviewTimingRequest.from_time:type_name -> google.protobuf.Timestamp
+	63,  // 106: belfry.v1.TimingPreview.fires:type_name -> belfry.v1.Fire
+	63,  // 107: belfry.v1.TimingPreview.added:type_name -> belfry.v1.Fire
+	63,  // 108: belfry.v1.TimingPreview.removed:type_name -> belfry.v1.Fire
+	79,  // 109: belfry.v1.Fire.time:type_name -> google.protobuf.Timestamp
+	66,  // 110: belfry.v1.WatchSchedulesResponse.events:type_name -> belfry.v1.ScheduleEvent
+	15,  // 111: belfry.v1.ScheduleEvent.kind:type_name -> belfry.v1.ScheduleEvent.Kind
+	16,  // 112: belfry.v1.ScheduleEvent.schedule:type_name -> belfry.v1.Schedule
+	79,  // 113: belfry.v1.DeadlineStatus.due_time:type_name -> google.protobuf.Timestamp
+	79,  // 114: belfry.v1.DeadlineStatus.expected_end_time:type_name -> google.protobuf.Timestamp
+	86,  // 115: belfry.v1.DeadlineStatus.last_missed:type_name -> belfry.v1.MissedDeadline
+	79,  // 116: belfry.v1.ScheduleStatus.Freeze.end_time:type_name -> google.protobuf.Timestamp
+	16,  // 117: belfry.v1.BatchSchedulesResponse.Result.schedule:type_name -> belfry.v1.Schedule
+	87,  // 118: belfry.v1.BatchSchedulesResponse.Result.deleted:type_name -> google.protobuf.Empty
+	88,  // 119: belfry.v1.BatchSchedulesResponse.Result.error:type_name -> google.rpc.Status
+	81,  // 120: belfry.v1.BatchSchedulesResponse.Result.consequences:type_name -> belfry.v1.Consequences
+	13,  // 121: belfry.v1.CheckScheduleResponse.Answer.result:type_name -> belfry.v1.CheckScheduleResponse.Result
+	43,  // 122: belfry.v1.ScheduleService.CreateSchedule:input_type -> belfry.v1.CreateScheduleRequest
+	44,  // 123: belfry.v1.ScheduleService.GetSchedule:input_type -> belfry.v1.GetScheduleRequest
+	45,  // 124: belfry.v1.ScheduleService.ListSchedules:input_type -> belfry.v1.ListSchedulesRequest
+	47,  // 125: belfry.v1.ScheduleService.UpdateSchedule:input_type -> belfry.v1.UpdateScheduleRequest
+	48,  // 126: belfry.v1.ScheduleService.DeleteSchedule:input_type -> belfry.v1.DeleteScheduleRequest
+	54,  // 127: belfry.v1.ScheduleService.PauseSchedule:input_type -> belfry.v1.PauseScheduleRequest
+	55,  // 128: belfry.v1.ScheduleService.ResumeSchedule:input_type -> belfry.v1.ResumeScheduleRequest
+	58,  // 129: belfry.v1.ScheduleService.TriggerSchedule:input_type -> belfry.v1.TriggerScheduleRequest
+	56,  // 130: belfry.v1.ScheduleService.CheckSchedule:input_type -> belfry.v1.CheckScheduleRequest
+	89,  // 131: belfry.v1.ScheduleService.GetCoverage:input_type -> belfry.v1.GetCoverageRequest
+	59,  // 132: belfry.v1.ScheduleService.ListOwedPeriods:input_type -> belfry.v1.ListOwedPeriodsRequest
+	90,  // 133: belfry.v1.ScheduleService.MakeUp:input_type -> belfry.v1.MakeUpRequest
+	91,  // 134: belfry.v1.ScheduleService.DismissDebt:input_type -> belfry.v1.DismissDebtRequest
+	61,  // 135: belfry.v1.ScheduleService.PreviewTiming:input_type -> belfry.v1.PreviewTimingRequest
+	64,  // 136: belfry.v1.ScheduleService.WatchSchedules:input_type -> belfry.v1.WatchSchedulesRequest
+	49,  // 137: belfry.v1.ScheduleService.BatchGetSchedules:input_type -> belfry.v1.BatchGetSchedulesRequest
+	50,  // 138: belfry.v1.ScheduleService.BatchCreateSchedules:input_type -> belfry.v1.BatchCreateSchedulesRequest
+	51,  // 139: belfry.v1.ScheduleService.BatchUpdateSchedules:input_type -> belfry.v1.BatchUpdateSchedulesRequest
+	52,  // 140: belfry.v1.ScheduleService.BatchDeleteSchedules:input_type -> belfry.v1.BatchDeleteSchedulesRequest
+	45,  // 141: belfry.v1.ScheduleService.StreamSchedules:input_type -> belfry.v1.ListSchedulesRequest
+	16,  // 142: belfry.v1.ScheduleService.CreateSchedule:output_type -> belfry.v1.Schedule
+	16,  // 143: belfry.v1.ScheduleService.GetSchedule:output_type -> belfry.v1.Schedule
+	46,  // 144: belfry.v1.ScheduleService.ListSchedules:output_type -> belfry.v1.ListSchedulesResponse
+	16,  // 145: belfry.v1.ScheduleService.UpdateSchedule:output_type -> belfry.v1.Schedule
+	87,  // 146: belfry.v1.ScheduleService.DeleteSchedule:output_type -> google.protobuf.Empty
+	16,  // 147: belfry.v1.ScheduleService.PauseSchedule:output_type -> belfry.v1.Schedule
+	16,  // 148: belfry.v1.ScheduleService.ResumeSchedule:output_type -> belfry.v1.Schedule
+	92,  // 149: belfry.v1.ScheduleService.TriggerSchedule:output_type -> belfry.v1.Run
+	57,  // 150: belfry.v1.ScheduleService.CheckSchedule:output_type -> belfry.v1.CheckScheduleResponse
+	93,  // 151: belfry.v1.ScheduleService.GetCoverage:output_type -> belfry.v1.Coverage
+	60,  // 152: belfry.v1.ScheduleService.ListOwedPeriods:output_type -> belfry.v1.ListOwedPeriodsResponse
+	92,  // 153: belfry.v1.ScheduleService.MakeUp:output_type -> belfry.v1.Run
+	94,  // 154: belfry.v1.ScheduleService.DismissDebt:output_type -> belfry.v1.DismissDebtResponse
+	62,  // 155: belfry.v1.ScheduleService.PreviewTiming:output_type -> belfry.v1.TimingPreview
+	65,  // 156: belfry.v1.ScheduleService.WatchSchedules:output_type -> belfry.v1.WatchSchedulesResponse
+	53,  // 157: belfry.v1.ScheduleService.BatchGetSchedules:output_type -> belfry.v1.BatchSchedulesResponse
+	53,  // 158: belfry.v1.ScheduleService.BatchCreateSchedules:output_type -> belfry.v1.BatchSchedulesResponse
+	53,  // 159: belfry.v1.ScheduleService.BatchUpdateSchedules:output_type -> belfry.v1.BatchSchedulesResponse
+	53,  // 160: belfry.v1.ScheduleService.BatchDeleteSchedules:output_type -> belfry.v1.BatchSchedulesResponse
+	46,  // 161: belfry.v1.ScheduleService.StreamSchedules:output_type -> belfry.v1.ListSchedulesResponse
+	142, // [142:162] is the sub-list for method output_type
+	122, // [122:142] is the sub-list for method input_type
+	122, // [122:122] is the sub-list for extension type_name
+	122, // [122:122] is the sub-list for extension extendee
+	0,   // [0:122] is the sub-list for field type_name
 }
 
 func init() { file_belfry_v1_schedules_proto_init() }
@@ -6473,7 +6563,7 @@ func file_belfry_v1_schedules_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_belfry_v1_schedules_proto_rawDesc), len(file_belfry_v1_schedules_proto_rawDesc)),
-			NumEnums:      15,
+			NumEnums:      16,
 			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -125,7 +125,10 @@ async fn import(
                 }
                 updates.push((index, change(planned, existing, origin)));
             }
-            None => creations.push((index, creation(planned, &plan.pause_reason, actor.to_owned()))),
+            None => creations.push((
+                index,
+                creation(planned, pb::pause::Kind::Import, &plan.pause_reason, actor.to_owned()),
+            )),
         }
     }
     let is_new: Vec<usize> = creations.iter().map(|(index, _)| *index).collect();
@@ -209,8 +212,13 @@ pub(super) fn labelled(planned: &pb::Schedule, origin: &Origin) -> pb::Schedule 
 }
 
 /// A request that creates the schedule paused (IMPORT-2).
-pub(super) fn creation(planned: &pb::Schedule, reason: &str, actor: String) -> pb::CreateScheduleRequest {
-    let pause = pb::Pause { reason: reason.to_owned(), actor, ..Default::default() };
+pub(super) fn creation(
+    planned: &pb::Schedule,
+    kind: pb::pause::Kind,
+    reason: &str,
+    actor: String,
+) -> pb::CreateScheduleRequest {
+    let pause = pb::Pause { reason: reason.to_owned(), actor, kind: kind.into(), ..Default::default() };
     pb::CreateScheduleRequest {
         parent: format!("namespaces/{}", names::namespace_of(&planned.name)),
         schedule_id: names::last(&planned.name).to_owned(),
@@ -376,7 +384,7 @@ mod tests {
     fn a_new_schedule_starts_paused() {
         let mut planned = schedule("* * * * *", "", "UTC");
         planned.name = "namespaces/n/schedules/s".into();
-        let request = creation(&planned, "imported", "anna".into());
+        let request = creation(&planned, pb::pause::Kind::Import, "imported", "anna".into());
         let created = request.schedule.unwrap();
         assert_eq!(created.timing, planned.timing);
         assert_eq!(created.pause.unwrap().actor, "anna");

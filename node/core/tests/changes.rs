@@ -153,7 +153,7 @@ fn update(pool: &str) -> Action {
 
 fn pause() -> Action {
     let (reason, actor) = Default::default();
-    Action::PauseSchedule { key: key(), expected: None, reason, actor, until: None }
+    Action::PauseSchedule { key: key(), expected: None, reason, actor, until: None, kind: None }
 }
 
 #[test]

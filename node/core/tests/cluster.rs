@@ -162,7 +162,14 @@ impl World {
             Step::Pause(name, until) => {
                 let until = until.map(|seconds| UnixMillis(self.now + seconds * SECOND));
                 let (reason, actor) = ("why".into(), "ops".into());
-                self.apply(Action::PauseSchedule { key: key(name), expected: None, reason, actor, until });
+                self.apply(Action::PauseSchedule {
+                    key: key(name),
+                    expected: None,
+                    reason,
+                    actor,
+                    until,
+                    kind: None,
+                });
             }
             Step::Resume(name, missed) => {
                 let missed = [

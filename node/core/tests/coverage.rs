@@ -163,7 +163,14 @@ impl Life {
             }
             17 if self.schedule().pause.is_none() => {
                 let (reason, actor) = ("why".into(), "ops".into());
-                self.apply(Action::PauseSchedule { key: key(), expected: None, reason, actor, until: None });
+                self.apply(Action::PauseSchedule {
+                    key: key(),
+                    expected: None,
+                    reason,
+                    actor,
+                    until: None,
+                    kind: None,
+                });
             }
             17 | 18 => {
                 let all = ResumeMissed::FireAll { from_at: at(0), expected: 3 };

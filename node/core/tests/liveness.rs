@@ -234,6 +234,7 @@ fn a_pause_keeps_what_it_holds_from_being_overdue() {
         reason: "r".into(),
         actor: "a".into(),
         until: None,
+        kind: None,
     };
     world.apply(11 * MINUTE, pause);
     world.fire(20);

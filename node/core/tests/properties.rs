@@ -177,6 +177,7 @@ fn action() -> impl Strategy<Value = Action> {
                     actor: "a".into(),
                     paused_at: UnixMillis::default(),
                     until: None,
+                    kind: None,
                     skipped: 0, several: Vec::new(),
                 }),
             }
@@ -194,8 +195,7 @@ fn action() -> impl Strategy<Value = Action> {
         1 => (name(), expected()).prop_map(|(key, expected)| Action::DeleteSchedule { dismiss: false, key, expected }),
         1 => (name(), prop::option::of(1..60i64)).prop_map(|(key, until)| Action::PauseSchedule {
             key, expected: None, reason: "r".into(), actor: "a".into(),
-            until: until.map(|until| UnixMillis(until * SECOND + 500)),
-        }),
+            until: until.map(|until| UnixMillis(until * SECOND + 500)), kind: None }),
         2 => (name(), 0..3usize, prop::option::weighted(0.3, 0..60i64)).prop_map(|(key, missed, since)| Action::ResumeSchedule { reason: None, key,
             since: since.map(|since| UnixMillis(since * SECOND)),
             expected: None,

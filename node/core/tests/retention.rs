@@ -362,8 +362,14 @@ fn a_store_with_answers_about_what_is_lost_or_with_two_of_one_place_is_refused()
     let mut world = World::new();
     world.create(1);
     let key = ScheduleKey::new("default", "s0");
-    let pause =
-        Action::PauseSchedule { key, expected: None, reason: "r".into(), actor: "ops".into(), until: None };
+    let pause = Action::PauseSchedule {
+        key,
+        expected: None,
+        reason: "r".into(),
+        actor: "ops".into(),
+        until: None,
+        kind: None,
+    };
     world.apply(9, Some("one"), pause);
     let blocks = world.state.blocks();
     let all: Vec<_> = blocks.iter().flat_map(|block| world.state.block(*block)).collect();

@@ -60,14 +60,19 @@ pub fn pauses_of(state: &State, key: &ScheduleKey) -> Vec<(ScheduleId, UnixMilli
     pauses.filter(|(_, pause)| !pause.is_of_import()).map(|(id, pause)| (id, pause.paused_at)).collect()
 }
 
+/// The command that finishes a hand-over, with its host. `None` for any other hold.
+pub(crate) fn hand_over_command(hold: &belfry_core::schedule::Hold) -> Option<String> {
+    let command = || crate::words::clipped(belfry_schedule::holds::command_in(&hold.reason));
+    hold.purpose().is_hand_over().then(command)
+}
+
 /// The note that resuming an imported schedule may double or drop work. Belfry does not know when the other scheduler stopped.
 pub fn of_hand_over(state: &State, action: &Action) -> Option<String> {
     let Action::ResumeSchedule { key, reason, missed, since: None, .. } = action else { return None };
     let pause = state.schedule_named(key)?.pause.as_ref()?;
     let mut holds = pause.holds_at(pause.paused_at);
     holds.retain(|hold| reason.as_ref().is_none_or(|reason| *reason == hold.reason));
-    if let Some(command) = holds.iter().find_map(|hold| belfry_schedule::holds::hand_over(&hold.reason)) {
-        let command = crate::words::clipped(command);
+    if let Some(command) = holds.iter().find_map(hand_over_command) {
         return Some(format!(
             "{key} is in a hand-over, so a resume can double or drop its work. {command} finishes it."
         ));

@@ -69,7 +69,8 @@ pub(super) async fn hold(
     actor: &str,
 ) -> Result<pb::Schedule, ClientError> {
     let (name, reason, actor) = (name.to_owned(), reason.to_owned(), actor.to_owned());
-    client.pause_schedule(pb::PauseScheduleRequest { name, reason, actor, ..Default::default() }).await
+    let kind = pb::pause::Kind::GiveBack.into();
+    client.pause_schedule(pb::PauseScheduleRequest { name, reason, actor, kind, ..Default::default() }).await
 }
 
 /// Lifts the hold of a hand-over, and makes up for its time. `marked` is the time at which the scheduler has let go.

@@ -24,7 +24,7 @@ impl Stage {
         let deletes_itself = schedule.completion_action() == pb::CompletionAction::Delete;
         match own_hold(schedule) {
             _ if deletes_itself && schedule.timing.as_ref().is_some_and(is_by_hand) => Self::Left,
-            Some(hold) if hold.reason.starts_with(holds::IMPORTED) => Self::Coming,
+            Some(hold) if holds::kind_of(hold) == pb::pause::Kind::TakeOver => Self::Coming,
             Some(_) => Self::Leaving,
             None => Self::Active,
         }
@@ -35,14 +35,18 @@ fn all_holds(schedule: &pb::Schedule) -> impl Iterator<Item = &pb::Pause> {
     schedule.status.iter().flat_map(|status| &status.holds)
 }
 
+fn is_hand_over(hold: &pb::Pause) -> bool {
+    matches!(holds::kind_of(hold), pb::pause::Kind::TakeOver | pb::pause::Kind::GiveBack)
+}
+
 /// The hold of a hand-over.
 pub(super) fn own_hold(schedule: &pb::Schedule) -> Option<&pb::Pause> {
-    all_holds(schedule).find(|hold| holds::hand_over(&hold.reason).is_some())
+    all_holds(schedule).find(|hold| is_hand_over(hold))
 }
 
 /// A hold that a person or the cluster has set.
 pub(super) fn other_hold(schedule: &pb::Schedule) -> Option<&pb::Pause> {
-    all_holds(schedule).find(|hold| holds::hand_over(&hold.reason).is_none())
+    all_holds(schedule).find(|hold| !is_hand_over(hold))
 }
 
 /// A hold that keeps a hand-over from making up for its time, or from leaving the earlier time to the other scheduler.

@@ -235,6 +235,7 @@ impl TakeOver {
             match client
                 .create_schedule(creation(
                     &labelled(&plan.definition, sources.origin),
+                    pb::pause::Kind::TakeOver,
                     &reason,
                     actor.to_owned(),
                 ))

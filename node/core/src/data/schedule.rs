@@ -311,11 +311,45 @@ impl Schedule {
 /// The actor recorded for automatic changes.
 pub const BELFRY: &str = "belfry";
 
-/// The start of the reason of an import's hold. Another scheduler does the work while that hold lasts.
-pub const IMPORTED: &str = "imported from ";
-
 /// Number of holds that callers may put on one schedule.
 pub const HOLDS_MAX: usize = 8;
+
+/// The purpose of a hold. The numbers are stored.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum HoldKind {
+    /// A person or the cluster wants no runs.
+    Plain = 1,
+    /// Another scheduler does the work of an imported schedule.
+    Import = 2,
+    /// A command is taking the work over from that scheduler.
+    TakeOver = 3,
+    /// A command is giving the work back to that scheduler.
+    GiveBack = 4,
+}
+
+impl HoldKind {
+    /// The kind of a stored number.
+    pub fn from_number(number: u32) -> Option<Self> {
+        [Self::Plain, Self::Import, Self::TakeOver, Self::GiveBack]
+            .into_iter()
+            .find(|kind| *kind as u32 == number)
+    }
+
+    /// The kind of a hold of feature level 9 or lower, which had only the words that an import wrote.
+    pub fn by_words(reason: &str) -> Self {
+        match (reason.starts_with("imported from "), reason.contains("; the hand-over is open: ")) {
+            (false, false) => Self::Plain,
+            (true, false) => Self::Import,
+            (true, true) => Self::TakeOver,
+            (false, true) => Self::GiveBack,
+        }
+    }
+
+    /// Reports whether a command is moving the work from one scheduler to the other.
+    pub fn is_hand_over(self) -> bool {
+        matches!(self, Self::TakeOver | Self::GiveBack)
+    }
+}
 
 /// One reason for which a schedule is paused.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -328,6 +362,8 @@ pub struct Hold {
     pub since: UnixMillis,
     /// Its end, if it ends by itself.
     pub until: Option<UnixMillis>,
+    /// Its purpose, if it was set at feature level 10 or later. Read it by [`Hold::purpose`].
+    pub kind: Option<HoldKind>,
 }
 
 /// The pause of a schedule: the time in which any hold lasts. It has the words and the end of the longest hold.
@@ -341,6 +377,8 @@ pub struct Pause {
     pub paused_at: UnixMillis,
     /// End of the pause, if it ends by itself. Instants from it on are not skipped.
     pub until: Option<UnixMillis>,
+    /// The kind of the longest hold.
+    pub kind: Option<HoldKind>,
     /// Number of instants that it has skipped so far.
     pub skipped: u64,
     /// All holds, oldest first. Empty if the fields above describe the only one, as always below feature level 7.
@@ -348,8 +386,8 @@ pub struct Pause {
 }
 
 impl From<Hold> for Pause {
-    fn from(Hold { reason, actor, since, until }: Hold) -> Self {
-        Self { reason, actor, paused_at: since, until, skipped: 0, several: Vec::new() }
+    fn from(Hold { reason, actor, since, until, kind }: Hold) -> Self {
+        Self { reason, actor, paused_at: since, until, kind, skipped: 0, several: Vec::new() }
     }
 }
 
@@ -362,6 +400,7 @@ impl Pause {
             actor,
             since: self.paused_at,
             until: self.until,
+            kind: self.kind,
         });
         let holds = self.several.iter().cloned().chain(only);
         holds.filter(|hold| hold.until.is_none_or(|until| now < until)).collect()
@@ -399,7 +438,8 @@ impl Pause {
 
     /// Reports whether it has the hold of an import.
     pub fn is_of_import(&self) -> bool {
-        self.reason.starts_with(IMPORTED) || self.several.iter().any(|hold| hold.reason.starts_with(IMPORTED))
+        let holds = self.holds_at(UnixMillis(i64::MIN));
+        holds.iter().any(|hold| matches!(hold.purpose(), HoldKind::Import | HoldKind::TakeOver))
     }
 
     /// Reports whether the hold of a person covers an instant.
@@ -515,6 +555,11 @@ impl From<Option<(RunId, UnixMillis)>> for LastRun {
 }
 
 impl Hold {
+    /// Its kind, also if an older release has set it.
+    pub fn purpose(&self) -> HoldKind {
+        self.kind.unwrap_or_else(|| HoldKind::by_words(&self.reason))
+    }
+
     /// Reports whether the cluster set it by itself, after failures.
     pub fn is_automatic(&self) -> bool {
         self.actor == BELFRY

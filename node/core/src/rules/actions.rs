@@ -27,8 +27,8 @@ impl Step<'_> {
                 self.update_schedule(key, expected, definition, retime, calendars)
             }
             Action::DeleteSchedule { key, expected, dismiss } => self.delete_schedule(key, expected, dismiss),
-            Action::PauseSchedule { key, expected, reason, actor, until } => {
-                self.pause_schedule(key, expected, Hold { reason, actor, since: now, until })
+            Action::PauseSchedule { key, expected, reason, actor, until, kind } => {
+                self.pause_schedule(key, expected, Hold { reason, actor, since: now, until, kind })
             }
             Action::ResumeSchedule { key, expected, reason, missed, since, actor } => {
                 self.resume_schedule(key, expected, reason.as_deref(), (missed, since), actor)

@@ -42,6 +42,7 @@ impl World {
                     actor: "ops".into(),
                     paused_at: UnixMillis::default(),
                     until: None,
+                    kind: None,
                     skipped: 0,
                     several: Vec::new(),
                 }),
@@ -69,6 +70,7 @@ impl World {
                 reason: words.options["reason"].into(),
                 actor: "ops".into(),
                 until: instant(words.options.get("until")),
+                kind: None,
             },
             "resume" => Action::ResumeSchedule {
                 reason: words.options.get("reason").map(ToString::to_string),

@@ -417,9 +417,10 @@ impl Suspect {
                 resume_target: crate::items::paused_with(state, &schedule.key),
                 has_end: pause.until.is_some(),
                 is_automatic: pause.is_automatic(),
-                hand_over: pause.holds_at(now).iter().find_map(|hold| {
-                    Some((clipped(belfry_schedule::holds::hand_over(&hold.reason)?), hold.since))
-                }),
+                hand_over: pause
+                    .holds_at(now)
+                    .iter()
+                    .find_map(|hold| Some((crate::consequences::hand_over_command(hold)?, hold.since))),
                 actor: pause.actor.clone(),
                 reason: clipped(&pause.reason),
             }),

@@ -9,6 +9,7 @@ use belfry_core::command::{
 use belfry_core::coverage::Window;
 use belfry_core::object::ObjectName;
 use belfry_core::run::{Reason, Resolution};
+use belfry_core::schedule::HoldKind;
 use belfry_core::zones::LastPart;
 use belfry_core::{
     BackfillId, FencingToken, Generation, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis,
@@ -116,13 +117,14 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             key: encode_key(key),
             expected_revision: expected.map(|revision| revision.0),
         }),
-        Action::PauseSchedule { key, expected, reason, actor, until } => {
+        Action::PauseSchedule { key, expected, reason, actor, until, kind } => {
             Wire::PauseSchedule(pb::PauseSchedule {
                 key: encode_key(key),
                 expected_revision: expected.map(|revision| revision.0),
                 reason: reason.clone(),
                 actor: actor.clone(),
                 until_unix_ms: until.map(|until| until.0),
+                kind: kind.map_or(0, |kind| kind as u32),
             })
         }
         Action::ResumeSchedule { key, expected, reason, missed, since, actor } => {
@@ -358,6 +360,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
             reason: pause.reason,
             actor: pause.actor,
             until: pause.until_unix_ms.map(UnixMillis),
+            kind: HoldKind::from_number(pause.kind),
         },
         Wire::ResumeSchedule(resume) => Action::ResumeSchedule {
             key: decode_key(resume.key)?,

@@ -169,7 +169,7 @@ mod tests {
         fn a_message_is_read_as_it_was_written(
             reason in ".{0,200}", actor in ".{0,3}", paused_unix_ms: i64, until_unix_ms: Option<i64>, skipped: u64,
         ) {
-            let pause = pb::Pause { reason, actor, paused_unix_ms, until_unix_ms, skipped, holds: Vec::new() };
+            let pause = pb::Pause { reason, actor, paused_unix_ms, until_unix_ms, skipped, ..Default::default() };
             prop_assert_eq!(read(&pause.encode_to_vec()).ok(), Some(pause));
         }
 

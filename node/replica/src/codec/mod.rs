@@ -308,6 +308,7 @@ mod tests {
                     reason: "why".into(),
                     actor: "me".into(),
                     until: Some(UnixMillis(45_000)),
+                    kind: None,
                 },
             ),
             (30_000, Action::Fire(vec![detailed(30_000, Freeze::Open)])),
@@ -361,6 +362,7 @@ mod tests {
             actor: "ops".into(),
             paused_at: UnixMillis(0),
             until: None,
+            kind: None,
             skipped: 0,
             several: Vec::new(),
         };
@@ -424,6 +426,7 @@ mod tests {
                     reason: "why".into(),
                     actor: "me".into(),
                     until: None,
+                    kind: None,
                 },
             ),
             (35_000, resume(key(), ResumeMissed::Skip)),

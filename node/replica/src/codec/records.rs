@@ -12,7 +12,7 @@ use belfry_core::run::{
     Blocked, Cancellation, Ending, Keys, Lease, OutputFile, Reason, Repeated, Report, Retrying, Run,
     RunState, Series, Trigger, Verdict,
 };
-use belfry_core::schedule::{Counters, Hold, LastRun, Pause, Rare, Schedule};
+use belfry_core::schedule::{Counters, Hold, HoldKind, LastRun, Pause, Rare, Schedule};
 use belfry_core::state::{BlockKind, Record, Restore, Totals};
 use belfry_core::zones::{ZoneChange, ZoneData, ZoneMove};
 use belfry_core::{
@@ -525,6 +525,7 @@ pub(super) fn encode_pause(pause: &Pause) -> pb::Pause {
         actor: pause.actor.clone(),
         paused_unix_ms: pause.paused_at.0,
         until_unix_ms: pause.until.map(|until| until.0),
+        kind: pause.kind.map_or(0, |kind| kind as u32),
         skipped: pause.skipped,
         holds: pause.several.iter().map(|hold| encode_pause(&hold.clone().into())).collect(),
     }
@@ -536,12 +537,14 @@ pub(super) fn decode_pause(pause: pb::Pause) -> Pause {
         actor: hold.actor,
         since: UnixMillis(hold.paused_unix_ms),
         until: hold.until_unix_ms.map(UnixMillis),
+        kind: HoldKind::from_number(hold.kind),
     };
     Pause {
         reason: pause.reason,
         actor: pause.actor,
         paused_at: UnixMillis(pause.paused_unix_ms),
         until: pause.until_unix_ms.map(UnixMillis),
+        kind: HoldKind::from_number(pause.kind),
         skipped: pause.skipped,
         several: pause.holds.into_iter().map(hold).collect(),
     }

@@ -590,6 +590,7 @@ pub(super) mod tests {
                 reason: index.to_string(),
                 actor: "test".into(),
                 until: None,
+                kind: None,
             }
         } else {
             Action::ResumeSchedule {

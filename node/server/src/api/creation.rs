@@ -18,9 +18,10 @@ use pb::rule::Rule;
 use prost::Message as _;
 
 use super::encode::{self, NEXT_TIMES, ScheduleEncoder, ScheduleView};
+use super::older_clients::may_lack;
 use super::propose::request_key;
 use super::{Api, Freshness};
-use crate::access::{Caller, Permit};
+use crate::access::{Caller, Client, Permit};
 use crate::codec::definition::declared_timing;
 use crate::codec::normal::instant;
 use crate::errors::ApiError;
@@ -187,7 +188,7 @@ impl Api {
             found.add("schedule", "is required");
             pb::Schedule::default()
         });
-        let (schedule, pause) = self.read_new(&key, given, past, &mut found);
+        let (schedule, pause) = self.read_new(&key, given, past, caller.client(), &mut found);
         let validate_only = request.validate_only;
         let permit = caller.may(Right::Edit, &key.namespace);
         let permit = permit.map_err(|denied| NoCreation::Refused(Box::new(denied.into())));
@@ -395,11 +396,13 @@ impl Api {
         key: &ScheduleKey,
         mut given: pb::Schedule,
         past: Past,
+        client: &Client,
         found: &mut Violations,
     ) -> (pb::Schedule, Option<Pause>) {
         let pause = given.pause.take();
         let schedule = past.read(self.reader(key, &pb::Schedule::default()), given, found);
-        (schedule, pause.map(|pause| self.read_pause("schedule.pause.", &pause, found)))
+        let is_by_words = may_lack(client, Feature::HoldKinds);
+        (schedule, pause.map(|pause| self.read_pause("schedule.pause.", &pause, is_by_words, found)))
     }
 
     /// Encodes a schedule that was only validated. It has no uid and no etag.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use belfry_core::coverage::Owed;
 use belfry_core::owner::Ownership;
 use belfry_core::run::{Ending, OutputFile, Report, RunState, Trigger, Verdict};
-use belfry_core::schedule::Pause;
+use belfry_core::schedule::{HoldKind, Pause};
 use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_diagnosis::dropped::Dropped;
 use belfry_diagnosis::edits::{contradiction, ended_upstream};
@@ -339,6 +339,7 @@ fn pause(pause: &Pause) -> pb::Pause {
         pause_time: Some(timestamp(pause.paused_at)),
         until: pause.until.map(timestamp),
         skipped_count: pause.skipped,
+        kind: pause.kind.filter(|kind| *kind != HoldKind::Plain).map_or(0, |kind| kind as i32),
     }
 }
 
@@ -456,7 +457,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
             .pause
             .iter()
             .flat_map(|held| held.holds_at(now))
-            .map(|hold| pause(&hold.into()))
+            .map(|hold| pb::Pause { kind: hold.purpose() as i32, ..pause(&hold.into()) })
             .collect(),
         words: None,
         deadline: None,

@@ -49,7 +49,7 @@ pub(super) fn client_of(headers: &HeaderMap) -> Result<Client, Violations> {
 }
 
 /// Reports whether a client may be older than a feature.
-fn may_lack(client: &Client, feature: Feature) -> bool {
+pub(super) fn may_lack(client: &Client, feature: Feature) -> bool {
     client.level.unwrap_or(WITHOUT_HEADER) < feature.level()
 }
 

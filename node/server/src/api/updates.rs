@@ -466,7 +466,8 @@ impl Api {
         let mut found = Violations::default();
         // Only the cluster creates items.
         found.take("schedule.name", check_segment("schedule", &update.key.name, self.name_max()));
-        let (schedule, pause) = self.read_new(&update.key, update.given.clone(), update.past, &mut found);
+        let (schedule, pause) =
+            self.read_new(&update.key, update.given.clone(), update.past, update.permit.client(), &mut found);
         found.check()?;
         let definition = self.define(schedule)?;
         let (key, request) = (update.key.clone(), update.request.clone());

@@ -6,7 +6,7 @@ use belfry_core::command::{RequestKey, ResumeMissed, TriggerOverlap};
 use belfry_core::definition::MisfirePolicy;
 use belfry_core::params::Values;
 use belfry_core::run::{Rare, Trigger};
-use belfry_core::schedule::Pause;
+use belfry_core::schedule::{HoldKind, Pause};
 use belfry_core::{
     Action, Feature, Outcome, Rejection, Run, RunId, Schedule, ScheduleKey, State, UnixMillis,
 };
@@ -18,6 +18,7 @@ use belfry_schedule::{INVALID_FIELD, Violations};
 use super::consequences::{Flags, Foreseen, with_consequences};
 use super::creation::only_too_late;
 use super::encode::{self, NEXT_TIMES, Output, RunView};
+use super::older_clients::may_lack;
 use super::pages::PAGE_BYTES_MAX;
 use super::propose::{request_key, revision};
 use super::{Api, Freshness};
@@ -45,9 +46,13 @@ impl Api {
             reason: request.reason,
             actor: request.actor,
             until: request.until,
+            kind: request.kind,
             ..Default::default()
         };
-        let pause = self.read_pause("", &asked, &mut found);
+        // An older import pauses an existing schedule only to give it back.
+        let is_by_words =
+            HoldKind::by_words(&asked.reason).is_hand_over() && may_lack(caller.client(), Feature::HoldKinds);
+        let pause = self.read_pause("", &asked, is_by_words, &mut found);
         let key = found.take("name", names::parse_schedule(&request.name, self.name_max()));
         let Some(key) = key else { return Err(found.into()) };
         let permit = caller.may(Right::Run, &key.namespace)?;
@@ -58,9 +63,15 @@ impl Api {
             }
             Err(violations) => return Err(violations.into()),
         }
-        let Pause { reason, actor, until, .. } = pause;
-        let action =
-            Action::PauseSchedule { key: key.clone(), expected, reason, actor: caller.signed(&actor), until };
+        let Pause { reason, actor, until, kind, .. } = pause;
+        let action = Action::PauseSchedule {
+            key: key.clone(),
+            expected,
+            reason,
+            actor: caller.signed(&actor),
+            until,
+            kind,
+        };
         self.change_pause(&permit, &key, flags, request_key, action).await
     }
 
@@ -310,8 +321,14 @@ impl Api {
         })
     }
 
-    /// Reads a pause. The state machine sets its instant.
-    pub(super) fn read_pause(&self, prefix: &str, pause: &pb::Pause, found: &mut Violations) -> Pause {
+    /// Reads a pause. The state machine sets its instant. `is_by_words` lets the reason of an older client tell the kind.
+    pub(super) fn read_pause(
+        &self,
+        prefix: &str,
+        pause: &pb::Pause,
+        is_by_words: bool,
+        found: &mut Violations,
+    ) -> Pause {
         let limits = self.0.limits.of_declarations();
         belfry_schedule::read_pause(prefix, (&pause.actor, &pause.reason), &limits, found);
         let until = pause.until.as_ref().map(|until| match instant(until) {
@@ -325,7 +342,17 @@ impl Api {
             }
         });
         let (reason, actor) = (pause.reason.clone(), pause.actor.clone());
-        Pause { reason, actor, until, ..Pause::default() }
+        let kind = match u32::try_from(pause.kind).ok().and_then(HoldKind::from_number) {
+            Some(kind) => kind,
+            None if pause.kind != 0 => {
+                found.add(format_args!("{prefix}kind"), "must be PLAIN, IMPORT, TAKE_OVER or GIVE_BACK");
+                HoldKind::Plain
+            }
+            None if is_by_words => HoldKind::by_words(&reason),
+            None => HoldKind::Plain,
+        };
+        let kind = self.0.replica.read(|state| state.has(Feature::HoldKinds)).then_some(kind);
+        Pause { reason, actor, until, kind, ..Pause::default() }
     }
 
     /// Pauses or resumes a schedule. A check shows it with the new pause, and with the etag that it still has.

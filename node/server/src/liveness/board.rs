@@ -538,8 +538,14 @@ mod tests {
         let fire = Action::Fire(vec![FireGroup { nominal_at: at(1), fires }]);
         assert_eq!(then(10, fire), [TransitionKind::Raised(Fault::Overdue)]);
         let (key, actor) = (ScheduleKey::new("n", "s1"), "ann".to_owned());
-        let pause =
-            Action::PauseSchedule { key, expected: None, reason: "r".into(), actor, until: Some(at(12)) };
+        let pause = Action::PauseSchedule {
+            key,
+            expected: None,
+            reason: "r".into(),
+            actor,
+            until: Some(at(12)),
+            kind: None,
+        };
         assert_eq!(then(11, pause), []);
         assert_eq!(board.document()["overdue_count"], 0);
         then(12, Action::EndPauses(vec![ScheduleId(1)]));

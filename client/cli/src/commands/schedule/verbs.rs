@@ -231,6 +231,7 @@ pub(crate) async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Fai
         request_id: args.request.id(),
         validate_only: flags.validate_only,
         explain: flags.explain,
+        kind: pb::pause::Kind::Unspecified.into(),
         until,
     };
     let check = async |name: &String, flags| client.pause_schedule(request(name, flags)).await;

@@ -159,6 +159,7 @@ impl Outage {
                     reason: String::new(),
                     actor: String::new(),
                     until,
+                    kind: None,
                 });
             }
         }

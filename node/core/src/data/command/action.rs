@@ -18,7 +18,7 @@ use crate::data::owner::{Declare, Standing};
 use crate::data::recovery::LostHistory;
 use crate::data::repair::Plan;
 use crate::data::run::Resolution;
-use crate::data::schedule::Pause;
+use crate::data::schedule::{HoldKind, Pause};
 use crate::data::zones::LastPart;
 
 /// The change that a command makes.
@@ -75,6 +75,8 @@ pub enum Action {
         actor: String,
         /// Instant at which the pause ends by itself.
         until: Option<UnixMillis>,
+        /// The purpose of the hold. Feature level 10.
+        kind: Option<HoldKind>,
     },
     /// Ends a pause.
     ResumeSchedule {

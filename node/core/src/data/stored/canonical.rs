@@ -132,6 +132,9 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             }),
         Record::Schedule(schedule) => {
             let holds = schedule.pause.as_ref().map_or(&[][..], |pause| &pause.several);
+            let kinds =
+                schedule.pause.iter().map(|pause| pause.kind).chain(holds.iter().map(|hold| hold.kind));
+            let kinds: Vec<_> = kinds.collect();
             out.unless_default(
                 70,
                 schedule.handed_until.0.wrapping_sub(schedule.watermark.0),
@@ -168,6 +171,9 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             })
             .unless_default(130, schedule.rare().ownership.as_deref(), |out, it| {
                 out.option(it, write_ownership)
+            })
+            .unless_default(204, kinds.iter().flatten().count(), |out, _count| {
+                out.each(kinds.iter(), |out, kind| out.number(kind.map_or(0, |kind| kind as u64)))
             })
             .unless_default(72, holds, |out, holds| {
                 out.each(holds.iter(), |out, hold| {

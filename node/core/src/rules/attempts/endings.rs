@@ -148,7 +148,7 @@ impl Step<'_> {
         // The hold joins a pause whose time is up, too: instants inside it may have no rows yet.
         let last = declared.pause.as_ref().and_then(|pause| pause.until).map(|until| UnixMillis(until.0 - 1));
         let since = last.map_or(self.now, |last| last.min(self.now));
-        let hold = Hold { reason, actor: BELFRY.to_owned(), since, until: None };
+        let hold = Hold { reason, actor: BELFRY.to_owned(), since, until: None, kind: None };
         let Ok(pause) = self.state.pause_with(schedule, hold) else { return };
         self.set_pause(schedule, Some(pause));
         self.state.slot_mut(schedule).schedule.revision = self.revision();

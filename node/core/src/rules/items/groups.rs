@@ -211,9 +211,9 @@ impl Step<'_> {
         let is_paused = self.state.slots[&id].schedule.pause.is_some();
         match action {
             Action::DeleteSchedule { .. } => self.may_end_timing(id),
-            Action::PauseSchedule { reason, actor, until, .. } => {
-                let hold =
-                    Hold { reason: reason.clone(), actor: actor.clone(), since: self.now, until: *until };
+            Action::PauseSchedule { reason, actor, until, kind, .. } => {
+                let (reason, actor) = (reason.clone(), actor.clone());
+                let hold = Hold { reason, actor, since: self.now, until: *until, kind: *kind };
                 self.may_pause(id, hold).map(drop)
             }
             Action::ResumeSchedule { reason, missed, .. } if is_paused => {

@@ -244,7 +244,7 @@ impl State {
         let mut holds = former.holds_at(hold.since);
         let is_full = holds.len() >= HOLDS_MAX && (hold.actor != BELFRY || holds.len() > HOLDS_MAX);
         match holds.iter_mut().find(|other| other.actor == hold.actor && other.reason == hold.reason) {
-            Some(same) => same.until = hold.until,
+            Some(same) => (same.until, same.kind) = (hold.until, hold.kind),
             None if is_full => return Err(Rejection::TooManyHolds { key: schedule.key.clone() }),
             None => holds.push(hold),
         }

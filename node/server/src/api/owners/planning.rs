@@ -129,7 +129,7 @@ impl Api {
     /// The pause of a schedule that a roll-back creates again. Any former pause has gone with the deletion.
     fn pause_of_recreated(&self) -> Pause {
         let given = pb::Pause { reason: "created again by a roll-back".to_owned(), ..Default::default() };
-        self.read_pause("", &given, &mut Violations::default())
+        self.read_pause("", &given, false, &mut Violations::default())
     }
 
     fn plan_put(

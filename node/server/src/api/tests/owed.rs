@@ -268,20 +268,45 @@ async fn an_account_gets_the_report_and_the_verdict_on_all_of_its_namespaces() {
 }
 
 /// A schedule that an import has paused, and that has skipped two instants. The tests of hand-overs begin with it.
-async fn imported(reason: &str) -> Desk {
+async fn imported(reason: &str, kind: pb::pause::Kind) -> Desk {
     let desk = Desk::start(|_| {}).await;
-    let pause = pb::PauseScheduleRequest { name: NAME.into(), reason: reason.into(), ..Default::default() };
+    let (reason, kind) = (reason.into(), kind.into());
+    let pause = pb::PauseScheduleRequest { name: NAME.into(), reason, kind, ..Default::default() };
     desk.alone.schedules().pause_schedule(pause).await.unwrap();
     pass(&desk.alone, MINUTE).await;
     pass(&desk.alone, MINUTE).await;
     desk
 }
 
+#[belfry_limit::test(paused)]
+async fn the_words_of_a_pause_make_no_trigger_a_trial() {
+    let reason = "imported from the old system, check first";
+    let mut desk = Box::pin(imported(reason, pb::pause::Kind::Unspecified)).await;
+    desk.alone.trigger(NAME).await;
+    let failed = desk.work(false).await;
+    assert!(actions(&desk.why(&failed).await.steps).contains(&Do::Repair));
+    assert_eq!(desk.verdict().await.0, [Cause::Failing]);
+    desk.alone.stop().await;
+}
+
+#[test]
+fn nodes_and_clients_read_the_words_of_an_older_hold_alike() {
+    let open = |state| belfry_schedule::holds::of_hand_over(state, "belfry import", "web-1");
+    let reasons =
+        ["audit".into(), "imported from crontab".into(), open("imported from crontab"), open("given back")];
+    for (reason, number) in reasons.into_iter().zip(1..) {
+        assert_eq!(belfry_core::schedule::HoldKind::by_words(&reason) as i32, number);
+        assert_eq!(
+            belfry_schedule::holds::kind_of(&pb::Pause { reason, ..Default::default() }) as i32,
+            number
+        );
+    }
+}
+
 /// TRIED-1
 #[belfry_limit::test(paused)]
 async fn a_failed_trial_of_an_import_leaves_nothing_to_repair() {
-    assert_eq!(belfry_schedule::holds::IMPORTED, belfry_core::schedule::IMPORTED);
-    let mut desk = Box::pin(imported("imported from crontab")).await;
+    let mut desk = Box::pin(imported("cron still runs it", pb::pause::Kind::Import)).await;
     desk.alone.trigger(NAME).await;
     let trial = desk.work(false).await;
     assert!(!actions(&desk.why(&trial).await.steps).contains(&Do::Repair));
@@ -304,12 +329,9 @@ async fn a_failed_trial_of_an_import_leaves_nothing_to_repair() {
 /// THEIRS-1, HANDS-3
 #[belfry_limit::test(paused)]
 async fn an_open_hand_over_is_reported_and_its_resume_runs_only_the_time_after_it() {
-    let mut desk = Box::pin(imported(&belfry_schedule::holds::of_hand_over(
-        "imported from crontab",
-        "belfry import",
-        "web-1",
-    )))
-    .await;
+    // A CLI of level 9 states no kind.
+    let reason = belfry_schedule::holds::of_hand_over("imported from crontab", "belfry import", "web-1");
+    let mut desk = Box::pin(imported(&reason, pb::pause::Kind::Unspecified)).await;
     let since = desk.alone.clock.now().0;
     pass(&desk.alone, MINUTE).await;
     assert_eq!(desk.verdict().await, (vec![Cause::OpenHandOver], false));
@@ -330,6 +352,10 @@ async fn an_open_hand_over_is_reported_and_its_resume_runs_only_the_time_after_i
     let too_early = resume(Some(since - 3_600_000), false).await.unwrap_err();
     assert!(too_early.message().contains("belfry backfill create"), "{too_early:?}");
     resume(Some(since), false).await.unwrap();
+    let mut audit = pb::audit_service_client::AuditServiceClient::new(desk.alone.channel.clone());
+    let request = pb::ListChangesRequest { parent: "namespaces/-".into(), ..Default::default() };
+    let change = audit.list_changes(request).await.unwrap().into_inner().changes.remove(0);
+    assert_eq!(change.since_time, Some(belfry_schedule::timestamp(since)));
 
     let grants = desk.hand.take(1).await;
     assert_eq!(grants[0].nominal_unix_ms - grants[0].window_start_unix_ms, 60_000);
