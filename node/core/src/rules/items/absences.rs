@@ -89,6 +89,25 @@ impl State {
             && !self.overlooks_gaps()
     }
 
+    /// Reports whether an item has periods in its present pause, which a resume may still ask for.
+    pub(super) fn may_make_up_pause(&self, item: &Schedule) -> bool {
+        item.pause.as_ref().is_some_and(|pause| pause.skipped > 0) && self.owes_gaps(item)
+    }
+
+    /// Reports whether a removed item knows more of its absence than its group does, while its name may return.
+    ///
+    /// `lyon` is off the list from Monday on, and a person runs its Tuesday by hand. A new `lyon` would owe that day again.
+    pub(super) fn is_needed_for_return(&self, item: &Schedule) -> bool {
+        let group = &self.slots[&self.declared(item.id)].schedule;
+        let Some(left_at) = item.item().and_then(|name| group.rare().departed.get(name)) else {
+            return false;
+        };
+        let periods = self.periods_alone(item.id);
+        let mut absence = periods.spans(Window::new(*left_at, item.handed_until));
+        self.may_make_up_pause(item)
+            || (self.owes_gaps(group) && absence.any(|span| span.kind != PeriodKind::Cancelled))
+    }
+
     /// The time that a name owes if it returns to a group now.
     pub fn absence_of(&self, group: &Schedule, name: &str) -> Option<Window> {
         let absence = Window::new(*group.rare().departed.get(name)?, group.handed_until);

@@ -273,7 +273,8 @@ impl Step<'_> {
         // The clock may be behind the last instant of the group, and downstream runs would wait for the item's row of it.
         let now = self.now;
         self.now = now.max(watermark);
-        let made = self.create_schedule(key.clone(), uid, definition, next_fire_at, timed_with, pause);
+        let made =
+            self.create_schedule(key.clone(), uid, definition, next_fire_at, timed_with, pause.clone());
         self.now = now;
         if made.is_err() {
             return self.leave_out(key);
@@ -286,6 +287,10 @@ impl Step<'_> {
         if let Some(absence) = absence {
             self.state.hand_out(id, absence.end);
             self.owe_absence(group_id, id, &[absence]);
+            if pause.is_some() {
+                // The pause keeps its start, so that a resume can make up for all of it.
+                self.set_pause(id, pause);
+            }
         }
         if !occurrences.is_empty() {
             self.state.set_occurrences(id, occurrences);

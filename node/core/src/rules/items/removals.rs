@@ -95,7 +95,8 @@ impl Step<'_> {
         self.state.enter_lane(run);
         self.cancel_because(run, WAS_REMOVED);
         let item = &self.state.slots[&id].schedule;
-        if item.definition.liveness.owes == Owes::Latest || !self.state.has_unfinished_periods(id) {
+        let must_stay = self.state.has_unfinished_periods(id) || self.state.is_needed_for_return(item);
+        if item.definition.liveness.owes == Owes::Latest || !must_stay {
             self.move_next(id, None);
             self.mark_deleted(id);
         }
@@ -153,7 +154,7 @@ impl State {
         if !self.has(Feature::KeptItems) {
             return false;
         }
-        if self.retires_on_removal(item) {
+        if self.retires_on_removal(item) || self.may_make_up_pause(item) {
             return true;
         }
         let may_stay = !item.definition.has_roster() || item.definition.liveness.owes == Owes::Each;
