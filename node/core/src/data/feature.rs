@@ -181,7 +181,7 @@ features! {
     OwnPeriods = 10,
     /// A repair gives waiting runs and retries the current definition.
     MendedRuns = 10,
-    /// A backfill or a repair that is over begins no further attempt.
+    /// A backfill or a repair that is over begins no further attempt, and releases no downstream run without its input.
     FinalStops = 10,
     /// Under `each` and one run at a time, missed instants go before punctual ones.
     OldestFirst = 10,

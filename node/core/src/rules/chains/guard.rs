@@ -162,6 +162,18 @@ impl Guard<'_> {
         run.attempt.0 > 0 || stored.is_some_and(|stretch| stretch.kind == PeriodKind::Failed)
     }
 
+    /// Reports whether the command of a backfill's run was to make its input, too, and has left it out.
+    ///
+    /// A backfill of 2025 takes `load` and `publish`, which were created in 2026. A person cancels that of `load` in March. Time
+    /// before a creation needs no run, so `publish` would go on with April.
+    fn is_left_without_input(&self, named: &Named<'_>, run: &Run, input: Window) -> bool {
+        let Trigger::Backfill(own) = run.trigger else { return false };
+        let asked_at = self.state.backfill(own).map(|it| it.created.at);
+        !self.state.work_outlasts_stops()
+            && named.periods.spans(input).all(|span| span.kind == PeriodKind::Before)
+            && self.state.backfills_of(named.schedule.id).any(|it| Some(it.created.at) == asked_at)
+    }
+
     /// The wait of a run for one schedule, or the reason to skip it.
     fn by_link(&self, named: &Named<'_>, run: &Run) -> Result<Option<Wait>, Reason> {
         let other = named.schedule;
@@ -194,6 +206,9 @@ impl Guard<'_> {
         let ahead = backfill.flatten().map(|it| Window::of_range(it.cursor.next(), it.until_at));
         if ahead.is_some_and(|ahead| !ahead.within(Window::new(own.start, newest)).is_empty()) {
             return wait(newest, Obstacle::Backfill);
+        }
+        if is_backfill && named.gives_instants && self.is_left_without_input(named, run, input) {
+            return Err(Reason::AfterExcused);
         }
         let is_lenient = !is_backfill && both_owe_latest(self.schedule, other);
         // The row may come from a former upstream schedule, whose instants this one does not have.

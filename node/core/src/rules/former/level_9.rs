@@ -33,8 +33,8 @@ impl State {
         !self.has(Feature::MendedRuns)
     }
 
-    /// Reports whether a run that has begun gets all its attempts although its backfill is over.
-    pub(crate) fn retries_outlast_stops(&self) -> bool {
+    /// Reports whether work goes on after the end of its backfill: the retries of a run, and the backfills downstream.
+    pub(crate) fn work_outlasts_stops(&self) -> bool {
         !self.has(Feature::FinalStops)
     }
 

@@ -392,7 +392,7 @@ impl State {
     /// Reports whether a run gets no further attempt, because its backfill is over. An attempt that only follows the work of a
     /// receiver starts nothing, so it goes on.
     pub(crate) fn is_stopped(&self, run: &Run) -> bool {
-        self.is_abandoned(run.id) && self.followed_at(run).is_none() && !self.retries_outlast_stops()
+        self.is_abandoned(run.id) && self.followed_at(run).is_none() && !self.work_outlasts_stops()
     }
 
     /// Makes room for one more backfill among the ended ones.
