@@ -229,6 +229,8 @@ impl Witness {
         let book = &self.books[name];
         let is_asked_for = |at: u64| {
             self.forced.contains(&run.id)
+                // The trigger of a one-off takes its period while a rerun of that is UNKNOWN.
+                || (run.trigger == Trigger::Manual && book.at(at).was_lost)
                 // The forecast of a repeat or a backfill asks about work in doubt.
                 || (book.at(at).is_merged && run.is_remedy() && !offer.is_repair)
                 || (offer.backfill == Some(BackfillMode::Reprocess) && book.at(at).may_redo)
