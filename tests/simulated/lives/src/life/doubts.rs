@@ -55,14 +55,17 @@ impl Life {
         let owed = periods.ending_in(range).filter(|span| span.kind.is_failed_or_missed());
         let is_done = |period: &Window| schedule.has_open_doubt(*period) && self.is_done(&name, *period);
         let (done, undone): (Vec<_>, Vec<_>) = owed.flat_map(Stretch::periods).partition(is_done);
-        // A former level has merged these periods into one. If it is done in part, the person can only run it whole.
-        let is_merged =
-            |period: &Window| schedule.has_open_doubt(*period) && instants_in(*period).count() > 1;
-        let merged: Vec<_> = undone.into_iter().filter(is_merged).collect();
-        if self.ordinary.is_some() && self.first_level < self.last_level {
-            merged.into_iter().for_each(|period| self.effects().permit_redo(&name, period));
-        }
+        let doubted: Vec<_> = undone.into_iter().filter(|period| schedule.has_open_doubt(*period)).collect();
+        doubted.into_iter().for_each(|period| self.permit_whole(&name, period));
         done.into_iter().try_for_each(|it| self.obey(&format!("repair {name} {} mode=done", only(it.end))))
+    }
+
+    /// Lets a period that a former level has made of several instants run whole, although a part of it may be done.
+    fn permit_whole(&mut self, name: &str, period: Window) {
+        if self.ordinary.is_some() && self.first_level < self.last_level && instants_in(period).count() > 1 {
+            self.effects().permit_redo(name, period);
+            self.effects().permit_double(name, period);
+        }
     }
 
     /// Records the restored periods as done, as far as they are.
@@ -82,7 +85,7 @@ impl Life {
         let named = step.command.split(' ').find_map(|word| word.strip_prefix("default/")).map(key);
         let is_restored = step.command.contains(" --restored ");
         let range = if is_restored { Window::ALL } else { range_of(step) };
-        let mut lines = Vec::new();
+        let (mut lines, mut checked) = (Vec::new(), Vec::new());
         for schedule in self.schedules().filter(|it| named.as_ref().is_none_or(|key| it.key.is_within(key))) {
             let name = &schedule.key.name;
             let parts = self
@@ -95,10 +98,12 @@ impl Life {
                 let restored = schedule.coverage().into_iter().flat_map(|it| it.restored_in(range));
                 lines.extend(restored.flat_map(Stretch::periods).map(|period| {
                     let mode = if self.is_done(name, period) { " mode=done" } else { "" };
+                    checked.push((name.clone(), period));
                     format!("repair {name} {} restored=yes{mode}", only(period.end))
                 }));
             }
         }
+        checked.iter().for_each(|(name, period)| self.permit_whole(name, *period));
         lines.iter().try_for_each(|line| self.answer_plan(line).and_then(|()| self.obey(line)))
     }
 

@@ -57,13 +57,13 @@ impl Life {
             return Ok(());
         }
         let Some(declared) = self.named(name) else { return Ok(()) };
+        let group = declared.key.name.clone();
         let is_wanted =
             |it: &&belfry_core::Schedule| !it.is_group() && item.is_none_or(|item| it.item() == Some(item));
         let all = self.state().items_under(declared).chain([declared]).filter(is_wanted);
         for name in all.map(|it| it.key.name.clone()).collect::<Vec<_>>() {
             for at in instants_in(gap) {
-                // The item that has stayed shows whether the whole list was paused.
-                let is_paused = item.is_some() && self.effects().is_given_up(&name.replace("@q", "@p"), at);
+                let is_paused = item.is_some() && self.effects().is_given_up(&group, at);
                 self.effects().instant(&name, at, is_paused);
             }
         }

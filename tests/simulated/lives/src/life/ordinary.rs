@@ -72,15 +72,19 @@ impl Life {
     /// Notes the instant of a timing for its schedule or item, and for all that follow it.
     pub(super) fn note_instant(&mut self, at: u64) {
         let has_it = |it: &&belfry_core::Schedule| {
-            !it.is_group() && !it.is_removed() && second(it.watermark) == at && second(it.created_at) < at
+            !it.is_removed() && second(it.watermark) == at && second(it.created_at) < at
         };
         let all = self.schedules().filter(has_it).map(|it| {
             let is_paused = it.pause.as_ref().is_some_and(|pause| pause.covers(it.watermark));
-            (it.key.name.clone(), is_paused)
+            (it.key.name.clone(), it.is_group(), is_paused)
         });
         let all: Vec<_> = all.collect();
-        if let Some(ordinary) = &mut self.ordinary {
-            all.into_iter().for_each(|(name, is_paused)| ordinary.effects.instant(&name, at, is_paused));
+        let Some(ordinary) = &mut self.ordinary else { return };
+        for (name, is_group, is_paused) in all {
+            match is_group {
+                true => ordinary.effects.instant_of_group(&name, at, is_paused),
+                false => ordinary.effects.instant(&name, at, is_paused),
+            }
         }
     }
 

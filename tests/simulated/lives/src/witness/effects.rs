@@ -104,6 +104,11 @@ impl Effects {
         period.is_excused |= is_paused;
     }
 
+    /// Notes whether a whole list was paused at an instant. That excuses the items that it lacks, too.
+    pub(crate) fn instant_of_group(&mut self, name: &str, at: u64, is_paused: bool) {
+        self.period(name, at).is_excused |= is_paused;
+    }
+
     pub(crate) fn excuse(&mut self, name: &str, window: Window) {
         instants_in(window).for_each(|at| self.period(name, at).is_excused = true);
     }
