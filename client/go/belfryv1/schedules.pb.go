@@ -651,30 +651,30 @@ type Pause_Kind int32
 
 const (
 	Pause_KIND_UNSPECIFIED Pause_Kind = 0 // PLAIN
-	Pause_KIND_PLAIN       Pause_Kind = 1
+	Pause_PLAIN            Pause_Kind = 1
 	// Another scheduler does the work of an imported schedule. A trigger is a trial, whose failure needs no repair.
-	Pause_KIND_IMPORT Pause_Kind = 2
+	Pause_IMPORT Pause_Kind = 2
 	// As IMPORT, while a command takes the work over from that scheduler.
-	Pause_KIND_TAKE_OVER Pause_Kind = 3
+	Pause_TAKE_OVER Pause_Kind = 3
 	// A command gives the work back to that scheduler.
-	Pause_KIND_GIVE_BACK Pause_Kind = 4
+	Pause_GIVE_BACK Pause_Kind = 4
 )
 
 // Enum value maps for Pause_Kind.
 var (
 	Pause_Kind_name = map[int32]string{
 		0: "KIND_UNSPECIFIED",
-		1: "KIND_PLAIN",
-		2: "KIND_IMPORT",
-		3: "KIND_TAKE_OVER",
-		4: "KIND_GIVE_BACK",
+		1: "PLAIN",
+		2: "IMPORT",
+		3: "TAKE_OVER",
+		4: "GIVE_BACK",
 	}
 	Pause_Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED": 0,
-		"KIND_PLAIN":       1,
-		"KIND_IMPORT":      2,
-		"KIND_TAKE_OVER":   3,
-		"KIND_GIVE_BACK":   4,
+		"PLAIN":            1,
+		"IMPORT":           2,
+		"TAKE_OVER":        3,
+		"GIVE_BACK":        4,
 	}
 )
 
@@ -5919,7 +5919,7 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x0finitial_backoff\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0einitialBackoff\x12:\n" +
 	"\vmax_backoff\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"maxBackoff\x12.\n" +
-	"\x13non_retryable_codes\x18\x04 \x03(\x05R\x11nonRetryableCodes\"\xfc\x02\n" +
+	"\x13non_retryable_codes\x18\x04 \x03(\x05R\x11nonRetryableCodes\"\xe8\x02\n" +
 	"\x05Pause\x12\x1e\n" +
 	"\x06reason\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x06reason\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12A\n" +
@@ -5928,14 +5928,14 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x05until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12+\n" +
 	"\rskipped_count\x18\x05 \x01(\x04B\x06\u0083\x1c\x02\x18\x01R\fskippedCount\x124\n" +
 	"\x04kind\x18\xc8\x01 \x01(\x0e2\x15.belfry.v1.Pause.KindB\b\u0083\x1c\x048\n" +
-	"@\x01R\x04kind\"e\n" +
+	"@\x01R\x04kind\"Q\n" +
 	"\x04Kind\x12\x14\n" +
-	"\x10KIND_UNSPECIFIED\x10\x00\x12\x0e\n" +
+	"\x10KIND_UNSPECIFIED\x10\x00\x12\t\n" +
+	"\x05PLAIN\x10\x01\x12\n" +
 	"\n" +
-	"KIND_PLAIN\x10\x01\x12\x0f\n" +
-	"\vKIND_IMPORT\x10\x02\x12\x12\n" +
-	"\x0eKIND_TAKE_OVER\x10\x03\x12\x12\n" +
-	"\x0eKIND_GIVE_BACK\x10\x04\"\xc8\v\n" +
+	"\x06IMPORT\x10\x02\x12\r\n" +
+	"\tTAKE_OVER\x10\x03\x12\r\n" +
+	"\tGIVE_BACK\x10\x04\"\xc8\v\n" +
 	"\x0eScheduleStatus\x129\n" +
 	"\n" +
 	"next_times\x18\x01 \x03(\v2\x1a.google.protobuf.TimestampR\tnextTimes\x12L\n" +

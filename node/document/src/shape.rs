@@ -29,7 +29,7 @@ const SHAPES: [(&str, &str); 35] = [
     ),
     ("Param", "name default_value required? choices?"),
     ("Liveness", "start_grace success_within disabled warn_after owes done_within?"),
-    ("Pause", "reason actor pause_time until skipped_count"),
+    ("Pause", "reason actor pause_time until skipped_count kind?"),
     (
         "ScheduleStatus",
         "next_times ledger_complete_time due_count running_count succeeded_count unsuccessful_count \

@@ -333,13 +333,14 @@ fn ownership(ownership: &Ownership) -> pb::Ownership {
 }
 
 fn pause(pause: &Pause) -> pb::Pause {
+    let kind = pause.kind.unwrap_or_else(|| HoldKind::by_words(&pause.reason));
     pb::Pause {
         reason: pause.reason.clone(),
         actor: pause.actor.clone(),
         pause_time: Some(timestamp(pause.paused_at)),
         until: pause.until.map(timestamp),
         skipped_count: pause.skipped,
-        kind: pause.kind.filter(|kind| *kind != HoldKind::Plain).map_or(0, |kind| kind as i32),
+        kind: if kind == HoldKind::Plain { 0 } else { kind as i32 },
     }
 }
 
