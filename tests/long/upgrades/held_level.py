@@ -211,6 +211,8 @@ def hold_for_a_week(released: str, new: str) -> None:
         cluster.set_clock(hour(0.5))
         shop = Shop(cluster)
         shop.work(1)
+        # The release gives this schedule the two policies that merge.
+        cluster.run("schedule create yearly --cron '0 0 1 1 *' --owes each --command true")
         ids, (old_level, _) = cluster.voters(), levels(cluster)
         cluster.program = new
 
@@ -246,10 +248,8 @@ def hold_for_a_week(released: str, new: str) -> None:
         cluster.start(cluster.nodes)
         assert cluster.wait_for_cause("LEVEL_HELD")["since"] == concern["since"]
 
-        # Under the held level, this schedule gets the two policies that merge.
-        cluster.run("schedule create yearly --cron '0 0 1 1 *' --owes each --command true")
-        raised = cluster.call("cluster raise-level")
-        note = " ".join(raised.stderr.split()).partition("default/yearly owes each period, and still merges periods.")[2]
+        printed = " ".join(cluster.call("cluster raise-level").stderr.split())
+        note = printed.partition("default/yearly owes each period, and still merges periods.")[2]
         cluster.run(note.split("`")[1].removeprefix("belfry "))
         assert "BUFFER_ALL" in cluster.run("schedule get yearly --output json")
         cluster.wait_for_end_of("LEVEL_HELD")
