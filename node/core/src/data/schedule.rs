@@ -123,7 +123,7 @@ impl Rare {
             && judgements.is_empty()
             && took_ms.is_empty()
             && departed.is_empty()
- && absences.is_empty())
+            && absences.is_empty())
     }
 }
 
