@@ -77,7 +77,12 @@ fn in_words(state: &State, schedule: &Schedule, sign: WorkSign) -> String {
         WorkSign::Merged(at) => {
             format!("the run of {} covered it, which counts only if the job reads its window", time(at))
         }
-        WorkSign::Moved(at) => format!("an edit has moved its run to {}", time(at)),
+        WorkSign::Moved(at) => {
+            format!(
+                "an edit has moved its run to {}, so only a job that reads its window needs both",
+                time(at)
+            )
+        }
         WorkSign::Triggered(at) => {
             let rows = state.rows_from(schedule.id, at).take_while(|run| run.nominal_at == at);
             let run =

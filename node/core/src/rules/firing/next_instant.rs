@@ -35,7 +35,7 @@ impl Step<'_> {
             return self.retime_until_6(id, next);
         }
         if self.state.slots[&id].schedule.next_fire_at != next || next.is_none() {
-            self.forget_slip(id);
+            self.take_back_slip(id);
         }
         self.move_next(id, next);
         if let Some(retired_at) = self.state.slots[&id].schedule.retired_at() {

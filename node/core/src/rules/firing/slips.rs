@@ -4,45 +4,56 @@
 //!   at 09:30, and returns at 12:30. The hours up to 12:00 are owed, and the run of 13:00 covers only its own. No edit starts a run.
 //! - SLIP-2: an instant that an edit has moved into a period with a run is marked as done twice when it comes. If that period is
 //!   still owed, it is in doubt instead: the payout of 20:00 moves to 09:00 at noon, and back. Monday needs one run, and not two.
+//!   The schedules that take their instants from the edited one get that instant, too.
 
 use crate::data::command::Slip;
 use crate::data::coverage::{PeriodKind, Window, WorkSign};
+use crate::data::definition::Owes;
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::schedule::Schedule;
 use crate::data::stored::BlockId;
-use crate::rules::Step;
+use crate::rules::{State, Step};
 
 impl Step<'_> {
     /// Draws the consequences of a slip for a schedule that was just edited, and for its items.
     pub(crate) fn note_slip(&mut self, id: ScheduleId, slip: Slip) {
+        let Slip::LeavesOut(since) = slip else {
+            return self.state.timed_alike(id).into_iter().for_each(|id| self.expect_second_instant(id));
+        };
         let all = self.state.with_items(&self.state.slots[&id].schedule).filter(|it| !it.is_removed());
         for (id, is_group) in all.map(|it| (it.id, it.is_group())).collect::<Vec<_>>() {
-            match slip {
-                Slip::LeavesOut(since) if is_group => self.owe_instants_after(id, since),
-                Slip::LeavesOut(since) => {
-                    self.doubt_done_time_after(id, since);
-                    self.owe_instants_after(id, since);
-                }
-                Slip::Doubles if is_group => {}
-                Slip::Doubles => {
-                    self.state.touch(BlockId::of_schedule(id));
-                    let schedule = &mut self.state.slot_mut(id).schedule;
-                    // A new item has had no run.
-                    let has_run = schedule.handed_until > schedule.created_at;
-                    schedule.change_rare(|rare| rare.doubles_next = has_run);
-                    self.doubt_last_period(id);
-                }
+            if !is_group {
+                self.doubt_done_time_after(id, since);
             }
+            self.owe_instants_after(id, since);
         }
     }
 
-    fn doubt_last_period(&mut self, id: ScheduleId) {
+    /// Notes that the next instant of a schedule lies in its last period (SLIP-2).
+    fn expect_second_instant(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
-        let last = self.state.stored_periods(id).period_at(schedule.handed_until);
-        if let (Some((period, kind)), Some(next)) = (last, schedule.next_fire_at)
-            && kind.is_failed_or_missed()
+        // A new item has had no run.
+        let has_run = schedule.handed_until > schedule.created_at;
+        if has_run
+            && !schedule.is_removed()
+            && !schedule.is_retired()
+            && schedule.definition.liveness.owes == Owes::Each
         {
-            self.state.note_sign(id, &[period], WorkSign::Moved(next));
+            if let Some(next) = self.state.next_instant(schedule) {
+                self.doubt_if_owed(id, schedule.handed_until, next);
+            }
+            self.state.touch(BlockId::of_schedule(id));
+            self.state.slot_mut(id).schedule.change_rare(|rare| rare.doubles_next = true);
+        }
+    }
+
+    /// Doubts the period of an instant if it is owed, because the run of `moved` may do its work.
+    fn doubt_if_owed(&mut self, id: ScheduleId, instant: UnixMillis, moved: UnixMillis) {
+        if let Some((period, kind)) = self.state.stored_periods(id).period_at(instant)
+            && kind.is_failed_or_missed()
+            && !self.state.slots[&id].schedule.is_group()
+        {
+            self.state.note_sign(id, &[period], WorkSign::Moved(moved));
         }
     }
 
@@ -80,9 +91,14 @@ impl Step<'_> {
         if rare.doubles_next {
             let periods = self.state.periods_alone(id);
             let own = periods.period_at(nominal_at).filter(|(_, kind)| *kind == PeriodKind::Open);
-            let before = own.and_then(|(period, _)| periods.state_at(period.start));
-            if matches!(before, Some(PeriodKind::Done | PeriodKind::Open | PeriodKind::Unknown)) {
-                self.state.note_doubled(id, nominal_at);
+            if let Some((period, _)) = own {
+                match periods.state_at(period.start) {
+                    Some(PeriodKind::Done | PeriodKind::Open | PeriodKind::Unknown) => {
+                        self.state.note_doubled(id, nominal_at)
+                    }
+                    // Its run may have failed since the edit.
+                    _other => self.doubt_if_owed(id, period.start, nominal_at),
+                }
             }
             self.forget_slip(id);
         } else if rare
@@ -93,11 +109,33 @@ impl Step<'_> {
         }
     }
 
-    /// Forgets the slip of a former edit. The caller marks the block.
-    pub(super) fn forget_slip(&mut self, id: ScheduleId) {
+    /// Forgets the slip of a former edit, because the next instant moves again. The caller marks the block.
+    pub(super) fn take_back_slip(&mut self, id: ScheduleId) {
+        if self.state.slots[&id].schedule.rare().doubles_next {
+            for id in self.state.timed_alike(id) {
+                self.state.touch(BlockId::of_schedule(id));
+                self.forget_slip(id);
+            }
+        }
+        self.forget_slip(id);
+    }
+
+    fn forget_slip(&mut self, id: ScheduleId) {
         let schedule = &mut self.state.slot_mut(id).schedule;
         if schedule.has_rare() {
             schedule.change_rare(|rare| (rare.left_out_until, rare.doubles_next) = (None, false));
         }
+    }
+}
+
+impl State {
+    /// A schedule, and all schedules and items that take their instants from it.
+    fn timed_alike(&self, id: ScheduleId) -> Vec<ScheduleId> {
+        let (mut all, mut next) = (Vec::new(), vec![id]);
+        while let Some(id) = next.pop() {
+            all.push(id);
+            next.extend(self.fired_after(id));
+        }
+        all
     }
 }

@@ -24,6 +24,8 @@ impl Step<'_> {
             Some(Reason::Paused) => PeriodKind::Paused,
             Some(Reason::Blackout) => PeriodKind::Frozen,
             Some(Reason::MaxRuns) => PeriodKind::Cancelled,
+            // SLIP-2: the first instant of that period may have done its work, or will do it in a repair.
+            _wanted if self.state.slots[&id].schedule.rare().doubles_next => PeriodKind::PossiblyDoneAndOwed,
             _wanted => PeriodKind::Missed,
         };
         let period = Stretch::one(window, kind, UnixMillis::default());
