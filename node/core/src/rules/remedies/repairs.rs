@@ -65,13 +65,20 @@ impl Step<'_> {
             if plan.request.takes_restored {
                 self.state.owe_restored(target.schedule, &target.windows.owed);
             }
+            let id = target.schedule;
+            let schedule = &self.state.slots[&id].schedule;
+            let doubted: Vec<_> =
+                target.windows.owed.iter().flat_map(|it| schedule.doubted_parts(*it)).collect();
             if plan.request.takes_doubtful || plan.request.mode == Mode::Done {
                 let triggers = target.triggers.iter().filter_map(|run| self.state.run(*run)).map(Run::window);
                 let agreed: Vec<_> = target.windows.owed.iter().copied().chain(triggers).collect();
                 self.state.answer_doubts(target.schedule, agreed);
             }
             match plan.request.mode {
-                Mode::Done => self.record_done(target, asked),
+                Mode::Done => {
+                    self.record_done(target, asked);
+                    self.state.keep_unrecorded_doubts(id, doubted);
+                }
                 Mode::Run | Mode::Stale => self.start_repair(target, until, asked),
             }
         }
