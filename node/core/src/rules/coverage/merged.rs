@@ -42,9 +42,8 @@ impl State {
         }
         let periods = self.stored_periods(run.schedule);
         let earlier = Window::of_range(run.window_start_at.next(), run.nominal_at);
-        // A restore makes owed periods possibly done.
-        let is_merged = |kind| matches!(kind, PeriodKind::Missed | PeriodKind::PossiblyDoneAndOwed);
-        let merged = periods.ending_in(earlier).filter(|span| is_merged(span.kind));
+        // A repair of such a period may have failed since, and a restore makes it possibly done.
+        let merged = periods.ending_in(earlier).filter(|span| span.kind.is_owed());
         let merged = joined(merged.map(|span| span.window().within(earlier)));
         let start = merged.last().map_or(run.window_start_at, |last| last.end);
         (merged, Window::new(start, run.nominal_at))
