@@ -73,7 +73,7 @@ impl Step<'_> {
             return;
         }
         let open = schedule.coverage().into_iter().flat_map(|coverage| coverage.own_starts.keys().copied());
-        let runs = open.chain(self.state.unknown_run_ids(id).next_back());
+        let runs = open.chain(self.state.unknown_run_ids(id).rev().take(self.state.unknown_triggers_max()));
         let windows = runs.filter_map(|run| self.state.run(run)).map(Run::window);
         if let Some(end) = windows.filter(|window| !window.is_empty()).map(|window| window.end).max()
             && end > schedule.handed_until
@@ -100,7 +100,9 @@ impl Step<'_> {
     /// fails at 03:10. The next one covers only its own hour.
     fn narrow_retry(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
-        if run.attempt.0 == 0 || !self.state.covers_since_success(run) {
+        // An attempt that was handed back does not count.
+        let is_first = run.attempt.0 == 0 && self.state.keeps_first_windows();
+        if is_first || !self.state.covers_since_success(run) {
             return;
         }
         let Some(coverage) = self.state.slots[&run.schedule].schedule.coverage() else { return };

@@ -3,6 +3,7 @@
 use crate::data::change::Change;
 use crate::data::command::Outcome;
 use crate::data::feature::Feature;
+use crate::rules::chains::NEAR_MAX;
 use crate::rules::requests::AuditSubject;
 use crate::rules::{State, Step};
 
@@ -51,6 +52,16 @@ impl State {
     /// Reports whether the guard takes a widened window or a retirement for proof that an upstream schedule has no instant.
     pub(crate) fn overlooks_hidden_instants(&self) -> bool {
         !self.has(Feature::HiddenInstants)
+    }
+
+    /// Reports whether a run that was handed back keeps a widened window, although a part of it has turned out to be done.
+    pub(crate) fn keeps_first_windows(&self) -> bool {
+        self.overlooks_signs()
+    }
+
+    /// The number of the newest UNKNOWN runs among which a trigger with a window is looked for.
+    pub(crate) fn unknown_triggers_max(&self) -> usize {
+        if self.overlooks_signs() { 1 } else { NEAR_MAX }
     }
 
     /// Reports whether punctual rows go before missed ones, whatever their schedule owes.
