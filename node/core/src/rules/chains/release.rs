@@ -329,10 +329,12 @@ impl State {
                 between.has(stretch.first)
                     || (stretch.kind == PeriodKind::Failed && self.covers_since_success(newer))
             });
-            // A widened window may reach back beyond a row that a repair has made since.
+            // A merged or widened window may reach back beyond a row that a repair has made since.
             let adjoins = newer.window_start_at == older.nominal_at;
-            (newer.merged_count > 0 && adjoins)
+            let is_inside = older.is_remedy() && !self.overlooks_hidden_instants();
+            (newer.merged_count > 0 && (adjoins || is_inside))
                 || (is_widened && (adjoins || !self.overlooks_hidden_instants()))
+                || self.has_passed_instant(schedule, between)
         };
         let adjoins = |older: &&Run| {
             newer.is_some_and(|newer| {
@@ -340,6 +342,15 @@ impl State {
             })
         };
         older.filter(adjoins).map_or(until, |older| older.nominal_at)
+    }
+
+    /// Reports whether an owned item may have been retired at an instant of its upstream schedule. Its next window covers that.
+    fn has_passed_instant(&self, item: &Schedule, time: Window) -> bool {
+        item.item().is_some()
+            && item.definition.timing_upstream().is_some()
+            && self.ownership(item).is_some()
+            && !self.overlooks_hidden_instants()
+            && time.has(self.newest_instant(self.timed_by(item), time.end, &OnceCell::new()))
     }
 
     /// Reports whether a schedule with items had none at the nominal time of a run.
