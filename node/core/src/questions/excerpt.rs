@@ -15,7 +15,7 @@ use crate::data::command::{Action, Retime};
 use crate::data::definition::{CompletionAction, Definition, WindowPolicy};
 use crate::data::ids::{ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::object::{ObjectKind, ObjectName};
-use crate::data::run::{Ending, Report, Run, Series};
+use crate::data::run::{Ending, Reason, Report, Run, Series};
 use crate::data::schedule::Schedule;
 use crate::data::stored::{Record, Totals};
 use crate::rules::State;
@@ -365,9 +365,13 @@ impl<'a> Choice<'a> {
             } else {
                 let rows =
                     state.row_index().entries(id, (self.oldest_moment(schedule, now), Series::Timing)..);
-                let by_hand =
-                    rows.filter(|((_, series), _)| matches!(series, Series::Manual | Series::Repeat(_)));
-                self.add_rows(by_hand.map(|(_, run)| run))?;
+                // A repair has one row for each period, even if a trigger has taken that row back.
+                let is_repaired = state.open_repair(id).is_some();
+                let read = rows.filter(|((_, series), run)| {
+                    matches!(series, Series::Manual | Series::Repeat(_))
+                        || (is_repaired && state.runs[run].reason() == Some(Reason::Replaced))
+                });
+                self.add_rows(read.map(|(_, run)| run))?;
             }
         }
         Ok(())
