@@ -12,7 +12,7 @@ use belfry_core::command::{
 use belfry_core::coverage::Window;
 use belfry_core::each::RosterChange;
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution};
-use belfry_core::schedule::Pause;
+use belfry_core::schedule::{HoldKind, Pause};
 use belfry_core::{AttemptNo, BackfillId, FencingToken, Revision, UnixMillis};
 
 use super::World;
@@ -70,7 +70,7 @@ impl World {
                 reason: words.options["reason"].into(),
                 actor: "ops".into(),
                 until: instant(words.options.get("until")),
-                kind: None,
+                kind: (words.options.get("kind") == Some(&"import")).then_some(HoldKind::Import),
             },
             "resume" => Action::ResumeSchedule {
                 reason: words.options.get("reason").map(ToString::to_string),

@@ -79,6 +79,8 @@ pub(crate) enum Verb {
     Mistake,
     /// That edit is undone.
     Undo,
+    /// A person moves the timing, so that one period has two instants.
+    Move,
     /// A person stops a repair.
     Stop,
     /// The cluster works on for some seconds and is destroyed. A snapshot from before is restored as paused.
@@ -247,6 +249,7 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
                 acts.push(Act { at: later, options: payload(""), ..first.clone() });
             }
             Verb::Pause => acts.push(Act { at: later, verb: Verb::Resume, ..first.clone() }),
+            Verb::Mistake if first.pick.is_multiple_of(3) => first.verb = Verb::Move,
             Verb::Mistake => acts.push(Act { at: later, verb: Verb::Undo, ..first.clone() }),
             Verb::Restore(seconds) => {
                 acts.push(Act { at: later + seconds, verb: Verb::ResumeCluster, ..first.clone() })
@@ -262,6 +265,10 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
             _other => {}
         }
         acts.push(first);
+    }
+    // A restore asks about each instant, and cannot know that two of them share a period.
+    if acts.iter().any(|act| matches!(act.verb, Verb::Restore(_))) {
+        acts.retain(|act| act.verb != Verb::Move);
     }
     if seed % 5 == 4 {
         let former = chance.within(Feature::Repairs.level().into()..FEATURE_LEVEL.into()) as u32;

@@ -1,6 +1,6 @@
 //! The operator's answers to doubts. The operator checks each period, records those that are done, and runs the rest.
 
-use belfry_core::coverage::{PeriodKind, Stretch, Window};
+use belfry_core::coverage::{PeriodKind, Stretch, Window, WorkSign};
 use belfry_core::repair::Planner;
 use belfry_core::{Action, RunId, ScheduleId, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -25,13 +25,20 @@ impl Life {
             let shown = belfry_diagnosis::repair::entry(state, schedule, &entry, plan.request.mode, 0);
             steps.extend(shown.steps.into_iter().map(|step| (schedule.id, step)));
         }
+        // A person whose record is refused does not run that work instead.
+        let mut is_settled = true;
         for (id, step) in steps {
             if step.text.contains("check and record that first") {
-                self.record_all_done_work()?;
+                is_settled &= self.record_all_done_work()?;
+                if step.command.contains(" --restored ") || line.contains("restored=yes") {
+                    let all: Vec<_> = self.schedules().map(|it| it.id).collect();
+                    all.into_iter().try_for_each(|id| self.record_restored_work(id))?;
+                }
             }
             if step.action() == pb::step::Action::RecordDone {
-                self.record_done_work(id, range_of(&step))?;
+                is_settled &= self.record_done_work(id, range_of(&step))?;
             } else if step.command.contains(" --possibly-done ")
+                && is_settled
                 && let Some(line) = self.typed(&step)
             {
                 if step.command.contains(" --restored ") {
@@ -43,21 +50,46 @@ impl Life {
         Ok(())
     }
 
-    pub(super) fn record_all_done_work(&mut self) -> Checked {
+    pub(super) fn record_all_done_work(&mut self) -> Checked<bool> {
         let schedules: Vec<_> = self.schedules().map(|it| it.id).collect();
-        schedules.into_iter().try_for_each(|id| self.record_done_work(id, Window::ALL))
+        schedules.into_iter().try_fold(true, |all, id| Ok(self.record_done_work(id, Window::ALL)? && all))
     }
 
-    /// Records the periods in doubt as done, as far as they are.
-    fn record_done_work(&mut self, id: ScheduleId, range: Window) -> Checked {
+    /// Records the periods in doubt as done, as far as they are. Reports whether the rest of them may run now.
+    fn record_done_work(&mut self, id: ScheduleId, range: Window) -> Checked<bool> {
         let (schedule, periods) = (self.schedule(id), self.state().periods(id));
         let name = schedule.key.name.clone();
         let owed = periods.ending_in(range).filter(|span| span.kind.is_failed_or_missed());
         let is_done = |period: &Window| schedule.has_open_doubt(*period) && self.is_done(&name, *period);
         let (done, undone): (Vec<_>, Vec<_>) = owed.flat_map(Stretch::periods).partition(is_done);
         let doubted: Vec<_> = undone.into_iter().filter(|period| schedule.has_open_doubt(*period)).collect();
+        let moved: Vec<_> = doubted.iter().filter_map(|it| self.needless_instant(id, *it)).collect();
         doubted.into_iter().for_each(|period| self.permit_whole(&name, period));
-        done.into_iter().try_for_each(|it| self.obey(&format!("repair {name} {} mode=done", only(it.end))))
+        let mut is_settled = true;
+        for (at, kind) in moved {
+            if kind.is_failed_or_missed() {
+                self.obey(&format!("dismiss {name} {}", only(at)))?;
+            }
+            is_settled &= !matches!(kind, PeriodKind::Open | PeriodKind::Unknown);
+        }
+        for period in done {
+            is_settled &= self.obey(&format!("repair {name} {} mode=done", only(period.end)))?;
+        }
+        Ok(is_settled)
+    }
+
+    /// The second instant that an edit has given to a period in doubt, with its state, if the job needs only one of the two.
+    fn needless_instant(&self, id: ScheduleId, period: Window) -> Option<(UnixMillis, PeriodKind)> {
+        let schedule = self.schedule(id);
+        if self.ordinary.as_ref()?.effects.reads_window(&schedule.key.name) {
+            return None;
+        }
+        schedule.coverage()?.doubts.iter().find_map(|(window, doubt)| match doubt.sign {
+            WorkSign::Moved(at) if window.has(period.end) => {
+                Some((at, self.state().periods(id).state_at(at)?))
+            }
+            _other => None,
+        })
     }
 
     /// Lets a period that a former level has made of several instants run whole, although a part of it may be done.
@@ -75,8 +107,9 @@ impl Life {
         let restored = schedule.coverage().into_iter().flat_map(|it| it.restored_in(Window::ALL));
         let done: Vec<_> =
             restored.flat_map(Stretch::periods).filter(|it| self.is_done(&name, *it)).collect();
-        done.iter()
-            .try_for_each(|it| self.obey(&format!("repair {name} {} restored=yes mode=done", only(it.end))))
+        done.iter().try_for_each(|it| {
+            self.obey(&format!("repair {name} {} restored=yes mode=done", only(it.end))).map(drop)
+        })
     }
 
     /// Follows a step for time of which Belfry cannot tell whether it was done.
@@ -92,9 +125,9 @@ impl Life {
                 .state()
                 .periods(schedule.id)
                 .parts(range, |kind| kind == PeriodKind::PossiblyDoneAndOwed);
-            if self.ordinary.is_none() {
+            if self.ordinary.is_none() || !is_restored {
                 lines.extend(parts.iter().map(|part| format!("dismiss {name} {}", within(*part))));
-            } else if is_restored {
+            } else {
                 let restored = schedule.coverage().into_iter().flat_map(|it| it.restored_in(range));
                 lines.extend(restored.flat_map(Stretch::periods).map(|period| {
                     let mode = if self.is_done(name, period) { " mode=done" } else { "" };
@@ -103,8 +136,10 @@ impl Life {
                 }));
             }
         }
+        // A repair takes the schedules downstream along, so the records come first.
+        lines.sort_by_key(|line| !line.ends_with("mode=done"));
         checked.iter().for_each(|(name, period)| self.permit_whole(name, *period));
-        lines.iter().try_for_each(|line| self.answer_plan(line).and_then(|()| self.obey(line)))
+        lines.iter().try_for_each(|line| self.answer_plan(line).and_then(|()| self.obey(line).map(drop)))
     }
 
     pub(super) fn has_worked(&self, run: RunId) -> bool {

@@ -2,11 +2,12 @@
 
 use belfry_core::coverage::Window;
 use belfry_core::{Feature, UnixMillis};
+use belfry_diagnosis::now;
 
-use super::Life;
 use super::people::pick;
+use super::{Life, key};
 use crate::draw::{Act, Options};
-use crate::witness::effects::instants_in;
+use crate::witness::effects::{PERIOD, instants_in};
 use crate::witness::{Checked, Offer, second};
 
 /// An edit that takes periods away from a schedule under `--owes each`.
@@ -52,8 +53,9 @@ impl Life {
             changes.insert("slip", second(at).to_string());
         }
         self.edit(name, &changes)?;
-        // A former level has kept no record of the item.
-        if item.is_some() && level < self.state().feature_level() {
+        // A former level keeps no record of the item, and finds no slip.
+        let now = self.state().feature_level();
+        if (item.is_some() && level < now) || now < self.last_level {
             return Ok(());
         }
         let Some(declared) = self.named(name) else { return Ok(()) };
@@ -63,11 +65,51 @@ impl Life {
         let all = self.state().items_under(declared).chain([declared]).filter(is_wanted);
         for name in all.map(|it| it.key.name.clone()).collect::<Vec<_>>() {
             for at in instants_in(gap) {
-                let is_paused = item.is_some() && self.effects().is_given_up(&group, at);
-                self.effects().instant(&name, at, is_paused);
+                // A mistake upstream may have taken the instant from the whole list.
+                if let Some(is_paused) =
+                    item.map_or(Some(false), |_| self.effects().pause_of_group(&group, at))
+                {
+                    self.effects().instant(&name, at, is_paused);
+                }
             }
         }
         Ok(())
+    }
+
+    /// Accepts the results of the items that a mistake has deleted. No mark can make those stale.
+    pub(super) fn accept_deleted_items(&mut self) {
+        let mistakes = self.ordinary.iter().flat_map(|it| &it.mistakes);
+        let items = mistakes.filter_map(|(group, mistake)| Some(format!("{group}@{}", mistake.item?)));
+        let deleted: Vec<_> =
+            items.filter(|name| self.state().schedule_named(&key(name)).is_none()).collect();
+        let so_far = Window::new(UnixMillis(0), self.clock());
+        deleted.iter().for_each(|name| self.effects().accept(name, so_far));
+    }
+
+    /// Moves a timing to the middle of its period, which has had its instant already. The edit is undone after the further run.
+    pub(super) fn move_timing(&mut self, name: &'static str) -> Checked {
+        let (day, moved) = (self.now / PERIOD * PERIOD, self.now / PERIOD * PERIOD + PERIOD / 2);
+        let is_fit = |file: &Options| {
+            file.contains_key("owes-each") && file.get("every").is_some_and(|every| every == "10")
+        };
+        let has_had_it = self.named(name).is_some_and(|it| second(it.handed_until) == day);
+        if !self.files.get(name).is_some_and(is_fit)
+            || !has_had_it
+            || self.now >= moved
+            || !self.state().has(Feature::OwnPeriods)
+        {
+            return Ok(());
+        }
+        // The API finds this slip by comparing the timings.
+        self.edit(name, &Options::from([("every", "10+5".into()), ("slip", "doubles".into())]))?;
+        self.pass(moved - self.now)?;
+        for name in self.schedules().map(|it| it.key.name.clone()).collect::<Vec<_>>() {
+            let facts = self.facts(&|it| it.key.name == name);
+            if now::attention(&facts).concerns.iter().any(|it| it.text.contains("twice") && !it.can_wait) {
+                self.effects().hear_of_double(&name, day);
+            }
+        }
+        self.edit(name, &Options::from([("every", "10".into())]))
     }
 
     /// Notes that a person has triggered some runs in order to do the newest owed period of each.

@@ -117,6 +117,9 @@ impl Life {
             self.pass(act.at.saturating_sub(self.now))?;
             self.forecasts = act.pick.is_multiple_of(7) && act.verb != Verb::Create;
             self.act(act)?;
+            if !self.state().has(Feature::KeptItems) && self.first_level < self.last_level {
+                self.witness.forget_removed_items();
+            }
         }
         self.pass(LAST_HOURS)?;
         self.restart()?;
@@ -133,29 +136,26 @@ impl Life {
         }
     }
 
-    /// Raises the level in the night. Time that Belfry's own pause or a cancel has excused at the former level stays excused, and an item
-    /// that it has removed stays forgotten.
+    /// Raises the level in the night. Time that Belfry's own pause or a cancel has excused at the former level stays excused.
     fn upgrade(&mut self) -> Checked {
         if !self.state().has(Feature::ExcusesByPeople) && self.first_level < self.last_level {
             let mut skipped = Vec::new();
             for schedule in self.schedules() {
-                let excused = self
-                    .state()
-                    .periods(schedule.id)
-                    .parts(Window::ALL, |kind| matches!(kind, PeriodKind::Paused | PeriodKind::Cancelled));
+                let excused = self.state().periods(schedule.id).parts(Window::ALL, |kind| {
+                    matches!(kind, PeriodKind::Paused | PeriodKind::Cancelled | PeriodKind::Upstream)
+                });
                 skipped.extend(excused.into_iter().map(|window| (first_name(&schedule.key.name), window)));
             }
             skipped.iter().for_each(|(name, window)| self.witness.excuse(name, *window));
         }
         if !self.state().has(Feature::KeptItems) && self.first_level < self.last_level {
-            self.witness.forget_removed_items();
             // That level has not kept the `unless_done` of a repeat.
             let open = self.schedules().flat_map(|it| self.state().active_runs(it.id));
             let repeats: Vec<_> = open.filter(|run| run.rare.repeats.is_some()).map(|run| run.id).collect();
             repeats.into_iter().for_each(|run| self.witness.force(run));
         }
-        if self.first_level < self.last_level {
-            self.ordinary.iter_mut().for_each(|it| it.effects.forget_signs());
+        if self.first_level < self.last_level && self.ordinary.is_some() {
+            self.forget_former_level();
         }
         self.raise(self.last_level);
         self.check_state()

@@ -211,11 +211,11 @@ impl Life {
     }
 
     /// Gives a printed command. A person who follows the report wants each period done once, so it excuses and permits nothing.
-    pub(super) fn obey(&mut self, line: &str) -> Checked {
+    pub(super) fn obey(&mut self, line: &str) -> Checked<bool> {
         self.witness.is_advised = true;
-        self.say(line)?;
+        let is_accepted = self.say(line)?;
         self.witness.is_advised = false;
-        Ok(())
+        Ok(is_accepted)
     }
 
     /// A printed command as a line of a script. `None` if it changes nothing, gives work up, or does not apply.

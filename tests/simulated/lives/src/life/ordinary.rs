@@ -7,16 +7,16 @@
 use std::collections::BTreeMap;
 
 use belfry_core::Feature;
-use belfry_core::coverage::Window;
+use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::repair::{Mode, Plan, Planner, Request};
-use belfry_core::run::Resolution;
+use belfry_core::run::{Ending, Resolution};
 use belfry_core::{Action, FencingToken, Run, RunId};
 use belfry_diagnosis::names;
 
 use super::Life;
 use super::mistakes::Mistake;
 use crate::draw::{Act, Options};
-use crate::witness::effects::{Authored, Effects, Job, Told};
+use crate::witness::effects::{Authored, Effects, Job, PERIOD, Told};
 use crate::witness::{Checked, Offer, breach, second};
 
 /// Seconds after its loss at which a stalled attempt ends.
@@ -31,7 +31,7 @@ pub(super) struct Ordinary {
     /// The attempts whose executors are silent, and will come back.
     stalled: Vec<Stalled>,
     /// The edits that have yet to be undone.
-    mistakes: BTreeMap<&'static str, Mistake>,
+    pub(super) mistakes: BTreeMap<&'static str, Mistake>,
 }
 
 struct Stalled {
@@ -71,6 +71,9 @@ impl Life {
 
     /// Notes the instant of a timing for its schedule or item, and for all that follow it.
     pub(super) fn note_instant(&mut self, at: u64) {
+        if !at.is_multiple_of(PERIOD) {
+            return;
+        }
         let has_it = |it: &&belfry_core::Schedule| {
             !it.is_removed() && second(it.watermark) == at && second(it.created_at) < at
         };
@@ -79,11 +82,28 @@ impl Life {
             (it.key.name.clone(), it.is_group(), is_paused)
         });
         let all: Vec<_> = all.collect();
+        self.accept_deleted_items();
         let Some(ordinary) = &mut self.ordinary else { return };
         for (name, is_group, is_paused) in all {
             match is_group {
                 true => ordinary.effects.instant_of_group(&name, at, is_paused),
                 false => ordinary.effects.instant(&name, at, is_paused),
+            }
+        }
+    }
+
+    /// Tells the witness of effects what the former level has kept no record of.
+    pub(super) fn forget_former_level(&mut self) {
+        self.effects().forget_signs();
+        if self.state().has(Feature::Doubts) {
+            return;
+        }
+        // A remedy of level 8 has a key of its own. The failure of such a repeat makes its done period owed.
+        let remedies = self.state().runs_from(RunId(0)).filter(|run| run.is_remedy());
+        for Offer { name, run, .. } in remedies.map(|run| self.offer(run)).collect::<Vec<_>>() {
+            self.effects().force(run.id);
+            if run.rare.repeats.is_some() && (run.state.ending().is_none() || run.state.is_unknown()) {
+                self.effects().permit_redo(&name, run.window());
             }
         }
     }
@@ -190,17 +210,24 @@ impl Life {
                 for Offer { name, run, .. } in made {
                     self.effects().force(run.id);
                     self.effects().permit_double(name, run.window());
+                    // The person does not count the run into which the period was merged.
+                    if named.is_some_and(|it| matches!(it.run.state.ending(), Some(Ending::Merged { .. }))) {
+                        self.effects().permit_redo(name, run.window());
+                    }
                 }
             }
             (Action::TriggerSchedule { .. }, _) => self.hear_trigger(made),
             (Action::Dismiss { key, within, .. }, _) => {
-                let names: Vec<_> = self
-                    .schedules()
-                    .filter(|it| it.key.is_within(key))
-                    .map(|it| it.key.name.clone())
-                    .collect();
                 let within = within.within(Window::new(Window::ALL.start, self.clock()));
-                names.iter().for_each(|name| self.effects().excuse(name, within));
+                let mut given_up = Vec::new();
+                for schedule in self.schedules().filter(|it| it.key.is_within(key)) {
+                    // A dismissal names the ends of periods, and a merged period has several instants.
+                    let periods = self.state().periods(schedule.id);
+                    let whole = periods.ending_in(within).filter(|span| span.kind == PeriodKind::Dismissed);
+                    let windows = whole.map(|span| span.window()).chain([within]);
+                    given_up.extend(windows.map(|window| (schedule.key.name.clone(), window)));
+                }
+                given_up.iter().for_each(|(name, window)| self.effects().excuse(name, *window));
             }
             (Action::ResolveRun { run, resolution, .. }, _) => self.hear_verdict(*run, *resolution),
             (Action::Repair { plan, .. }, _) => self.hear_plan(plan),

@@ -18,6 +18,7 @@ impl Life {
             Verb::TakeBack => self.take_back(act)?,
             Verb::Mistake => self.make_mistake(act)?,
             Verb::Undo => self.undo_mistake(act.schedule)?,
+            Verb::Move => self.move_timing(act.schedule)?,
             Verb::Stop => self.stop_repair(act)?,
             Verb::Restore(seconds) => self.restore_paused(seconds),
             Verb::ResumeCluster => drop(self.apply("resume-cluster")),
@@ -76,6 +77,9 @@ impl Life {
         let is_over = |run: &Run| run.state.ending().is_some();
         Some(match act.verb {
             Verb::Delete => format!("delete {name}"),
+            Verb::Pause if act.pick.is_multiple_of(5) && self.state().has(Feature::HoldKinds) => {
+                format!("pause {name} reason=why kind=import")
+            }
             Verb::Pause => format!("pause {name} reason=why"),
             Verb::Resume => format!("resume {name} from=0"),
             Verb::Trigger => format!("trigger {name}"),
@@ -131,7 +135,7 @@ impl Life {
         // An old process knows only the first name.
         let called = if self.state().schedule_named(&key(name)).is_some() { None } else { stored };
         let is_timed = verb == "create" || self.has_other_timing(name, &file);
-        let settings = self.settings(name, &file, is_timed.then_some(self.now));
+        let settings = self.settings(name, &self.with_stored_links(&file), is_timed.then_some(self.now));
         let mut line = format!("{verb} {}{settings}", called.as_deref().unwrap_or(name));
         if verb == "update" {
             line += " by=ops";
@@ -146,6 +150,21 @@ impl Life {
             self.note_deletions()?;
         }
         Ok(())
+    }
+
+    /// A file whose links name a schedule by its second name, if that has never had the first.
+    fn with_stored_links(&self, file: &Options) -> Options {
+        let stored = |link: &str| {
+            let (name, kind) = link.split_at(1);
+            match (self.state().schedule_named(&key(name)), self.named(name)) {
+                (None, Some(upstream)) => format!("{}{kind}", upstream.key.name),
+                _known_or_missing => link.to_owned(),
+            }
+        };
+        let mut file = file.clone();
+        file.entry("after")
+            .and_modify(|links| *links = links.split(',').map(stored).collect::<Vec<_>>().join(","));
+        file
     }
 
     pub(super) fn has_other_timing(&self, name: &str, file: &Options) -> bool {

@@ -77,17 +77,23 @@ impl Life {
         }
         let range = if has_range { format!(" from=0 until={}", self.now + 1) } else { String::new() };
         // The person answers the questions of the plan.
-        self.record_all_done_work()?;
+        if !self.record_all_done_work()? {
+            return Ok(());
+        }
         self.say(&format!("repair{range}{} possibly-done=yes", self.verdicts()))?;
         self.wait(self.now)?;
         if self.state().stale_schedules().next().is_some() {
             // A stale run makes the overtaken owed periods upstream press, whose repair can make further runs stale.
             let has_owed_time = self.schedules().any(|it| self.state().has_owed_time(it.id));
+            // A run that is under way has no result yet that could be stale.
+            if self.is_any_running() {
+                self.pass(1)?;
+            }
             self.say("repair mode=stale")?;
-            self.wait(dawn)?;
             if has_owed_time && !has_range {
                 return Ok(());
             }
+            self.wait(dawn)?;
         }
         let attention = self.attention();
         // The runs of the morning may be late, because the repair was in their way.
@@ -137,7 +143,9 @@ impl Life {
                     || signs.any(|(_, sign)| sign.other_run().is_some())
             };
             let mut open = state.active_runs(schedule.id).chain(state.unknown_runs(schedule.id));
-            schedule.definition.liveness.owes == Owes::Each && open.any(is_sign)
+            let may_merge = schedule.definition.chain.is_some()
+                && schedule.definition.policies.overlap.waiting_max() == 1;
+            schedule.definition.liveness.owes == Owes::Each && (may_merge || open.any(is_sign))
         };
         // A plan does not see the owed periods that a stranded run has grown over, so it answers none of their doubts.
         let hides_doubts = |schedule: &Schedule| {

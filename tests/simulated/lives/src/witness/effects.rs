@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belfry_core::coverage::Window;
 use belfry_core::run::Trigger;
-use belfry_core::{BackfillId, RunId};
+use belfry_core::{BackfillId, RunId, UnixMillis};
 
 use super::{Checked, Offer, breach, declared_name, is_within, second};
 
@@ -64,6 +64,8 @@ pub(crate) struct Effects {
     forced: BTreeSet<RunId>,
     /// The triggers by which a person wants to do an owed period, each with that period.
     by_hand: BTreeMap<RunId, u64>,
+    /// The runs for the second instant of a period, each with its schedule and that instant. Their key is not that of the first.
+    moved: BTreeMap<RunId, (String, UnixMillis)>,
     /// The parts of repairs that a person has stopped.
     stopped: BTreeSet<BackfillId>,
     /// The newest period that the timing of each schedule and item has begun.
@@ -78,11 +80,15 @@ struct Period {
     /// The place of the last attempt that had its effect, or found by its key that it was done.
     last_order: u32,
     is_due: bool,
+    /// It is an instant that a whole list has had. Only the items have its work.
+    is_of_group: bool,
     is_excused: bool,
     /// A person has agreed to run it again although it is done.
     may_redo: bool,
     /// A person has agreed to run it although it may be done.
     may_double: bool,
+    /// The report has said that an edit has given it a second run.
+    is_told_doubled: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -106,15 +112,19 @@ impl Effects {
 
     /// Notes whether a whole list was paused at an instant. That excuses the items that it lacks, too.
     pub(crate) fn instant_of_group(&mut self, name: &str, at: u64, is_paused: bool) {
-        self.period(name, at).is_excused |= is_paused;
+        let period = self.period(name, at);
+        period.is_of_group = true;
+        period.is_excused |= is_paused;
     }
 
     pub(crate) fn excuse(&mut self, name: &str, window: Window) {
         instants_in(window).for_each(|at| self.period(name, at).is_excused = true);
     }
 
-    pub(crate) fn is_given_up(&mut self, name: &str, at: u64) -> bool {
-        self.period(name, at).is_excused
+    /// Reports whether a person has excused an instant of a whole list. `None` if the list has not had that instant.
+    pub(crate) fn pause_of_group(&mut self, name: &str, at: u64) -> Option<bool> {
+        let period = self.period(name, at);
+        period.is_of_group.then_some(period.is_excused)
     }
 
     pub(crate) fn force(&mut self, run: RunId) {
@@ -122,11 +132,25 @@ impl Effects {
     }
 
     pub(crate) fn permit_redo(&mut self, name: &str, window: Window) {
-        instants_in(window).for_each(|at| self.period(name, at).may_redo = true);
+        self.periods_in(name, window).into_iter().for_each(|at| self.period(name, at).may_redo = true);
     }
 
     pub(crate) fn permit_double(&mut self, name: &str, window: Window) {
-        instants_in(window).for_each(|at| self.period(name, at).may_double = true);
+        self.periods_in(name, window).into_iter().for_each(|at| self.period(name, at).may_double = true);
+    }
+
+    /// The periods whose first or second instant lies in a window.
+    fn periods_in(&self, name: &str, window: Window) -> Vec<u64> {
+        let moved = self.moved.values().filter(|(own, at)| own == name && window.has(*at));
+        instants_in(window).chain(moved.map(|(_, at)| second(*at) / PERIOD * PERIOD)).collect()
+    }
+
+    pub(crate) fn hear_of_double(&mut self, name: &str, at: u64) {
+        self.period(name, at).is_told_doubled = true;
+    }
+
+    pub(crate) fn reads_window(&self, name: &str) -> bool {
+        self.schedules[declared_name(name)].job == Job::Window
     }
 
     /// Lets a trigger do an owed period under `--owes each`. That is how people say "run it again".
@@ -178,6 +202,7 @@ impl Effects {
     fn work_in(&self, name: &str, window: Window) -> Vec<u64> {
         match self.schedules[declared_name(name)].job {
             Job::Current => Vec::new(),
+            Job::Period if is_moved(window) => vec![second(window.end) / PERIOD * PERIOD],
             Job::Period => instants_in(window).last().into_iter().collect(),
             Job::Window => instants_in(window).collect(),
         }
@@ -187,6 +212,9 @@ impl Effects {
     pub(crate) fn begin(&mut self, now: u64, Offer { name, run, definition, .. }: &Offer) -> Checked {
         let own = &self.schedules[declared_name(name)];
         let is_unasked = !run.is_remedy() && !run.window().is_empty() && run.attempt.0 == 0;
+        if is_moved(run.window()) {
+            self.moved.insert(run.id, (name.clone(), run.nominal_at));
+        }
         if matches!(run.trigger, Trigger::Backfill(part) if self.stopped.contains(&part)) {
             return breach("EFFECT-6: a stopped repair goes on", format!("#{} of {name}", run.id));
         }
@@ -231,15 +259,21 @@ impl Effects {
         }
         let (effect, is_forced) =
             (Effect { run: run.id, told, order: self.count }, self.forced.contains(&run.id));
+        let is_moved = is_moved(run.window());
         for at in instants {
             let period = self.periods.entry((name.clone(), at)).or_default();
             let details = format!("#{} of {name} has period {at}", run.id);
-            let is_asked_for = is_forced || (period.may_redo && run.is_remedy());
+            let is_asked_for = is_forced || period.is_told_doubled || (period.may_redo && run.is_remedy());
             for former in &period.effects {
                 let is_retry = former.run == run.id;
-                let is_guarded = has_key && !self.forced.contains(&former.run);
+                let was_moved = self.moved.contains_key(&former.run);
+                let is_guarded = has_key && !self.forced.contains(&former.run) && was_moved == is_moved;
                 match former.told {
                     _ if is_asked_for => {}
+                    // The warning of the edit says that the period is owed, and fires again.
+                    Told::Doubt | Told::Killed if is_moved && !was_moved => {}
+                    // A person has asked for the first instant by name, after that warning.
+                    _ if is_moved && self.forced.contains(&former.run) => {}
                     // The effect of a stalled attempt may come after that of a redo.
                     _ if is_guarded && told != Told::Nothing => {
                         return breach("EFFECT-2: a key does not guard the effect", details);
@@ -324,6 +358,11 @@ impl Effects {
     fn period(&mut self, name: &str, at: u64) -> &mut Period {
         self.periods.entry((name.to_owned(), at)).or_default()
     }
+}
+
+/// Reports whether a window ends at an instant that an edit has moved into the middle of a period.
+fn is_moved(window: Window) -> bool {
+    !window.is_empty() && second(window.end) % PERIOD == PERIOD / 2
 }
 
 pub(crate) fn instants_in(window: Window) -> impl Iterator<Item = u64> {

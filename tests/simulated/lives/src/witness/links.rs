@@ -101,6 +101,8 @@ impl Witness {
             When::Ended => {}
             When::Failed if has_begun && seconds().any(|it| it.is_waived && it.done.is_none()) => {}
             When::Failed if seconds().any(|it| it.failed.is_some() && it.done.is_none()) => {}
+            // The cluster does not know the work of a merged run, so a failed rerun is a failure (MERGED-1).
+            When::Failed if seconds().any(|it| it.is_merged && it.is_broken) => {}
             When::Failed if seconds().any(|it| it.has_partly_failed && it.done.is_none()) => {}
             When::Failed => {
                 return breach("AFTER-1: a run for a failure begins without one", details(&link.schedule));
@@ -108,10 +110,11 @@ impl Witness {
             When::Succeeded => {
                 for (name, book) in self.books_of(&link.schedule) {
                     // Between two schedules that owe only the latest period, a later success makes up for a gap.
-                    if self
-                        .first_gap(name, input.clone())
-                        .is_some_and(|at| is_strict || book.succeeded < book.at(at).due_event)
-                    {
+                    let is_needed = |at: &u64| is_strict || book.succeeded < book.at(*at).due_event;
+                    // An item may have caught up by another timing than its group had.
+                    let is_later =
+                        |at| self.is_relinked(&offer.name) && book.at(at).due_at >= Some(window.end);
+                    if self.first_gap(name, input.clone()).filter(is_needed).is_some_and(|at| !is_later(at)) {
                         return breach("AFTER-1: a run begins before its input", details(name));
                     }
                 }
@@ -233,7 +236,7 @@ impl Witness {
     /// Reports whether a link refuses the rerun of a second that a person has asked for.
     pub(super) fn refuses_rerun(&self, name: &str, at: u64) -> bool {
         let book = &self.books[name];
-        book.at(at).may_refresh && self.is_needless(name, book.period_at(at))
+        (book.at(at).may_refresh || book.at(at).may_redo) && self.is_needless(name, book.period_at(at))
     }
 
     /// If `close` began at 18:05 and Lyon's 18:00 was first done at 21:00, `close` must have run again or be dismissed.
@@ -338,7 +341,8 @@ impl Witness {
     fn check_by_hand(&self, offer: &Offer) -> Checked {
         let Offer { name, run, .. } = offer;
         let Some(chain) = self.by_hand.get(&run.nominal_at) else { return Ok(()) };
-        if !chain.members.contains(name) || self.forced.contains(&run.id) {
+        // An instant has an empty window if a trigger of the same millisecond has taken its time.
+        if !chain.members.contains(name) || self.forced.contains(&run.id) || run.series() == Series::Timing {
             return Ok(());
         }
         let details = format!("#{} of {name}, triggered at {}", run.id, second(run.nominal_at));

@@ -95,6 +95,8 @@ struct Book {
     since: Option<u64>,
     /// True for an item that a person has removed.
     is_removed: bool,
+    /// True if that has ever happened. The item may have lost its pause then.
+    was_removed: bool,
     /// True for an item that an owned list has dropped.
     is_retired: bool,
     /// The last instant of such an item, until it has caught up after a return.
@@ -216,6 +218,13 @@ impl Witness {
         let book = self.book_mut(&offer.name);
         book.note_borders(offer.run.window());
         book.within(seconds_of(offer.run.window())).iter_mut().for_each(|it| it.is_skipped = false);
+        if offer.backfill.is_some() && !offer.is_repair {
+            // A backfill by a newer timing may cut a long paused period. No resume finds an instant for the time before the cut.
+            let first = seconds_of(offer.run.window()).start;
+            let (due_at, paused_at) = (book.at(first).due_at, book.paused_at);
+            let before = book.within(0..first.min(paused_at + 1)).iter_mut();
+            before.filter(|it| it.is_paused && it.due_at == due_at).for_each(|it| it.is_waived = true);
+        }
         if offer.counts_as_run() {
             self.book_mut(&offer.name).begun += 1;
             self.apply_max_runs(&offer.name);
@@ -231,8 +240,8 @@ impl Witness {
             self.forced.contains(&run.id)
                 // The trigger of a one-off takes its period while a rerun of that is UNKNOWN.
                 || (run.trigger == Trigger::Manual && book.at(at).was_lost)
-                // The forecast of a repeat or a backfill asks about work in doubt.
-                || (book.at(at).is_merged && run.is_remedy() && !offer.is_repair)
+                // The forecast of a repeat or a backfill asks about work in doubt. That answer holds if the attempt is lost.
+                || (book.at(at).is_merged && run.is_remedy() && (!offer.is_repair || book.at(at).was_lost))
                 || (offer.backfill == Some(BackfillMode::Reprocess) && book.at(at).may_redo)
                 || (offer.is_repair && book.at(at).may_refresh && book.at(at).done.is_some())
         };

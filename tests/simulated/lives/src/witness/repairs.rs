@@ -97,7 +97,8 @@ impl Witness {
         if book.repaired_until == Some(run.window_start_at)
             && !book.at(seconds.start).may_refresh
             && self.shares_runs(name)
-            // DOUBT-2
+            // DOUBT-2. A kill has left a doubt if the schedule owed each period then.
+            && !self.is_relinked(name)
             && !(book.at(seconds.start).was_lost || book.at(seconds.start - 1).was_lost)
         {
             return breach("REPAIR-4: adjoining periods get several runs", details);

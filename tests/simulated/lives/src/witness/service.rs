@@ -96,8 +96,11 @@ impl Witness {
         if own.retired_at.is_some_and(|retired_at| retired_at < at) {
             return breach("DEPLOY-1: a retired schedule has a new instant", details);
         }
-        // A host that leaves its roster loses its pause.
-        if !own.definition.has_roster() && book.paused_at < at && book.is_held(u64::MAX - 1) {
+        if !book.was_removed
+            && !own.definition.has_roster()
+            && book.paused_at < at
+            && book.is_held(u64::MAX - 1)
+        {
             return breach("DEPLOY-1: a pause is lost", details);
         }
         Ok(())

@@ -4,7 +4,7 @@ use belfry_core::backfill::BackfillMode;
 use belfry_core::command::ResumeMissed;
 use belfry_core::coverage::Window;
 use belfry_core::definition::{CompletionAction, WindowPolicy};
-use belfry_core::run::Resolution;
+use belfry_core::run::{Resolution, Trigger};
 use belfry_core::{Action, Definition};
 
 use super::service::{first_name, with_first_names};
@@ -16,6 +16,9 @@ impl Witness {
         self.last_word_at = now;
         self.last_made = made.iter().map(|offer| offer.run.id).collect();
         self.books.values_mut().for_each(|book| book.repaired_until = None);
+        for trigger in made.iter().filter(|offer| offer.run.trigger == Trigger::Manual) {
+            self.book_mut(&trigger.name).note_borders(trigger.run.window());
+        }
         match (action, named) {
             (Action::CreateSchedule { key, definition, pause, .. }, _) => {
                 self.create(now, &first_name(&key.name), definition);
@@ -136,13 +139,20 @@ impl Witness {
         self.keep_excuses(name);
         let keeps_owed = self.declared(name).owes_each() && !dismiss;
         let may_widen = self.declared(name).definition.policies.window == WindowPolicy::SinceSuccess;
-        let now = self.last_word_at;
+        let (now, newest) = (self.last_word_at, self.declared(name).newest(u64::MAX));
         let book = self.book_mut(name);
+        if dismiss && book.is_retired {
+            // The deletion gives up the instants that a return would have caught up with.
+            book.within(0..newest + 1);
+        }
         if may_widen && !keeps_owed {
             // The removal cancels a waiting trigger, which has the time since the last instant.
             book.within(0..now + 1).iter_mut().for_each(|second| second.is_waived = true);
         }
-        book.is_removed = true;
+        if dismiss {
+            book.holds.clear();
+        }
+        (book.is_removed, book.was_removed) = (true, true);
         book.behind_since = None;
         book.seconds
             .iter_mut()
@@ -198,7 +208,8 @@ impl Witness {
                 let inside = book.seconds.iter_mut().filter(|second| second.due_at > Some(book.paused_at));
                 inside.for_each(|second| second.is_paused = false);
             }
-            book.holds.retain(|own, _| reason.is_some_and(|reason| reason != own));
+            // A retired schedule may still catch up with the instants of a hold that has run out.
+            book.holds.retain(|own, until| *until <= now || reason.is_some_and(|reason| reason != own));
         }
     }
 
@@ -221,11 +232,15 @@ impl Witness {
 
     /// A dismissal names the ends of periods. A merged period may begin long before, where the last success ends.
     fn dismiss(&mut self, now: u64, name: &str, within: Window) {
-        let named = seconds_of(within);
+        let (named, is_owned) = (seconds_of(within), self.declared(name).is_owned);
         for book in self.books_mut(name) {
             let first = book.at(named.start).done;
             let start = (0..named.start).rfind(|at| book.at(*at).done != first).map_or(0, |at| at + 1);
             book.within(start..named.end.min(now + 1)).iter_mut().for_each(|second| second.is_waived = true);
+            // The gap of a retired schedule is a period of its own.
+            if book.at(named.end - 1).due_at > Some(named.end - 1) && is_owned {
+                book.borders.insert(named.end - 1);
+            }
         }
     }
 
