@@ -79,7 +79,7 @@ fn in_words(state: &State, schedule: &Schedule, sign: WorkSign) -> String {
         }
         WorkSign::Moved(at) => {
             format!(
-                "an edit has moved its run to {}, so only a job that reads its window needs both",
+                "an edit has put it into one period with {}, so only a job that reads its window needs both runs",
                 time(at)
             )
         }

@@ -55,7 +55,11 @@ pub struct Before {
     /// The end of the last window.
     handed_until: UnixMillis,
     next: Option<UnixMillis>,
-    /// Present if the cluster remembers a slip of this edit.
+    /// True if the schedule, or one that takes its instants from it, owes each period. The cluster then marks a doubled one.
+    marks_doubles: bool,
+    /// An earlier edit has moved the next instant into the last period.
+    doubles_next: bool,
+    /// Present if the cluster remembers the periods that this edit leaves out.
     owing: Option<Owing>,
 }
 
@@ -64,9 +68,7 @@ pub struct Before {
 struct Owing {
     /// The edit takes back an earlier one, which replaced the new timing at this time.
     undoes_edit_of: Option<UnixMillis>,
-    /// An earlier edit has moved the next instant into the last period.
-    doubles_next: bool,
-    /// The state of the last period. A further run doubles it only if it is neither excused nor owed.
+    /// The state of the last period.
     last: Option<PeriodKind>,
 }
 
@@ -93,6 +95,8 @@ impl Before {
             last: namesakes().find(|it| it.handed_until > it.created_at).map(|it| it.handed_until),
             handed_until: schedule.handed_until,
             next: state.next_instant(schedule),
+            marks_doubles: false,
+            doubles_next: false,
             owing: None,
         })
     }
@@ -104,7 +108,13 @@ impl Before {
             return None;
         }
         let owes_each = [&*schedule.definition, new].iter().all(|it| it.liveness.owes == Owes::Each);
-        let owing = (owes_each && state.has(Feature::OwnPeriods) && !schedule.is_retired()).then(|| {
+        let keeps_slips = state.has(Feature::OwnPeriods) && !schedule.is_retired();
+        let downstream_owes_each = || {
+            let mut all = state.downstream(schedule.id).into_iter().filter_map(|id| state.schedule(id));
+            all.any(|it| it.definition.liveness.owes == Owes::Each)
+        };
+        let marks_doubles = keeps_slips && (owes_each || downstream_owes_each());
+        let owing = (owes_each && keeps_slips).then(|| {
             let mut changes = state.changes_in(&key.namespace, false, u64::MAX).take(CHANGES_READ_MAX);
             let had_it =
                 |former: &Former| former.schedule == schedule.id && former.definition.timing == new.timing;
@@ -112,11 +122,11 @@ impl Before {
             let one = state.listed_items_of(key).next().unwrap_or(schedule);
             Owing {
                 undoes_edit_of: undone.map(|(_, change)| change.at),
-                doubles_next: one.rare().doubles_next,
                 last: state.periods_alone(one.id).state_at(one.handed_until),
             }
         });
-        Some(Self { owing, ..Self::of(state, key)? })
+        let doubles_next = marks_doubles && schedule.rare().doubles_next;
+        Some(Self { marks_doubles, doubles_next, owing, ..Self::of(state, key)? })
     }
 
     /// Names the periods that an edit at `now` drops or doubles. `former` is the timing before it, if that is still known.
@@ -141,11 +151,12 @@ impl Before {
             return effects;
         }
         if self.next == Some(after.next) {
-            let slip = self.owing.is_some_and(|it| it.doubles_next).then_some(Slip::Doubles);
+            let slip = self.doubles_next.then_some(Slip::Doubles);
             return Effects { notes: Vec::new(), slip };
         }
         let keeps_pace = 2 * gap_ms.max(former_gap_ms) < 3 * gap_ms.min(former_gap_ms);
-        let counts_runs = gap_ms >= HOUR_MS || after.definition.liveness.owes == Owes::Each;
+        let counts_runs =
+            gap_ms >= HOUR_MS || self.marks_doubles || after.definition.liveness.owes == Owes::Each;
         let mut effects = Effects::default();
         if keeps_pace && counts_runs {
             let passed = budget.previous(after.timing, now.next().0).ok().flatten().map(UnixMillis);
@@ -200,8 +211,8 @@ impl Before {
     /// The effects if `next` falls into a period that has had its run already.
     fn doubled(&self, next: UnixMillis, pace: &Pace) -> Option<Effects> {
         let last = self.last?;
-        let was_expected = self.next.is_some_and(|former| pace.is_one_period(last, former))
-            && !self.owing.is_some_and(|it| it.doubles_next);
+        let was_expected =
+            self.next.is_some_and(|former| pace.is_one_period(last, former)) && !self.doubles_next;
         if was_expected || !pace.is_one_period(last, next) {
             return None;
         }
@@ -216,9 +227,7 @@ impl Before {
                 "{key} fired at {last} and fires again at {next}, so that period may be worked twice. A pause over that time leaves it out."
             )
         };
-        let slip =
-            (self.owing.is_some() && !state.is_some_and(PeriodKind::is_excused)).then_some(Slip::Doubles);
-        Some(Effects { notes: vec![note], slip })
+        Some(Effects { notes: vec![note], slip: self.marks_doubles.then_some(Slip::Doubles) })
     }
 
     /// The effects if the period of `lost`, which was to fire next, gets no run. `passed` is the new timing's last instant up to now.
@@ -436,6 +445,8 @@ mod tests {
             last: Some(last),
             handed_until: last,
             next: former.next(now).map(UnixMillis),
+            marks_doubles: false,
+            doubles_next: false,
             owing: None,
         };
         let (definition, timing) = read(new);

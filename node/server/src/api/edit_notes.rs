@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use belfry_core::command::{Retime, Slip};
 use belfry_core::definition::Owes;
-use belfry_core::{Definition, ScheduleKey, UnixMillis};
+use belfry_core::{Definition, ScheduleKey, State, UnixMillis};
 use belfry_diagnosis::calendar_change::CalendarChange;
 use belfry_diagnosis::edits::{After, Before, Effects, changed_items, contradiction, kept_items};
 use belfry_proto::v1 as pb;
@@ -66,7 +66,11 @@ impl Api {
         retime: Retime,
         now: UnixMillis,
     ) -> Option<Slip> {
-        if definition.liveness.owes != Owes::Each {
+        // Most edits of a large `apply` end here, before any timing is compiled.
+        let is_named = |state: &State| {
+            state.schedule_named(key).is_some_and(|it| state.dependents(it.id).next().is_some())
+        };
+        if definition.liveness.owes != Owes::Each && !self.0.replica.read(is_named) {
             return None;
         }
         self.timing_effects(key, definition, retime, &Assumed::new(), now)?.slip

@@ -33,27 +33,47 @@ impl Step<'_> {
     fn expect_second_instant(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
         // A new item has had no run.
-        let has_run = schedule.handed_until > schedule.created_at;
-        if has_run
-            && !schedule.is_removed()
-            && !schedule.is_retired()
-            && schedule.definition.liveness.owes == Owes::Each
-        {
+        if schedule.handed_until > schedule.created_at && !schedule.is_retired() {
             if let Some(next) = self.state.next_instant(schedule) {
                 self.doubt_if_owed(id, schedule.handed_until, next);
             }
-            self.state.touch(BlockId::of_schedule(id));
-            self.state.slot_mut(id).schedule.change_rare(|rare| rare.doubles_next = true);
+            self.mark_next_as_second(id);
         }
     }
 
-    /// Doubts the period of an instant if it is owed, because the run of `moved` may do its work.
-    fn doubt_if_owed(&mut self, id: ScheduleId, instant: UnixMillis, moved: UnixMillis) {
+    /// Has the next instant of a schedule checked against the period before it.
+    pub(crate) fn mark_next_as_second(&mut self, id: ScheduleId) {
+        self.state.touch(BlockId::of_schedule(id));
+        self.state.slot_mut(id).schedule.change_rare(|rare| rare.doubles_next = true);
+    }
+
+    /// Doubts the period of an instant if it is owed, because the run of the `other` instant may do its work.
+    fn doubt_if_owed(&mut self, id: ScheduleId, instant: UnixMillis, other: UnixMillis) {
         if let Some((period, kind)) = self.state.stored_periods(id).period_at(instant)
             && kind.is_failed_or_missed()
-            && !self.state.slots[&id].schedule.is_group()
+            && counts_runs(&self.state.slots[&id].schedule)
         {
-            self.state.note_sign(id, &[period], WorkSign::Moved(moved));
+            self.state.note_sign(id, &[period], WorkSign::Moved(other));
+        }
+    }
+
+    /// Upholds SLIP-2 for the second instant of a period, which has just got its row.
+    fn weigh_second_instant(&mut self, id: ScheduleId, nominal_at: UnixMillis) {
+        let periods = self.state.periods_alone(id);
+        let Some((own, kind)) = periods.period_at(nominal_at) else { return };
+        match (periods.state_at(own.start), kind) {
+            // For an item that has returned, the time of its deleted namesake is possibly done.
+            (
+                Some(PeriodKind::Done | PeriodKind::Open | PeriodKind::Unknown | PeriodKind::PossiblyDone),
+                PeriodKind::Open,
+            ) => self.state.note_doubled(id, nominal_at),
+            // The first run may have failed since the edit.
+            (_, PeriodKind::Open) => self.doubt_if_owed(id, own.start, nominal_at),
+            // A policy has skipped the second instant, so only a repair can double the work.
+            (Some(first), _) if first == PeriodKind::PossiblyDone || !first.is_excused() => {
+                self.doubt_if_owed(id, nominal_at, own.start)
+            }
+            _excused => {}
         }
     }
 
@@ -89,16 +109,8 @@ impl Step<'_> {
         let schedule = &self.state.slots[&id].schedule;
         let rare = schedule.rare();
         if rare.doubles_next {
-            let periods = self.state.periods_alone(id);
-            let own = periods.period_at(nominal_at).filter(|(_, kind)| *kind == PeriodKind::Open);
-            if let Some((period, _)) = own {
-                match periods.state_at(period.start) {
-                    Some(PeriodKind::Done | PeriodKind::Open | PeriodKind::Unknown) => {
-                        self.state.note_doubled(id, nominal_at)
-                    }
-                    // Its run may have failed since the edit.
-                    _other => self.doubt_if_owed(id, period.start, nominal_at),
-                }
+            if counts_runs(schedule) {
+                self.weigh_second_instant(id, nominal_at);
             }
             self.forget_slip(id);
         } else if rare
@@ -126,6 +138,11 @@ impl Step<'_> {
             schedule.change_rare(|rare| (rare.left_out_until, rare.doubles_next) = (None, false));
         }
     }
+}
+
+/// Reports whether a second run in one period is a fault for a schedule. A group has no runs.
+fn counts_runs(schedule: &Schedule) -> bool {
+    schedule.definition.liveness.owes == Owes::Each && !schedule.is_group()
 }
 
 impl State {

@@ -268,7 +268,7 @@ impl Step<'_> {
         let Schedule { next_fire_at, timed_with, generation, watermark, .. } = *group;
         let (key, occurrences) = (group.key.with_item(item), group.rare().occurrences.clone());
         let departed_at = group.rare().departed.get(item).copied();
-        let is_retired = group.is_retired();
+        let (is_retired, doubles_next) = (group.is_retired(), group.rare().doubles_next);
         let absence = self.state.absence_of(group, item);
         // The clock may be behind the last instant of the group, and downstream runs would wait for the item's row of it.
         let now = self.now;
@@ -283,6 +283,9 @@ impl Step<'_> {
         if let Some(end) = departed_at {
             // EACH-8.
             self.state.start_first_window(id, end);
+            if doubles_next {
+                self.mark_next_as_second(id);
+            }
         }
         if let Some(absence) = absence {
             self.state.hand_out(id, absence.end);

@@ -271,6 +271,42 @@ async fn an_edit_that_doubles_or_drops_a_period_keeps_the_report_unclean() {
 }
 
 #[belfry_limit::test(paused)]
+async fn a_move_marks_the_schedule_downstream_that_owes_each_period() {
+    let desk = Desk::start(HOUR, |it| it.liveness = None).await;
+    let after = vec![pb::After { schedule: "pay".into(), ..Default::default() }];
+    let liveness = Some(pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() });
+    let schedule = Some(pb::Schedule { after, timing: None, liveness, ..schedule() });
+    let request = pb::CreateScheduleRequest { schedule, ..creation("team", "post") };
+    desk.alone.schedules().create_schedule(request).await.unwrap();
+    pass(&desk.alone, HOUR).await;
+    desk.edit(|it| it.timing = every(HOUR, 10 * MINUTE)).await;
+    pass(&desk.alone, 10 * MINUTE).await;
+    let concerns = desk.attention().await.concerns;
+    let doubled: Vec<_> = concerns.iter().filter(|it| it.cause() == pb::concern::Cause::DoneTwice).collect();
+    assert_eq!(doubled.len(), 1);
+    assert_has(&doubled[0].text, "team/post may have done the work");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_paused_item_hides_no_move_of_the_others() {
+    let each = pb::Each { items: vec!["berlin".into(), "lyon".into()], ..Default::default() };
+    let desk = Desk::start(HOUR, |it| it.each = Some(Box::new(each))).await;
+    let pause = pb::PauseScheduleRequest {
+        name: format!("{NAME}@berlin"),
+        reason: "audit".into(),
+        ..Default::default()
+    };
+    desk.alone.schedules().pause_schedule(pause).await.unwrap();
+    pass(&desk.alone, HOUR).await;
+    desk.edit(|it| it.timing = every(HOUR, 10 * MINUTE)).await;
+    pass(&desk.alone, 10 * MINUTE).await;
+    let concerns = desk.attention().await.concerns;
+    assert!(concerns.iter().any(|it| it.cause() == pb::concern::Cause::DoneTwice), "{concerns:?}");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn an_undone_move_of_the_time_of_day_runs_no_period_twice() {
     let mut desk = Desk::start(HOUR, |it| it.timing = every(HOUR, 30 * MINUTE)).await;
     pass(&desk.alone, 20 * MINUTE).await;
@@ -279,7 +315,7 @@ async fn an_undone_move_of_the_time_of_day_runs_no_period_twice() {
         &desk.edit(|it| it.timing = every(HOUR, 30 * MINUTE)).await,
         "A repair asks before it runs that work, too.",
     );
-    assert_has(&desk.plan().await.entries[0].text, "an edit has moved its run to ");
+    assert_has(&desk.plan().await.entries[0].text, "an edit has put it into one period with ");
     pass(&desk.alone, 10 * MINUTE).await;
     desk.succeed().await;
     let causes: Vec<_> = desk.attention().await.concerns.iter().map(pb::Concern::cause).collect();
