@@ -207,7 +207,8 @@ impl Guard<'_> {
         if ahead.is_some_and(|ahead| !ahead.within(Window::new(own.start, newest)).is_empty()) {
             return wait(newest, Obstacle::Backfill);
         }
-        if is_backfill && named.gives_instants && self.is_left_without_input(named, run, input) {
+        let needs_input = named.gives_instants || named.when == When::Succeeded;
+        if is_backfill && needs_input && self.is_left_without_input(named, run, input) {
             return Err(Reason::AfterExcused);
         }
         let is_lenient = !is_backfill && both_owe_latest(self.schedule, other);

@@ -346,11 +346,12 @@ impl State {
 
     /// Reports whether an owned item may have been retired at an instant of its upstream schedule. Its next window covers that.
     fn has_passed_instant(&self, item: &Schedule, time: Window) -> bool {
-        item.item().is_some()
-            && item.definition.timing_upstream().is_some()
-            && self.ownership(item).is_some()
-            && !self.overlooks_hidden_instants()
-            && time.has(self.newest_instant(self.timed_by(item), time.end, &OnceCell::new()))
+        if item.item().is_none() || self.ownership(item).is_none() || self.overlooks_hidden_instants() {
+            return false;
+        }
+        // That schedule has no items, so the search reads only its rows.
+        let upstream = item.definition.timing_upstream().and_then(|name| self.beside(&item.key, name));
+        upstream.is_some_and(|it| time.has(self.newest_instant(it, time.end, &OnceCell::new())))
     }
 
     /// Reports whether a schedule with items had none at the nominal time of a run.
