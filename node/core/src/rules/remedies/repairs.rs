@@ -70,7 +70,13 @@ impl Step<'_> {
             let doubted: Vec<_> =
                 target.windows.owed.iter().flat_map(|it| schedule.doubted_parts(*it)).collect();
             if plan.request.takes_doubtful || plan.request.mode == Mode::Done {
-                let triggers = target.triggers.iter().filter_map(|run| self.state.run(*run)).map(Run::window);
+                let is_settled = |run: &&Run| {
+                    plan.request.mode != Mode::Done
+                        || self.state.overlooks_signs()
+                        || self.state.is_unanswered(run)
+                };
+                let triggers = target.triggers.iter().filter_map(|run| self.state.run(*run));
+                let triggers = triggers.filter(is_settled).map(Run::window);
                 let agreed: Vec<_> = target.windows.owed.iter().copied().chain(triggers).collect();
                 self.state.answer_doubts(target.schedule, agreed);
             }
