@@ -6,7 +6,7 @@ use belfry_core::{Action, RunId, ScheduleId, UnixMillis};
 use belfry_proto::v1 as pb;
 
 use super::{Life, key, seconds};
-use crate::witness::effects::instants_in;
+use crate::witness::effects::{instants_in, is_moved};
 use crate::witness::{Checked, first_name};
 
 impl Life {
@@ -126,7 +126,9 @@ impl Life {
                 .periods(schedule.id)
                 .parts(range, |kind| kind == PeriodKind::PossiblyDoneAndOwed);
             if self.ordinary.is_none() || !is_restored {
-                lines.extend(parts.iter().map(|part| format!("dismiss {name} {}", within(*part))));
+                // An ordinary job needs no run for the second instant of a period.
+                let needless = parts.iter().filter(|part| self.ordinary.is_none() || is_moved(**part));
+                lines.extend(needless.map(|part| format!("dismiss {name} {}", within(*part))));
             } else {
                 let restored = schedule.coverage().into_iter().flat_map(|it| it.restored_in(range));
                 lines.extend(restored.flat_map(Stretch::periods).map(|period| {

@@ -103,7 +103,8 @@ impl Life {
         // The API finds this slip by comparing the timings.
         self.edit(name, &Options::from([("every", "10+5".into()), ("slip", "doubles".into())]))?;
         self.pass(moved - self.now)?;
-        for name in self.schedules().map(|it| it.key.name.clone()).collect::<Vec<_>>() {
+        let marked = self.schedules().filter(|it| it.doubled().any(|at| second(at) == moved));
+        for name in marked.map(|it| it.key.name.clone()).collect::<Vec<_>>() {
             let facts = self.facts(&|it| it.key.name == name);
             if now::attention(&facts).concerns.iter().any(|it| it.text.contains("twice") && !it.can_wait) {
                 self.effects().hear_of_double(&name, day);

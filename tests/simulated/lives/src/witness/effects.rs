@@ -263,13 +263,14 @@ impl Effects {
         for at in instants {
             let period = self.periods.entry((name.clone(), at)).or_default();
             let details = format!("#{} of {name} has period {at}", run.id);
-            let is_asked_for = is_forced || period.is_told_doubled || (period.may_redo && run.is_remedy());
+            let is_asked_for = is_forced || (period.may_redo && run.is_remedy());
             for former in &period.effects {
                 let is_retry = former.run == run.id;
                 let was_moved = self.moved.contains_key(&former.run);
                 let is_guarded = has_key && !self.forced.contains(&former.run) && was_moved == is_moved;
                 match former.told {
                     _ if is_asked_for => {}
+                    _ if period.is_told_doubled && is_moved != was_moved => {}
                     // The warning of the edit says that the period is owed, and fires again.
                     Told::Doubt | Told::Killed if is_moved && !was_moved => {}
                     // A person has asked for the first instant by name, after that warning.
@@ -361,7 +362,7 @@ impl Effects {
 }
 
 /// Reports whether a window ends at an instant that an edit has moved into the middle of a period.
-fn is_moved(window: Window) -> bool {
+pub(crate) fn is_moved(window: Window) -> bool {
     !window.is_empty() && second(window.end) % PERIOD == PERIOD / 2
 }
 

@@ -95,7 +95,7 @@ struct Book {
     since: Option<u64>,
     /// True for an item that a person has removed.
     is_removed: bool,
-    /// True if that has ever happened. The item may have lost its pause then.
+    /// True if that has happened since its last pause, which the item may have lost then.
     was_removed: bool,
     /// True for an item that an owned list has dropped.
     is_retired: bool,

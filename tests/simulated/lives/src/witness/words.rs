@@ -196,6 +196,7 @@ impl Witness {
                 book.paused_at = now;
             }
             book.holds.insert(reason.to_owned(), until);
+            book.was_removed &= book.is_removed;
         }
     }
 
