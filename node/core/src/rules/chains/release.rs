@@ -346,7 +346,7 @@ impl State {
 
     /// Reports whether an owned item may have been retired at an instant of its upstream schedule. Its next window covers that.
     fn has_passed_instant(&self, item: &Schedule, time: Window) -> bool {
-        if item.item().is_none() || self.ownership(item).is_none() || self.overlooks_hidden_instants() {
+        if item.item().is_none() || !self.retires_on_removal(item) || self.overlooks_hidden_instants() {
             return false;
         }
         // That schedule has no items, so the search reads only its rows.

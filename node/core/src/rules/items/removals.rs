@@ -161,7 +161,8 @@ impl State {
         may_stay && self.has_unfinished_periods(item.id)
     }
 
-    fn retires_on_removal(&self, item: &Schedule) -> bool {
+    /// Reports whether an item is kept for a roll-back when its list drops it (OWNER-3).
+    pub(crate) fn retires_on_removal(&self, item: &Schedule) -> bool {
         !item.definition.has_roster() && self.ownership(item).is_some()
     }
 
