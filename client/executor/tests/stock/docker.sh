@@ -70,10 +70,13 @@ start | attach)
         echo "created 127 false ${command[0]}: executable file not found in \$PATH" >"$home/$name/state"
         refuse "Error response from daemon: failed to create task" 127
     fi
-    # Use a new session, so that signals to the client do not reach the process.
-    setsid env -i PATH="$PATH" "${variables[@]}" "${command[@]}" <&0 &
+    # Use a new session, so that signals to the client do not reach the process. It writes its own pid, because a test may kill
+    # this client as soon as the process runs.
+    (
+        echo $BASHPID >"$home/$name/pid"
+        exec setsid env -i PATH="$PATH" "${variables[@]}" "${command[@]}"
+    ) <&0 &
     child=$!
-    echo $child >"$home/$name/pid"
     trap 'kill -TERM $child' TERM
     wait $child
     code=$?
