@@ -87,6 +87,14 @@ impl Coverage {
         self.doubts.keys().any(|doubted| doubted.has(at))
     }
 
+    /// The pairs of instants that an edit has put into one period, as far as one of the two is not done.
+    pub(crate) fn moved_instants(&self) -> impl Iterator<Item = (UnixMillis, UnixMillis)> {
+        self.doubts.iter().filter_map(|(window, doubt)| match doubt.sign {
+            WorkSign::Moved(other) => Some((window.end, other)),
+            _other => None,
+        })
+    }
+
     /// Notes that another run may have done the work of a window.
     pub(crate) fn add_sign(&mut self, window: Window, sign: WorkSign) {
         let key = self.doubts.get(&window).and_then(|former| former.key);
@@ -104,8 +112,8 @@ impl Coverage {
             rests.extend(beside.filter(|rest| doubt.is_open && !rest.is_empty()).map(|rest| (rest, *doubt)));
             doubt.is_open = false;
         }
-        // A closed doubt stays only for its key.
-        self.doubts.retain(|_, doubt| doubt.is_open || doubt.key.is_some());
+        // A closed doubt stays only for its key, or for its other instant.
+        self.doubts.retain(|_, it| it.is_open || it.key.is_some() || matches!(it.sign, WorkSign::Moved(_)));
         for (rest, doubt) in rests {
             self.doubts.entry(rest).or_insert(doubt).is_open = true;
         }

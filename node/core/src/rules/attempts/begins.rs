@@ -60,6 +60,7 @@ impl Step<'_> {
             // The run has been open since its former attempt, and the end of this one says nothing of that time.
             self.skip_overlapped(begin.run, (former_begun_at, self.now));
         }
+        self.doubt_other_instants(begin.run);
         // From here on, this run holds the rows of the timing that wait behind it.
         self.reconcile(granted.schedule);
         granted.result

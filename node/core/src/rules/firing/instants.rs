@@ -61,7 +61,7 @@ impl Step<'_> {
         } else {
             self.add_instant(window, &fire, follows_gap, tally);
         }
-        self.follow_slip(id, nominal_at);
+        self.follow_slip(id, window);
         window
     }
 

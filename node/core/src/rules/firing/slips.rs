@@ -2,14 +2,15 @@
 //!
 //! - SLIP-1: an instant that an edit has left out gets a SKIPPED row, and its period is owed. An hourly timing is replaced by mistake
 //!   at 09:30, and returns at 12:30. The hours up to 12:00 are owed, and the run of 13:00 covers only its own. No edit starts a run.
-//! - SLIP-2: an instant that an edit has moved into a period with a run is marked as done twice when it comes. If that period is
-//!   still owed, it is in doubt instead: the payout of 20:00 moves to 09:00 at noon, and back. Monday needs one run, and not two.
-//!   The schedules that take their instants from the edited one get that instant, too.
+//! - SLIP-2: an instant that an edit has moved into a period with a run is marked as done twice when it comes. Unless it succeeds,
+//!   it is in doubt. The schedules that take their instants from the edited one get that instant, too.
+//! - SLIP-3: each attempt for one of those two instants puts the other into doubt. The payouts of 09:00 and 20:00 have both failed
+//!   on Monday. A repair runs the first, and asks again before the second: Monday needs one run, and not two.
 
 use crate::data::command::Slip;
 use crate::data::coverage::{PeriodKind, Window, WorkSign};
 use crate::data::definition::Owes;
-use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::schedule::Schedule;
 use crate::data::stored::BlockId;
 use crate::rules::{State, Step};
@@ -32,10 +33,10 @@ impl Step<'_> {
     /// Notes that the next instant of a schedule lies in its last period (SLIP-2).
     fn expect_second_instant(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
-        // A new item has had no run.
-        if schedule.handed_until > schedule.created_at && !schedule.is_retired() {
-            if let Some(next) = self.state.next_instant(schedule) {
-                self.doubt_if_owed(id, schedule.handed_until, next);
+        // A new item has no earlier period, unless its name has returned.
+        if schedule.handed_until != schedule.created_at && !schedule.is_retired() {
+            if let Some(next) = self.state.next_instant(schedule).filter(|_| counts_runs(schedule)) {
+                self.doubt_instant(id, schedule.handed_until, next);
             }
             self.mark_next_as_second(id);
         }
@@ -47,33 +48,41 @@ impl Step<'_> {
         self.state.slot_mut(id).schedule.change_rare(|rare| rare.doubles_next = true);
     }
 
-    /// Doubts the period of an instant if it is owed, because the run of the `other` instant may do its work.
-    fn doubt_if_owed(&mut self, id: ScheduleId, instant: UnixMillis, other: UnixMillis) {
-        if let Some((period, kind)) = self.state.stored_periods(id).period_at(instant)
-            && kind.is_failed_or_missed()
-            && counts_runs(&self.state.slots[&id].schedule)
-        {
+    /// Doubts the period of an instant unless it is done, because the run of the `other` instant may do its work.
+    fn doubt_instant(&mut self, id: ScheduleId, instant: UnixMillis, other: UnixMillis) {
+        let at = Window::of_range(instant, instant.next());
+        let restored = self.state.slots[&id].schedule.coverage().and_then(|it| it.restored_in(at).next());
+        let known = self.state.periods_alone(id).period_at(instant).map(|(period, _)| period);
+        if let Some(period) = known.or(restored.map(|it| it.window())) {
             self.state.note_sign(id, &[period], WorkSign::Moved(other));
         }
     }
 
     /// Upholds SLIP-2 for the second instant of a period, which has just got its row.
-    fn weigh_second_instant(&mut self, id: ScheduleId, nominal_at: UnixMillis) {
+    fn weigh_second_instant(&mut self, id: ScheduleId, own: Window) {
         let periods = self.state.periods_alone(id);
-        let Some((own, kind)) = periods.period_at(nominal_at) else { return };
-        match (periods.state_at(own.start), kind) {
-            // For an item that has returned, the time of its deleted namesake is possibly done.
-            (
-                Some(PeriodKind::Done | PeriodKind::Open | PeriodKind::Unknown | PeriodKind::PossiblyDone),
-                PeriodKind::Open,
-            ) => self.state.note_doubled(id, nominal_at),
-            // The first run may have failed since the edit.
-            (_, PeriodKind::Open) => self.doubt_if_owed(id, own.start, nominal_at),
-            // A policy has skipped the second instant, so only a repair can double the work.
-            (Some(first), _) if first == PeriodKind::PossiblyDone || !first.is_excused() => {
-                self.doubt_if_owed(id, nominal_at, own.start)
+        let first = periods.state_at(own.start).filter(|kind| kind.is_possibly_done() || !kind.is_excused());
+        if periods.state_at(own.end) == Some(PeriodKind::Open)
+            && first.is_some_and(|it| !it.is_failed_or_missed())
+        {
+            self.state.note_doubled(id, own.end);
+        }
+        self.state.note_sign(id, &[own], WorkSign::Moved(own.start));
+    }
+
+    /// Upholds SLIP-3 for a run that begins, or that a person records as done.
+    pub(crate) fn doubt_other_instants(&mut self, run: RunId) {
+        let run = &self.state.runs[&run];
+        let (id, window, is_remedy) = (run.schedule, run.window(), run.is_remedy());
+        let Some(coverage) = self.state.slots[&id].schedule.coverage() else { return };
+        let pairs = coverage.moved_instants().flat_map(|(one, other)| [(one, other), (other, one)]);
+        let pairs: Vec<_> = pairs.filter(|(own, other)| window.has(*own) && !window.has(*other)).collect();
+        for (own, other) in pairs {
+            let kind = self.state.periods_alone(id).state_at(other);
+            if is_remedy && matches!(kind, Some(PeriodKind::Open | PeriodKind::Unknown)) {
+                self.state.note_doubled(id, own.max(other));
             }
-            _excused => {}
+            self.doubt_instant(id, other, own);
         }
     }
 
@@ -105,12 +114,12 @@ impl Step<'_> {
     }
 
     /// Upholds SLIP-2 for an instant that has just got its row, and forgets a slip that is over.
-    pub(super) fn follow_slip(&mut self, id: ScheduleId, nominal_at: UnixMillis) {
+    pub(super) fn follow_slip(&mut self, id: ScheduleId, window: Window) {
         let schedule = &self.state.slots[&id].schedule;
         let rare = schedule.rare();
         if rare.doubles_next {
-            if counts_runs(schedule) {
-                self.weigh_second_instant(id, nominal_at);
+            if counts_runs(schedule) && !window.is_empty() {
+                self.weigh_second_instant(id, window);
             }
             self.forget_slip(id);
         } else if rare

@@ -20,12 +20,14 @@ impl Step<'_> {
         if self.state.slots[&id].schedule.rare().departed.is_empty() {
             return;
         }
+        // SLIP-2: the first instant of that period may have done its work, or will do it in a repair.
+        let is_second = self.state.slots[&id].schedule.rare().doubles_next;
         let kind = match skipped {
+            Some(Reason::Paused) if is_second => PeriodKind::PossiblyDone,
             Some(Reason::Paused) => PeriodKind::Paused,
             Some(Reason::Blackout) => PeriodKind::Frozen,
             Some(Reason::MaxRuns) => PeriodKind::Cancelled,
-            // SLIP-2: the first instant of that period may have done its work, or will do it in a repair.
-            _wanted if self.state.slots[&id].schedule.rare().doubles_next => PeriodKind::PossiblyDoneAndOwed,
+            _wanted if is_second => PeriodKind::PossiblyDoneAndOwed,
             _wanted => PeriodKind::Missed,
         };
         let period = Stretch::one(window, kind, UnixMillis::default());
@@ -54,10 +56,16 @@ impl Step<'_> {
             return;
         }
         self.change_departed(id, |rare| {
-            let paused = rare.absences.iter().filter(|stretch| stretch.kind == PeriodKind::Paused);
-            for periods in paused.filter_map(|it| it.ending_in(pause)).collect::<Vec<_>>() {
-                let missed = Stretch { kind: PeriodKind::Missed, ..periods };
-                replace_stretches(&mut rare.absences, periods.window(), |_| vec![missed]);
+            let inside: Vec<_> = rare.absences.iter().filter_map(|it| it.ending_in(pause)).collect();
+            for periods in inside {
+                let kind = match periods.kind {
+                    PeriodKind::Paused => PeriodKind::Missed,
+                    PeriodKind::PossiblyDone => PeriodKind::PossiblyDoneAndOwed,
+                    _other => continue,
+                };
+                replace_stretches(&mut rare.absences, periods.window(), |_| {
+                    vec![Stretch { kind, ..periods }]
+                });
             }
         });
     }

@@ -7,7 +7,7 @@ use crate::data::backfill::{
     Backfill, BackfillCounts, BackfillMode, BackfillRequest, BackfillState, BackfillVerb, LastInstants,
 };
 use crate::data::command::{Outcome, Rejection};
-use crate::data::coverage::{PeriodKind, Window};
+use crate::data::coverage::{PeriodKind, Stretch, Window};
 use crate::data::definition::Timing;
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis};
@@ -341,7 +341,10 @@ impl State {
             held.extend(held_elsewhere);
             return timed.find(|window| held.iter().all(|part| part.within(*window).is_empty()));
         }
-        let not_done = periods.ending_in(ahead).find(|span| backfill.scope.takes(span.kind));
+        // A person who resumes a schedule has not been asked about that doubt.
+        let is_left = |period: &Window| backfill.scope.owed_only && schedule.has_sign_of_other_run(*period);
+        let not_done = periods.ending_in(ahead).filter(|span| backfill.scope.takes(span.kind));
+        let not_done = not_done.flat_map(Stretch::periods).find(|period| !is_left(period));
         let untouched =
             timed.find(|window| periods.spans(*window).all(|span| span.kind == PeriodKind::Before));
         let before = if backfill.scope.partial {
@@ -358,7 +361,6 @@ impl State {
             let start = borders().rfind(|at| *at < end)?.max(part.start);
             Some(Window::new(start, end)).filter(|rest| ahead.has(rest.end) && is_free(rest))
         });
-        let not_done = not_done.and_then(|span| span.periods().next());
         not_done.into_iter().chain(untouched).chain(rests).min_by_key(|window| window.end)
     }
 

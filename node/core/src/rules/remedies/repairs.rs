@@ -247,6 +247,7 @@ impl Step<'_> {
             self.add_row(Run { id: run, generation: target.generation, ..row });
             self.take_up_periods(id, [self.state.runs[&run].window()]);
             self.take_up_run(run, None);
+            self.doubt_other_instants(run);
             self.state.enter_lane(run);
             self.continue_chain(run);
             self.end_waiting(run, &RunEvent::Resolve(Resolution::Succeeded));
@@ -389,11 +390,14 @@ impl Step<'_> {
         self.state.ask_for_more(id);
     }
 
-    /// Cancels the row of a repair that has not begun, if its work has come into doubt since the plan (DOUBT-1).
+    /// Cancels the row of a repair or a resume that has not begun, if its work has come into doubt since the plan (DOUBT-1).
     pub(crate) fn drop_doubted_reruns(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
         let is_doubted = |run: &&Run| {
-            run.attempt.0 == 0 && self.state.is_repair(run) && schedule.has_open_doubt(run.window())
+            let Trigger::Backfill(part) = run.trigger else { return false };
+            run.attempt.0 == 0
+                && self.state.backfill(part).is_some_and(|it| it.scope.owed_only)
+                && schedule.has_open_doubt(run.window())
         };
         for run in self.state.active_runs(id).filter(is_doubted).map(|run| run.id).collect::<Vec<_>>() {
             self.drop_rerun(run, "a trigger may have done its work");
