@@ -59,8 +59,13 @@ impl DoubtedWork {
 
 /// A sentence on the downstream schedules with open doubts, because `--possibly-done` takes their work, too. Empty if there are none.
 pub(crate) fn warning(state: &State, schedule: &Schedule) -> String {
+    // A doubt about excused time matters only once that is owed.
+    let has_work = |it: &Schedule| state.has_owed_time(it.id) || state.failed_trigger(it).is_some();
     let has_doubts = |declared: &&Schedule| {
-        state.items_under(declared).chain([*declared]).any(|it| it.has_open_doubt(Window::ALL))
+        state
+            .items_under(declared)
+            .chain([*declared])
+            .any(|it| it.has_open_doubt(Window::ALL) && has_work(it))
     };
     let all = downstream::of(state, [schedule.id]);
     let others = items::listed(all.into_iter().filter(has_doubts).map(|it| it.key.name.as_str()));

@@ -37,7 +37,8 @@ impl Step<'_> {
             // A deleted schedule has no remedy any more.
             let is_deleted = self.state.slots[&schedule].schedule.is_deleted();
             let kind = if is_deleted { PeriodKind::Dismissed } else { PeriodKind::Failed };
-            undone.into_iter().for_each(|part| self.book(schedule, part, kind));
+            undone.iter().for_each(|part| self.book(schedule, *part, kind));
+            self.state.clear_stale_windows(schedule, &undone);
         }
         self.state.annotate(id, |run| run.rare.change(|rare| rare.resolution = None));
         self.transition_at(id, &RunEvent::Reopen(completion.token), at).expect("the row has this lease");
@@ -64,7 +65,8 @@ impl Step<'_> {
         let is_done =
             self.state.stored_periods(schedule).spans(run.window()).any(|span| span.kind == PeriodKind::Done);
         let has_begun = |it: &Run| it.attempt.0 > 0 || it.state.ending() == Some(Ending::Succeeded);
-        if self.state.reruns_of(run).any(has_begun) || (is_done && !run.redoes_work()) {
+        let is_rerun = self.state.reruns_of(run).any(has_begun) || self.state.was_repaired_since(run);
+        if is_rerun || (is_done && !run.redoes_work()) {
             self.state.note_doubled(schedule, at);
             self.schedule_mut(schedule);
         }

@@ -7,11 +7,12 @@
 
 use std::ops::RangeInclusive;
 
-use crate::data::coverage::{Window, WorkSign};
+use crate::data::coverage::{PeriodKind, Window, WorkSign};
 use crate::data::definition::Owes;
 use crate::data::ids::RunId;
 use crate::data::repair::joined;
-use crate::data::run::{AttemptResult, Ending, Run, Trigger};
+use crate::data::run::{AttemptResult, Ending, Run, Series, Trigger};
+use crate::rules::chains::NEAR_MAX;
 use crate::rules::{State, Step};
 
 /// The exit codes by which a shell or a container reports that a signal has ended its program: 128 and the signal.
@@ -43,9 +44,13 @@ impl Step<'_> {
         let (schedule, at) = (run.schedule, run.nominal_at);
         let earlier = Window::new(Window::ALL.start, at.max(run.created_at));
         let periods = self.state.stored_periods(schedule);
+        // The periods that a link has excused since the last success become owed if the upstream work is done after all.
+        let recent = periods.ending_in(earlier).rev().take_while(|span| span.kind != PeriodKind::Done);
+        let skipped =
+            joined(recent.filter(|span| span.kind == PeriodKind::Upstream).map(|span| span.window()));
         let owed = periods.ending_in(earlier).filter(|span| span.kind.is_failed_or_missed());
         let owed = joined(owed.map(|span| span.window()));
-        if owed.is_empty() {
+        if owed.is_empty() && skipped.is_empty() {
             return;
         }
         let has_succeeded = run.state.ending() == Some(Ending::Succeeded);
@@ -53,17 +58,26 @@ impl Step<'_> {
             || run.state.is_unknown()
             || self.state.slots[&schedule].schedule.has_open_doubt(run.window());
         // PARAMS-2: a trigger with values of its own may be for other work, so it keeps its repair.
-        if !has_succeeded && !run.has_own_values() {
+        if !has_succeeded && !run.has_own_values() && !owed.is_empty() {
             self.excuse_triggers_until(schedule, at);
         }
         if may_have_worked {
-            self.state.note_sign(schedule, &owed, WorkSign::Triggered(at));
+            self.state.note_sign(schedule, &[owed, skipped].concat(), WorkSign::Triggered(at));
             self.drop_doubted_reruns(schedule);
         }
     }
 }
 
 impl State {
+    /// Reports whether a remedy that is newer than a trigger has begun a period from before it (SIGN-2).
+    pub(super) fn was_repaired_since(&self, trigger: &Run) -> bool {
+        let earlier = self.rows_before(trigger.schedule, (trigger.nominal_at, Series::Timing));
+        let has_begun = |run: &Run| run.id > trigger.id && run.is_remedy() && run.attempt.0 > 0;
+        trigger.window().is_empty()
+            && self.minds_signs(trigger)
+            && earlier.take(NEAR_MAX).any(|run| has_begun(run) && !run.window().is_empty())
+    }
+
     fn minds_signs(&self, run: &Run) -> bool {
         let schedule = &self.slots[&run.schedule].schedule;
         schedule.definition.liveness.owes == Owes::Each && !schedule.is_deleted() && !self.overlooks_signs()

@@ -245,6 +245,13 @@ impl State {
         });
     }
 
+    /// Takes the marks from time that has turned out not to be done. No rerun of stale work could clear them.
+    pub(crate) fn clear_stale_windows(&mut self, id: ScheduleId, windows: &[Window]) {
+        if !self.overlooks_gaps() {
+            self.change_coverage(id, |coverage| windows.iter().for_each(|it| coverage.clear_stale(*it)));
+        }
+    }
+
     /// Reports whether a person has settled a run as done. That says nothing of downstream runs which began too early.
     fn was_done_on_time(&self, run: &Run) -> bool {
         self.has(Feature::StaleByPeriod) && run.rare.resolution.is_some()
