@@ -60,6 +60,7 @@ impl Step<'_> {
         let (schedule, own) =
             (run.schedule, Window::new(self.state.own_start(run).max(window.start), window.end));
         let doubted = if run.attempt.0 > 0 { merged } else { Vec::new() };
+        let unbooked = self.state.unbooked_before(run, window.start);
         let declared = &self.state.slots[&schedule].schedule;
         let (created_at, now) = (declared.created_at, self.now);
         let is_restored = booking == Booking::Period(PeriodKind::PossiblyDoneAndOwed)
@@ -90,7 +91,7 @@ impl Step<'_> {
             }
             doubted.iter().for_each(|period| coverage.add_sign(*period, WorkSign::Merged(window.end)));
             if let Booking::Period(kind) | Booking::PeriodAndOwed(kind) = booking {
-                coverage.book(created_at, own, kind, now);
+                unbooked.iter().chain([&own]).for_each(|part| coverage.book(created_at, *part, kind, now));
             }
             for done in &kept {
                 coverage.book(created_at, *done, PeriodKind::Done, now);

@@ -5,7 +5,7 @@
 
 use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::{Owes, WindowPolicy};
-use crate::data::ids::RunId;
+use crate::data::ids::{RunId, UnixMillis};
 use crate::data::repair::joined;
 use crate::data::run::{Run, Series, Trigger};
 use crate::rules::{State, Step};
@@ -32,6 +32,17 @@ impl State {
             && definition.policies.window != WindowPolicy::SinceSuccess
             && (run.series() == Series::Timing || is_rerun)
             && !self.overlooks_gaps()
+    }
+
+    /// The time of a merged run before a moment that no booking has set apart. It shares the fate of that run.
+    ///
+    /// A policy has merged 01:00 on purpose, and 02:00 is owed because the item was retired then.
+    pub(crate) fn unbooked_before(&self, run: &Run, until: UnixMillis) -> Vec<Window> {
+        let earlier = Window::new(self.own_start(run), until);
+        if earlier.is_empty() || run.series() != Series::Timing {
+            return Vec::new();
+        }
+        self.stored_periods(run.schedule).parts(earlier, |kind| kind == PeriodKind::Done)
     }
 
     /// Divides the window of a run into the owed periods that were merged into it, and the rest.
