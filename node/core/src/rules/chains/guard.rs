@@ -123,6 +123,7 @@ impl Guard<'_> {
                 }
                 // An item that is added on 15 June has no run for 31 May, so it cannot release the closing of May.
                 Ok(None) if item.created_at >= newest && named.when != When::Failed => {}
+                Ok(None) if self.state.cannot_release(item, input) && named.when != When::Failed => {}
                 Ok(None) => decided = Some(Ok(None)),
                 Err(reason) => decided = decided.or(Some(Err(reason))),
             }
@@ -289,8 +290,16 @@ impl State {
     /// An item that is retired on 15 June has no run for 30 June, so the closing of June does not wait for it. Nor does that item
     /// release the closing if it was only added on 10 June.
     fn was_retired_before(&self, item: &Schedule, input: Window) -> bool {
-        let is_idle = item.handed_until <= item.created_at && !self.counts_idle_items();
-        item.is_retired() && (item.handed_until <= input.start || is_idle)
+        let is_before = item.handed_until <= input.start;
+        item.is_retired()
+            && if self.counts_idle_items() { is_before } else { self.cannot_release(item, input) }
+    }
+
+    /// Reports whether an item has no part in some time: its last window ends before that, or it has had no window at all.
+    fn cannot_release(&self, item: &Schedule, input: Window) -> bool {
+        let mut rows = self.rows(item.id).take(NEAR_MAX);
+        let mut is_idle = || item.handed_until <= item.created_at && rows.all(|run| run.window().is_empty());
+        !self.counts_idle_items() && (item.handed_until <= input.start || is_idle())
     }
 
     /// The items of a schedule, without those that were retired before some time.
@@ -328,7 +337,9 @@ impl State {
         self.named_by(schedule).filter(|(other, _)| !both_owe_latest(schedule, other)).all(|(other, when)| {
             let rule = |it: &Schedule| when.rule(&self.periods_alone(it.id), window, window.end, false);
             let items = self.items_for(other, window).filter(|item| item.created_at < window.end);
-            let mut rulings: Vec<_> = items.map(rule).collect();
+            let (absent, items): (Vec<_>, Vec<_>) = items.partition(|item| self.cannot_release(item, window));
+            let mut rulings: Vec<_> =
+                if items.is_empty() { absent } else { items }.into_iter().map(rule).collect();
             if rulings.is_empty() {
                 rulings.push(rule(other));
             }

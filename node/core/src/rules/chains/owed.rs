@@ -23,7 +23,10 @@ impl Step<'_> {
         let schedule = &self.state.slots[&id].schedule;
         let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
         let mut made_up: Vec<_> = stored.map(|stretch| stretch.window().within(done)).collect();
-        if schedule.item().is_some() {
+        if schedule.item().is_some() && schedule.is_retired() && !self.state.counts_idle_items() {
+            // Nothing has waited for the time since its retirement.
+            made_up = vec![done];
+        } else if schedule.item().is_some() {
             // `close` is skipped on 31 May, when all items are paused. An item of 15 June may still backfill May.
             made_up.push(Window::new(done.start, schedule.created_at).within(done));
         } else if schedule.coverage().is_none() {

@@ -198,8 +198,14 @@ impl State {
     }
 
     pub(crate) fn may_widen(&self, id: RunId) -> bool {
+        let run = &self.runs[&id];
+        // No guard has judged an instant whose time a trigger has taken.
+        let is_unjudged = run.series() == Series::Timing
+            && !run.is_guarded()
+            && self.slots[&run.schedule].schedule.definition.chain.is_some()
+            && !self.overlooks_hidden_instants();
         // A trigger may have taken in a row that was ready beside it.
-        self.covers_since_success(&self.runs[&id]) && self.ready().contains(&id)
+        self.covers_since_success(run) && self.ready().contains(&id) && !is_unjudged
     }
 }
 
