@@ -78,6 +78,9 @@ impl Step<'_> {
             self.state.set_coverage(id, Coverage { stretches: common, ..own });
             joined(mixed).into_iter().for_each(|window| self.book(id, window, PeriodKind::PossiblyDone));
         }
+        for window in self.state.backfilled_by_some_items(id) {
+            self.book(id, window, PeriodKind::PossiblyDone);
+        }
         for item in self.state.items_of(&key).map(|item| item.id).collect::<Vec<_>>() {
             self.delete_and_forget(item);
         }
@@ -93,6 +96,19 @@ impl Rejection {
 }
 
 impl State {
+    /// The time before the creation of a group that an item has done, and that the group itself takes for untouched.
+    fn backfilled_by_some_items(&self, id: ScheduleId) -> Vec<Window> {
+        if self.overlooks_gaps() {
+            return Vec::new();
+        }
+        let group = &self.slots[&id].schedule;
+        let earlier = Window::new(Window::ALL.start, group.created_at);
+        let done_by =
+            |item: &Schedule| self.periods_alone(item.id).parts(earlier, |it| it == PeriodKind::Done);
+        let (done, own) = (joined(self.items_of(&group.key).flat_map(done_by)), self.periods_alone(id));
+        done.into_iter().flat_map(|window| own.parts(window, |it| it == PeriodKind::Before)).collect()
+    }
+
     /// Refuses to regroup a schedule if work or a pause would be lost.
     pub(crate) fn may_regroup(&self, schedule: &Schedule, new: &Definition) -> Result<(), Rejection> {
         // No item would inherit the done periods and the open window. Downstream runs would be skipped, and the window lost.

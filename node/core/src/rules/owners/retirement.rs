@@ -160,7 +160,7 @@ impl State {
             || self.resemble_until_8(one, other)
     }
 
-    /// Reports whether the next window of an awaited item may have instants at which it was retired.
+    /// Reports whether the next window of an awaited schedule or item may have instants at which it was retired.
     ///
     /// The return is not stored. It is an edit after the instant, or it has moved the watermark of a downstream item on.
     pub(crate) fn may_follow_retirement(&self, id: ScheduleId, nominal_at: UnixMillis) -> bool {
@@ -170,8 +170,13 @@ impl State {
         let item = &self.slots[&id].schedule;
         let has_passed_instants =
             item.definition.timing_upstream().is_some() && item.watermark > item.handed_until;
+        // A schedule with a timing of its own can be put behind a retired one, and then goes on without it.
+        let was_passed = || {
+            let mut others = self.dependents(id).filter(|it| it.definition.timing_upstream().is_none());
+            !self.overlooks_hidden_instants() && others.any(|it| it.handed_until >= nominal_at)
+        };
         (item.updated_at >= nominal_at || has_passed_instants)
-            && item.item().is_some()
+            && (item.item().is_some() || was_passed())
             && self.ownership(item).is_some()
             && self.is_named(self.declared(id))
     }

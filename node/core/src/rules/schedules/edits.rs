@@ -89,8 +89,7 @@ impl Step<'_> {
         if definition.chain != self.state.slots[&id].schedule.definition.chain {
             self.state.check_owed_time_arrived(id)?;
         }
-        let is_relinked =
-            definition.timing_upstream() != self.state.slots[&id].schedule.definition.timing_upstream();
+        let is_relinked = self.state.is_relinked(&self.state.slots[&id].schedule, &definition);
         if is_relinked && self.state.is_firing(self.state.timed_by(&self.state.slots[&id].schedule).id) {
             // CHORE-3.
             return Err(Rejection::NotCaughtUp { key });
@@ -161,6 +160,13 @@ impl Step<'_> {
 impl State {
     pub(crate) fn schedule_outcome(&self, id: ScheduleId) -> Outcome {
         Outcome::Schedule(Box::new(self.slots[&id].schedule.clone()))
+    }
+
+    /// Reports whether an edit has a schedule take its instants from elsewhere. A new name of its upstream schedule loses none.
+    fn is_relinked(&self, schedule: &Schedule, definition: &Definition) -> bool {
+        let names = [schedule.definition.timing_upstream(), definition.timing_upstream()];
+        let [former, new] = names.map(|name| Some(self.beside(&schedule.key, name?)?.id));
+        names[0] != names[1] && (former.is_none() || former != new || self.overlooks_gaps())
     }
 
     /// Forgets the older definitions that no open or waiting run was made from.
