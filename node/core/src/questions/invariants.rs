@@ -266,6 +266,9 @@ impl State {
             run.state.reason() == Some(Reason::After) || is_older
         };
         let waiting_max = waiting_max + 2 * lanes.waiting.iter().filter(has_waited).count();
+        // Two rows with a remedy between them may be judged in different batches.
+        let remedies = lanes.not_begun().count() - lanes.waiting.len();
+        let waiting_max = waiting_max + if slot.schedule.definition.chain.is_some() { remedies } else { 0 };
         if !edited
             && (open > overlap.running_max() || (lanes.waiting.len() > waiting_max && !self.may_lag(slot)))
         {

@@ -248,7 +248,10 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
                 first.options = payload("broken");
                 acts.push(Act { at: later, options: payload(""), ..first.clone() });
             }
-            Verb::Pause => acts.push(Act { at: later, verb: Verb::Resume, ..first.clone() }),
+            Verb::Pause => {
+                let options = some(chance, &[("missed", 3, &["fire-all"])]);
+                acts.push(Act { at: later, verb: Verb::Resume, options, ..first.clone() })
+            }
             Verb::Mistake if first.pick.is_multiple_of(3) => first.verb = Verb::Move,
             Verb::Mistake => acts.push(Act { at: later, verb: Verb::Undo, ..first.clone() }),
             Verb::Restore(seconds) => {
@@ -265,10 +268,6 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
             _other => {}
         }
         acts.push(first);
-    }
-    // A restore asks about each instant, and cannot know that two of them share a period.
-    if acts.iter().any(|act| matches!(act.verb, Verb::Restore(_))) {
-        acts.retain(|act| act.verb != Verb::Move);
     }
     if seed % 5 == 4 {
         let former = chance.within(Feature::Repairs.level().into()..FEATURE_LEVEL.into()) as u32;

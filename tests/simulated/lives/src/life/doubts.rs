@@ -1,6 +1,6 @@
 //! The operator's answers to doubts. The operator checks each period, records those that are done, and runs the rest.
 
-use belfry_core::coverage::{PeriodKind, Stretch, Window, WorkSign};
+use belfry_core::coverage::{PeriodKind, Stretch, Window};
 use belfry_core::repair::Planner;
 use belfry_core::{Action, RunId, ScheduleId, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -63,33 +63,12 @@ impl Life {
         let is_done = |period: &Window| schedule.has_open_doubt(*period) && self.is_done(&name, *period);
         let (done, undone): (Vec<_>, Vec<_>) = owed.flat_map(Stretch::periods).partition(is_done);
         let doubted: Vec<_> = undone.into_iter().filter(|period| schedule.has_open_doubt(*period)).collect();
-        let moved: Vec<_> = doubted.iter().filter_map(|it| self.needless_instant(id, *it)).collect();
         doubted.into_iter().for_each(|period| self.permit_whole(&name, period));
         let mut is_settled = true;
-        for (at, kind) in moved {
-            if kind.is_failed_or_missed() {
-                self.obey(&format!("dismiss {name} {}", only(at)))?;
-            }
-            is_settled &= !matches!(kind, PeriodKind::Open | PeriodKind::Unknown);
-        }
         for period in done {
             is_settled &= self.obey(&format!("repair {name} {} mode=done", only(period.end)))?;
         }
         Ok(is_settled)
-    }
-
-    /// The second instant that an edit has given to a period in doubt, with its state, if the job needs only one of the two.
-    fn needless_instant(&self, id: ScheduleId, period: Window) -> Option<(UnixMillis, PeriodKind)> {
-        let schedule = self.schedule(id);
-        if self.ordinary.as_ref()?.effects.reads_window(&schedule.key.name) {
-            return None;
-        }
-        schedule.coverage()?.doubts.iter().find_map(|(window, doubt)| match doubt.sign {
-            WorkSign::Moved(at) if window.has(period.end) => {
-                Some((at, self.state().periods(id).state_at(at)?))
-            }
-            _other => None,
-        })
     }
 
     /// Lets a period that a former level has made of several instants run whole, although a part of it may be done.
@@ -126,8 +105,12 @@ impl Life {
                 .periods(schedule.id)
                 .parts(range, |kind| kind == PeriodKind::PossiblyDoneAndOwed);
             if self.ordinary.is_none() || !is_restored {
-                // An ordinary job needs no run for the second instant of a period.
-                let needless = parts.iter().filter(|part| self.ordinary.is_none() || is_moved(**part));
+                // An ordinary job needs no run for the second instant of a period, or for a pause.
+                let needless = parts.iter().filter(|part| {
+                    self.ordinary
+                        .as_ref()
+                        .is_none_or(|it| is_moved(**part) || it.effects.is_given_up(name, **part))
+                });
                 lines.extend(needless.map(|part| format!("dismiss {name} {}", within(*part))));
             } else {
                 let restored = schedule.coverage().into_iter().flat_map(|it| it.restored_in(range));

@@ -84,6 +84,9 @@ impl Life {
             && let [BeginResult::Begun { token, .. }] = results[..]
         {
             self.executors.begun_at = self.now;
+            if self.ordinary.is_some() {
+                self.hear_of_doubles();
+            }
             self.executors.running.push(Attempt { run: id, token, trouble, ends_at: self.now + takes });
             match &mut self.ordinary {
                 Some(ordinary) => ordinary.effects.begin(self.now, &offer)?,

@@ -103,14 +103,19 @@ impl Life {
         // The API finds this slip by comparing the timings.
         self.edit(name, &Options::from([("every", "10+5".into()), ("slip", "doubles".into())]))?;
         self.pass(moved - self.now)?;
-        let marked = self.schedules().filter(|it| it.doubled().any(|at| second(at) == moved));
-        for name in marked.map(|it| it.key.name.clone()).collect::<Vec<_>>() {
+        self.hear_of_doubles();
+        self.edit(name, &Options::from([("every", "10".into())]))
+    }
+
+    /// Tells the witness of the periods whose second instants the report calls done twice.
+    pub(super) fn hear_of_doubles(&mut self) {
+        let marks = self.schedules().flat_map(|it| it.doubled().map(|at| (it.key.name.clone(), second(at))));
+        for (name, moved) in marks.filter(|(_, at)| !at.is_multiple_of(PERIOD)).collect::<Vec<_>>() {
             let facts = self.facts(&|it| it.key.name == name);
             if now::attention(&facts).concerns.iter().any(|it| it.text.contains("twice") && !it.can_wait) {
-                self.effects().hear_of_double(&name, day);
+                self.effects().hear_of_double(&name, moved / PERIOD * PERIOD);
             }
         }
-        self.edit(name, &Options::from([("every", "10".into())]))
     }
 
     /// Notes that a person has triggered some runs in order to do the newest owed period of each.

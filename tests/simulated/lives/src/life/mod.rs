@@ -16,6 +16,7 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use belfry_core::coverage::{PeriodKind, Window};
+use belfry_core::run::Series;
 use belfry_core::{Action, FEATURE_LEVEL, Feature, Outcome, RunId, Schedule, ScheduleKey, State, UnixMillis};
 
 use crate::draw::{Act, Options, Verb};
@@ -144,9 +145,15 @@ impl Life {
                 let excused = self.state().periods(schedule.id).parts(Window::ALL, |kind| {
                     matches!(kind, PeriodKind::Paused | PeriodKind::Cancelled | PeriodKind::Upstream)
                 });
-                skipped.extend(excused.into_iter().map(|window| (first_name(&schedule.key.name), window)));
+                // A first window of that level leaves out the time of an upstream trigger.
+                let first = self.state().rows(schedule.id).find(|run| run.series() == Series::Timing);
+                let before = first.map(|run| Window::new(schedule.created_at, run.window_start_at));
+                skipped.extend(
+                    excused.into_iter().chain(before).map(|window| (first_name(&schedule.key.name), window)),
+                );
             }
             skipped.iter().for_each(|(name, window)| self.witness.excuse(name, *window));
+            self.witness.forget_chains();
         }
         if !self.state().has(Feature::KeptItems) && self.first_level < self.last_level {
             // That level has not kept the `unless_done` of a repeat.

@@ -2,7 +2,7 @@
 //!
 //! - Checks REPAIR-3: once faults are healed and doubts settled, one repair and one for stale runs clear the report.
 
-use belfry_core::coverage::Window;
+use belfry_core::coverage::{PeriodKind, Window, WorkSign};
 use belfry_core::definition::{Owes, WindowPolicy};
 use belfry_core::repair::{Hindrance, Plan, Planner, Request};
 use belfry_core::run::{Reason, Resolution, Trigger};
@@ -80,6 +80,12 @@ impl Life {
         if !self.record_all_done_work()? {
             return Ok(());
         }
+        let excused = self.excused_by_links();
+        let is_left_out = |it: &Schedule| {
+            let periods = self.state().periods(it.id);
+            periods.spans(Window::ALL).any(|span| span.kind.is_owed() && !periods.presses(&span))
+        };
+        let leaves_periods = !has_range && self.schedules().any(is_left_out);
         self.say(&format!("repair{range}{} possibly-done=yes", self.verdicts()))?;
         self.wait(self.now)?;
         if self.state().stale_schedules().next().is_some() {
@@ -95,6 +101,14 @@ impl Life {
             }
             self.wait(dawn)?;
         }
+        // A run of the morning may do upstream time that was left out, so that a skipped period becomes owed.
+        // A period that the plan leaves out may come to press.
+        if self.excused_by_links() < excused
+            || self.schedules().any(|it| self.shares_excuse(it))
+            || leaves_periods
+        {
+            return Ok(());
+        }
         let attention = self.attention();
         // The runs of the morning may be late, because the repair was in their way.
         let mut urgent = attention.concerns.iter().filter(|it| !it.can_wait);
@@ -106,13 +120,22 @@ impl Life {
         Ok(())
     }
 
+    /// One skipped remedy excuses all its periods, also those that lie in the next upstream period.
+    fn shares_excuse(&self, schedule: &Schedule) -> bool {
+        self.state()
+            .rows(schedule.id)
+            .any(|run| run.is_remedy() && run.reason() == Some(Reason::AfterExcused))
+    }
+
+    /// The milliseconds that links have excused in all schedules.
+    fn excused_by_links(&self) -> i64 {
+        let stored = self.schedules().filter_map(Schedule::coverage).flat_map(|it| &it.stretches);
+        stored.filter(|it| it.kind == PeriodKind::Upstream).map(|it| it.end.0 - it.start.0).sum()
+    }
+
     /// Reports whether the morning lacks a condition of REPAIR-3. The printed steps must clear it all the same.
     fn needs_further_steps(&self) -> bool {
         let state = self.state();
-        // One skipped remedy excuses all its periods, also those that lie in the next upstream period.
-        let shares_excuse = |schedule: &Schedule| {
-            state.rows(schedule.id).any(|run| run.is_remedy() && run.reason() == Some(Reason::AfterExcused))
-        };
         // Without the upstream rows, Belfry cannot tell which instant a skipped run needed. It rather owes that run.
         let lacks_instants = |schedule: &Schedule| {
             let mut others =
@@ -130,7 +153,7 @@ impl Life {
                     || state.open_backfill(schedule.id).is_some()
                     || state.active_runs(schedule.id).any(is_asked_for)
                     || self.witness.is_relinked(&first_name(&schedule.key.name))
-                    || shares_excuse(schedule)
+                    || self.shares_excuse(schedule)
                     || lacks_instants(schedule)
                     || self.first_level < Feature::OwedTimeGoesDownstream.level())
         };
@@ -138,9 +161,7 @@ impl Life {
         let leaves_signs = |schedule: &Schedule| {
             let is_sign = |run: &Run| {
                 let mut signs = schedule.doubted_parts(run.window()).into_iter();
-                (run.window().is_empty() && !run.is_guarded())
-                    || run.merged_count > 0
-                    || signs.any(|(_, sign)| sign.other_run().is_some())
+                !run.is_guarded() || run.merged_count > 0 || signs.any(|(_, sign)| sign.other_run().is_some())
             };
             let mut open = state.active_runs(schedule.id).chain(state.unknown_runs(schedule.id));
             let may_merge = schedule.definition.chain.is_some()
@@ -153,6 +174,11 @@ impl Life {
                 .active_runs(schedule.id)
                 .any(|run| state.is_stranded(run) && schedule.has_open_doubt(run.window()))
         };
+        // A merged run is marked stale as a whole, also if some of its periods have had a run of their own since.
+        let is_stale_as_one = |schedule: &Schedule| {
+            let mut signs = schedule.doubted_parts(Window::ALL).into_iter();
+            schedule.definition.chain.is_some() && signs.any(|(_, sign)| matches!(sign, WorkSign::Merged(_)))
+        };
         // A repair has one row for each period. If a trigger has taken that back, only the next repair runs the period.
         let has_lost_row = |schedule: &Schedule| {
             let open = state.open_repair(schedule.id).map(Trigger::Backfill);
@@ -161,9 +187,9 @@ impl Life {
                 .any(|run| Some(run.trigger) == open && run.reason() == Some(Reason::Replaced))
         };
         let mut unknown = state.unknown().iter().filter_map(|run| state.run(run));
-        if self
-            .schedules()
-            .any(|it| may_reopen(it) || leaves_signs(it) || hides_doubts(it) || has_lost_row(it))
+        let exceptions: [&dyn Fn(&Schedule) -> bool; 5] =
+            [&may_reopen, &leaves_signs, &hides_doubts, &is_stale_as_one, &has_lost_row];
+        if self.schedules().any(|schedule| exceptions.iter().any(|applies| applies(schedule)))
             || unknown.any(|run| self.schedule(run.schedule).is_deleted())
         {
             return true;

@@ -149,10 +149,6 @@ impl Effects {
         self.period(name, at).is_told_doubled = true;
     }
 
-    pub(crate) fn reads_window(&self, name: &str) -> bool {
-        self.schedules[declared_name(name)].job == Job::Window
-    }
-
     /// Lets a trigger do an owed period under `--owes each`. That is how people say "run it again".
     pub(crate) fn run_by_hand(&mut self, run: RunId, name: &str, owed: Option<u64>) {
         self.force(run);
@@ -188,6 +184,12 @@ impl Effects {
     /// Notes that a person has looked at the result of some periods and accepts it, whatever its input was.
     pub(crate) fn accept(&mut self, name: &str, window: Window) {
         instants_in(window).for_each(|at| self.period(name, at).last_order = u32::MAX);
+    }
+
+    /// Reports whether a person has excused all periods of a window.
+    pub(crate) fn is_given_up(&self, name: &str, window: Window) -> bool {
+        instants_in(window)
+            .all(|at| self.periods.contains_key(&(name.to_owned(), at)) && self.is_excused(name, at))
     }
 
     /// Reports whether all the work of a window is there.

@@ -47,7 +47,8 @@ impl Witness {
         let window = seconds_of(offer.run.window());
         let mut input = self.input(link, window.clone());
         // A row from before an edit of the links may wait for the instant before it or after it.
-        if input.end <= window.start && self.is_relinked(&offer.name) {
+        // So may a remedy, because merged and widened windows upstream hide their instants.
+        if input.end <= window.start && (self.is_relinked(&offer.name) || offer.run.is_remedy()) {
             return Ok(());
         }
         // The window of a remedy can end between two instants. It needs the same time of the schedule that times it.
@@ -287,6 +288,11 @@ impl Witness {
         );
     }
 
+    /// Forgets the triggers of a former level, which also went on to schedules that another one times.
+    pub(crate) fn forget_chains(&mut self) {
+        self.by_hand.clear();
+    }
+
     pub(super) fn note_by_hand(&mut self, offer: &Offer) {
         if let Some(chain) = self.by_hand.get_mut(&offer.run.nominal_at)
             && (offer.run.trigger == Trigger::Manual
@@ -346,7 +352,10 @@ impl Witness {
             return Ok(());
         }
         let details = format!("#{} of {name}, triggered at {}", run.id, second(run.nominal_at));
-        if chain.succeeded.contains(name) && !chain.has_forced {
+        // A repair may finish the repeat that a person has asked for.
+        let is_asked_for =
+            chain.has_forced || (run.trigger == Trigger::Repeat && chain.forced_links.contains(name));
+        if chain.succeeded.contains(name) && !is_asked_for {
             return breach("MANUAL-1: a link runs twice", details);
         }
         if *name == chain.head || self.is_relinked(name) {

@@ -243,6 +243,8 @@ impl Witness {
                 // The forecast of a repeat or a backfill asks about work in doubt. That answer holds if the attempt is lost.
                 || (book.at(at).is_merged && run.is_remedy() && (!offer.is_repair || book.at(at).was_lost))
                 || (offer.backfill == Some(BackfillMode::Reprocess) && book.at(at).may_redo)
+                // The cluster does not know the work of a deleted namesake, so a failure to redo it is a failure.
+                || (offer.is_repair && book.at(at).may_redo && book.at(at).is_broken && Some(at) <= book.since)
                 || (offer.is_repair && book.at(at).may_refresh && book.at(at).done.is_some())
         };
         if let Some(at) =

@@ -33,11 +33,15 @@ impl Witness {
             }
         }
         let may_grow = target.resumes || self.shares_runs(name);
+        let now = self.last_word_at;
         let book = self.book_mut(name);
         let owed = target.windows.owed.iter().copied().chain(replaced.iter().map(|it| it.run.window()));
         let planned: Vec<_> = owed.filter(|window| !window.is_empty()).map(seconds_of).collect();
         for mut seconds in planned {
-            while may_grow && seconds.end < book.seconds.len() as u64 && book.at(seconds.end).done.is_none() {
+            while may_grow
+                && seconds.end <= now.max(book.seconds.len() as u64)
+                && book.at(seconds.end).done.is_none()
+            {
                 seconds.end += 1;
             }
             book.within(seconds).iter_mut().for_each(|second| second.is_planned = true);
@@ -75,8 +79,9 @@ impl Witness {
         let links = self.declared(name).definition.links();
         let inputs = || links.iter().flat_map(|link| self.books_of(&link.schedule)).map(|(_, book)| book);
         let newest_input = inputs().map(|input| input.succeeded).max();
-        // A plan has the runs downstream of a stale one, even if the guard then refuses that rerun.
-        let follows_rerun = inputs().any(|input| input.seconds.iter().any(|second| second.may_refresh));
+        // A plan has the runs downstream of its work, even if the guard then refuses that work, or a person gives it up.
+        let is_rerun = |second: &super::Second| second.may_refresh || (second.is_planned && second.is_waived);
+        let follows_rerun = inputs().any(|input| input.seconds.iter().any(is_rerun));
         for second in seconds_of(run.window()).map(|at| book.at(at)) {
             match second.done {
                 _ if second.is_skipped => return breach("REPAIR-1: excused work runs", details),

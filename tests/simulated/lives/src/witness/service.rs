@@ -10,7 +10,7 @@ use std::sync::Arc;
 use belfry_core::Definition;
 use belfry_core::owner::Declare;
 
-use super::{Checked, Offer, Second, Witness, breach, is_within, second};
+use super::{Checked, Declared, Offer, Second, Witness, breach, is_within, second};
 
 impl Witness {
     pub(super) fn deploy(&mut self, now: u64, declare: &Declare) {
@@ -53,6 +53,13 @@ impl Witness {
 
     /// Work that any item has done must not run again. Owed periods that need no person end with their items.
     fn join_items(&mut self, name: &str) {
+        // An empty list has had no work, whatever a rerun of its time does later.
+        if self.declared(name).definition.each.as_ref().is_some_and(|each| each.items.is_empty()) {
+            let follows = |own: &Declared| own.definition.links().iter().any(|link| link.schedule == name);
+            let others =
+                self.schedules.iter().filter(|(_, own)| follows(own)).map(|(other, _)| other.clone());
+            others.collect::<Vec<_>>().iter().for_each(|other| self.keep_excuses(other));
+        }
         let last = self.declared(name).newest(u64::MAX);
         let items: Vec<_> = self.books.extract_if(.., |own, _| own != name && is_within(own, name)).collect();
         let book = self.book_mut(name);

@@ -164,9 +164,12 @@ impl Witness {
         self.forced.insert(run);
     }
 
-    /// Lets the items that are removed return as new ones, even before the next instant.
+    /// Lets the items that are removed return as new ones, even before the next instant. Their work is given up.
     pub(crate) fn forget_removed_items(&mut self) {
-        self.books.values_mut().filter(|book| book.is_removed).for_each(|book| book.since = None);
+        for book in self.books.values_mut().filter(|book| book.is_removed) {
+            book.since = None;
+            book.seconds.iter_mut().for_each(|second| second.is_waived = true);
+        }
     }
 
     /// Judges and forgets schedules that have deleted themselves. Under `--owes each` they must have done all their work.
@@ -235,8 +238,9 @@ impl Witness {
     fn dismiss(&mut self, now: u64, name: &str, within: Window) {
         let (named, is_owned) = (seconds_of(within), self.declared(name).is_owned);
         for book in self.books_mut(name) {
-            let first = book.at(named.start).done;
-            let start = (0..named.start).rfind(|at| book.at(*at).done != first).map_or(0, |at| at + 1);
+            let first = book.at(named.start);
+            let is_other = |it: super::Second| it.done != first.done && !(it.is_broken && first.is_broken);
+            let start = (0..named.start).rfind(|at| is_other(book.at(*at))).map_or(0, |at| at + 1);
             book.within(start..named.end.min(now + 1)).iter_mut().for_each(|second| second.is_waived = true);
             // The gap of a retired schedule is a period of its own.
             if book.at(named.end - 1).due_at > Some(named.end - 1) && is_owned {
