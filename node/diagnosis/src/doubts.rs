@@ -84,7 +84,7 @@ fn in_words(state: &State, schedule: &Schedule, sign: WorkSign) -> String {
         }
         WorkSign::Moved(at) => {
             format!(
-                "an edit has put it into one period with {}, so only a job that reads its window needs both runs",
+                "an edit has given the period of {} two instants, and only a job that reads its window needs both runs",
                 time(at)
             )
         }

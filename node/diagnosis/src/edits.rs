@@ -311,11 +311,14 @@ impl Pace {
     }
 }
 
-/// The shortest time between the next instants, in milliseconds. `None` unless two are left.
+/// The shortest time between the next instants, in milliseconds. If only one is left, the time since the one before it.
 fn shortest_gap(timing: &Timing, now: UnixMillis, budget: &mut Budget) -> Option<i64> {
     let instants = std::iter::successors(Some(now.0), |at| budget.next(timing, *at).ok().flatten());
     let instants: Vec<_> = instants.skip(1).take(GAPS + 1).collect();
-    instants.array_windows().map(|[one, next]| next - one).min()
+    match instants[..] {
+        [last] => Some(last - budget.previous(timing, last).ok().flatten()?),
+        _ => instants.array_windows().map(|[one, next]| next - one).min(),
+    }
 }
 
 /// Names the items that leave or rejoin a list which owes each period (EACH-9).
@@ -465,6 +468,7 @@ mod tests {
             ("0 9 1 * *", "0 9 28 * *", "05-10T12:00", "worked twice"),
             ("0 9 * * MON", "0 9 * * FRI", "06-01T12:00", "worked twice"),
             ("0 1 * * *", "0 23 * * *", "06-01T12:00", "worked twice"),
+            ("0 0 1 * * * 2027", "0 0 23 * * * 2027", "12-31T12:00", "worked twice"),
         ] {
             let notes = notes(former, new, now);
             assert!(notes.contains(said), "{former} to {new}: {notes}");

@@ -95,6 +95,17 @@ impl Coverage {
         })
     }
 
+    /// Forgets the signs of moved instants after a moment.
+    pub(crate) fn forget_instants_after(&mut self, last: UnixMillis) {
+        self.doubts.retain(|_, doubt| {
+            let is_void = matches!(doubt.sign, WorkSign::Moved(at) if at > last);
+            if is_void {
+                (doubt.is_open, doubt.sign) = (false, WorkSign::default());
+            }
+            !is_void || doubt.key.is_some()
+        });
+    }
+
     /// Notes that another run may have done the work of a window.
     pub(crate) fn add_sign(&mut self, window: Window, sign: WorkSign) {
         let key = self.doubts.get(&window).and_then(|former| former.key);

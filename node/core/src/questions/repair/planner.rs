@@ -373,9 +373,20 @@ impl Look<'_> {
 
     /// Reports whether a doubt keeps the work of a window out of the plan.
     fn is_doubted(&self, window: Window) -> bool {
-        !self.request.takes_doubtful
+        (!self.request.takes_doubtful || self.has_second_instant(window))
             && self.request.mode != Mode::Done
             && self.schedule.has_open_doubt(window)
+    }
+
+    /// Reports whether a window has the second instant of a period whose first one the repair runs (SLIP-3).
+    fn has_second_instant(&self, window: Window) -> bool {
+        let mut pairs = self.schedule.coverage().into_iter().flat_map(|it| it.moved_instants());
+        pairs.any(|(second, first)| {
+            first < second
+                && window.has(second)
+                && self.concerns(Window::of_range(first, first.next()))
+                && self.periods.state_at(first).is_some_and(PeriodKind::is_failed_or_missed)
+        })
     }
 
     /// Names the owed and the excused time that the request concerns, but does not ask for.

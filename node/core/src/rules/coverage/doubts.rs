@@ -18,9 +18,12 @@ impl State {
         let may_repeat = matches!(policy, UnknownOutcomePolicy::Retry | UnknownOutcomePolicy::Fail);
         let (window, key, is_open) =
             (run.window(), Some(run.keys().idempotency), !may_repeat && !run.state.is_unknown());
+        let last = self.slots[&run.schedule].schedule.handed_until;
         self.change_coverage(run.schedule, |coverage| {
             let open = coverage.doubts.get(&window).filter(|former| former.is_open);
-            let sign = open.map_or(sign, |former| former.sign);
+            // A move that is taken back must not take this doubt with it.
+            let is_coming = |sign: &WorkSign| matches!(sign, WorkSign::Moved(at) if *at > last);
+            let sign = open.map(|former| former.sign).filter(|it| !is_coming(it)).unwrap_or(sign);
             coverage.doubts.insert(window, Doubt { key, is_open: is_open || open.is_some(), sign });
         });
     }
@@ -68,6 +71,14 @@ impl State {
     pub(crate) fn end_doubts(&mut self, id: ScheduleId, windows: &[Window]) {
         if self.has_doubts(id) {
             self.change_coverage(id, |coverage| windows.iter().for_each(|it| coverage.end_doubts(*it)));
+        }
+    }
+
+    /// Ends the doubt about the last period, because the second instant that an edit has given it will not come.
+    pub(crate) fn forget_coming_instant(&mut self, id: ScheduleId) {
+        let last = self.slots[&id].schedule.handed_until;
+        if self.has_doubts(id) {
+            self.change_coverage(id, |coverage| coverage.forget_instants_after(last));
         }
     }
 

@@ -35,7 +35,12 @@ impl Step<'_> {
         let schedule = &self.state.slots[&id].schedule;
         // A new item has no earlier period, unless its name has returned.
         if schedule.handed_until != schedule.created_at && !schedule.is_retired() {
-            if let Some(next) = self.state.next_instant(schedule).filter(|_| counts_runs(schedule)) {
+            // Another doubt must outlast an edit that is taken back.
+            let is_doubted = schedule
+                .has_open_doubt(Window::of_range(schedule.handed_until, schedule.handed_until.next()));
+            if let Some(next) =
+                self.state.next_instant(schedule).filter(|_| counts_runs(schedule) && !is_doubted)
+            {
                 self.doubt_instant(id, schedule.handed_until, next);
             }
             self.mark_next_as_second(id);
@@ -53,7 +58,7 @@ impl Step<'_> {
         let at = Window::of_range(instant, instant.next());
         let restored = self.state.slots[&id].schedule.coverage().and_then(|it| it.restored_in(at).next());
         let known = self.state.periods_alone(id).period_at(instant).map(|(period, _)| period);
-        if let Some(period) = known.or(restored.map(|it| it.window())) {
+        if let Some(period) = known.or(restored.map(|it| it.window())).filter(|it| it.end == instant) {
             self.state.note_sign(id, &[period], WorkSign::Moved(other));
         }
     }
@@ -135,6 +140,7 @@ impl Step<'_> {
         if self.state.slots[&id].schedule.rare().doubles_next {
             for id in self.state.timed_alike(id) {
                 self.state.touch(BlockId::of_schedule(id));
+                self.state.forget_coming_instant(id);
                 self.forget_slip(id);
             }
         }

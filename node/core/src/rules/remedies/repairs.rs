@@ -394,10 +394,11 @@ impl Step<'_> {
     pub(crate) fn drop_doubted_reruns(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
         let is_doubted = |run: &&Run| {
-            let Trigger::Backfill(part) = run.trigger else { return false };
-            run.attempt.0 == 0
-                && self.state.backfill(part).is_some_and(|it| it.scope.owed_only)
-                && schedule.has_open_doubt(run.window())
+            let takes_owed_time = match run.trigger {
+                Trigger::Backfill(part) => self.state.backfill(part).is_some_and(|it| it.scope.owed_only),
+                other => other == Trigger::Resume,
+            };
+            run.attempt.0 == 0 && takes_owed_time && schedule.has_open_doubt(run.window())
         };
         for run in self.state.active_runs(id).filter(is_doubted).map(|run| run.id).collect::<Vec<_>>() {
             self.drop_rerun(run, "a trigger may have done its work");

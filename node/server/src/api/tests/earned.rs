@@ -315,7 +315,7 @@ async fn an_undone_move_of_the_time_of_day_runs_no_period_twice() {
         &desk.edit(|it| it.timing = every(HOUR, 30 * MINUTE)).await,
         "A repair asks before it runs that work, too.",
     );
-    assert_has(&desk.plan().await.entries[0].text, "an edit has put it into one period with ");
+    assert_has(&desk.plan().await.entries[0].text, " two instants, and only a job ");
     pass(&desk.alone, 10 * MINUTE).await;
     desk.succeed().await;
     let causes: Vec<_> = desk.attention().await.concerns.iter().map(pb::Concern::cause).collect();
