@@ -65,8 +65,7 @@ impl Step<'_> {
         let is_done =
             self.state.stored_periods(schedule).spans(run.window()).any(|span| span.kind == PeriodKind::Done);
         let has_begun = |it: &Run| it.attempt.0 > 0 || it.state.ending() == Some(Ending::Succeeded);
-        let is_rerun = self.state.reruns_of(run).any(has_begun) || self.state.was_repaired_since(run);
-        if is_rerun || (is_done && !run.redoes_work()) {
+        if self.state.reruns_of(run).any(has_begun) || (is_done && !run.redoes_work()) {
             self.state.note_doubled(schedule, at);
             self.schedule_mut(schedule);
         }

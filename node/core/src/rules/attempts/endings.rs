@@ -86,6 +86,7 @@ impl Step<'_> {
         self.correct_counters(id, since);
         self.note_late_end(id);
         self.book_settled(id);
+        self.weigh_late_trigger(id);
         self.weigh_trigger(id);
     }
 

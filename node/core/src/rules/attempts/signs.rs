@@ -34,6 +34,14 @@ impl Step<'_> {
         }
     }
 
+    /// Marks a lost trigger as done twice if it turns out to have succeeded, and a repair has run its periods meanwhile.
+    pub(super) fn weigh_late_trigger(&mut self, id: RunId) {
+        let run = &self.state.runs[&id];
+        if run.state.ending() == Some(Ending::Succeeded) && self.state.was_repaired_since(run) {
+            self.state.note_doubled(run.schedule, run.nominal_at);
+        }
+    }
+
     /// Upholds SIGN-2 for a run that has ended. A person has agreed to the repeats of a repair, so those leave no doubt.
     pub(super) fn weigh_trigger(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
@@ -70,7 +78,7 @@ impl Step<'_> {
 
 impl State {
     /// Reports whether a remedy that is newer than a trigger has begun a period from before it (SIGN-2).
-    pub(super) fn was_repaired_since(&self, trigger: &Run) -> bool {
+    fn was_repaired_since(&self, trigger: &Run) -> bool {
         let earlier = self.rows_before(trigger.schedule, (trigger.nominal_at, Series::Timing));
         let has_begun = |run: &Run| run.id > trigger.id && run.is_remedy() && run.attempt.0 > 0;
         trigger.window().is_empty()
