@@ -4,6 +4,7 @@
 
 use std::cell::Cell;
 
+use crate::data::backfill::Backfill;
 use crate::data::chain::{Judgement, Obstacle, Ruling, Wait, When};
 use crate::data::coverage::{Coverage, PeriodKind, Periods, Window};
 use crate::data::feature::Feature;
@@ -109,6 +110,8 @@ impl Guard<'_> {
         let last =
             behind.filter(|item| !item.is_deleted()).or_else(|| self.state.schedule(self.last_item.get()?));
         let input = input_of(Window::new(self.state.own_start(run), run.nominal_at), newest);
+        // The row may come from a former upstream schedule, whose instants this one does not have.
+        let own_input = input_of(input, newest.min(group.handed_until));
         let mut decided = None;
         for item in last
             .filter(|item| item.key.is_within(&group.key))
@@ -123,7 +126,7 @@ impl Guard<'_> {
                 }
                 // An item that is added on 15 June has no run for 31 May, so it cannot release the closing of May.
                 Ok(None) if item.created_at >= newest && named.when != When::Failed => {}
-                Ok(None) if self.state.cannot_release(item, input) && named.when != When::Failed => {}
+                Ok(None) if self.state.cannot_release(item, own_input) && named.when != When::Failed => {}
                 Ok(None) => decided = Some(Ok(None)),
                 Err(reason) => decided = decided.or(Some(Err(reason))),
             }
@@ -169,10 +172,11 @@ impl Guard<'_> {
     /// before a creation needs no run, so `publish` would go on with April.
     fn is_left_without_input(&self, named: &Named<'_>, run: &Run, input: Window) -> bool {
         let Trigger::Backfill(own) = run.trigger else { return false };
-        let asked_at = self.state.backfill(own).map(|it| it.created.at);
+        let command = |it: &Backfill| (it.created.at, it.from_at, it.until_at);
+        let asked = self.state.backfill(own).map(command);
         !self.state.work_outlasts_stops()
             && named.periods.spans(input).all(|span| span.kind == PeriodKind::Before)
-            && self.state.backfills_of(named.schedule.id).any(|it| Some(it.created.at) == asked_at)
+            && self.state.backfills_of(named.schedule.id).any(|it| Some(command(it)) == asked)
     }
 
     /// The wait of a run for one schedule, or the reason to skip it.
@@ -297,8 +301,8 @@ impl State {
 
     /// Reports whether an item has no part in some time: its last window ends before that, or it has had no window at all.
     fn cannot_release(&self, item: &Schedule, input: Window) -> bool {
-        let mut rows = self.rows(item.id).take(NEAR_MAX);
-        let mut is_idle = || item.handed_until <= item.created_at && rows.all(|run| run.window().is_empty());
+        let has_no_window = || self.rows(item.id).take(NEAR_MAX).all(|run| run.window().is_empty());
+        let is_idle = || item.handed_until <= item.created_at && has_no_window();
         !self.counts_idle_items() && (item.handed_until <= input.start || is_idle())
     }
 

@@ -39,7 +39,7 @@ impl State {
     /// A policy has merged 01:00 on purpose, and 02:00 is owed because the item was retired then.
     pub(crate) fn unbooked_before(&self, run: &Run, until: UnixMillis) -> Vec<Window> {
         let earlier = Window::new(self.own_start(run), until);
-        if earlier.is_empty() || run.series() != Series::Timing {
+        if earlier.is_empty() || run.series() != Series::Timing || self.overlooks_gaps() {
             return Vec::new();
         }
         self.stored_periods(run.schedule).parts(earlier, |kind| kind == PeriodKind::Done)

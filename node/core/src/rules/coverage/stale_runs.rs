@@ -223,9 +223,11 @@ impl State {
             self.rows_from(schedule.id, at.next()).take(NEAR_MAX).find(|row| !row.window().is_empty())
         };
         let first_row = row_after(window.start).map(|row| row.nominal_at);
+        // The later runs downstream have read the other items.
+        let has_left = schedule.item().is_some() && schedule.is_retired() && !self.counts_idle_items();
         let next_at = match row_after(window.end) {
             Some(next) if next.window_start_at <= window.end && next.merged_count == 0 => next.nominal_at,
-            None if schedule.handed_until <= window.end => Window::ALL.end,
+            None if schedule.handed_until <= window.end && !has_left => Window::ALL.end,
             // The ledger has dropped the row of the next instant: 16:00 and 17:00 were merged into 18:00, which alone is left.
             Some(_) | None => window.end.next(),
         };

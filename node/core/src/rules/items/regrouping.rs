@@ -78,7 +78,7 @@ impl Step<'_> {
             self.state.set_coverage(id, Coverage { stretches: common, ..own });
             joined(mixed).into_iter().for_each(|window| self.book(id, window, PeriodKind::PossiblyDone));
         }
-        for window in self.state.backfilled_by_some_items(id) {
+        for window in self.state.done_by_items_alone(id) {
             self.book(id, window, PeriodKind::PossiblyDone);
         }
         for item in self.state.items_of(&key).map(|item| item.id).collect::<Vec<_>>() {
@@ -96,17 +96,17 @@ impl Rejection {
 }
 
 impl State {
-    /// The time before the creation of a group that an item has done, and that the group itself takes for untouched.
-    fn backfilled_by_some_items(&self, id: ScheduleId) -> Vec<Window> {
+    /// The time that an item has done and its group has not: that of a retired item, or of a backfill before the creation.
+    fn done_by_items_alone(&self, id: ScheduleId) -> Vec<Window> {
         if self.overlooks_gaps() {
             return Vec::new();
         }
-        let group = &self.slots[&id].schedule;
-        let earlier = Window::new(Window::ALL.start, group.created_at);
         let done_by =
-            |item: &Schedule| self.periods_alone(item.id).parts(earlier, |it| it == PeriodKind::Done);
-        let (done, own) = (joined(self.items_of(&group.key).flat_map(done_by)), self.periods_alone(id));
-        done.into_iter().flat_map(|window| own.parts(window, |it| it == PeriodKind::Before)).collect()
+            |item: &Schedule| self.periods_alone(item.id).parts(Window::ALL, |it| it == PeriodKind::Done);
+        let done = joined(self.items_of(&self.slots[&id].schedule.key).flat_map(done_by));
+        let (own, is_undone) =
+            (self.periods_alone(id), |it: PeriodKind| it.is_excused() || it.is_failed_or_missed());
+        done.into_iter().flat_map(|window| own.parts(window, is_undone)).collect()
     }
 
     /// Refuses to regroup a schedule if work or a pause would be lost.
