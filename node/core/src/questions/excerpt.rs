@@ -295,6 +295,13 @@ impl<'a> Choice<'a> {
             if is_affected || deletes_itself(schedule) {
                 next.extend(state.dependent_ids(id).map(|downstream| (downstream, true)));
             }
+            // The cancel of a running run is a failure if any schedule runs after it.
+            if state
+                .with_items(schedule)
+                .any(|it| state.active_runs(it.id).any(|run| run.rare.cancel.is_some()))
+            {
+                next.extend(state.dependent_ids(id).next().map(|downstream| (downstream, false)));
+            }
             // A repair waits for the runs that take a failure back.
             if state.has_open_repairs() {
                 next.extend(state.failure_handler_ids(id).map(|handler| (handler, false)));
