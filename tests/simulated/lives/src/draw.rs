@@ -249,7 +249,7 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
                 acts.push(Act { at: later, options: payload(""), ..first.clone() });
             }
             Verb::Pause => {
-                let options = some(chance, &[("missed", 3, &["fire-all"])]);
+                let options = some(chance, &[("missed", 3, &["fire-all", "coalesce"])]);
                 acts.push(Act { at: later, verb: Verb::Resume, options, ..first.clone() })
             }
             Verb::Mistake if first.pick.is_multiple_of(3) => first.verb = Verb::Move,

@@ -109,7 +109,11 @@ impl Life {
             for wait in state.active_runs(schedule.id).flat_map(|run| state.waits_of(run)) {
                 let is_stuck = matches!(wait.obstacle, Obstacle::Owed { .. })
                     && self.needs_a_person(self.schedule(wait.schedule));
-                if is_stuck && !channel.has_told_of(wait.schedule) {
+                // An incident names the first cause in a chain.
+                let mut further = state.active_runs(wait.schedule).flat_map(|run| state.waits_of(run));
+                let is_told =
+                    channel.has_told_of(wait.schedule) || further.any(|it| channel.has_told_of(it.schedule));
+                if is_stuck && !is_told {
                     return untold("TOLD-1: the upstream cause has no open incident", schedule);
                 }
             }

@@ -71,9 +71,9 @@ impl Life {
         Ok(is_settled)
     }
 
-    /// Lets a period that a former level has made of several instants run whole, although a part of it may be done.
+    /// Lets a period that a former level or a resume has made of several instants run whole, although a part of it may be done.
     fn permit_whole(&mut self, name: &str, period: Window) {
-        if self.ordinary.is_some() && self.first_level < self.last_level && instants_in(period).count() > 1 {
+        if self.ordinary.is_some() && instants_in(period).count() > 1 {
             self.effects().permit_redo(name, period);
             self.effects().permit_double(name, period);
         }

@@ -142,14 +142,18 @@ impl Life {
         if !self.state().has(Feature::ExcusesByPeople) && self.first_level < self.last_level {
             let mut skipped = Vec::new();
             for schedule in self.schedules() {
-                let excused = self.state().periods(schedule.id).parts(Window::ALL, |kind| {
-                    matches!(kind, PeriodKind::Paused | PeriodKind::Cancelled | PeriodKind::Upstream)
+                let stored = schedule.coverage().into_iter().flat_map(|it| &it.stretches);
+                let excused = stored.filter(|it| {
+                    matches!(it.kind, PeriodKind::Paused | PeriodKind::Cancelled | PeriodKind::Upstream)
                 });
                 // A first window of that level leaves out the time of an upstream trigger.
                 let first = self.state().rows(schedule.id).find(|run| run.series() == Series::Timing);
                 let before = first.map(|run| Window::new(schedule.created_at, run.window_start_at));
                 skipped.extend(
-                    excused.into_iter().chain(before).map(|window| (first_name(&schedule.key.name), window)),
+                    excused
+                        .map(|it| it.window())
+                        .chain(before)
+                        .map(|window| (first_name(&schedule.key.name), window)),
                 );
             }
             skipped.iter().for_each(|(name, window)| self.witness.excuse(name, *window));
@@ -231,6 +235,9 @@ impl Life {
                 .left
                 .iter()
                 .for_each(|(host, _)| self.witness.remove_item(&group.with_item(host).name, false));
+            if !self.state().has(Feature::KeptItems) && self.first_level < self.last_level {
+                self.witness.forget_removed_items();
+            }
             change
                 .joined
                 .iter()

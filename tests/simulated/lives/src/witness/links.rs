@@ -237,7 +237,8 @@ impl Witness {
     /// Reports whether a link refuses the rerun of a second that a person has asked for.
     pub(super) fn refuses_rerun(&self, name: &str, at: u64) -> bool {
         let book = &self.books[name];
-        (book.at(at).may_refresh || book.at(at).may_redo) && self.is_needless(name, book.period_at(at))
+        (book.at(at).may_refresh || book.at(at).may_redo || self.is_relinked(name))
+            && self.is_needless(name, book.period_at(at))
     }
 
     /// If `close` began at 18:05 and Lyon's 18:00 was first done at 21:00, `close` must have run again or be dismissed.

@@ -126,7 +126,7 @@ struct Second {
     due_event: u32,
     /// The events at which the attempt that did its work began and ended.
     done: Option<(u32, u32)>,
-    /// A trigger has done its first milliseconds.
+    /// A trigger has done its first milliseconds, or the cluster cannot tell.
     is_partly_done: bool,
     /// The last attempt for its first milliseconds has failed.
     has_partly_failed: bool,
@@ -244,7 +244,7 @@ impl Witness {
                 || (book.at(at).is_merged && run.is_remedy() && (!offer.is_repair || book.at(at).was_lost))
                 || (offer.backfill == Some(BackfillMode::Reprocess) && book.at(at).may_redo)
                 // The cluster does not know the work of a deleted namesake, so a failure to redo it is a failure.
-                || (offer.is_repair && book.at(at).may_redo && book.at(at).is_broken && Some(at) <= book.since)
+                || (offer.is_repair && book.at(at).may_redo && book.at(at).is_broken && (Some(at) <= book.since || book.was_removed))
                 || (offer.is_repair && book.at(at).may_refresh && book.at(at).done.is_some())
         };
         if let Some(at) =
@@ -281,6 +281,10 @@ impl Witness {
         if offer.is_repair {
             self.note_repair(offer, is_done);
         }
+        // `max_runs` may excuse the time that a failed trigger has had before any instant.
+        let is_early = offer.run.trigger == Trigger::Manual && offer.definition.max_runs.is_some();
+        let owes_each = offer.definition.liveness.owes == Owes::Each
+            || self.schedules.get(declared_name(&offer.name)).is_some_and(Declared::owes_each);
         let book = self.book_mut(&offer.name);
         if is_done {
             book.succeeded = event;
@@ -301,7 +305,7 @@ impl Witness {
                 second.first_done.get_or_insert(if attempt.is_lost { *begun } else { event });
                 second.done_for = done_for;
                 second.is_broken = false;
-                second.is_merged = is_merged && offer.definition.liveness.owes == Owes::Each;
+                second.is_merged = is_merged && owes_each;
             } else if second.done.is_some() && offer.run.rare.keys.is_some() {
                 // A second try that fails may have destroyed the former result.
                 second.is_broken |= !attempt.is_lost;
@@ -310,7 +314,7 @@ impl Witness {
             {
                 second.done = None;
                 second.failed = Some(event);
-                second.is_waived |= is_waived;
+                second.is_waived |= is_waived || (is_early && second.due_at.is_none());
             }
         }
     }

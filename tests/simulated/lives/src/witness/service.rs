@@ -69,7 +69,8 @@ impl Witness {
             book.borders.extend(item.borders);
             for (own, other) in book.within(0..item.seconds.len() as u64).iter_mut().zip(item.seconds) {
                 if own.done.is_none() && (other.done.is_some() || own.failed.is_none()) {
-                    *own = Second { is_waived: true, is_skipped: false, ..other };
+                    // Time in which the items differ becomes possibly done, and that releases downstream runs.
+                    *own = Second { is_waived: true, is_skipped: false, is_partly_done: true, ..other };
                 }
             }
         }

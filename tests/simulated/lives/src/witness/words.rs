@@ -126,7 +126,9 @@ impl Witness {
         let holds = self.books[declared_name(name)].holds.clone();
         let book = self.book_mut(name);
         if book.since.is_none() || book.is_removed {
-            book.holds.extend(holds);
+            for (reason, until) in holds {
+                book.holds.entry(reason).and_modify(|own| *own = until.max(*own)).or_insert(until);
+            }
             book.paused_at = now;
         }
         book.since.get_or_insert(now);
