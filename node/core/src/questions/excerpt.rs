@@ -300,7 +300,9 @@ impl<'a> Choice<'a> {
                 .with_items(schedule)
                 .any(|it| state.active_runs(it.id).any(|run| run.rare.cancel.is_some()))
             {
-                next.extend(state.dependent_ids(id).next().map(|downstream| (downstream, false)));
+                next.extend(
+                    state.dependent_ids(id).find(|it| !self.named.contains_key(it)).map(|it| (it, false)),
+                );
             }
             // A repair waits for the runs that take a failure back.
             if state.has_open_repairs() {
