@@ -77,13 +77,11 @@ impl Step<'_> {
 }
 
 impl State {
-    /// Reports whether a remedy that is newer than a trigger has begun a period from before it (SIGN-2).
+    /// Reports whether a repair that is newer than a trigger has begun a period from before it (SIGN-2).
     fn was_repaired_since(&self, trigger: &Run) -> bool {
         let earlier = self.rows_before(trigger.schedule, (trigger.nominal_at, Series::Timing));
-        let has_begun = |run: &Run| run.id > trigger.id && run.is_remedy() && run.attempt.0 > 0;
-        trigger.window().is_empty()
-            && self.minds_signs(trigger)
-            && earlier.take(NEAR_MAX).any(|run| has_begun(run) && !run.window().is_empty())
+        let has_begun = |run: &Run| run.id > trigger.id && run.attempt.0 > 0 && self.is_repair(run);
+        trigger.window().is_empty() && self.minds_signs(trigger) && earlier.take(NEAR_MAX).any(has_begun)
     }
 
     fn minds_signs(&self, run: &Run) -> bool {

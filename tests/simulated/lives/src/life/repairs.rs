@@ -157,7 +157,7 @@ impl Life {
                     || lacks_instants(schedule)
                     || self.first_level < Feature::OwedTimeGoesDownstream.level())
         };
-        // A trigger or a merged run that ends after the plan raises new questions.
+        // A trigger or a merged run that ends after the plan raises new questions. So has a lost trigger that doubled a repair.
         let leaves_signs = |schedule: &Schedule| {
             let is_sign = |run: &Run| {
                 let mut signs = schedule.doubted_parts(run.window()).into_iter();
@@ -166,7 +166,9 @@ impl Life {
             let mut open = state.active_runs(schedule.id).chain(state.unknown_runs(schedule.id));
             let may_merge = schedule.definition.chain.is_some()
                 && schedule.definition.policies.overlap.waiting_max() == 1;
-            schedule.definition.liveness.owes == Owes::Each && (may_merge || open.any(is_sign))
+            let is_doubled = schedule.doubled().next().is_some();
+            is_doubled
+                || (schedule.definition.liveness.owes == Owes::Each && (may_merge || open.any(is_sign)))
         };
         // A plan does not see the owed periods that a stranded run has grown over, so it answers none of their doubts.
         let hides_doubts = |schedule: &Schedule| {
