@@ -90,13 +90,14 @@ pub enum Rejection {
         state: &'static str,
     },
     /// A remedy would do work again, or beside another run.
-    #[error("{key} does not owe this period: it {}", match state {
-        Some(PeriodKind::Done) => "is done",
-        Some(PeriodKind::Open) => "has a run that is not over, so wait for its end or cancel it",
-        Some(PeriodKind::Unknown) => "has an UNKNOWN run, so settle that first",
-        Some(PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed) => "is possibly done",
-        Some(kind) if kind.is_excused() => "is excused",
-        Some(_) | None => "does not end at this time",
+    #[error("{key} {}", match state {
+        Some(PeriodKind::Done) => "does not owe this period: it is done",
+        Some(PeriodKind::Open) => "does not owe this period: it has a run that is not over, so wait for its end or cancel it",
+        Some(PeriodKind::Unknown) => "does not owe this period: it has an UNKNOWN run, so settle that first",
+        Some(PeriodKind::PossiblyDone) => "does not owe this period: it is possibly done",
+        Some(PeriodKind::PossiblyDoneAndOwed) => "may have done this period already: `belfry repair` says what to check",
+        Some(kind) if kind.is_excused() => "does not owe this period: it is excused",
+        Some(_) | None => "does not owe this period: it does not end at this time",
     })]
     NotOwed {
         /// The schedule.

@@ -4,6 +4,8 @@
 //!
 //! - DOUBT-1: no repair runs owed time with an open doubt.
 //! - DOUBT-2: a window in doubt shares no run of a repair with other time, so that run can keep its idempotency key.
+//! - DOUBT-3: a resume, a backfill or a repeat of the work that is not done leaves out what another run may have done. Only a repair
+//!   asks about that.
 
 use super::{Coverage, Window};
 use crate::data::ids::UnixMillis;
@@ -190,10 +192,19 @@ impl Schedule {
 
     /// Reports whether another run may have done some work of a window, and no person has agreed to run it again.
     pub(crate) fn has_sign_of_other_run(&self, window: Window) -> bool {
-        let mut doubts = self.coverage().into_iter().flat_map(|coverage| &coverage.doubts);
-        doubts.any(|(doubted, doubt)| {
-            doubt.is_open && doubt.sign.other_run().is_some() && doubted.shares_work(window)
-        })
+        self.signs_of_other_runs().any(|doubted| doubted.shares_work(window))
+    }
+
+    /// The parts of a window without such a sign (DOUBT-3).
+    pub(crate) fn beyond_other_runs(&self, window: Window) -> Vec<Window> {
+        let mut parts = vec![window];
+        self.signs_of_other_runs().for_each(|doubted| super::stale::cut_out(&mut parts, doubted));
+        parts
+    }
+
+    fn signs_of_other_runs(&self) -> impl Iterator<Item = Window> {
+        let doubts = self.coverage().into_iter().flat_map(|coverage| &coverage.doubts);
+        doubts.filter(|(_, it)| it.is_open && it.sign.other_run().is_some()).map(|(doubted, _)| *doubted)
     }
 
     /// A window, cut wherever a doubt begins or ends (DOUBT-2).

@@ -341,10 +341,9 @@ impl State {
             held.extend(held_elsewhere);
             return timed.find(|window| held.iter().all(|part| part.within(*window).is_empty()));
         }
-        // A person who resumes a schedule has not been asked about that doubt.
-        let is_left = |period: &Window| backfill.scope.owed_only && schedule.has_sign_of_other_run(*period);
         let not_done = periods.ending_in(ahead).filter(|span| backfill.scope.takes(span.kind));
-        let not_done = not_done.flat_map(Stretch::periods).find(|period| !is_left(period));
+        let not_done =
+            not_done.flat_map(Stretch::periods).find(|period| !schedule.has_sign_of_other_run(*period));
         let untouched =
             timed.find(|window| periods.spans(*window).all(|span| span.kind == PeriodKind::Before));
         let before = if backfill.scope.partial {

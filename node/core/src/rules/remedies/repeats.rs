@@ -125,6 +125,12 @@ impl State {
             .filter(|(window, kind)| window.end == nominal_at && kind.is_failed_or_missed());
         let refusal = || Rejection::NotOwed { key: key.clone(), state: periods.state_at(nominal_at) };
         let (window, _) = period.ok_or_else(refusal)?;
+        if schedule.has_sign_of_other_run(window) {
+            return Err(Rejection::NotOwed {
+                key: key.clone(),
+                state: Some(PeriodKind::PossiblyDoneAndOwed),
+            });
+        }
         self.has_room_for(schedule, 1)?;
         let run = self.left_owed_by(schedule.id, nominal_at);
         let then = run.and_then(|run| self.definition_then(schedule.id, run.generation, run.created_at));
@@ -153,9 +159,16 @@ impl State {
                 || (kind == PeriodKind::Unknown && run.state.is_unknown())
         };
         let wants_all = !unless_done && run.state.ending() == Some(Ending::Succeeded);
-        let left = self.periods_alone(run.schedule).parts(run.window(), |kind| is_left(kind) && !wants_all);
+        let mut left =
+            self.periods_alone(run.schedule).parts(run.window(), |kind| is_left(kind) && !wants_all);
+        let minds_signs = !left.is_empty() && unless_done && !run.state.is_unknown();
+        if minds_signs {
+            let schedule = &self.slots[&run.schedule].schedule;
+            left = left.into_iter().flat_map(|part| schedule.beyond_other_runs(part)).collect();
+        }
         let state = match self.held_by(run) {
             _ if !left.is_empty() => None,
+            _ if minds_signs => Some(PeriodKind::PossiblyDoneAndOwed),
             Some(_) if unless_done || !run.window().is_empty() => Some(PeriodKind::Open),
             Some(_) | None => self.state_of_window(run).filter(|kind| unless_done && !is_left(*kind)),
         };

@@ -150,13 +150,9 @@ impl Step<'_> {
         self.owe_downstream(id, &windows);
         if missed == ResumeMissed::Coalesce {
             let mut runs: Vec<(Window, u64)> = Vec::new();
-            // A person who resumes a schedule has not been asked about the work of another run.
             let schedule = &self.state.slots[&id].schedule;
-            let undoubted = paused().flat_map(|span| match schedule.has_sign_of_other_run(span.window()) {
-                true => {
-                    schedule.beyond_doubt(span.window()).into_iter().flat_map(|it| span.cut(it)).collect()
-                }
-                false => vec![*span],
+            let undoubted = paused().flat_map(|span| {
+                schedule.beyond_other_runs(span.window()).into_iter().flat_map(|it| span.cut(it))
             });
             for span in undoubted {
                 match runs.last_mut().filter(|(window, _)| window.end == span.start) {

@@ -240,8 +240,8 @@ impl Witness {
             self.forced.contains(&run.id)
                 // The trigger of a one-off takes its period while a rerun of that is UNKNOWN.
                 || (run.trigger == Trigger::Manual && book.at(at).was_lost)
-                // The forecast of a repeat or a backfill asks about work in doubt. That answer holds if the attempt is lost.
-                || (book.at(at).is_merged && run.is_remedy() && (!offer.is_repair || book.at(at).was_lost))
+                // A person's answer to the doubt about a merged period holds if the attempt is lost.
+                || (book.at(at).is_merged && run.is_remedy() && book.at(at).was_lost)
                 || (offer.backfill == Some(BackfillMode::Reprocess) && book.at(at).may_redo)
                 // The cluster does not know the work of a deleted namesake, so a failure to redo it is a failure.
                 || (offer.is_repair && book.at(at).may_redo && book.at(at).is_broken && (Some(at) <= book.since || book.was_removed))
