@@ -433,11 +433,17 @@ mod tests {
             let target = Target { handler: "close".into(), payload: Default::default() };
             let declaration = Declaration { bytes: Default::default(), former: None };
             let definition = Definition::new(declaration, definition::Timing::of(text.to_owned()), target);
-            (
-                Arc::new(definition),
-                Timing::parse_cron(text, &zone, NeverFiring::Refuse, &belfry_timing::HashSeed::new("", ""))
-                    .unwrap(),
-            )
+            // Only the dialect of Quartz has years.
+            let timing = match text.contains('?') {
+                true => Timing::parse_quartz(text, &zone, NeverFiring::Refuse),
+                false => Timing::parse_cron(
+                    text,
+                    &zone,
+                    NeverFiring::Refuse,
+                    &belfry_timing::HashSeed::new("", ""),
+                ),
+            };
+            (Arc::new(definition), timing.unwrap())
         };
         let (definition, former) = read(former);
         let last = UnixMillis(former.previous(now).unwrap());
@@ -468,7 +474,7 @@ mod tests {
             ("0 9 1 * *", "0 9 28 * *", "05-10T12:00", "worked twice"),
             ("0 9 * * MON", "0 9 * * FRI", "06-01T12:00", "worked twice"),
             ("0 1 * * *", "0 23 * * *", "06-01T12:00", "worked twice"),
-            ("0 0 1 * * * 2027", "0 0 23 * * * 2027", "12-31T12:00", "worked twice"),
+            ("0 0 1 * * ? 2027", "0 0 23 * * ? 2027", "12-31T12:00", "worked twice"),
         ] {
             let notes = notes(former, new, now);
             assert!(notes.contains(said), "{former} to {new}: {notes}");
