@@ -52,8 +52,8 @@ pub const DEEDS: [&str; 18] = [
     "rows_dropped",
 ];
 
-/// Longest time in which the remedies make a schedule clean after the faults.
-pub const CLEAN_WITHIN: Duration = Duration::from_secs(90);
+/// Longest time in which the remedies make a schedule clean after the faults. After a jump of the clock, a chain catches up for minutes.
+pub const CLEAN_WITHIN: Duration = Duration::from_secs(180);
 
 /// Time that an operator waits for retention before the last remedies. A leader prunes every 10 seconds.
 const PRUNED_AFTER: Duration = Duration::from_secs(11);

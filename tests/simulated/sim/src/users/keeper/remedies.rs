@@ -14,7 +14,7 @@ impl Keeper {
     /// Runs owed periods, by a repair or as `run repeat -l` does.
     pub(super) async fn make_up(&mut self) {
         if self.chance.one_in(2) {
-            return self.repair().await;
+            return self.repair(None).await;
         }
         for period in self.owed().await {
             let request = pb::MakeUpRequest {
@@ -23,20 +23,27 @@ impl Keeper {
                 reason: "simulated".to_owned(),
                 ..Default::default()
             };
-            self.ask(Some("make_up"), |client, request_id| {
-                client.make_up(pb::MakeUpRequest { request_id, ..request.clone() })
-            })
-            .await;
+            let made = self
+                .ask(Some("make_up"), |client, request_id| {
+                    client.make_up(pb::MakeUpRequest { request_id, ..request.clone() })
+                })
+                .await;
+            // Only a repair runs a period that another run may have done. These jobs read their windows, so they need it.
+            if made.is_none() {
+                self.repair(Some(instant(period.end_time))).await;
+            }
         }
     }
 
-    /// Plans the repair of all owed periods, and sends the plan back.
-    async fn repair(&mut self) {
+    /// Plans the repair of all owed periods, or of one that may be in doubt, and sends the plan back.
+    async fn repair(&mut self, doubted: Option<UnixMillis>) {
         let (parent, name) = self.name.split_once("/schedules/").expect("it is a resource name");
         let request = pb::RepairRequest {
             parent: parent.to_owned(),
             schedules: vec![name.to_owned()],
-            from_time: timestamp(UnixMillis(0)),
+            from_time: timestamp(doubted.unwrap_or(UnixMillis(0))),
+            to_time: doubted.and_then(|at| timestamp(at.next())),
+            possibly_done: doubted.is_some(),
             reason: "simulated".to_owned(),
             ..Default::default()
         };
