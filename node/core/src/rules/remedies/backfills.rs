@@ -321,9 +321,14 @@ impl State {
         held_elsewhere: &[Window],
     ) -> Option<Window> {
         let periods = self.periods_alone(backfill.schedule);
+        let schedule = &self.slots[&backfill.schedule].schedule;
+        let first_of = |takes: &dyn Fn(PeriodKind) -> bool| {
+            let mut all = periods.ending_in(ahead).filter(|span| takes(span.kind)).flat_map(Stretch::periods);
+            all.find(|period| !schedule.has_sign_of_other_run(*period))
+        };
         // A removed item is kept only for the work that it has left (EACH-7).
-        if self.slots[&backfill.schedule].schedule.is_removed() {
-            return periods.ending_in(ahead).find(|span| span.kind.is_failed_or_missed())?.periods().next();
+        if schedule.is_removed() {
+            return first_of(&PeriodKind::is_failed_or_missed);
         }
         let starts = instants.iter().scan(previous, |previous, at| {
             Some(previous.replace(*at).unwrap_or(UnixMillis(at.0.saturating_sub(1))))
@@ -331,7 +336,6 @@ impl State {
         let timed = starts.zip(instants).map(|(start, at)| Window::new(start, *at).within(Window::ALL));
         // An instant that has come and has no row yet is the ticker's.
         // So are those of a retired schedule, if it returns.
-        let schedule = &self.slots[&backfill.schedule].schedule;
         let next_fire_at =
             if schedule.is_retired() { Some(schedule.watermark.next()) } else { self.next_instant(schedule) };
         let is_free = |window: &Window| next_fire_at.is_none_or(|next| window.end < next);
@@ -341,9 +345,7 @@ impl State {
             held.extend(held_elsewhere);
             return timed.find(|window| held.iter().all(|part| part.within(*window).is_empty()));
         }
-        let not_done = periods.ending_in(ahead).filter(|span| backfill.scope.takes(span.kind));
-        let not_done =
-            not_done.flat_map(Stretch::periods).find(|period| !schedule.has_sign_of_other_run(*period));
+        let not_done = first_of(&|kind| backfill.scope.takes(kind));
         let untouched =
             timed.find(|window| periods.spans(*window).all(|span| span.kind == PeriodKind::Before));
         let before = if backfill.scope.partial {
