@@ -390,15 +390,17 @@ impl Step<'_> {
         self.state.ask_for_more(id);
     }
 
-    /// Cancels the row of a repair or a resume that has not begun, if its work has come into doubt since the plan (DOUBT-1).
+    /// Cancels the remedies for owed time that have not begun, if a trigger may have done their work meanwhile (DOUBT-1, DOUBT-3).
     pub(crate) fn drop_doubted_reruns(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
         let is_doubted = |run: &&Run| {
             let takes_owed_time = match run.trigger {
-                Trigger::Backfill(part) => self.state.backfill(part).is_some_and(|it| it.scope.owed_only),
-                other => other == Trigger::Resume,
+                Trigger::Backfill(id) => {
+                    self.state.backfill(id).is_some_and(|it| it.mode == BackfillMode::Missing)
+                }
+                _other => run.is_remedy() && !run.is_forced(),
             };
-            run.attempt.0 == 0 && takes_owed_time && schedule.has_open_doubt(run.window())
+            run.attempt.0 == 0 && takes_owed_time && schedule.has_sign_of_other_run(run.window())
         };
         for run in self.state.active_runs(id).filter(is_doubted).map(|run| run.id).collect::<Vec<_>>() {
             self.drop_rerun(run, "a trigger may have done its work");
