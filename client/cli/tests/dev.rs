@@ -682,6 +682,23 @@ fn remedies_given_twice_do_each_period_once() {
 }
 
 #[belfry_limit::test]
+fn a_repeat_by_labels_says_that_it_leaves_the_work_of_a_trigger_out() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(&folder.path().join("data"));
+    let mended = folder.path().join("mended");
+    let create = ["schedule", "create", "pay", "--cron", "0 0 1 1 *", "--label", "team=a", "--owes", "each"];
+    dev.json(&[&create[..], &["--command", &format!("test -e {mended:?}")]].concat());
+    let backfill = ["backfill", "create", "pay", "--from", "2020-01-01T00:00", "--to", "2021-01-01T00:00"];
+    assert_eq!(dev.run(&[&backfill[..], &["--reason", "history", "--wait"]].concat()).code, Some(8));
+    std::fs::write(&mended, "").unwrap();
+    dev.json(&["schedule", "trigger", "pay", "--wait"]);
+
+    let said =
+        dev.run(&["run", "repeat", "-l", "team=a", "--since", "20000d", "--reason", "x", "--yes"]).stderr;
+    assert!(said.contains("repeated 0 of 1") && said.contains("left out 1, because another run"), "{said}");
+}
+
+#[belfry_limit::test]
 fn the_resume_of_a_team_leaves_the_hold_of_a_colleague() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(folder.path());

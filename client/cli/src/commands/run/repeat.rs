@@ -158,7 +158,7 @@ async fn repeat_each(
     let flags = args.consent(client, &chosen).await?;
     let (mut repeats, mut failures) = (Vec::new(), Failures::default());
     let (count, mut told_at) = (chosen.len(), Instant::now());
-    let (mut full, mut left) = (BTreeSet::new(), 0);
+    let (mut full, mut left, mut refused) = (BTreeSet::new(), 0, 0);
     for (done, again) in chosen.into_iter().enumerate() {
         if told_at.elapsed() >= TELL_EVERY {
             told_at = Instant::now();
@@ -171,8 +171,7 @@ async fn repeat_each(
         }
         match args.repeated(client, &again, flags).await {
             Ok(run) => repeats.push(run),
-            // Another run has taken the work since it was selected.
-            Err(error) if error.reason() == Some(NOT_OWED) && args.selection.is_given() => {}
+            Err(error) if error.reason() == Some(NOT_OWED) && args.selection.is_given() => refused += 1,
             Err(error) => {
                 if error.reason() == Some("TOO_MANY_WAITING") {
                     full.insert(schedule.to_owned());
@@ -187,6 +186,11 @@ async fn repeat_each(
     listing.end()?;
     if count > 0 && !args.check.dry_run {
         prose(&format!("repeated {} of {count}", repeats.len()));
+    }
+    if refused > 0 {
+        prose(&format!(
+            "left out {refused}, because another run may have done the work: `belfry repair` says what to check"
+        ));
     }
     if left > 0 {
         prose(&format!("{left} more are left for later: repeat the command once the earlier ones have run"));
