@@ -38,8 +38,9 @@ impl Step<'_> {
             // Another doubt must outlast an edit that is taken back.
             let is_doubted = schedule
                 .has_open_doubt(Window::of_range(schedule.handed_until, schedule.handed_until.next()));
-            if let Some(next) =
-                self.state.next_instant(schedule).filter(|_| counts_runs(schedule) && !is_doubted)
+            if counts_runs(schedule)
+                && !is_doubted
+                && let Some(next) = self.state.next_instant(schedule)
             {
                 self.doubt_instant(id, schedule.handed_until, next);
             }
