@@ -85,8 +85,7 @@ impl BackfillScope {
     pub fn takes(self, kind: PeriodKind) -> bool {
         kind == PeriodKind::Missed
             || (kind == PeriodKind::Failed && self.failed)
-            || (matches!(kind, PeriodKind::Paused | PeriodKind::Frozen | PeriodKind::Upstream)
-                && !self.owed_only)
+            || (kind.is_skipped() && !self.owed_only)
     }
 }
 

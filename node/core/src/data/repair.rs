@@ -165,7 +165,7 @@ impl Schedule {
 }
 
 /// Sorts windows, and joins those that overlap or adjoin.
-pub(crate) fn joined(windows: impl IntoIterator<Item = Window>) -> Vec<Window> {
+pub fn joined(windows: impl IntoIterator<Item = Window>) -> Vec<Window> {
     let mut all: Vec<_> = windows.into_iter().filter(|window| !window.is_empty()).collect();
     all.sort_unstable();
     all.dedup_by(|next, last| {

@@ -4,8 +4,8 @@
 //!
 //! - DOUBT-1: no repair runs owed time with an open doubt.
 //! - DOUBT-2: a window in doubt shares no run of a repair with other time, so that run can keep its idempotency key.
-//! - DOUBT-3: a resume, a backfill or a repeat of the work that is not done leaves out what another run may have done. Only a repair
-//!   asks about that.
+//! - DOUBT-3: a resume, a backfill or a repeat of the work that is not done leaves out what another run may have done. That time is
+//!   owed then, and only a repair asks about it.
 
 use super::{Coverage, Window};
 use crate::data::ids::UnixMillis;
@@ -202,7 +202,8 @@ impl Schedule {
         parts
     }
 
-    fn signs_of_other_runs(&self) -> impl Iterator<Item = Window> {
+    /// The windows with such a sign.
+    pub fn signs_of_other_runs(&self) -> impl Iterator<Item = Window> {
         let doubts = self.coverage().into_iter().flat_map(|coverage| &coverage.doubts);
         doubts.filter(|(_, it)| it.is_open && it.sign.other_run().is_some()).map(|(doubted, _)| *doubted)
     }

@@ -100,6 +100,11 @@ impl PeriodKind {
         matches!(self, PeriodKind::Failed | PeriodKind::Missed)
     }
 
+    /// Reports whether a pause, a freeze or a link has excused it. A backfill makes up for such a period.
+    pub(crate) fn is_skipped(self) -> bool {
+        matches!(self, PeriodKind::Paused | PeriodKind::Frozen | PeriodKind::Upstream)
+    }
+
     /// Reports whether its work is not done because a person wanted that.
     pub fn is_excused(self) -> bool {
         matches!(

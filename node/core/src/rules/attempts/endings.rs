@@ -86,7 +86,6 @@ impl Step<'_> {
         self.correct_counters(id, since);
         self.note_late_end(id);
         self.book_settled(id);
-        self.weigh_late_trigger(id);
         self.weigh_trigger(id);
     }
 

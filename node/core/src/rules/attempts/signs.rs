@@ -2,8 +2,9 @@
 //!
 //! - SIGN-1: under `Owes::Each`, an attempt that did not choose to fail leaves a doubt. The payout of 02:00 has paid and waits
 //!   for its receipt when the host reboots. Its retries go on, but a repair asks first.
-//! - SIGN-2: under `Owes::Each`, a trigger is taken for a try at the periods that were owed before it. If it may have done its
-//!   work, they are in doubt. If it fails, no repair repeats it beside them.
+//! - SIGN-2: under `Owes::Each`, a trigger is taken for a try at the periods that were owed or skipped before it. If it may have
+//!   done its work, they are in doubt. If it succeeds after a remedy has begun one of them, that work may be done twice. If it fails, no
+//!   repair repeats it beside them.
 
 use std::ops::RangeInclusive;
 
@@ -34,14 +35,6 @@ impl Step<'_> {
         }
     }
 
-    /// Marks a lost trigger as done twice if it turns out to have succeeded, and a repair has run its periods meanwhile.
-    pub(super) fn weigh_late_trigger(&mut self, id: RunId) {
-        let run = &self.state.runs[&id];
-        if run.state.ending() == Some(Ending::Succeeded) && self.state.was_repaired_since(run) {
-            self.state.note_doubled(run.schedule, run.nominal_at);
-        }
-    }
-
     /// Upholds SIGN-2 for a run that has ended. A person has agreed to the repeats of a repair, so those leave no doubt.
     pub(super) fn weigh_trigger(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
@@ -50,18 +43,21 @@ impl Step<'_> {
             return;
         }
         let (schedule, at) = (run.schedule, run.nominal_at);
+        let has_succeeded = run.state.ending() == Some(Ending::Succeeded);
+        if has_succeeded && self.state.was_made_up_since(run) {
+            self.state.note_doubled(schedule, at);
+        }
+        let run = &self.state.runs[&id];
         let earlier = Window::new(Window::ALL.start, at.max(run.created_at));
         let periods = self.state.stored_periods(schedule);
-        // The periods that a link has excused since the last success become owed if the upstream work is done after all.
+        // The periods that were skipped since the last success become owed by a resume, a backfill or late upstream work.
         let recent = periods.ending_in(earlier).rev().take_while(|span| span.kind != PeriodKind::Done);
-        let skipped =
-            joined(recent.filter(|span| span.kind == PeriodKind::Upstream).map(|span| span.window()));
+        let skipped = joined(recent.filter(|span| span.kind.is_skipped()).map(|span| span.window()));
         let owed = periods.ending_in(earlier).filter(|span| span.kind.is_failed_or_missed());
         let owed = joined(owed.map(|span| span.window()));
         if owed.is_empty() && skipped.is_empty() {
             return;
         }
-        let has_succeeded = run.state.ending() == Some(Ending::Succeeded);
         let may_have_worked = has_succeeded
             || run.state.is_unknown()
             || self.state.slots[&schedule].schedule.has_open_doubt(run.window());
@@ -77,11 +73,19 @@ impl Step<'_> {
 }
 
 impl State {
-    /// Reports whether a repair that is newer than a trigger has begun a period from before it (SIGN-2).
-    fn was_repaired_since(&self, trigger: &Run) -> bool {
-        let earlier = self.rows_before(trigger.schedule, (trigger.nominal_at, Series::Timing));
-        let has_begun = |run: &Run| run.id > trigger.id && run.attempt.0 > 0 && self.is_repair(run);
-        trigger.window().is_empty() && self.minds_signs(trigger) && earlier.take(NEAR_MAX).any(has_begun)
+    /// Reports whether a remedy that is newer than a trigger has begun a period that was left before it (SIGN-2).
+    ///
+    /// The backfill of time that has never had a row is other work.
+    fn was_made_up_since(&self, trigger: &Run) -> bool {
+        let had_row = |run: &Run| {
+            let rows = self.rows_from(run.schedule, run.nominal_at);
+            rows.take_while(|it| it.nominal_at == run.nominal_at).any(|it| it.id < trigger.id)
+        };
+        let makes_up = |run: &&Run| {
+            run.is_remedy() && !run.window().is_empty() && !run.redoes_work() && run.attempt.0 > 0
+        };
+        let earlier = self.rows_before(trigger.schedule, (trigger.nominal_at, Series::Timing)).take(NEAR_MAX);
+        earlier.filter(makes_up).any(|run| run.id > trigger.id && (self.is_repair(run) || had_row(run)))
     }
 
     fn minds_signs(&self, run: &Run) -> bool {

@@ -54,7 +54,29 @@ impl Step<'_> {
     pub(crate) fn add_backfill(&mut self, schedule: ScheduleId, request: BackfillRequest) -> Outcome {
         let timing = self.state.timed_by(&self.state.slots[&schedule].schedule).definition.timing.clone();
         let id = self.insert_backfill(schedule, request, Some(timing), None);
+        self.owe_doubted_in_backfill(schedule);
         self.state.backfill_outcome(id)
+    }
+
+    /// Makes the skipped periods owed that the open backfill of a schedule wants, and has to leave out (DOUBT-3).
+    pub(crate) fn owe_doubted_in_backfill(&mut self, schedule: ScheduleId) {
+        let open = self.state.open_backfill(schedule).and_then(|id| self.state.backfill(id));
+        if let Some(open) = open.filter(|it| it.mode == BackfillMode::Missing && !it.scope.owed_only) {
+            self.owe_doubted(schedule, Window::of_range(open.cursor.next(), open.until_at));
+        }
+    }
+
+    /// Makes the skipped periods that end in a window owed, if another run may have done their work. A repair then asks about them.
+    pub(crate) fn owe_doubted(&mut self, id: ScheduleId, window: Window) {
+        let (schedule, periods) = (&self.state.slots[&id].schedule, self.state.stored_periods(id));
+        let skipped = periods.ending_in(window).filter(|span| span.kind.is_skipped());
+        let doubted: Vec<_> = skipped
+            .flat_map(|span| schedule.signs_of_other_runs().map(move |it| it.within(span.window())))
+            .filter(|part| !part.is_empty())
+            .collect();
+        if !doubted.is_empty() {
+            self.rebook(id, &doubted, |_| Some(PeriodKind::Missed));
+        }
     }
 
     pub(crate) fn insert_backfill(

@@ -403,8 +403,10 @@ impl Step<'_> {
             run.attempt.0 == 0 && takes_owed_time && schedule.has_sign_of_other_run(run.window())
         };
         for run in self.state.active_runs(id).filter(is_doubted).map(|run| run.id).collect::<Vec<_>>() {
+            self.owe_doubted(id, self.state.runs[&run].window());
             self.drop_rerun(run, "a trigger may have done its work");
         }
+        self.owe_doubted_in_backfill(id);
     }
 
     /// Cancels a remedy that has not begun and is not needed any more. Its repair goes on with the rest.

@@ -1,6 +1,6 @@
 //! The hasty acts and the disasters of ordinary lives: an edit and its undoing, a trigger for owed work, a stop, and a restore.
 
-use belfry_core::coverage::Window;
+use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::{Feature, UnixMillis};
 use belfry_diagnosis::now;
 
@@ -118,12 +118,16 @@ impl Life {
         }
     }
 
-    /// Notes that a person has triggered some runs in order to do the newest owed period of each.
+    /// Notes that a person has triggered some runs in order to do the newest owed period of each, or else the one just paused.
     pub(super) fn hear_trigger(&mut self, made: &[Offer]) {
         for Offer { name, run, .. } in made {
             let periods = self.state().periods(run.schedule);
             let owed = periods.spans(Window::ALL).filter(|span| span.kind.is_failed_or_missed()).last();
-            self.effects().run_by_hand(run.id, name, owed.map(|span| second(span.end)));
+            // A trigger makes no run downstream stale.
+            let is_alone = self.state().downstream(self.state().declared(run.schedule)).is_empty();
+            let last =
+                periods.spans(Window::ALL).last().filter(|it| is_alone && it.kind == PeriodKind::Paused);
+            self.effects().run_by_hand(run.id, name, owed.or(last).map(|span| second(span.end)));
         }
     }
 

@@ -1,6 +1,6 @@
 //! The words of people: the commands and settings that excuse work, or ask for it a second time.
 
-use belfry_core::backfill::BackfillMode;
+use belfry_core::backfill::{BackfillMode, BackfillRequest};
 use belfry_core::command::ResumeMissed;
 use belfry_core::coverage::Window;
 use belfry_core::definition::{CompletionAction, WindowPolicy};
@@ -58,6 +58,7 @@ impl Witness {
             (Action::Dismiss { key, within, .. }, _) => self.dismiss(now, &first_name(&key.name), *within),
             (Action::CreateBackfill { key, request }, _) => {
                 self.book_mut(&first_name(&key.name)).backfilled_until = second(request.until_at);
+                self.ask_for(&first_name(&key.name), request);
                 if request.mode == BackfillMode::Reprocess && !self.is_advised {
                     self.permit_redo(&first_name(&key.name), second(request.until_at));
                 }
@@ -66,9 +67,12 @@ impl Witness {
                 Action::TriggerSchedule { key, params, .. } => {
                     self.trigger_chain(&first_name(&key.name), params.contains_key("mode"), made)
                 }
-                Action::CreateBackfill { request, .. } if request.mode == BackfillMode::Reprocess => {
+                Action::CreateBackfill { request, .. } => {
                     for name in self.schedules.keys().cloned().collect::<Vec<_>>() {
-                        self.permit_redo(&name, second(request.until_at));
+                        self.ask_for(&name, request);
+                        if request.mode == BackfillMode::Reprocess {
+                            self.permit_redo(&name, second(request.until_at));
+                        }
                     }
                 }
                 _other => {}
@@ -193,6 +197,15 @@ impl Witness {
         self.schedules.remove(name);
         self.books.retain(|own, _| !is_within(own, name));
         self.attempts.retain(|_, attempt| !is_within(&attempt.offer.name, name));
+    }
+
+    /// Notes that a backfill asks for the skipped periods of its range. It leaves those in doubt to a repair.
+    fn ask_for(&mut self, name: &str, request: &BackfillRequest) {
+        let range = Some(second(request.from_at))..=Some(second(request.until_at));
+        for book in self.books_mut(name) {
+            let asked = book.seconds.iter_mut().filter(|second| range.contains(&second.due_at));
+            asked.for_each(|second| second.is_skipped = false);
+        }
     }
 
     fn pause(&mut self, now: u64, name: &str, reason: &str, until: u64) {
