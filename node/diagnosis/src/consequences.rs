@@ -2,12 +2,14 @@
 
 use crate::steps;
 use belfry_core::Definition;
+use belfry_core::backfill::BackfillMode;
+use belfry_core::command::ResumeMissed;
 use belfry_core::consequences::{Consequences, Fate, Work};
 use belfry_core::coverage::{self, Window};
 use belfry_core::definition::Owes;
 use belfry_core::owner::Origin;
-use belfry_core::repair::{Mode, Plan, Tally, Target};
-use belfry_core::run::RunState;
+use belfry_core::repair::{Mode, Plan, Tally, Target, joined};
+use belfry_core::run::{Run, RunState};
 use belfry_core::{Action, Feature, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::consequence::Kind;
@@ -77,7 +79,7 @@ pub fn of_hand_over(state: &State, action: &Action) -> Option<String> {
             "{key} is in a hand-over, so a resume can double or drop its work. {command} finishes it."
         ));
     }
-    (pause.is_of_import() && pause.skipped > 0 && *missed != belfry_core::command::ResumeMissed::Skip).then(|| {
+    (pause.is_of_import() && pause.skipped > 0 && *missed != ResumeMissed::Skip).then(|| {
         format!(
             "{key} was imported, and the other scheduler may have run the instants of its pause. `--missed-since TIME` leaves those out."
         )
@@ -101,6 +103,33 @@ pub fn of_resume(pauses: &[(ScheduleId, UnixMillis)], after: &State, key: &Sched
         "{key} owes each period, and {periods} without a run. To make up for that: `{}`.",
         step.command
     ))
+}
+
+/// The note about the periods that a backfill or a resume leaves out, because another run may have done their work (DOUBT-3).
+pub fn of_left_out(after: &State, action: &Action) -> Option<String> {
+    let (key, range) = match action {
+        Action::Downstream(inner) => return of_left_out(after, inner),
+        Action::CreateBackfill { key, request } if request.mode == BackfillMode::Missing => {
+            (key, Window::of_range(request.from_at, request.until_at))
+        }
+        Action::ResumeSchedule { key, missed, .. } if *missed != ResumeMissed::Skip => (key, Window::ALL),
+        _other => return None,
+    };
+    let named = after.schedule_named(key)?;
+    let count_in = |schedule: &Schedule| -> u64 {
+        let periods = after.periods_alone(schedule.id);
+        let doubted = joined(schedule.signs_of_other_runs().map(|it| it.within(range)));
+        let spans = doubted.into_iter().flat_map(|it| periods.ending_in(it));
+        spans.filter(|span| span.kind.is_failed_or_missed()).map(|span| u64::from(span.count)).sum()
+    };
+    let count: u64 = after.items_under(named).chain([named]).map(count_in).sum();
+    (count > 0).then(|| {
+        format!(
+            "Leaves out {} whose work another run may have done. To decide: `{}`.",
+            counted(count, "owed period", "owed periods"),
+            steps::repair(&names::schedule_name(key), "").command
+        )
+    })
 }
 
 /// The note about the failed runs that a repair does again. A run has the period key of its last period, so that key guards the
@@ -186,10 +215,10 @@ pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
     let owes = all().any(has_owed_time);
     let name = names::short(&names::schedule_name(key));
     let mut open = all().flat_map(|it| state.active_runs(it.id));
-    if !owes
-        && let Some(run) = open
-            .find(|run| matches!(run.state, RunState::Due { retry: Some(_), .. }) && !run.window().is_empty())
-    {
+    let is_again = |run: &Run| {
+        (run.is_remedy() && !run.redoes_work()) || matches!(run.state, RunState::Due { retry: Some(_), .. })
+    };
+    if !owes && let Some(run) = open.find(|run| is_again(run) && !run.window().is_empty()) {
         return Some(format!(
             "{name} will try its run of {} again by itself. A trigger would do that work a second time, with another period key.",
             time(run.nominal_at)

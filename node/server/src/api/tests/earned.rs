@@ -163,6 +163,39 @@ async fn a_trigger_offers_the_repair_first_and_leaves_a_doubt() {
 }
 
 #[belfry_limit::test(paused)]
+async fn a_resume_and_a_backfill_say_what_they_leave_to_a_repair() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    let start_time = Some(belfry_schedule::timestamp(desk.alone.clock.now().0));
+    let pause = pb::PauseScheduleRequest { name: NAME.into(), reason: "bank".into(), ..Default::default() };
+    desk.alone.schedules().pause_schedule(pause).await.unwrap();
+    pass(&desk.alone, 2 * MINUTE).await;
+    desk.alone.trigger(NAME).await;
+    desk.succeed().await;
+    let note =
+        "Leaves out 2 owed periods whose work another run may have done. To decide: `belfry repair team/pay";
+
+    let end_time = Some(belfry_schedule::timestamp(desk.alone.clock.now().0));
+    let backfill = Some(pb::Backfill { start_time, end_time, reason: "bank".into(), ..Default::default() });
+    let (parent, validate_only, explain) = (NAME.into(), true, true);
+    let request =
+        pb::CreateBackfillRequest { parent, backfill, validate_only, explain, ..Default::default() };
+    let mut backfills = pb::backfill_service_client::BackfillServiceClient::new(desk.alone.channel.clone());
+    let tried = backfills.create_backfill(request).await.unwrap().into_inner();
+    assert_has(&tried.consequences.unwrap().notes.join(" "), note);
+
+    let missed = pb::resume_schedule_request::Missed::FireAll.into();
+    let resume = pb::ResumeScheduleRequest { name: NAME.into(), missed, explain, ..Default::default() };
+    let resumed = desk.alone.schedules().resume_schedule(resume).await.unwrap().into_inner();
+    assert_has(&resumed.status.unwrap().consequences.unwrap().notes.join(" "), note);
+    assert!(!desk.attention().await.all_clear);
+
+    desk.repair(pb::RepairRequest { possibly_done: true, ..Default::default() }).await;
+    desk.succeed().await;
+    assert_has(&desk.try_trigger().await.notes[0], "A trigger would do that work a second time");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn a_mended_command_reaches_the_retry_that_waits() {
     let retry = Some(pb::Retry {
         max_attempts: 2,
