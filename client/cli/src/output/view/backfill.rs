@@ -90,7 +90,7 @@ impl BackfillView {
         ];
         if self.present_count > 0 {
             parts.push(format!(
-                "{} left alone because they ran, are under way or were cancelled",
+                "{} left alone because they ran or may have, are under way or were cancelled",
                 self.present_count
             ));
         }

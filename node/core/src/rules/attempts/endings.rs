@@ -29,6 +29,7 @@ impl Step<'_> {
         self.weigh_trigger(id);
         if ending == Ending::Succeeded {
             self.note_duration(id);
+            self.weigh_remedy(id);
         } else if may_pause {
             self.pause_after(id, ending);
         }

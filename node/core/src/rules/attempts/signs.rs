@@ -35,11 +35,26 @@ impl Step<'_> {
         }
     }
 
-    /// Upholds SIGN-2 for a run that has ended. A person has agreed to the repeats of a repair, so those leave no doubt.
+    /// Leaves no failed trigger to repair once a remedy has done a period that was skipped before it (SIGN-2).
+    pub(super) fn weigh_remedy(&mut self, id: RunId) {
+        let run = &self.state.runs[&id];
+        if run.is_remedy()
+            && self.state.minds_signs(run)
+            && let Some(trigger) = self.state.failed_trigger(&self.state.slots[&run.schedule].schedule)
+            && !trigger.has_own_values()
+            && self.state.makes_up_for(run, trigger)
+        {
+            self.excuse_triggers_until(run.schedule, trigger.nominal_at);
+        }
+    }
+
+    /// Upholds SIGN-2 for a run that has ended.
     pub(super) fn weigh_trigger(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
         let is_asked_for = run.trigger == Trigger::Manual || run.is_forced();
-        if !is_asked_for || !run.window().is_empty() || run.attempt.0 == 0 || !self.state.minds_signs(run) {
+        // A person has agreed to a repair that repeats a trigger with values of its own beside the owed periods.
+        let is_try = is_asked_for || (run.is_remedy() && !run.has_own_values());
+        if !is_try || !run.window().is_empty() || run.attempt.0 == 0 || !self.state.minds_signs(run) {
             return;
         }
         let (schedule, at) = (run.schedule, run.nominal_at);
@@ -48,7 +63,7 @@ impl Step<'_> {
             self.state.note_doubled(schedule, at);
         }
         let run = &self.state.runs[&id];
-        let earlier = Window::new(Window::ALL.start, at.max(run.created_at));
+        let earlier = Window::new(Window::ALL.start, if is_asked_for { at.max(run.created_at) } else { at });
         let periods = self.state.stored_periods(schedule);
         // The periods that were skipped since the last success become owed by a resume, a backfill or late upstream work.
         let recent = periods.ending_in(earlier).rev().take_while(|span| span.kind != PeriodKind::Done);
@@ -73,19 +88,28 @@ impl Step<'_> {
 }
 
 impl State {
-    /// Reports whether a remedy that is newer than a trigger has begun a period that was left before it (SIGN-2).
+    /// Reports whether the work of a trigger has been [made up](Self::makes_up_for) since it was made.
+    fn was_made_up_since(&self, trigger: &Run) -> bool {
+        let earlier = self.rows_before(trigger.schedule, (trigger.nominal_at, Series::Timing)).take(NEAR_MAX);
+        let later = self.rows_from(trigger.schedule, trigger.nominal_at).take(NEAR_MAX);
+        earlier.chain(later).any(|run| self.makes_up_for(run, trigger))
+    }
+
+    /// Reports whether a run is a remedy that is newer than a trigger, and has begun a period that was left before it (SIGN-2).
     ///
     /// The backfill of time that has never had a row is other work.
-    fn was_made_up_since(&self, trigger: &Run) -> bool {
-        let had_row = |run: &Run| {
-            let rows = self.rows_from(run.schedule, run.nominal_at);
-            rows.take_while(|it| it.nominal_at == run.nominal_at).any(|it| it.id < trigger.id)
+    fn makes_up_for(&self, run: &Run, trigger: &Run) -> bool {
+        let before = run.window().within(Window::new(Window::ALL.start, trigger.nominal_at));
+        let had_row = || {
+            let rows = self.rows_from(run.schedule, before.start.next()).take(NEAR_MAX);
+            let mut rows = rows.take_while(|it| before.has(it.nominal_at));
+            rows.any(|it| it.id < trigger.id && !it.window().is_empty())
         };
-        let makes_up = |run: &&Run| {
-            run.is_remedy() && !run.window().is_empty() && !run.redoes_work() && run.attempt.0 > 0
-        };
-        let earlier = self.rows_before(trigger.schedule, (trigger.nominal_at, Series::Timing)).take(NEAR_MAX);
-        earlier.filter(makes_up).any(|run| run.id > trigger.id && (self.is_repair(run) || had_row(run)))
+        let has_begun = run.is_remedy() && run.id > trigger.id && run.attempt.0 > 0;
+        has_begun
+            && !run.redoes_work()
+            && !before.is_empty()
+            && ((self.is_repair(run) && before == run.window()) || had_row())
     }
 
     fn minds_signs(&self, run: &Run) -> bool {

@@ -398,7 +398,7 @@ impl Step<'_> {
                 Trigger::Backfill(id) => {
                     self.state.backfill(id).is_some_and(|it| it.mode == BackfillMode::Missing)
                 }
-                _other => run.is_remedy() && !run.is_forced(),
+                _other => run.is_remedy(),
             };
             run.attempt.0 == 0 && takes_owed_time && schedule.has_sign_of_other_run(run.window())
         };

@@ -19,6 +19,12 @@ impl Witness {
         for trigger in made.iter().filter(|offer| offer.run.trigger == Trigger::Manual) {
             self.book_mut(&trigger.name).note_borders(trigger.run.window());
         }
+        for Offer { name, run, .. } in made.iter().filter(|offer| offer.run.trigger == Trigger::Repeat) {
+            self.book_mut(name)
+                .within(seconds_of(run.window()))
+                .iter_mut()
+                .for_each(|it| it.is_skipped = false);
+        }
         match (action, named) {
             (Action::CreateSchedule { key, definition, pause, .. }, _) => {
                 self.create(now, &first_name(&key.name), definition);
