@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 
 use crate::data::coverage::{PeriodKind, Window, WorkSign};
 use crate::data::definition::Owes;
-use crate::data::ids::RunId;
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::joined;
 use crate::data::run::{AttemptResult, Ending, Run, Series, Trigger};
 use crate::rules::chains::NEAR_MAX;
@@ -39,12 +39,17 @@ impl Step<'_> {
     pub(super) fn weigh_remedy(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
         if run.is_remedy()
-            && self.state.minds_signs(run)
-            && let Some(trigger) = self.state.failed_trigger(&self.state.slots[&run.schedule].schedule)
-            && !trigger.has_own_values()
+            && let Some(trigger) = self.state.failed_try(run.schedule)
             && self.state.makes_up_for(run, trigger)
         {
             self.excuse_triggers_until(run.schedule, trigger.nominal_at);
+        }
+    }
+
+    /// Leaves no failed trigger to repair beside the periods before it that a resume makes owed, from `first` on (SIGN-2).
+    pub(crate) fn weigh_resume(&mut self, id: ScheduleId, first: UnixMillis) {
+        if let Some(trigger) = self.state.failed_try(id).filter(|it| first <= it.nominal_at) {
+            self.excuse_triggers_until(id, trigger.nominal_at);
         }
     }
 
@@ -52,23 +57,23 @@ impl Step<'_> {
     pub(super) fn weigh_trigger(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
         let is_asked_for = run.trigger == Trigger::Manual || run.is_forced();
-        // A person has agreed to a repair that repeats a trigger with values of its own beside the owed periods.
         let is_try = is_asked_for || (run.is_remedy() && !run.has_own_values());
         if !is_try || !run.window().is_empty() || run.attempt.0 == 0 || !self.state.minds_signs(run) {
             return;
         }
         let (schedule, at) = (run.schedule, run.nominal_at);
         let has_succeeded = run.state.ending() == Some(Ending::Succeeded);
-        if has_succeeded && self.state.was_made_up_since(run) {
+        if has_succeeded && is_asked_for && self.state.was_made_up_since(run) {
             self.state.note_doubled(schedule, at);
         }
         let run = &self.state.runs[&id];
-        let earlier = Window::new(Window::ALL.start, if is_asked_for { at.max(run.created_at) } else { at });
+        let earlier = Window::new(Window::ALL.start, at.max(run.created_at));
         let periods = self.state.stored_periods(schedule);
         // The periods that were skipped since the last success become owed by a resume, a backfill or late upstream work.
         let recent = periods.ending_in(earlier).rev().take_while(|span| span.kind != PeriodKind::Done);
         let skipped = joined(recent.filter(|span| span.kind.is_skipped()).map(|span| span.window()));
-        let owed = periods.ending_in(earlier).filter(|span| span.kind.is_failed_or_missed());
+        // A person has agreed to a repair that repeats a trigger beside the owed periods.
+        let owed = periods.ending_in(earlier).filter(|span| is_asked_for && span.kind.is_failed_or_missed());
         let owed = joined(owed.map(|span| span.window()));
         if owed.is_empty() && skipped.is_empty() {
             return;
@@ -110,6 +115,12 @@ impl State {
             && !run.redoes_work()
             && !before.is_empty()
             && ((self.is_repair(run) && before == run.window()) || had_row())
+    }
+
+    /// The failed trigger of a schedule, if it is taken for a try at the periods before it.
+    fn failed_try(&self, id: ScheduleId) -> Option<&Run> {
+        self.failed_trigger(&self.slots[&id].schedule)
+            .filter(|it| self.minds_signs(it) && !it.has_own_values())
     }
 
     fn minds_signs(&self, run: &Run) -> bool {

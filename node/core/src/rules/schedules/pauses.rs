@@ -148,6 +148,9 @@ impl Step<'_> {
             Some(if is_skipped(kind) { PeriodKind::Missed } else { PeriodKind::PossiblyDoneAndOwed })
         });
         self.owe_downstream(id, &windows);
+        if let Some(oldest) = paused().next() {
+            self.weigh_resume(id, oldest.first);
+        }
         if missed == ResumeMissed::Coalesce {
             let mut runs: Vec<(Window, u64)> = Vec::new();
             let schedule = &self.state.slots[&id].schedule;
