@@ -70,7 +70,11 @@ impl Step<'_> {
         let earlier = Window::new(Window::ALL.start, at.max(run.created_at));
         let periods = self.state.stored_periods(schedule);
         // The periods that were skipped since the last success become owed by a resume, a backfill or late upstream work.
-        let recent = periods.ending_in(earlier).rev().take_while(|span| span.kind != PeriodKind::Done);
+        // The row of a later instant is no such success, although its window begins before the trigger.
+        let next = self.state.rows_from(schedule, earlier.end.next()).take(NEAR_MAX).map(Run::window);
+        let border = next.filter(|it| !it.is_empty()).map(|it| it.start).next().unwrap_or(earlier.end);
+        let recent = periods.ending_in(earlier).rev();
+        let recent = recent.take_while(|span| span.kind != PeriodKind::Done || span.start >= border);
         let skipped = joined(recent.filter(|span| span.kind.is_skipped()).map(|span| span.window()));
         // A person has agreed to a repair that repeats a trigger beside the owed periods.
         let owed = periods.ending_in(earlier).filter(|span| is_asked_for && span.kind.is_failed_or_missed());
