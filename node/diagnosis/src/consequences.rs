@@ -9,7 +9,7 @@ use belfry_core::coverage::{self, Window};
 use belfry_core::definition::Owes;
 use belfry_core::owner::Origin;
 use belfry_core::repair::{Mode, Plan, Tally, Target, joined};
-use belfry_core::run::{Run, RunState};
+use belfry_core::run::RunState;
 use belfry_core::{Action, Feature, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::consequence::Kind;
@@ -215,10 +215,7 @@ pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
     let owes = all().any(has_owed_time);
     let name = names::short(&names::schedule_name(key));
     let mut open = all().flat_map(|it| state.active_runs(it.id));
-    let is_again = |run: &Run| {
-        (run.is_remedy() && !run.redoes_work()) || matches!(run.state, RunState::Due { retry: Some(_), .. })
-    };
-    if !owes && let Some(run) = open.find(|run| is_again(run) && !run.window().is_empty()) {
+    if !owes && let Some(run) = open.find(|run| run.is_second_try()) {
         return Some(format!(
             "{name} will try its run of {} again by itself. A trigger would do that work a second time, with another period key.",
             time(run.nominal_at)

@@ -151,6 +151,12 @@ impl Run {
             .unwrap_or(Keys { period: self.series(), idempotency: self.series() })
     }
 
+    /// Reports whether it is a retry or a remedy for a period that is not done.
+    pub fn is_second_try(&self) -> bool {
+        let is_retry = self.attempt.0 > 1 || matches!(self.state, RunState::Due { retry: Some(_), .. });
+        (is_retry || self.is_remedy()) && !self.redoes_work() && !self.window().is_empty()
+    }
+
     /// Reports whether a person has asked for it although its work was done. Always false below feature level 9.
     pub fn redoes_work(&self) -> bool {
         self.rare

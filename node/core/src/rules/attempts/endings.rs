@@ -25,6 +25,9 @@ impl Step<'_> {
         }
         let Some((ending, may_pause)) = self.add_to_counters(id) else { return };
         self.note_late_end(id);
+        if ending == Ending::Succeeded && self.state.runs[&id].is_second_try() {
+            self.weigh_success(id);
+        }
         self.book_ending(id);
         self.weigh_trigger(id);
         if ending == Ending::Succeeded {
@@ -86,6 +89,7 @@ impl Step<'_> {
         self.uncount_unknown(id);
         self.correct_counters(id, since);
         self.note_late_end(id);
+        self.weigh_late_result(id, since);
         self.book_settled(id);
         self.weigh_trigger(id);
     }

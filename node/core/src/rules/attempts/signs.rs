@@ -2,9 +2,9 @@
 //!
 //! - SIGN-1: under `Owes::Each`, an attempt that did not choose to fail leaves a doubt. The payout of 02:00 has paid and waits
 //!   for its receipt when the host reboots. Its retries go on, but a repair asks first.
-//! - SIGN-2: under `Owes::Each`, a trigger is taken for a try at the periods that were owed or skipped before it. If it may have
-//!   done its work, they are in doubt. If it succeeds after a remedy has begun one of them, that work may be done twice. If it fails, no
-//!   repair repeats it beside them.
+//! - SIGN-2: under `Owes::Each`, a trigger is taken for a try at the periods that were owed, skipped or being retried before it.
+//!   If it may have done its work, they are in doubt. If another run does one of them, too, and no person was asked, that work may be
+//!   done twice. If it fails, no repair repeats it beside them.
 
 use std::ops::RangeInclusive;
 
@@ -20,7 +20,8 @@ use crate::rules::{State, Step};
 const SIGNAL_EXIT_CODES: RangeInclusive<i32> = 129..=159;
 
 impl Step<'_> {
-    /// Notes the doubt that a report leaves. A receiver that states a failure under the same key ends an earlier doubt.
+    /// Notes the doubt that a report leaves. A receiver that states a failure under the same key ends an earlier doubt,
+    /// but knows nothing of the work of another run.
     pub(super) fn weigh_failure(&mut self, id: RunId, result: AttemptResult, exit_code: Option<i32>) {
         let run = &self.state.runs[&id];
         if self.state.followed_at(run).is_some() {
@@ -30,8 +31,41 @@ impl Step<'_> {
             self.state.note_doubt(id, WorkSign::Unanswered);
         } else if was_killed(result, exit_code) && self.state.minds_signs(run) {
             self.state.note_doubt(id, WorkSign::Killed);
-        } else if result == AttemptResult::Failed && exit_code.is_none() && self.state.is_signed(run) {
+        } else if result == AttemptResult::Failed
+            && exit_code.is_none()
+            && self.state.is_signed(run)
+            && !self.state.slots[&run.schedule].schedule.has_sign_of_other_run(run.window())
+        {
             self.state.end_doubts(run.schedule, &[run.window()]);
+        }
+    }
+
+    /// Marks work as done twice if a trigger has passed the run that has just done it (SIGN-2). The run is not booked yet.
+    pub(super) fn weigh_success(&mut self, id: RunId) {
+        let run = &self.state.runs[&id];
+        let (schedule, created_at) = (run.schedule, run.created_at);
+        for (_, sign) in self.state.slots[&schedule].schedule.doubted_parts(run.window()) {
+            if let WorkSign::Triggered(at) = sign
+                && created_at <= at
+            {
+                self.state.note_doubled(schedule, at);
+            }
+        }
+    }
+
+    /// Marks work as done twice if a lost run reports its success, and a person has triggered its schedule since the loss (SIGN-2).
+    pub(super) fn weigh_late_result(&mut self, id: RunId, lost_at: UnixMillis) {
+        let run = &self.state.runs[&id];
+        // The verdict "it ran" may rest on the effect of the trigger.
+        let is_reported = run.state.ending() == Some(Ending::Succeeded) && run.rare.resolution.is_none();
+        if !is_reported || run.window().is_empty() || !self.state.minds_signs(run) {
+            return;
+        }
+        let is_try = |it: &&Run| it.trigger == Trigger::Manual && it.created_at >= lost_at;
+        let open = self.state.active_runs(run.schedule).find(is_try).map(|it| it.nominal_at);
+        match open {
+            Some(at) => self.state.note_doubled(run.schedule, at),
+            None => self.weigh_success(id),
         }
     }
 
@@ -63,7 +97,8 @@ impl Step<'_> {
         }
         let (schedule, at) = (run.schedule, run.nominal_at);
         let has_succeeded = run.state.ending() == Some(Ending::Succeeded);
-        if has_succeeded && is_asked_for && self.state.was_made_up_since(run) {
+        let is_made_up = is_asked_for && self.state.was_made_up_since(run);
+        if has_succeeded && is_made_up {
             self.state.note_doubled(schedule, at);
         }
         let run = &self.state.runs[&id];
@@ -78,19 +113,19 @@ impl Step<'_> {
         let skipped = joined(recent.filter(|span| span.kind.is_skipped()).map(|span| span.window()));
         // A person has agreed to a repair that repeats a trigger beside the owed periods.
         let owed = periods.ending_in(earlier).filter(|span| is_asked_for && span.kind.is_failed_or_missed());
-        let owed = joined(owed.map(|span| span.window()));
-        if owed.is_empty() && skipped.is_empty() {
-            return;
-        }
+        let is_retried = |it: &&Run| it.is_second_try() && !it.is_remedy() && earlier.has(it.nominal_at);
+        let retried = self.state.active_runs(schedule).filter(|it| is_asked_for && is_retried(it));
+        let owed = joined(owed.map(|span| span.window()).chain(retried.map(Run::window)));
         let may_have_worked = has_succeeded
             || run.state.is_unknown()
             || self.state.slots[&schedule].schedule.has_open_doubt(run.window());
         // PARAMS-2: a trigger with values of its own may be for other work, so it keeps its repair.
-        if !has_succeeded && !run.has_own_values() && !owed.is_empty() {
+        if !has_succeeded && !run.has_own_values() && (!owed.is_empty() || (is_made_up && !may_have_worked)) {
             self.excuse_triggers_until(schedule, at);
         }
-        if may_have_worked {
-            self.state.note_sign(schedule, &[owed, skipped].concat(), WorkSign::Triggered(at));
+        let tried = [owed, skipped].concat();
+        if may_have_worked && !tried.is_empty() {
+            self.state.note_sign(schedule, &tried, WorkSign::Triggered(at));
             self.drop_doubted_reruns(schedule);
         }
     }
@@ -104,7 +139,7 @@ impl State {
         earlier.chain(later).any(|run| self.makes_up_for(run, trigger))
     }
 
-    /// Reports whether a run is a remedy that is newer than a trigger, and has begun a period that was left before it (SIGN-2).
+    /// Reports whether a run is a second try at a period from before a trigger, and has worked since that was made (SIGN-2).
     ///
     /// The backfill of time that has never had a row is other work.
     fn makes_up_for(&self, run: &Run, trigger: &Run) -> bool {
@@ -112,13 +147,17 @@ impl State {
         let had_row = || {
             let rows = self.rows_from(run.schedule, before.start.next()).take(NEAR_MAX);
             let mut rows = rows.take_while(|it| before.has(it.nominal_at));
-            rows.any(|it| it.id < trigger.id && !it.window().is_empty())
+            rows.any(|it| it.id < trigger.id.min(run.id) && !it.window().is_empty())
         };
-        let has_begun = run.is_remedy() && run.id > trigger.id && run.attempt.0 > 0;
-        has_begun
-            && !run.redoes_work()
-            && !before.is_empty()
-            && ((self.is_repair(run) && before == run.window()) || had_row())
+        let has_worked = if run.id > trigger.id {
+            run.is_remedy() && run.attempt.0 > 0
+        } else {
+            run.state.ending() == Some(Ending::Succeeded)
+                && run.rare.resolution.is_none()
+                && run.state.ended_at() > Some(trigger.created_at)
+        };
+        let was_owed = (self.is_repair(run) || run.attempt.0 > 1) && before == run.window();
+        run.is_second_try() && has_worked && !before.is_empty() && (was_owed || had_row())
     }
 
     /// The failed trigger of a schedule, if it is taken for a try at the periods before it.
