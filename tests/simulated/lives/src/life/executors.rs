@@ -144,7 +144,10 @@ impl Life {
                 self.executors.lost.insert(attempt.run, (attempt.token, succeeds));
                 self.stall(attempt.run, attempt.token, succeeds);
             }
-            None | Some(Trouble::Slow) => self.complete(attempt, "succeeded"),
+            None | Some(Trouble::Slow) => {
+                self.complete(attempt, "succeeded");
+                self.check_haste(attempt.run)?;
+            }
             Some(Trouble::Fails | Trouble::FailsAfterEffect) => self.complete(attempt, "failed exit=1"),
             Some(Trouble::TimesOut | Trouble::Hangs) => self.complete(attempt, "timed-out"),
             Some(Trouble::HandsBack | Trouble::NoExecutor) => self.complete(attempt, "not-started"),

@@ -1,13 +1,14 @@
 //! The hasty acts and the disasters of ordinary lives: an edit and its undoing, a trigger for owed work, a stop, and a restore.
 
 use belfry_core::coverage::{PeriodKind, Window};
-use belfry_core::{Feature, UnixMillis};
+use belfry_core::run::{RunState, Series};
+use belfry_core::{Feature, Run, UnixMillis};
 use belfry_diagnosis::now;
 
 use super::people::pick;
 use super::{Life, key};
 use crate::draw::{Act, Options};
-use crate::witness::effects::{PERIOD, instants_in};
+use crate::witness::effects::{PERIOD, instants_in, is_moved};
 use crate::witness::{Checked, Offer, second};
 
 /// An edit that takes periods away from a schedule under `--owes each`.
@@ -118,9 +119,22 @@ impl Life {
         }
     }
 
-    /// Notes that a person has triggered some runs in order to do the newest owed period of each, or else the one just paused.
+    /// Notes that a person has triggered some runs in order to do a period of each: the one of a retry, else the newest owed one,
+    /// else the one just paused.
     pub(super) fn hear_trigger(&mut self, made: &[Offer]) {
         for Offer { name, run, .. } in made {
+            let awaits_retry = |it: &&Run| {
+                matches!(it.state, RunState::Due { retry: Some(_), .. })
+                    && it.series() == Series::Timing
+                    && !is_moved(it.window())
+            };
+            let retry = self.state().active_runs(run.schedule).find(awaits_retry);
+            if let Some(retry) = retry.map(|it| (it.id, second(it.nominal_at)))
+                && self.state().has(Feature::SignsOfWork)
+            {
+                self.effects().hasten(run.id, name, retry);
+                continue;
+            }
             let periods = self.state().periods(run.schedule);
             let owed = periods.spans(Window::ALL).filter(|span| span.kind.is_failed_or_missed()).last();
             // A trigger makes no run downstream stale.

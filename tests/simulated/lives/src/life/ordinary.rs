@@ -160,6 +160,15 @@ impl Life {
         Ok(())
     }
 
+    /// Checks EFFECT-3 for a run that has just succeeded.
+    pub(super) fn check_haste(&self, id: RunId) -> Checked {
+        let is_doubled = self.ordinary.as_ref().is_some_and(|it| it.effects.is_doubled_in_haste(id));
+        if is_doubled && !self.reports_doubled_work() {
+            return breach("EFFECT-3: a trigger doubles a retry unsaid", format!("#{id}"));
+        }
+        Ok(())
+    }
+
     fn reports_doubled_work(&self) -> bool {
         self.attention().concerns.iter().any(|concern| concern.text.contains("twice") && !concern.can_wait)
     }

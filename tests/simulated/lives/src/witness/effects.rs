@@ -64,6 +64,8 @@ pub(crate) struct Effects {
     forced: BTreeSet<RunId>,
     /// The triggers by which a person wants to do an owed period, each with that period.
     by_hand: BTreeMap<RunId, u64>,
+    /// The triggers by which a person wants to hasten a retry, each with the run of that retry.
+    hastening: BTreeMap<RunId, RunId>,
     /// The runs for the second instant of a period, each with its schedule and that instant. Their key is not that of the first.
     moved: BTreeMap<RunId, (String, UnixMillis)>,
     /// The parts of repairs that a person has stopped.
@@ -155,6 +157,20 @@ impl Effects {
         if self.schedules[declared_name(name)].owes_each {
             self.by_hand.extend(owed.map(|at| (run, at)));
         }
+    }
+
+    /// Lets a trigger do the period of a run that waits for its retry.
+    pub(crate) fn hasten(&mut self, trigger: RunId, name: &str, (retried, at): (RunId, u64)) {
+        self.run_by_hand(trigger, name, Some(at));
+        self.hastening.insert(trigger, retried);
+    }
+
+    /// Reports whether a run is such a trigger or such a retry, and both have succeeded.
+    pub(crate) fn is_doubled_in_haste(&self, run: RunId) -> bool {
+        let effects = || self.periods.values().flat_map(|period| &period.effects);
+        let has_succeeded = |run: &RunId| effects().any(|it| it.run == *run && it.told == Told::Success);
+        let mut pairs = self.hastening.iter().map(|(trigger, retried)| [*trigger, *retried]);
+        pairs.any(|pair| pair.contains(&run) && pair.iter().all(has_succeeded))
     }
 
     /// Takes the signs of work so far for plain failures. A former level may have kept no record of them.
@@ -272,6 +288,8 @@ impl Effects {
                 let is_guarded = has_key && !self.forced.contains(&former.run) && was_moved == is_moved;
                 match former.told {
                     _ if is_asked_for => {}
+                    // A retry goes on after a trigger. The report must say so if both succeed.
+                    _ if self.hastening.get(&former.run) == Some(&run.id) => {}
                     _ if period.is_told_doubled && is_moved != was_moved => {}
                     // The warning of the edit says that the period is owed, and fires again.
                     Told::Doubt | Told::Killed if is_moved && !was_moved => {}
