@@ -25,10 +25,11 @@ const TABLES: usize = 1024;
 const SMALL: usize = 64;
 
 /// Answers that may be asked for again, by their sequence: counted up in order of answering.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Answers {
     by_sequence: Table<u64, Answer>,
     /// Tables of hashes. They are never iterated, because their order differs between nodes.
+    /// They come with the first answer, because each forecast builds and copies a state that has none.
     by_id: Vec<HashTable<AnswerPlace>>,
 }
 
@@ -39,12 +40,6 @@ struct AnswerPlace {
     hash: u32,
     /// The lower half of its sequence (ANSWERS-2).
     sequence: u32,
-}
-
-impl Default for Answers {
-    fn default() -> Self {
-        Self { by_sequence: Table::default(), by_id: vec![HashTable::new(); TABLES] }
-    }
 }
 
 /// The table of an id, and the lower half of its hash. The upper half chooses the table, so that the lower
@@ -76,7 +71,7 @@ impl Answers {
             let answer = || self.by_sequence.get(&self.whole(entry.sequence)?);
             entry.hash == hash && answer().is_some_and(|answer| is_id(&answer.id))
         };
-        self.by_id[table].find(spread(hash), is_its).and_then(|entry| self.whole(entry.sequence))
+        self.by_id.get(table)?.find(spread(hash), is_its).and_then(|entry| self.whole(entry.sequence))
     }
 
     /// The sequence with this lower half (ANSWERS-2), or `None` if there are no answers.
@@ -100,6 +95,7 @@ impl Answers {
 
     fn put_at(&mut self, (table, hash): (usize, u32), sequence: u64) {
         let entry = AnswerPlace { hash, sequence: lower_half(sequence) };
+        self.by_id.resize_with(TABLES, HashTable::new);
         self.by_id[table].insert_unique(spread(hash), entry, |entry| spread(entry.hash));
     }
 
@@ -154,7 +150,7 @@ impl AnswerList {
 
     /// Builds the index. `next` is the sequence of the next answer.
     pub(crate) fn into_index(self, next: u64) -> Result<Answers, RestoreError> {
-        let first = self.0.keys().next().unwrap_or(next);
+        let Some(first) = self.0.keys().next() else { return Ok(Answers::default()) };
         let last = self.0.keys().next_back().unwrap_or(next).max(next);
         if last.saturating_sub(first) > u64::from(u32::MAX) {
             return Err(RestoreError::TooFar { what: Self::WHAT, id: last, first });
@@ -164,7 +160,7 @@ impl AnswerList {
             let (table, hash) = place_of(&answer.id);
             entries[table].push((hash, sequence));
         }
-        let mut index = Answers { by_sequence: self.0, ..Answers::default() };
+        let mut index = Answers { by_sequence: self.0, by_id: vec![HashTable::new(); TABLES] };
         for (table, entries) in entries.into_iter().enumerate() {
             index.by_id[table] = HashTable::with_capacity(entries.len());
             for (hash, sequence) in entries {
