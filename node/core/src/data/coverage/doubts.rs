@@ -128,7 +128,12 @@ impl Coverage {
         // A closed doubt stays only for its key, or for its other instant.
         self.doubts.retain(|_, it| it.is_open || it.key.is_some() || matches!(it.sign, WorkSign::Moved(_)));
         for (rest, doubt) in rests {
-            self.doubts.entry(rest).or_insert(doubt).is_open = true;
+            let kept = self.doubts.entry(rest).or_insert(doubt);
+            kept.is_open = true;
+            // The sign of another run must outlast a verdict on the window's own attempt.
+            if kept.sign.other_run().is_none() && doubt.sign.other_run().is_some() {
+                kept.sign = doubt.sign;
+            }
         }
     }
 
@@ -264,6 +269,15 @@ mod tests {
         coverage.answer_doubts(window(10, 20), |_| true);
         coverage.end_doubts(window(30, 40));
         assert_eq!(coverage, Coverage::default());
+    }
+
+    #[test]
+    fn an_answer_about_one_period_leaves_the_sign_of_a_trigger_on_a_lost_one() {
+        let mut coverage = doubting([(window(10, 20), false)]);
+        coverage.add_sign(window(10, 30), WorkSign::Triggered(UnixMillis(35)));
+        coverage.answer_doubts(window(20, 30), |_| true);
+        let kept = coverage.doubts[&window(10, 20)];
+        assert_eq!((kept.key, kept.sign), (Some(Series::Timing), WorkSign::Triggered(UnixMillis(35))));
     }
 
     #[test]
