@@ -12,7 +12,7 @@ use bytes::Bytes;
 use crate::data::backfill::BackfillVerb;
 use crate::data::chores::Duty;
 use crate::data::command::{Action, Retime};
-use crate::data::definition::{CompletionAction, Definition, WindowPolicy};
+use crate::data::definition::{CompletionAction, Definition, Owes, WindowPolicy};
 use crate::data::ids::{ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::object::{ObjectKind, ObjectName};
 use crate::data::run::{Ending, Reason, Report, Run, Series};
@@ -376,8 +376,12 @@ impl<'a> Choice<'a> {
                     state.row_index().entries(id, (self.oldest_moment(schedule, now), Series::Timing)..);
                 // A repair has one row for each period, even if a trigger has taken that row back.
                 let is_repaired = state.open_repair(id).is_some();
+                // A trigger takes a waiting row back if an older instant was merged into it.
+                let owes_each = schedule.definition.liveness.owes == Owes::Each;
                 let read = rows.filter(|((_, series), run)| {
                     matches!(series, Series::Manual | Series::Repeat(_))
+                        || (owes_each
+                            && matches!(state.runs[run].state.ending(), Some(Ending::Merged { .. })))
                         || (is_repaired && state.runs[run].reason() == Some(Reason::Replaced))
                 });
                 self.add_rows(read.map(|(_, run)| run))?;

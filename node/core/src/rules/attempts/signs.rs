@@ -2,17 +2,20 @@
 //!
 //! - SIGN-1: under `Owes::Each`, an attempt that did not choose to fail leaves a doubt. The payout of 02:00 has paid and waits
 //!   for its receipt when the host reboots. Its retries go on, but a repair asks first.
-//! - SIGN-2: under `Owes::Each`, a trigger is taken for a try at the periods that were owed, skipped or being retried before it.
-//!   If it may have done its work, they are in doubt. If another run does one of them, too, and no person was asked, that work may be
-//!   done twice. If it fails, no repair repeats it beside them.
+//! - SIGN-2: under `Owes::Each`, a trigger is taken for a try at the periods that were owed, skipped or open before it. If it may
+//!   have done its work, they are in doubt, and their runs that have not begun are cancelled. Of the timing's waiting rows, only the
+//!   newest counts. If a retry or a remedy does such a period, too, and no person was asked, that work may be done twice. If the
+//!   trigger fails, no repair repeats it beside them.
 
 use std::ops::RangeInclusive;
 
+use crate::data::chain::Obstacle;
 use crate::data::coverage::{PeriodKind, Window, WorkSign};
 use crate::data::definition::Owes;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::joined;
-use crate::data::run::{AttemptResult, Ending, Run, Series, Trigger};
+use crate::data::run::{AttemptResult, Ending, Reason, Run, Series, Trigger};
+use crate::data::schedule::Schedule;
 use crate::rules::chains::NEAR_MAX;
 use crate::rules::{State, Step};
 
@@ -80,8 +83,8 @@ impl Step<'_> {
         }
     }
 
-    /// Leaves no failed trigger to repair beside the periods before it that a resume makes owed, from `first` on (SIGN-2).
-    pub(crate) fn weigh_resume(&mut self, id: ScheduleId, first: UnixMillis) {
+    /// Leaves no failed trigger to repair beside the periods before it that a resume or an edit makes owed, from `first` on (SIGN-2).
+    pub(crate) fn weigh_newly_owed(&mut self, id: ScheduleId, first: UnixMillis) {
         if let Some(trigger) = self.state.failed_try(id).filter(|it| first <= it.nominal_at) {
             self.excuse_triggers_until(id, trigger.nominal_at);
         }
@@ -113,12 +116,15 @@ impl Step<'_> {
         let skipped = joined(recent.filter(|span| span.kind.is_skipped()).map(|span| span.window()));
         // A person has agreed to a repair that repeats a trigger beside the owed periods.
         let owed = periods.ending_in(earlier).filter(|span| is_asked_for && span.kind.is_failed_or_missed());
-        let is_retried = |it: &&Run| it.is_second_try() && !it.is_remedy() && earlier.has(it.nominal_at);
-        let retried = self.state.active_runs(schedule).filter(|it| is_asked_for && is_retried(it));
-        let owed = joined(owed.map(|span| span.window()).chain(retried.map(Run::window)));
-        let may_have_worked = has_succeeded
-            || run.state.is_unknown()
-            || self.state.slots[&schedule].schedule.has_open_doubt(run.window());
+        let passed =
+            self.state.active_runs(schedule).filter(|it| is_asked_for && self.state.has_passed(run, it));
+        let (waiting, begun): (Vec<_>, Vec<_>) = passed.partition(|it| it.attempt.0 == 0);
+        // One trigger does the work of one run, so the rest of a backlog goes on. The person meant a run that was there already.
+        let newest = waiting.into_iter().max_by_key(|it| (it.id < id || it.merged_count > 0, it.nominal_at));
+        let open = begun.into_iter().chain(newest).map(Run::window);
+        let newest = newest.map(|it| it.id);
+        let owed = joined(owed.map(|span| span.window()).chain(open));
+        let may_have_worked = self.state.may_have_worked(run);
         // PARAMS-2: a trigger with values of its own may be for other work, so it keeps its repair.
         if !has_succeeded && !run.has_own_values() && (!owed.is_empty() || (is_made_up && !may_have_worked)) {
             self.excuse_triggers_until(schedule, at);
@@ -126,12 +132,49 @@ impl Step<'_> {
         let tried = [owed, skipped].concat();
         if may_have_worked && !tried.is_empty() {
             self.state.note_sign(schedule, &tried, WorkSign::Triggered(at));
-            self.drop_doubted_reruns(schedule);
+            self.drop_doubted_runs(schedule, newest);
         }
     }
 }
 
 impl State {
+    /// The nominal time of a trigger that may have done the work of an instant before that has got its row (SIGN-2).
+    pub(crate) fn triggered_since(&self, schedule: &Schedule, instant: UnixMillis) -> Option<UnixMillis> {
+        if schedule.definition.liveness.owes != Owes::Each {
+            return None;
+        }
+        let is_try = |run: &&Run| run.window().is_empty() && !run.has_own_values() && self.minds_signs(run);
+        let mut later = self.rows_from(schedule.id, instant).take(NEAR_MAX).filter(is_try);
+        later.find(|run| self.may_have_worked(run)).map(|run| run.nominal_at)
+    }
+
+    fn may_have_worked(&self, trigger: &Run) -> bool {
+        trigger.state.ending() == Some(Ending::Succeeded)
+            || trigger.state.is_unknown()
+            || self.slots[&trigger.schedule].schedule.has_open_doubt(trigger.window())
+    }
+
+    /// Reports whether an open row of the timing has an instant from before a trigger, also one that was merged into it.
+    pub fn has_passed(&self, trigger: &Run, open: &Run) -> bool {
+        let rows = self.rows_from(open.schedule, open.window_start_at.next()).take(NEAR_MAX);
+        let mut older = rows.take_while(|it| it.nominal_at <= trigger.nominal_at);
+        let is_merged = |it: &Run| {
+            it.series() == Series::Timing && matches!(it.state.ending(), Some(Ending::Merged { .. }))
+        };
+        open.series() == Series::Timing
+            && self.minds_signs(open)
+            && !trigger.has_own_values()
+            && (open.nominal_at <= trigger.nominal_at || (open.merged_count > 0 && older.any(is_merged)))
+            && (open.attempt.0 > 0 || !self.expects_input(open))
+    }
+
+    /// Reports whether a run waits only for upstream work that is still to come. No trigger can have had that input.
+    fn expects_input(&self, run: &Run) -> bool {
+        let waits = self.waits_of(run);
+        !waits.is_empty()
+            && waits.iter().all(|it| !matches!(it.obstacle, Obstacle::Owed { .. } | Obstacle::Unknown))
+    }
+
     /// Reports whether the work of a trigger has been [made up](Self::makes_up_for) since it was made.
     fn was_made_up_since(&self, trigger: &Run) -> bool {
         let earlier = self.rows_before(trigger.schedule, (trigger.nominal_at, Series::Timing)).take(NEAR_MAX);
@@ -141,23 +184,44 @@ impl State {
 
     /// Reports whether a run is a second try at a period from before a trigger, and has worked since that was made (SIGN-2).
     ///
-    /// The backfill of time that has never had a row is other work.
+    /// The backfill of time that has never had a row, or was skipped before a success, is other work.
     fn makes_up_for(&self, run: &Run, trigger: &Run) -> bool {
         let before = run.window().within(Window::new(Window::ALL.start, trigger.nominal_at));
+        let is_history = self.fills_history(run);
+        let was_left = |it: &Run| {
+            let mut later = self
+                .rows_before(run.schedule, (trigger.nominal_at, Series::Timing))
+                .take(NEAR_MAX)
+                .take_while(|later| later.nominal_at > it.nominal_at);
+            let is_success = |later: &Run| {
+                later.series() == Series::Timing
+                    && later.state.ending() == Some(Ending::Succeeded)
+                    && later.state.ended_at() <= Some(trigger.created_at)
+            };
+            let is_skipped =
+                matches!(it.reason(), Some(Reason::Paused | Reason::Blackout | Reason::AfterExcused));
+            !is_history || !is_skipped || !later.any(is_success)
+        };
         let had_row = || {
             let rows = self.rows_from(run.schedule, before.start.next()).take(NEAR_MAX);
             let mut rows = rows.take_while(|it| before.has(it.nominal_at));
-            rows.any(|it| it.id < trigger.id.min(run.id) && !it.window().is_empty())
+            rows.any(|it| it.id < trigger.id.min(run.id) && !it.window().is_empty() && was_left(it))
         };
         let has_worked = if run.id > trigger.id {
             run.is_remedy() && run.attempt.0 > 0
         } else {
             run.state.ending() == Some(Ending::Succeeded)
                 && run.rare.resolution.is_none()
+                && !trigger.has_own_values()
                 && run.state.ended_at() > Some(trigger.created_at)
         };
-        let was_owed = (self.is_repair(run) || run.attempt.0 > 1) && before == run.window();
+        let was_owed = (self.is_repair(run) || !run.is_remedy()) && before == run.window();
         run.is_second_try() && has_worked && !before.is_empty() && (was_owed || had_row())
+    }
+
+    /// Reports whether a run belongs to a backfill that also takes time which is not owed.
+    pub fn fills_history(&self, run: &Run) -> bool {
+        matches!(run.trigger, Trigger::Backfill(id) if self.backfill(id).is_some_and(|it| !it.scope.owed_only))
     }
 
     /// The failed trigger of a schedule, if it is taken for a try at the periods before it.

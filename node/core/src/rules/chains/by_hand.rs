@@ -130,7 +130,7 @@ impl Step<'_> {
         if let Some((&scheduled, _)) = waits.iter().rev().find(|(id, own)| stands_for_it(**id, own)) {
             self.hold(extra, Reason::After);
             self.end_waiting(extra, &RunEvent::Merge(scheduled));
-            waits.remove(&extra);
+            waits.retain(|run, _| !self.state.has_ended(*run));
         }
     }
 

@@ -72,6 +72,8 @@ impl Step<'_> {
         let mut extras = Vec::new();
         for (run, decision) in rows.into_iter().zip(decisions) {
             match decision {
+                // The end of a trigger has taken it back (SIGN-2).
+                _ if self.state.has_ended(run) => {}
                 Decision::Skip(reason, other) => {
                     self.skip_because_of(run, reason, other, self.state.lacks_items(other, run))
                 }
@@ -88,6 +90,7 @@ impl Step<'_> {
                 }
             }
         }
+        waits.retain(|run, _| !self.state.has_ended(*run));
         self.merge_waiting(id, &mut waits);
         match stopped_at {
             Some(last) => self.cause(id, Duty::Judge(last)),

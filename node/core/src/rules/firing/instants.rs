@@ -225,7 +225,10 @@ impl State {
             Some(Reason::Blackout)
         } else if schedule.pause.as_ref().is_some_and(|pause| pause.covers(nominal_at)) {
             Some(Reason::Paused)
-        } else if schedule.rare().left_out_until.is_some_and(|until| nominal_at <= until) {
+        } else if schedule.rare().left_out_until.is_some_and(|until| nominal_at <= until)
+            || self.triggered_since(schedule, nominal_at).is_some()
+        {
+            // A downstream schedule gets the left-out instants as rows that wait, unless a trigger may have done them.
             Some(Reason::LeftOut)
         } else {
             // EACH-2.

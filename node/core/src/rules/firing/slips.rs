@@ -11,6 +11,7 @@ use crate::data::command::Slip;
 use crate::data::coverage::{PeriodKind, Window, WorkSign};
 use crate::data::definition::Owes;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
+use crate::data::run::{Series, Trigger};
 use crate::data::schedule::Schedule;
 use crate::data::stored::BlockId;
 use crate::rules::{State, Step};
@@ -81,11 +82,21 @@ impl Step<'_> {
         let run = &self.state.runs[&run];
         let (id, window, is_remedy) = (run.schedule, run.window(), run.is_remedy());
         let Some(coverage) = self.state.slots[&id].schedule.coverage() else { return };
+        let asked_at = match run.trigger {
+            Trigger::Backfill(id) => self.state.backfill(id).map_or(run.created_at, |it| it.created.at),
+            _other => run.created_at,
+        };
         let pairs = coverage.moved_instants().flat_map(|(one, other)| [(one, other), (other, one)]);
         let pairs: Vec<_> = pairs.filter(|(own, other)| window.has(*own) && !window.has(*other)).collect();
         for (own, other) in pairs {
             let kind = self.state.periods_alone(id).state_at(other);
-            if is_remedy && matches!(kind, Some(PeriodKind::Open | PeriodKind::Unknown)) {
+            // A person who asked for this remedy while the other run was under way could not see its work.
+            let has_ended_since = self
+                .state
+                .run_at(id, other, Series::Timing)
+                .is_some_and(|it| it.attempt.0 > 0 && it.state.ended_at() > Some(asked_at));
+            if is_remedy && (has_ended_since || matches!(kind, Some(PeriodKind::Open | PeriodKind::Unknown)))
+            {
                 self.state.note_doubled(id, own.max(other));
             }
             self.doubt_instant(id, other, own);
@@ -119,8 +130,18 @@ impl Step<'_> {
         self.restart_timing(id, None, Schedule::UNTIMED);
     }
 
-    /// Upholds SLIP-2 for an instant that has just got its row, and forgets a slip that is over.
+    /// Upholds SLIP-2 and SIGN-2 for an instant that has just got its row, and forgets a slip that is over.
     pub(super) fn follow_slip(&mut self, id: ScheduleId, window: Window) {
+        let schedule = &self.state.slots[&id].schedule;
+        if !counts_runs(schedule) && !schedule.has_rare() {
+            return;
+        }
+        if let Some(at) = self.state.triggered_since(schedule, window.end)
+            && !window.is_empty()
+        {
+            self.state.note_sign(id, &[window], WorkSign::Triggered(at));
+        }
+        self.weigh_newly_owed(id, window.end);
         let schedule = &self.state.slots[&id].schedule;
         let rare = schedule.rare();
         if rare.doubles_next {

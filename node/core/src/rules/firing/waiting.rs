@@ -34,7 +34,10 @@ impl Step<'_> {
         for id in fates.cancels {
             self.cancel_for_newer(id);
         }
-        if let Some((older, newer)) = fates.merges {
+        if let Some((older, newer)) = fates.merges
+            && !self.state.has_ended(older)
+            && !self.state.has_ended(newer)
+        {
             self.merge(older, newer);
         }
         for (id, reason) in fates.skips {
@@ -43,7 +46,12 @@ impl Step<'_> {
     }
 
     /// Ends a row that waits. The caller reconciles the schedule.
+    ///
+    /// The end of a trigger can cancel other rows (SIGN-2). A caller that goes through a list may therefore meet ended ones.
     pub(crate) fn end_waiting(&mut self, id: RunId, event: &RunEvent) {
+        if self.state.has_ended(id) {
+            return;
+        }
         if matches!(event, RunEvent::Expire | RunEvent::Skip(Reason::Misfire | Reason::BufferFull)) {
             self.state.keep_place(id, self.now);
         }
@@ -61,6 +69,10 @@ impl Step<'_> {
 }
 
 impl State {
+    pub(crate) fn has_ended(&self, id: RunId) -> bool {
+        self.runs[&id].state.ending().is_some()
+    }
+
     /// The decision of the policies about the rows of a schedule.
     #[inline]
     pub(crate) fn fates(&self, id: ScheduleId, occasion: Occasion) -> Fates {

@@ -211,7 +211,15 @@ impl Step<'_> {
         let mut found = BTreeSet::new();
         for (other, _) in state.named_by(schedule) {
             let marks = state.with_items(other).flat_map(|it| {
-                let rerun = it.stale_windows().iter().copied().chain(state.being_made_up(it.id));
+                // A stale run upstream that no repair takes renews no input.
+                let is_planned = |window: &Window| {
+                    state.overlooks_gaps()
+                        || state.will_repair(it.id, *window)
+                        || state.has_paused_rerun(it.id, *window)
+                        || state.active_runs(it.id).any(|run| run.window().shares_work(*window))
+                };
+                let rerun =
+                    it.stale_windows().iter().copied().filter(is_planned).chain(state.being_made_up(it.id));
                 rerun.map(|window| (window, it.id))
             });
             for (window, upstream) in marks.collect::<BTreeMap<_, _>>() {
@@ -391,10 +399,12 @@ impl Step<'_> {
     }
 
     /// Cancels the remedies for owed time that have not begun, if a trigger may have done their work meanwhile (DOUBT-1, DOUBT-3).
-    pub(crate) fn drop_doubted_reruns(&mut self, id: ScheduleId) {
+    /// The row of the timing that the trigger has `passed` is cancelled, too.
+    pub(crate) fn drop_doubted_runs(&mut self, id: ScheduleId, passed: Option<RunId>) {
         let schedule = &self.state.slots[&id].schedule;
         let is_doubted = |run: &&Run| {
             let takes_owed_time = match run.trigger {
+                Trigger::Timer | Trigger::CatchUp => passed == Some(run.id),
                 Trigger::Backfill(id) => {
                     self.state.backfill(id).is_some_and(|it| it.mode == BackfillMode::Missing)
                 }
@@ -409,7 +419,7 @@ impl Step<'_> {
         self.owe_doubted_in_backfill(id);
     }
 
-    /// Cancels a remedy that has not begun and is not needed any more. Its repair goes on with the rest.
+    /// Cancels a run that has not begun and may not be needed any more. Its repair goes on with the rest.
     pub(crate) fn drop_rerun(&mut self, id: RunId, reason: &str) {
         let run = &self.state.runs[&id];
         let own =

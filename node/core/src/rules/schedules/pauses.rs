@@ -149,7 +149,7 @@ impl Step<'_> {
         });
         self.owe_downstream(id, &windows);
         if let Some(oldest) = paused().next() {
-            self.weigh_resume(id, oldest.first);
+            self.weigh_newly_owed(id, oldest.first);
         }
         if missed == ResumeMissed::Coalesce {
             let mut runs: Vec<(Window, u64)> = Vec::new();

@@ -218,7 +218,13 @@ impl Step<'_> {
             RunState::Due { retry: Some(_), .. } => Some((run.id, RunEvent::Cancel(Reason::Restored))),
             RunState::Running(_) | RunState::Ended { .. } => None,
         };
-        let waiting: Vec<_> = self.state.runs.values().filter_map(waits).collect();
+        let mut waiting: Vec<_> = self.state.runs.values().filter_map(waits).collect();
+        if !self.state.overlooks_signs() {
+            // The end of a trigger would cancel a row that waits (SIGN-2), although the former cluster may have run that.
+            waiting.sort_by_key(|(id, _)| {
+                self.state.runs[id].attempt.0 > 0 && self.state.runs[id].window().is_empty()
+            });
+        }
         let is_first = |run: &&Run| run.series() == Series::Timing && run.attempt.0 == 0;
         let first = waiting.iter().map(|(id, _)| &self.state.runs[id]).filter(is_first);
         let mut begun: Vec<_> = first.map(|run| (run.schedule, run.nominal_at)).collect();
