@@ -12,6 +12,7 @@ use crate::data::coverage::{PeriodKind, Stretch, Window};
 use crate::data::definition::WindowPolicy;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Run, RunState, Series, Trigger};
+use crate::data::schedule::Schedule;
 use crate::rules::chains::READS_PER_ROW;
 use crate::rules::{State, Step};
 
@@ -181,8 +182,13 @@ impl State {
 
     fn unsent_period(&self, run: &Run) -> Option<Window> {
         let schedule = &self.slots[&run.schedule].schedule;
-        // After a slip, the leader has yet to compute the next instant.
-        let goes_on = self.next_instant(schedule).is_some() || schedule.rare().left_out_until.is_some();
+        // After a slip, the leader has yet to compute the next instant. A retired schedule catches up if it returns.
+        let may_return = |it: &Schedule| {
+            it.rare().left_out_until.is_some() || (it.is_retired() && !self.overlooks_hidden_instants())
+        };
+        let goes_on = self.next_instant(schedule).is_some()
+            || may_return(schedule)
+            || may_return(self.timed_by(schedule));
         if goes_on || schedule.coverage().is_none() || run.has_own_values() {
             return None;
         }

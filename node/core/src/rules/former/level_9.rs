@@ -55,6 +55,7 @@ impl State {
     }
 
     /// Reports whether a run that was handed back keeps a widened window, although a part of it has turned out to be done.
+    /// The place of a row that such a window takes in then stays empty until the next change.
     pub(crate) fn keeps_first_windows(&self) -> bool {
         self.overlooks_signs()
     }

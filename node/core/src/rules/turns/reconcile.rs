@@ -52,7 +52,12 @@ impl Step<'_> {
         let may_widen = declared.definition.policies.window == WindowPolicy::SinceSuccess
             || !declared.rare().retired.is_empty();
         if may_widen {
+            let before = self.state.active_counts(schedule);
             self.widen_ready(schedule);
+            // A trigger that takes in a waiting row frees its place.
+            if self.state.active_counts(schedule) != before && !self.state.keeps_first_windows() {
+                return self.reconcile_judged(schedule, ended_at);
+            }
         }
         self.tidy_up(schedule, ended_at);
     }
