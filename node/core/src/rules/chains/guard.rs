@@ -364,7 +364,10 @@ impl State {
                 // It was there all that time and got no instant, so there was no work to wait for.
                 return item.created_at <= input.start && item.watermark >= input.end;
             }
+            // An UNKNOWN rerun takes nothing from the first result.
+            let is_redone = |run: &Run| run.redoes_work() && run.window().shares_work(input);
             self.periods_alone(item.id).spans(input).any(|span| span.kind == PeriodKind::Done)
+                || (!self.counts_idle_items() && self.unknown_runs(item.id).any(is_redone))
         })
     }
 

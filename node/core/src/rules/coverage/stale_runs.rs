@@ -13,7 +13,7 @@ use crate::data::chores::{Chore, Duty, LateWork};
 use crate::data::coverage::{Coverage, PeriodKind, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
-use crate::data::run::{Ending, Run, RunState};
+use crate::data::run::{Ending, Run, RunState, Series};
 use crate::data::schedule::Schedule;
 use crate::rules::chains::{NEAR_MAX, READS_PER_ROW};
 use crate::rules::{State, Step};
@@ -127,10 +127,23 @@ impl State {
     pub(crate) fn chores_after(&self, id: ScheduleId, work: LateWork) -> Vec<Chore> {
         let mut chores = Vec::new();
         for (dependent, _) in self.links_to(id).filter(|(_, when)| *when == When::Succeeded) {
-            let work = self.work_across(work, &self.slots[&id].schedule, dependent);
+            let work = self.work_for(work, &self.slots[&id].schedule, dependent);
             chores.push(Chore { schedule: dependent.id, duty: Duty::MarkStale(work) });
         }
         chores
+    }
+
+    /// Late work as one downstream schedule sees it.
+    ///
+    /// Retention may have dropped the upstream rows of merged instants. A schedule that takes its instants from there still names them.
+    fn work_for(&self, work: LateWork, upstream: &Schedule, downstream: &Schedule) -> LateWork {
+        let follows = downstream.definition.timing_upstream().is_some_and(|name| upstream.is_called(name));
+        if !follows || self.overlooks_hidden_instants() {
+            return self.work_across(work, upstream, downstream);
+        }
+        let mut rows = self.rows_from(downstream.id, work.start_at.next()).take(NEAR_MAX);
+        let first = rows.find(|run| run.series() == Series::Timing);
+        LateWork { first_at: first.map_or(work.first_at, |run| run.nominal_at.min(work.first_at)), ..work }
     }
 
     /// The marks that some work leaves on a schedule, the rest of the work if there are too many rows, and the number of rows read.
@@ -201,7 +214,7 @@ impl State {
         let link =
             self.named_by(schedule).find(|(other, when)| other.id == named && *when == When::Succeeded);
         let Some(((other, _), upstream)) = link.zip(self.schedule(upstream)) else { return Vec::new() };
-        let work = self.work_across(self.work_of(upstream, window, None), other, schedule);
+        let work = self.work_for(self.work_of(upstream, window, None), other, schedule);
         self.overtaken_by(schedule.id, work).0.stale
     }
 
@@ -211,10 +224,16 @@ impl State {
         let window = run.window();
         let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
         let made_up = stored.find_map(|stretch| stretch.cut(window).next()).map(|stretch| stretch.first);
-        if window.is_empty() || (!run.is_remedy() && (made_up.is_none() || self.was_done_on_time(run))) {
+        if window.is_empty() || (!run.is_remedy() && made_up.is_none()) {
             return None;
         }
-        Some(self.work_of(schedule, window, made_up))
+        let work = self.work_of(schedule, window, made_up);
+        if run.is_remedy() || !self.was_done_on_time(run) {
+            return Some(work);
+        }
+        // A settled run that has grown over earlier periods did those late, but no later than its attempt.
+        let has_grown = made_up < Some(window.end) && run.merged_count == 0 && !self.overlooks_gaps();
+        if has_grown { Some(LateWork { token: run.state.lease()?.token, ..work }) } else { None }
     }
 
     /// The work of a window. `made_up` is the first of its instants that was not done before.
