@@ -24,7 +24,7 @@ impl Step<'_> {
 
 impl State {
     /// The policies that merge are not asked for, because a repair can give a merged run other ones.
-    fn answers_for_one_period(&self, run: &Run) -> bool {
+    pub(crate) fn answers_for_one_period(&self, run: &Run) -> bool {
         let definition = self.slots[&run.schedule].schedule.definition_of(run.generation);
         // A repeat without an attempt records work that a person has done.
         let is_rerun = run.trigger == Trigger::Repeat && run.attempt.0 > 0;

@@ -164,6 +164,13 @@ impl State {
         let minds_signs = !left.is_empty() && unless_done && !run.state.is_unknown();
         if minds_signs {
             let schedule = &self.slots[&run.schedule].schedule;
+            // The dismissal of a merged period ends its doubt, but the run that stood for it may still have done the work.
+            let is_merged = matches!(run.state.ending(), Some(Ending::Succeeded | Ending::Merged { .. }));
+            if is_merged && self.answers_for_one_period(run) {
+                left = self
+                    .periods_alone(run.schedule)
+                    .parts(run.window(), |kind| is_left(kind) && kind != PeriodKind::Dismissed);
+            }
             left = left.into_iter().flat_map(|part| schedule.beyond_other_runs(part)).collect();
         }
         let state = match self.held_by(run) {
