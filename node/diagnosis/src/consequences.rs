@@ -9,7 +9,7 @@ use belfry_core::coverage::{self, Window};
 use belfry_core::definition::Owes;
 use belfry_core::owner::Origin;
 use belfry_core::repair::{Mode, Plan, Tally, Target, joined};
-use belfry_core::run::RunState;
+use belfry_core::run::{Run, RunState};
 use belfry_core::{Action, Feature, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::consequence::Kind;
@@ -150,8 +150,19 @@ pub fn of_repair(state: &State, plan: &Plan) -> Option<String> {
         !target.windows.owed.is_empty()
             && state.schedule(target.schedule).is_some_and(|it| !it.definition.repairs_each_period())
     };
-    let key = if failed.any(shares_runs) {
+    // One run of a resume has failed for several periods, and a repeat has divided them since.
+    let is_divided = |target: &Target| {
+        let periods = state.periods_alone(target.schedule);
+        let spans = target.windows.owed.iter().flat_map(|window| periods.spans(*window));
+        let mut rows = spans
+            .filter(|span| span.kind == coverage::PeriodKind::Failed)
+            .filter_map(|span| state.left_owed_by(target.schedule, span.first));
+        rows.any(|run| run.attempt.0 == 0)
+    };
+    let key = if failed.clone().any(shares_runs) {
         "Without `--owes each`, its rerun may have another period key."
+    } else if failed.any(is_divided) {
+        "It covered several periods, so its rerun has another period key."
     } else {
         "Its rerun has the same period key."
     };
@@ -214,11 +225,19 @@ pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
     let all = || state.items_under(schedule).chain([schedule]);
     let owes = all().any(has_owed_time);
     let name = names::short(&names::schedule_name(key));
-    let mut open = all().flat_map(|it| state.active_runs(it.id));
-    if !owes && let Some(run) = open.find(|run| run.is_second_try()) {
+    let open = || all().flat_map(|it| state.active_runs(it.id));
+    if !owes && let Some(run) = open().find(|run| run.is_second_try() && !state.fills_history(run)) {
         return Some(format!(
             "{name} will try its run of {} again by itself. A trigger would do that work a second time, with another period key.",
             time(run.nominal_at)
+        ));
+    }
+    let trigger = open().max_by_key(|run| run.id).filter(|run| run.window().is_empty());
+    let is_passed = |run: &&Run| run.attempt.0 == 0 && trigger.is_some_and(|it| state.has_passed(it, run));
+    if !owes && let Some(at) = open().filter(is_passed).map(|run| run.nominal_at).max() {
+        return Some(format!(
+            "{name} has yet to start its run of {}. If the trigger succeeds first, that run is cancelled, and a repair asks whether its work is done.",
+            time(at)
         ));
     }
     owes.then(|| {

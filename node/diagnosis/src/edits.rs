@@ -104,10 +104,14 @@ impl Before {
     /// Reads the schedule whose timing `new` replaces. `None` if the timing stays.
     pub fn of_edit(state: &State, key: &ScheduleKey, new: &Definition) -> Option<Self> {
         let Some(schedule) = state.schedule_named(key) else { return Self::of(state, key) };
-        if schedule.definition.timing == new.timing {
+        let owes_each = [&*schedule.definition, new].iter().all(|it| it.liveness.owes == Owes::Each);
+        // A limit of runs ends a timing, so its undoing brings instants back, too.
+        let minds_limit = owes_each && schedule.definition.timing == new.timing;
+        let fires_alike =
+            |it: &Definition| it.timing == new.timing && (!minds_limit || it.max_runs == new.max_runs);
+        if fires_alike(&schedule.definition) {
             return None;
         }
-        let owes_each = [&*schedule.definition, new].iter().all(|it| it.liveness.owes == Owes::Each);
         let keeps_slips = state.has(Feature::OwnPeriods) && !schedule.is_retired();
         let downstream_owes_each = || {
             let mut all = state.downstream(schedule.id).into_iter().filter_map(|id| state.schedule(id));
@@ -116,8 +120,7 @@ impl Before {
         let marks_doubles = keeps_slips && (owes_each || downstream_owes_each());
         let owing = (owes_each && keeps_slips).then(|| {
             let mut changes = state.changes_in(&key.namespace, false, u64::MAX).take(CHANGES_READ_MAX);
-            let had_it =
-                |former: &Former| former.schedule == schedule.id && former.definition.timing == new.timing;
+            let had_it = |former: &Former| former.schedule == schedule.id && fires_alike(&former.definition);
             let undone = changes.find(|(_, change)| change.former.as_ref().is_some_and(had_it));
             let one = state.listed_items_of(key).next().unwrap_or(schedule);
             Owing {
@@ -269,10 +272,10 @@ impl Before {
             || new.policies.window == WindowPolicy::SinceSuccess;
         (self.is_deleted && needs_all_time).then(|| {
             format!(
-                "No run of {} covers the time from {} until now: the deleted schedule of this name ended there, and the first window of the new one starts now. To run that time, give this after its first instant: `{}`.",
+                "No run of {} covers the time from {} until now: the deleted schedule of this name ended there, and the first window of the new one starts now. To run that time, give this after its first instant: `{}`. Add --partial if the job reads its window.",
                 self.key,
                 pace.show(self.handed_until),
-                steps::backfill(&names::schedule_name(&self.key), (self.handed_until.next(), after.next), " --partial")
+                steps::backfill(&names::schedule_name(&self.key), (self.handed_until.next(), after.next), "")
             )
         })
     }

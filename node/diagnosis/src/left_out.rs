@@ -114,11 +114,17 @@ pub fn excluded<'a>(names: impl Iterator<Item = &'a str>) -> String {
 
 /// The sentences that follow the summary of a plan.
 pub fn sentences(all: &[LeftOut]) -> String {
-    let sentence = |step: &pb::Step| match step.command.as_str() {
+    let sentence = |kind: Kind, step: &pb::Step| match step.command.as_str() {
         "" => format!(" Left out: {}.", step.text),
+        command if kind == Kind::PossiblyDone => {
+            format!(
+                " Left out: {}. Check that work, and only if none of it was done: `{command}`.",
+                step.text
+            )
+        }
         command => format!(" Left out: {}: `{command}`.", step.text),
     };
-    all.iter().filter_map(|it| it.step.as_ref()).map(sentence).collect()
+    all.iter().filter_map(|it| Some(sentence(it.kind(), it.step.as_ref()?))).collect()
 }
 
 /// A count of omitted work with its noun, such as `2 stale runs`.

@@ -325,7 +325,7 @@ pub(crate) fn for_former_definition(state: &State, run: &Run) -> Option<Step> {
     let schedule = state.schedule(run.schedule)?;
     let key = &schedule.key;
     if state.lacks_edit(run) && !schedule.is_deleted() {
-        let text = "The run keeps the definition from before an edit. If that edit is the fix, pass it on";
+        let text = "A run keeps the definition from before an edit. If that edit is the fix, pass it on";
         return Some(repair(&names::schedule_name(key), text));
     }
     if !state.has(Feature::Repairs) || !state.is_stranded(run) {

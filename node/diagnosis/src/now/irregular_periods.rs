@@ -18,6 +18,8 @@ pub(super) struct DoubledWork {
     schedule: String,
     count: usize,
     is_deleted: bool,
+    /// True if the oldest nominal time is that of a trigger, and not of the period itself.
+    is_trigger: bool,
     /// The oldest nominal time.
     pub(super) at: UnixMillis,
     /// The first run for that time, if the ledger still has it.
@@ -33,6 +35,7 @@ impl DoubledWork {
             schedule: names::schedule_name(&schedule.key),
             count: schedule.doubled().count(),
             is_deleted: schedule.is_deleted(),
+            is_trigger: run.is_some_and(|run| run.window().is_empty()),
             at,
             run: run.map(|run| named_run(schedule, run)),
         })
@@ -40,11 +43,12 @@ impl DoubledWork {
 
     pub(super) fn text(&self) -> String {
         let more = if self.count > 1 { format!(" ({} periods in all)", self.count) } else { String::new() };
-        format!(
-            "{} may have done the work of {} twice{more}: a second run began for that period",
-            short(&self.schedule),
-            time(self.at)
-        )
+        let cause = if self.is_trigger {
+            "that trigger and another run may both have tried the same work"
+        } else {
+            "a second run began for that period"
+        };
+        format!("{} may have done the work of {} twice{more}: {cause}", short(&self.schedule), time(self.at))
     }
 
     pub(super) fn steps(&self) -> Vec<pb::Step> {

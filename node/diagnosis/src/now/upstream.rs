@@ -36,7 +36,7 @@ struct Obstacles {
 /// Reports whether a run of a schedule may be waiting for an upstream schedule.
 pub fn is_held_up(state: &State, schedule: &Schedule) -> bool {
     let is_held = |run: &Run| matches!(run.state, RunState::Due { held: Some(Reason::After), .. });
-    schedule.definition.chain.is_some() && state.active_runs(schedule.id).take(FOLLOWED_MAX).any(is_held)
+    schedule.definition.chain.is_some() && state.active_runs(schedule.id).any(is_held)
 }
 
 impl UpstreamSearch {
@@ -56,7 +56,10 @@ impl UpstreamSearch {
         let Some(schedule) = self.next.pop_first().and_then(|id| state.schedule(id)) else {
             return looked_at;
         };
-        for wait in state.active_runs(schedule.id).take(FOLLOWED_MAX).flat_map(|run| state.waits_of(run)) {
+        // Released runs may wait for an executor ahead of those that are held up.
+        looked_at += state.active_runs(schedule.id).count();
+        let all = state.active_runs(schedule.id).map(|run| state.waits_of(run));
+        for wait in all.filter(|waits| !waits.is_empty()).take(FOLLOWED_MAX).flatten() {
             looked_at += 1;
             self.add(wait.schedule, &wait);
             // A wait names one item, but the run needs them all.

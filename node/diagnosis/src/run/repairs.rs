@@ -45,6 +45,8 @@ pub(super) fn steps(
             let all = for_skipped(state, schedule, run.nominal_at);
             return (!all.is_empty()).then_some(all);
         }
+        // A person has given this period up, and may have done it by other means since.
+        (Some(_), Some(period)) if period.state() == pb::period::State::Excused => return Some(Vec::new()),
         _owes_nothing => None,
     };
     Some(vec![steps::remedy(&owed?)])
@@ -87,7 +89,12 @@ fn for_waiting(state: &State, run: &Run) -> Vec<pb::Step> {
         if !visited.insert(run.id) {
             continue;
         }
-        all.extend(steps::for_former_definition(state, run));
+        // The run may wait behind a retry that still has the broken command.
+        let ahead = || state.active_runs(run.schedule).find(|it| it.id < run.id && state.lacks_edit(it));
+        all.extend(
+            steps::for_former_definition(state, run)
+                .or_else(|| steps::for_former_definition(state, ahead()?)),
+        );
         for wait in state.waits_of(run) {
             match wait.obstacle {
                 Obstacle::Open(other) => next.extend(state.run(other)),

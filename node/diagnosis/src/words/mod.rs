@@ -76,7 +76,7 @@ pub fn reason_in_words(reason: i32) -> Option<&'static str> {
         Reason::Misfire => "it was missed, and its misfire policy does not make up for it",
         Reason::BufferFull => "the buffer of waiting runs was full",
         Reason::CancelRequested => "a user cancelled it",
-        Reason::Replaced => "a newer instant took its place (CANCEL_RUNNING)",
+        Reason::Replaced => "a newer instant, a repair or a trigger took its place",
         Reason::RetryBackoff => "the previous attempt failed, and this one waited for its back-off",
         Reason::MaxRuns => "the schedule had reached its limit of runs (max_runs)",
         Reason::Resolved => "an operator set its result",

@@ -105,6 +105,11 @@ impl Desk {
         self.alone.runs().get_attention(request).await.unwrap().into_inner()
     }
 
+    async fn why(&self) -> pb::RunExplanation {
+        let request = pb::ExplainRunRequest { name: NAME.into(), ..Default::default() };
+        self.alone.runs().explain_run(request).await.unwrap().into_inner()
+    }
+
     async fn last_change(&self) -> pb::Change {
         let request = pb::ListChangesRequest { parent: TEAM.into(), ..Default::default() };
         let page = AuditServiceClient::new(self.alone.channel.clone()).list_changes(request).await;
@@ -282,6 +287,62 @@ async fn a_timing_that_returns_owes_the_instants_in_between() {
         desk.succeed().await;
     }
     assert!(desk.attention().await.all_clear);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn an_undone_limit_of_runs_owes_the_instants_in_between() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    pass(&desk.alone, MINUTE).await;
+    desk.succeed().await;
+    desk.edit(|it| it.max_runs = 1).await;
+    pass(&desk.alone, 3 * MINUTE).await;
+    assert_has(&desk.edit(|it| it.max_runs = 0).await, "That work is owed");
+    assert_eq!(desk.plan().await.summary, "Plan: 3 owed periods, 3 runs.");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_plan_asks_about_a_trigger_between_an_edit_and_its_undoing() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    desk.edit(|it| it.timing = Some(yearly())).await;
+    pass(&desk.alone, MINUTE).await;
+    desk.alone.trigger(NAME).await;
+    desk.succeed().await;
+    pass(&desk.alone, MINUTE).await;
+    desk.edit(|it| it.timing = every(MINUTE, Duration::ZERO)).await;
+    let plan = desk.plan().await;
+    assert_eq!(plan.entries[0].run_count, 1);
+    assert_has(&plan.entries[0].text, "ann ran the job once by hand at ");
+    assert_has(&plan.summary, "Check that work, and only if none of it was done: `");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_trigger_names_the_run_that_waits_and_why_offers_no_rerun_after_its_cancel() {
+    let desk = Desk::start(HOUR, |it| it.pool = "away".into()).await;
+    pass(&desk.alone, HOUR).await;
+    assert_has(&desk.try_trigger().await.notes[0], "If the trigger succeeds first, that run is cancelled");
+    let name = desk.why().await.run.unwrap().name;
+    let cancel = pb::CancelRunRequest { name, reason: "paid by hand".into(), ..Default::default() };
+    desk.alone.runs().cancel_run(cancel).await.unwrap();
+    assert_eq!(desk.why().await.steps, []);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn why_offers_to_mend_the_retry_that_a_run_waits_behind() {
+    let initial_backoff = (10 * MINUTE).try_into().ok();
+    let retry = Some(pb::Retry { max_attempts: 2, initial_backoff, ..Default::default() });
+    let mut desk =
+        Desk::start(MINUTE, |it| it.policies = Some(pb::Policies { retry, ..Default::default() })).await;
+    desk.fail_minutes(1).await;
+    let mended = pb::HandlerTarget { handler: "bill".into(), payload: "mended".into() };
+    desk.edit(|it| it.target = Some(pb::Target { target: Some(pb::target::Target::Handler(mended)) })).await;
+    pass(&desk.alone, MINUTE).await;
+    let why = desk.why().await;
+    assert_eq!(why.run.unwrap().attempt, 0);
+    assert_has(&why.steps[0].text, "If that edit is the fix, pass it on");
     desk.alone.stop().await;
 }
 
