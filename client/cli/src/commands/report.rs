@@ -446,11 +446,13 @@ fn has_uncounted_run(report: &ScheduleReportView) -> bool {
     report.outcomes.bad == 0 && report.discrepancies.iter().any(has_failed)
 }
 
-/// Reports whether the remedy for the most urgent discrepancy of a schedule stands among the concerns already.
+/// Reports whether the remedy for the most urgent discrepancy of a schedule, or for another in the same state, stands among
+/// the concerns already.
 fn is_told(report: &ScheduleReportView, concerns: &[ConcernView]) -> bool {
-    let step = report.most_urgent().and_then(|urgent| urgent.steps.first());
+    let state = report.most_urgent().map(|urgent| urgent.state());
     let has_it = |concern: &ConcernView| {
-        step.is_some_and(|step| {
+        let alike = report.discrepancies.iter().filter(|one| Some(one.state()) == state);
+        alike.filter_map(|one| one.steps.first()).any(|step| {
             concern.remedy.contains(if step.command.is_empty() { &step.text } else { &step.command })
         })
     };
@@ -757,8 +759,9 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
         let mut report = Report { attention: vec![concern.into()], ..Report::default() };
         let load = pb::ScheduleReport {
             schedule,
-            discrepancy_count: 1,
-            discrepancies: vec![failed],
+            discrepancy_count: 2,
+            // The concern is about the older period, at which a repair has stopped.
+            discrepancies: vec![discrepancy(1, State::Failed), failed],
             outcomes: Some(Default::default()),
             ..Default::default()
         };
@@ -770,6 +773,7 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
             "{text}"
         );
         assert_eq!(text.matches("`belfry x`").count(), 1, "{text}");
+        assert!(!text.contains("  - load: "), "{text}");
     }
 
     #[test]
