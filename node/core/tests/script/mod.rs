@@ -31,7 +31,7 @@ use render::{render, render_object};
 use words::{Words, at, run_id};
 
 /// The timing of most scripts.
-const TIMETABLE: Every = Every { millis: 10_000 };
+pub(crate) const TIMETABLE: Every = Every { millis: 10_000 };
 
 /// Plays the commands of a script and writes the script anew. Comments and empty lines keep their places among the commands.
 pub(crate) fn play(mut world: World, script: &str) -> String {

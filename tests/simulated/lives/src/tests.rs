@@ -88,6 +88,24 @@ fn a_life_that_stops_a_repair_of_two_branches() {
     check(56_210_742..56_210_743);
 }
 
+#[test]
+fn lives_with_rare_crossings_of_chains_and_remedies() {
+    let pruned_merge = 70_047_412;
+    let wait_behind_released_runs = 70_212_542;
+    let unknown_rerun_of_removed_item = 70_261_648;
+    let stale_plan_given_twice = 70_355_221;
+    for seed in
+        [pruned_merge, wait_behind_released_runs, unknown_rerun_of_removed_item, stale_plan_given_twice]
+    {
+        check(seed..seed + 1);
+    }
+}
+
+#[test]
+fn a_life_whose_trigger_passes_a_row_before_an_edit_is_undone() {
+    check_drawn(draw::ordinary_acts, 70_057_335..70_057_336);
+}
+
 /// Level 7 excuses the time of an automatic pause, and passes no owed time downstream. A raise changes neither.
 #[test]
 fn lives_whose_raise_leaves_the_past_as_it_is() {

@@ -106,7 +106,9 @@ impl Life {
             if self.needs_a_person(schedule) && !channel.has_told_of(schedule.id) {
                 return untold("TOLD-1: owed work has no open incident", schedule);
             }
-            for wait in state.active_runs(schedule.id).flat_map(|run| state.waits_of(run)) {
+            // The diagnosis follows the eight oldest runs that wait. It reaches the others as those begin.
+            let all = state.active_runs(schedule.id).map(|run| state.waits_of(run));
+            for wait in all.filter(|waits| !waits.is_empty()).take(8).flatten() {
                 let is_stuck = matches!(wait.obstacle, Obstacle::Owed { .. })
                     && self.needs_a_person(self.schedule(wait.schedule));
                 // An incident names the first cause in a chain.

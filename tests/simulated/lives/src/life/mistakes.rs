@@ -120,7 +120,7 @@ impl Life {
     }
 
     /// Notes that a person has triggered some runs in order to do a period of each: the one of a retry, else the newest owed one,
-    /// else the one just paused.
+    /// else the one just paused, else one whose run waits, else one that a mistake has left out.
     pub(super) fn hear_trigger(&mut self, made: &[Offer]) {
         for Offer { name, run, .. } in made {
             let awaits_retry = |it: &&Run| {
@@ -141,8 +141,25 @@ impl Life {
             let is_alone = self.state().downstream(self.state().declared(run.schedule)).is_empty();
             let last =
                 periods.spans(Window::ALL).last().filter(|it| is_alone && it.kind == PeriodKind::Paused);
-            self.effects().run_by_hand(run.id, name, owed.or(last).map(|span| second(span.end)));
+            let rows = self.state().active_runs(run.schedule).filter(|it| it.series() == Series::Timing);
+            let waiting = rows.max_by_key(|it| it.nominal_at).filter(|it| {
+                let has_input = self.state().waits_of(it).is_empty();
+                self.state().has(Feature::SignsOfWork)
+                    && it.attempt.0 == 0
+                    && has_input
+                    && !is_moved(it.window())
+            });
+            let period = owed.or(last).map(|span| span.end).or(waiting.map(|it| it.nominal_at));
+            let left_out = if is_alone { self.left_out_instant(name) } else { None };
+            self.effects().run_by_hand(run.id, name, period.map(second).or(left_out));
         }
+    }
+
+    /// The newest instant that a slower timing has left out.
+    fn left_out_instant(&self, name: &str) -> Option<u64> {
+        let mistake = self.ordinary.as_ref()?.mistakes.get(name)?;
+        let is_remembered = mistake.level >= Feature::OwnPeriods.level();
+        if is_remembered { instants_in(Window::new(mistake.at, self.clock())).last() } else { None }
     }
 
     pub(super) fn stop_repair(&mut self, act: &Act) -> Checked {

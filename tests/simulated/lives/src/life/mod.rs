@@ -20,7 +20,7 @@ use belfry_core::run::Series;
 use belfry_core::{Action, FEATURE_LEVEL, Feature, Outcome, RunId, Schedule, ScheduleKey, State, UnixMillis};
 
 use crate::draw::{Act, Options, Verb};
-use crate::script::World;
+use crate::script::{TIMETABLE, World, consequences};
 use crate::witness::{Breach, Checked, Witness, breach, first_name};
 
 /// Seconds from the last act to the morning.
@@ -215,8 +215,8 @@ impl Life {
         let named =
             people::named_run(&action).and_then(|run| self.state().run(run)).map(|run| self.offer(run));
         if self.forecasts && !matches!(action, Action::Declare(_)) {
-            // Checks FORECAST-1.
-            self.ask(format!("forecast {} {line}", self.now));
+            self.lines.push(format!("forecast {} {line}", self.now));
+            consequences::check(self.state(), self.clock(), &action, &TIMETABLE);
         }
         let first_new = self.next_run();
         let Some(outcome) = self.apply(line) else { return Ok(false) };

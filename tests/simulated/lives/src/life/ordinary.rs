@@ -98,11 +98,14 @@ impl Life {
         if self.state().has(Feature::Doubts) {
             return;
         }
-        // A remedy of level 8 has a key of its own. The failure of such a repeat makes its done period owed.
+        // A remedy of level 8 has a key of its own. Its period may be a done one that the failure of a repeat has made owed.
         let remedies = self.state().runs_from(RunId(0)).filter(|run| run.is_remedy());
         for Offer { name, run, .. } in remedies.map(|run| self.offer(run)).collect::<Vec<_>>() {
             self.effects().force(run.id);
-            if run.rare.repeats.is_some() && (run.state.ending().is_none() || run.state.is_unknown()) {
+            let is_repeat =
+                |it: &Run| it.rare.repeats.is_some() && !it.window().within(run.window()).is_empty();
+            let is_repeated = self.state().rows(run.schedule).any(is_repeat);
+            if is_repeated && (run.state.ending().is_none() || run.state.is_unknown()) {
                 self.effects().permit_redo(&name, run.window());
             }
         }

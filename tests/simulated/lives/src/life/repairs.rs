@@ -178,8 +178,9 @@ impl Life {
         };
         // A merged run is marked stale as a whole, also if some of its periods have had a run of their own since.
         let is_stale_as_one = |schedule: &Schedule| {
-            let mut signs = schedule.doubted_parts(Window::ALL).into_iter();
-            schedule.definition.chain.is_some() && signs.any(|(_, sign)| matches!(sign, WorkSign::Merged(_)))
+            let mut doubts = schedule.coverage().into_iter().flat_map(|it| it.doubts.values());
+            schedule.definition.chain.is_some()
+                && doubts.any(|it| it.is_open && matches!(it.sign, WorkSign::Merged(_)))
         };
         // A repair has one row for each period. If a trigger has taken that back, only the next repair runs the period.
         let has_lost_row = |schedule: &Schedule| {
@@ -188,9 +189,17 @@ impl Life {
                 .rows(schedule.id)
                 .any(|run| Some(run.trigger) == open && run.reason() == Some(Reason::Replaced))
         };
+        // A new repair joins an open one, and stops with it if the rerun that was to renew its input is lost.
+        let joins_stale_repair = |schedule: &Schedule| {
+            let upstream = state.named_by(schedule).flat_map(|(it, _)| state.items_under(it).chain([it]));
+            let mut lost = upstream.flat_map(|it| state.unknown_runs(it.id));
+            state.open_repair(schedule.id).is_some()
+                && !schedule.stale_windows().is_empty()
+                && lost.any(Run::redoes_work)
+        };
         let mut unknown = state.unknown().iter().filter_map(|run| state.run(run));
-        let exceptions: [&dyn Fn(&Schedule) -> bool; 5] =
-            [&may_reopen, &leaves_signs, &hides_doubts, &is_stale_as_one, &has_lost_row];
+        let exceptions: [&dyn Fn(&Schedule) -> bool; 6] =
+            [&may_reopen, &leaves_signs, &hides_doubts, &is_stale_as_one, &has_lost_row, &joins_stale_repair];
         if self.schedules().any(|schedule| exceptions.iter().any(|applies| applies(schedule)))
             || unknown.any(|run| self.schedule(run.schedule).is_deleted())
         {

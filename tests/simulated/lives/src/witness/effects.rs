@@ -98,6 +98,8 @@ struct Effect {
     run: RunId,
     told: Told,
     order: u32,
+    /// The last instant of the coalescing resume that had it. Only a run for that instant has the same key.
+    resumed_until: Option<UnixMillis>,
 }
 
 impl Effects {
@@ -189,7 +191,7 @@ impl Effects {
     /// Notes an effect of a cluster whose history is lost.
     pub(crate) fn act_unseen(&mut self, name: &str, at: u64) {
         self.count += 1;
-        let effect = Effect { run: RunId(0), told: Told::Doubt, order: self.count };
+        let effect = Effect { run: RunId(0), told: Told::Doubt, order: self.count, resumed_until: None };
         // Its key is lost, too.
         self.force(effect.run);
         let period = self.period(name, at);
@@ -275,8 +277,9 @@ impl Effects {
         if has_key && !self.keys.insert((name.clone(), key.to_owned())) {
             return Ok(());
         }
+        let resumed_until = (run.trigger == Trigger::Resume).then_some(run.nominal_at);
         let (effect, is_forced) =
-            (Effect { run: run.id, told, order: self.count }, self.forced.contains(&run.id));
+            (Effect { run: run.id, told, order: self.count, resumed_until }, self.forced.contains(&run.id));
         let is_moved = is_moved(run.window());
         for at in instants {
             let period = self.periods.entry((name.clone(), at)).or_default();
@@ -285,7 +288,10 @@ impl Effects {
             for former in &period.effects {
                 let is_retry = former.run == run.id;
                 let was_moved = self.moved.contains_key(&former.run);
-                let is_guarded = has_key && !self.forced.contains(&former.run) && was_moved == is_moved;
+                let is_guarded = has_key
+                    && !self.forced.contains(&former.run)
+                    && was_moved == is_moved
+                    && former.resumed_until.is_none_or(|it| it == run.nominal_at);
                 match former.told {
                     _ if is_asked_for => {}
                     // A retry goes on after a trigger. The report must say so if both succeed.

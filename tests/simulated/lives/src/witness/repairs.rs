@@ -102,6 +102,8 @@ impl Witness {
         if book.repaired_until == Some(run.window_start_at)
             && !book.at(seconds.start).may_refresh
             && self.shares_runs(name)
+            // The run of a backfill may have held this period when the repair made its last row.
+            && book.backfilled_until < seconds.start
             // DOUBT-2. A kill has left a doubt if the schedule owed each period then.
             && !self.is_relinked(name)
             && !(book.at(seconds.start).was_lost || book.at(seconds.start - 1).was_lost)

@@ -73,7 +73,8 @@ impl Witness {
                 Action::TriggerSchedule { key, params, .. } => {
                     self.trigger_chain(&first_name(&key.name), params.contains_key("mode"), made)
                 }
-                Action::CreateBackfill { request, .. } => {
+                Action::CreateBackfill { key, request } => {
+                    self.book_mut(&first_name(&key.name)).backfilled_until = second(request.until_at);
                     for name in self.schedules.keys().cloned().collect::<Vec<_>>() {
                         self.ask_for(&name, request);
                         if request.mode == BackfillMode::Reprocess {
@@ -220,7 +221,8 @@ impl Witness {
                 book.paused_at = now;
             }
             book.holds.insert(reason.to_owned(), until);
-            book.was_removed &= book.is_removed;
+            // An older hold may have ended with the removal.
+            book.was_removed &= book.is_removed || book.holds.len() > 1;
         }
     }
 
