@@ -132,7 +132,7 @@ const (
 	Run_BUFFER_FULL Run_Reason = 11
 	// A user cancelled it. See `cancel`.
 	Run_CANCEL_REQUESTED Run_Reason = 12
-	// A newer instant took its place under CANCEL_RUNNING.
+	// Another run took its place: a newer instant under CANCEL_RUNNING, that of a repair, or a trigger under EACH.
 	Run_REPLACED Run_Reason = 13
 	// The former attempt failed, and the run waits for the next one.
 	Run_RETRY_BACKOFF Run_Reason = 14

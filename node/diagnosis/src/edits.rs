@@ -270,12 +270,16 @@ impl Before {
         let needs_all_time = new.each.is_some()
             || new.liveness.owes == Owes::Each
             || new.policies.window == WindowPolicy::SinceSuccess;
+        let (flag, hint) = match new.policies.window {
+            WindowPolicy::SinceSuccess => (" --partial", ""),
+            _may_ignore_it => ("", " Add --partial if the job reads its window."),
+        };
         (self.is_deleted && needs_all_time).then(|| {
             format!(
-                "No run of {} covers the time from {} until now: the deleted schedule of this name ended there, and the first window of the new one starts now. To run that time, give this after its first instant: `{}`. Add --partial if the job reads its window.",
+                "No run of {} covers the time from {} until now: the deleted schedule of this name ended there, and the first window of the new one starts now. To run that time, give this after its first instant: `{}`.{hint}",
                 self.key,
                 pace.show(self.handed_until),
-                steps::backfill(&names::schedule_name(&self.key), (self.handed_until.next(), after.next), "")
+                steps::backfill(&names::schedule_name(&self.key), (self.handed_until.next(), after.next), flag)
             )
         })
     }

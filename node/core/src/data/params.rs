@@ -1,6 +1,7 @@
 //! Parameters: the values that a trigger may give to a run.
 //!
-//! - PARAMS-1: a run has a value for each parameter of its definition, and for no other name. Retries and repeats keep them.
+//! - PARAMS-1: a run has a value for each parameter of its definition, and for no other name. Retries and repeats keep them,
+//!   unless they are all defaults and the run gets a newer definition.
 //! - PARAMS-2: a run with other values than the defaults has an empty window, takes in no other row and repairs no period.
 
 use std::collections::BTreeMap;

@@ -427,3 +427,21 @@ async fn a_working_saturday_doubles_no_payday_and_outlasts_an_older_client() {
     assert_eq!(office.rows("pay").await, ["01-15T09:00", "01-23T09:00"]);
     office.0.stop().await;
 }
+
+#[belfry_limit::test(paused)]
+async fn the_backfill_after_a_new_creation_is_partial_only_for_a_job_that_reads_its_window() {
+    let liveness = Some(pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() });
+    let policies =
+        Some(pb::Policies { window_policy: pb::WindowPolicy::SinceSuccess.into(), ..Default::default() });
+    for (new, is_partial) in
+        [(pb::Schedule { liveness, ..payday() }, false), (pb::Schedule { policies, ..payday() }, true)]
+    {
+        let office = Office::open(&[]).await;
+        office.put(payday()).await;
+        office.go_to("02-05T12:00").await;
+        office.delete("pay").await;
+        let notes = office.notes(new).await;
+        assert_eq!(notes.split('`').nth(1).unwrap().contains("--partial"), is_partial, "{notes}");
+        office.0.stop().await;
+    }
+}
