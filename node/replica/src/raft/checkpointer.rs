@@ -66,6 +66,7 @@ impl Checkpointer {
     /// Runs until the core ends. An error here fails openraft's snapshot, and with it the node.
     pub(super) async fn run(self) {
         let mut rest = Duration::ZERO;
+        let mut asked = 0;
         for round in 0.. {
             let pause = jittered(self.config.checkpoint_every, self.config.node_id.0, round);
             tokio::select! {
@@ -75,7 +76,7 @@ impl Checkpointer {
             }
             let unsaved = self.shared.bulk.unsaved_bytes();
             let begun = Instant::now();
-            if self.write().await.is_err() || self.purge().await.is_err() {
+            if self.write().await.is_err() || self.purge(&mut asked).await.is_err() {
                 return;
             }
             self.shared.bulk.note_saved(unsaved);
@@ -102,7 +103,9 @@ impl Checkpointer {
         }
     }
 
-    async fn purge(&self) -> Result<(), CoreEnded> {
+    /// Asks for a purge. `asked` is the index of the last such request.
+    async fn purge(&self, asked: &mut u64) -> Result<(), CoreEnded> {
+        self.stragglers.give_up(*asked);
         let schedules = self.shared.read(belfry_core::State::schedule_count) as u64;
         let kept = kept_bytes(self.config.log_keep_bytes, schedules);
         let Some(upto) = self.log.purgeable(kept) else { return Ok(()) };
@@ -114,6 +117,7 @@ impl Checkpointer {
         }
         let forced = |bytes| self.log.purgeable(kept + bytes).unwrap_or(purged);
         let upto = self.stragglers.purgeable(upto, forced, |member| self.matched(member));
+        *asked = upto;
         self.raft.trigger().purge_log(upto).await.map_err(|_| CoreEnded)
     }
 

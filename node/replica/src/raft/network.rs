@@ -334,6 +334,10 @@ impl NetStreamAppend<TypeConfig> for Connection {
                 return Ok(Box::pin(stream::iter([Ok(answer)])) as BoxStream<'s, _>);
             }
             let leader = first.vote.leader_id;
+            let (began_after, reached) =
+                (first.prev_log_id.map_or(0, |id| id.index), self.acknowledged.clone());
+            let left_behind =
+                self.stragglers.clone().left_behind(move || began_after.max(reached.load(Ordering::Relaxed)));
             let input = stream::iter([first]).chain(with_commits(input)).map(convert::append_request_to_wire);
             let mut request = self.request(input);
             Acknowledged { leader, index: self.acknowledged.load(Ordering::Relaxed) }
@@ -350,9 +354,23 @@ impl NetStreamAppend<TypeConfig> for Connection {
                 }
                 Ok(answer)
             });
-            Ok(Box::pin(output) as BoxStream<'s, _>)
+            Ok(Box::pin(failing_at(left_behind, output)) as BoxStream<'s, _>)
         })
     }
+}
+
+/// Lets a stream of answers fail once its member is left behind (STRAGGLE-3).
+fn failing_at<T>(
+    left_behind: impl Future<Output = ()>,
+    answers: impl Stream<Item = Result<T, RpcError>> + Unpin,
+) -> impl Stream<Item = Result<T, RpcError>> {
+    let mut answers = answers.take_until(Box::pin(left_behind));
+    stream::poll_fn(move |context| {
+        let answer = std::task::ready!(answers.poll_next_unpin(context));
+        let failure =
+            answers.take_result().map(|()| unreachable("the member is behind the log that is kept".into()));
+        std::task::Poll::Ready(answer.or(failure.map(Err)))
+    })
 }
 
 /// Leaves out requests without entries that another one follows at once (NET-5). openraft takes an answer for all

@@ -1,12 +1,16 @@
-//! Members that were sent a snapshot, and need the log behind it.
+//! Members that are behind, and the log that a leader keeps for them.
 //!
 //! - STRAGGLE-1 a leader keeps the log behind a snapshot until its receiver has caught up. A large state takes minutes to
 //!   load. If the log moved on meanwhile, the receiver would need the next snapshot, and so on for as long as the load lasts.
 //! - STRAGGLE-2 that log exceeds the usual one by the size of the snapshot at most. It lies in memory, too, and
 //!   a member that is further behind is served as well by a new snapshot.
+//! - STRAGGLE-3 a stream of entries holds a purge back for one checkpoint at most. openraft purges nothing that an open stream needs,
+//!   and a member whose disk hangs keeps its stream open. So that stream is ended, and the member gets a snapshot.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+
+use tokio::sync::watch;
 
 /// A snapshot: its last entry, and the size of its file.
 #[derive(Clone, Copy)]
@@ -15,13 +19,29 @@ pub(super) struct Sent {
     pub(super) bytes: u64,
 }
 
-/// The last snapshot that each member was sent. Clones share them.
+/// Clones share their content.
 #[derive(Clone, Default)]
-pub(super) struct Stragglers(Arc<Mutex<BTreeMap<u64, Sent>>>);
+pub(super) struct Stragglers {
+    /// The last snapshot that each member was sent.
+    sent: Arc<Mutex<BTreeMap<u64, Sent>>>,
+    /// The index up to which no stream may need the log any more.
+    given_up: watch::Sender<u64>,
+}
 
 impl Stragglers {
     pub(super) fn note(&self, member: u64, sent: Sent) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(member, sent);
+        self.sent.lock().unwrap_or_else(PoisonError::into_inner).insert(member, sent);
+    }
+
+    /// Ends the streams that need the log up to an index (STRAGGLE-3).
+    pub(super) fn give_up(&self, upto: u64) {
+        self.given_up.send_replace(upto);
+    }
+
+    /// Completes when a stream must end. `reached` gives the last entry that it does not need.
+    pub(super) async fn left_behind(self, reached: impl Fn() -> u64) {
+        // The sender lives as long as this call.
+        let _ = self.given_up.subscribe().wait_for(|upto| reached() < *upto).await;
     }
 
     /// The index up to which the log may go, at most `wanted`. `forced` gives that index for a log that is longer by some
@@ -33,7 +53,7 @@ impl Stragglers {
         matched: impl Fn(u64) -> Option<u64>,
     ) -> u64 {
         let mut upto = wanted;
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|member, sent| {
+        self.sent.lock().unwrap_or_else(PoisonError::into_inner).retain(|member, sent| {
             let behind = matched(*member).filter(|matched| *matched < wanted);
             let has = behind.map(|matched| matched.max(sent.index)).filter(|has| *has >= forced(sent.bytes));
             upto = upto.min(has.unwrap_or(wanted));
