@@ -118,16 +118,16 @@ fn a_plain_import_takes_the_yes_of_a_script() {
 }
 
 #[belfry_limit::test]
-fn a_later_import_obeys_its_pool_or_fails() {
+fn a_later_import_moves_to_its_pool_only_with_overwrite() {
     let node = StandIn::start();
     let again = |more: &[&str]| {
         let flags = [&["--apply", "--tz", "UTC", "-o", "json"], more].concat();
         import_bytes(Some(&node), "crontab", "tab", b"0 3 * * * /bin/dump\n", &flags)
     };
     assert_eq!(results(&again(&[])), ["created"]);
-    let refused = again(&["--pool", "web-1", "--update"]);
-    assert_eq!((results(&refused), refused.code), (vec!["changed_here".to_owned()], Some(1)));
-    assert!(refused.stdout.contains("--overwrite moves it to web-1"), "{}", refused.stdout);
+    let kept = again(&["--pool", "web-1", "--update"]);
+    assert_eq!((results(&kept), kept.code), (vec!["unchanged".to_owned()], Some(0)));
+    assert!(kept.stdout.contains("--overwrite moves it to web-1"), "{}", kept.stdout);
     assert_eq!(results(&again(&["--pool", "web-1", "--overwrite"])), ["updated"]);
     assert_eq!(results(&again(&["--overwrite"])), ["unchanged"]);
     assert_eq!(results(&again(&["--pool", "web-1"])), ["unchanged"]);

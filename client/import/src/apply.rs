@@ -95,12 +95,13 @@ async fn import(
     actor: &str,
     plans: &mut [&mut Plan],
 ) -> Result<(), ImportError> {
-    let planned: Vec<pb::Schedule> = plans.iter().map(|plan| labelled(&plan.definition, origin)).collect();
+    let mut planned: Vec<pb::Schedule> =
+        plans.iter().map(|plan| labelled(&plan.definition, origin)).collect();
     let names = planned.iter().map(|planned| planned.name.clone()).collect();
     let (mut creations, mut updates) = (Vec::new(), Vec::new());
     let stored = client.batch_get_schedules(names).await.map_err(|error| ImportError::Batch(error.into()))?;
     for (index, existing) in stored.into_iter().enumerate() {
-        let (plan, planned) = (&mut *plans[index], &planned[index]);
+        let (plan, planned) = (&mut *plans[index], &mut planned[index]);
         let existing = match existing {
             Ok(existing) => Some(existing),
             Err(ClientError::NotFound(_)) => None,
@@ -112,6 +113,9 @@ async fn import(
                 true => format!("--pool moves it from the pool {from} to {to}"),
                 false => format!("it stays in the pool {from}: --overwrite moves it to {to}"),
             });
+            if !args.overwrite {
+                planned.pool.clear();
+            }
         }
         if existing.as_ref().is_some_and(|it| lacks_executor_labels(planned, it, origin)) && !args.overwrite {
             plan.remarks.note("it keeps its executors: --overwrite gives it the labels of --executor-label");

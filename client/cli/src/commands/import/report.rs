@@ -104,7 +104,7 @@ impl Report<'_> {
             ),
             (
                 outcomes(Outcome::ChangedHere),
-                "that were edited after the import, or have another pool or other executors: --overwrite changes them",
+                "that were edited after the import, or have other executors: --overwrite changes them",
             ),
         ];
         let problems: Vec<String> = problems
