@@ -74,7 +74,10 @@ impl Api {
         self.barrier(permit, Freshness::Linearizable).await?;
         let explain = flags.explain && !self.has_answered(request);
         let now = self.0.clock.now();
-        let forecast = match self.try_patiently(now, action, explain, None, |excerpt| excerpt).await {
+        let forecast = match self
+            .try_patiently(now, std::slice::from_ref(action), explain, None, |excerpt| excerpt)
+            .await
+        {
             Ok(forecast) => forecast,
             Err(error) if flags.validate_only => return Err(error),
             Err(_) => return Ok(Foreseen::default()),
@@ -116,10 +119,22 @@ impl Api {
         if self.has_answered(request) {
             return None;
         }
+        self.explain_edits(now, std::slice::from_ref(action), deadline, narrow).await
+    }
+
+    /// The consequences of an edit, and of the actions that the node lets follow it.
+    pub(super) async fn explain_edits(
+        &self,
+        now: UnixMillis,
+        actions: &[Action],
+        deadline: Option<Instant>,
+        narrow: impl Fn(Excerpt) -> Excerpt + Send + Sync,
+    ) -> Told {
+        let action = actions.first()?;
         if self.0.replica.read(|state| state.meets_no_work(action)) {
             return Some(Box::default());
         }
-        let (consequences, notes) = match self.try_patiently(now, action, true, deadline, narrow).await {
+        let (consequences, notes) = match self.try_patiently(now, actions, true, deadline, narrow).await {
             Ok(forecast) => (forecast.consequences, of_former_targets(&forecast.state, action)),
             // The time is up, or the rules refuse a calendar or an upstream schedule that a check only assumes.
             Err(_) => (Consequences { is_incomplete: true, ..Consequences::default() }, Vec::new()),
@@ -134,15 +149,14 @@ impl Api {
     }
 
     /// Tries again while instants lack their rows, as a proposal does.
-    async fn try_patiently(
+    pub(super) async fn try_patiently(
         &self,
         now: UnixMillis,
-        action: &Action,
+        actions: &[Action],
         plays_on: bool,
         deadline: Option<Instant>,
         narrow: impl Fn(Excerpt) -> Excerpt + Send + Sync,
     ) -> Result<Box<Forecast>, ApiError> {
-        let actions = std::slice::from_ref(action);
         let try_once = || {
             if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 return Err(ApiError::DeadlineExceeded);

@@ -18,7 +18,8 @@ use crate::rules::{State, Step};
 
 /// Reasons of a [`Rejection::Items`].
 const TOO_MANY_ITEMS: &str =
-    "changes schedules with too many items at once: spread the changes over several versions";
+    "changes schedules with more than 30000 items at once: spread the changes over several versions";
+const _: () = assert!(CHANGED_ITEMS_MAX == 30_000, "the refusal has that figure");
 const TOO_MANY_NAMES: &str = "has been renamed too often: keep its name, or take one that it has had";
 
 impl Step<'_> {

@@ -176,14 +176,15 @@ impl Api {
         let mut consequences = None;
         if call.explain {
             // A forecast can take long, so the declaration itself is planned anew.
-            let action = Action::Declare(Box::new(self.plan_declaration(call, owner.as_ref(), now).await?.0));
-            consequences = Box::pin(self.explain_edit(now, None, &action, None, |excerpt| excerpt)).await;
+            let (declare, _) = self.plan_declaration(call, owner.as_ref(), now).await?;
+            self.0.replica.read(|state| state.check_declare(&declare))?;
+            consequences = Box::pin(self.explain_declaration(now, declare)).await;
         }
         let now = self.0.clock.now();
         let (declare, answer) = self.plan_declaration(call, owner.as_ref(), now).await?;
-        if call.validate_only {
-            self.0.replica.read(|state| state.check_declare(&declare))?;
-        } else {
+        // A refused set stays out of the log, because that of running executors is tried again and again.
+        self.0.replica.read(|state| state.check_declare(&declare))?;
+        if !call.validate_only {
             let withdrawn = self.0.replica.read(|state| returns::withdrawn(state, &declare));
             self.propose(&call.permit, now, call.request.clone(), Action::Declare(Box::new(declare))).await?;
             Box::pin(self.run_withdrawn(call, withdrawn)).await;

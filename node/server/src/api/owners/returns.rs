@@ -6,10 +6,11 @@ use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::definition::MisfirePolicy;
 use belfry_core::owner::Declare;
 use belfry_core::repair::{Plan, Request, Windows};
-use belfry_core::{Action, ScheduleId, State};
+use belfry_core::{Action, ScheduleId, ScheduleKey, State, UnixMillis};
 
 use super::VersionRequest;
 use crate::api::Api;
+use crate::api::consequences::Told;
 
 /// The withdrawn time of schedules and items.
 pub(super) type Withdrawn = BTreeMap<ScheduleId, Vec<Window>>;
@@ -26,17 +27,34 @@ pub(super) fn withdrawn(state: &State, declare: &Declare) -> Withdrawn {
 }
 
 impl Api {
+    /// The consequences of a declaration, with those of the repair that follows it.
+    pub(super) async fn explain_declaration(&self, now: UnixMillis, declare: Declare) -> Told {
+        let withdrawn = self.0.replica.read(|state| withdrawn(state, &declare));
+        let owner = declare.owner.clone();
+        let mut actions = vec![Action::Declare(Box::new(declare))];
+        if !withdrawn.is_empty()
+            && let Ok(checked) = self.try_patiently(now, &actions, false, None, |excerpt| excerpt).await
+        {
+            actions.extend(plan(&checked.state, &withdrawn).map(|plan| repair(&owner, plan)));
+        }
+        self.explain_edits(now, &actions, None, |excerpt| excerpt).await
+    }
+
     pub(super) async fn run_withdrawn(&self, call: &VersionRequest, withdrawn: Withdrawn) {
         let Some(plan) = self.0.replica.read(|state| plan(state, &withdrawn)) else { return };
-        let action = Action::Repair {
-            namespace: call.owner.namespace.clone(),
-            plan: Box::new(plan),
-            actor: belfry_core::schedule::BELFRY.into(),
-            reason: "the schedule has returned after a roll-back".into(),
-        };
+        let action = repair(&call.owner, plan);
         if let Err(error) = self.propose(&call.permit, self.0.clock.now(), None, action).await {
             tracing::warn!(owner = %call.owner, %error, "the withdrawn periods of a returned schedule stay owed");
         }
+    }
+}
+
+fn repair(owner: &ScheduleKey, plan: Plan) -> Action {
+    Action::Repair {
+        namespace: owner.namespace.clone(),
+        plan: Box::new(plan),
+        actor: belfry_core::schedule::BELFRY.into(),
+        reason: "the schedule has returned after a roll-back".into(),
     }
 }
 

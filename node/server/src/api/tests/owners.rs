@@ -77,15 +77,18 @@ impl Service {
         self.client().declare_schedules(request).await.unwrap().into_inner()
     }
 
-    /// Checks that a request and its dry run are refused with these words, and change nothing.
+    /// Checks that a request and its dry run are refused with these words, and stay out of the log.
     async fn refuses(&self, request: pb::DeclareSchedulesRequest, words: &str) {
         let before = self.owner().await;
+        rest().await;
+        let last_index = self.site.alone.replica().status().last_log_index;
         for validate_only in [true, false] {
             let request = pb::DeclareSchedulesRequest { validate_only, ..request.clone() };
             let refusal = self.client().declare_schedules(request).await.expect_err(words);
             assert!(refusal.message().contains(words), "{refusal}");
         }
         assert_eq!(self.owner().await, before);
+        assert_eq!(self.site.alone.replica().status().last_log_index, last_index);
     }
 
     async fn use_version(&self, version: u64, reset: bool) -> Result<pb::Declaration, Status> {

@@ -125,6 +125,17 @@ async fn the_set_in_force_follows_a_rollout_and_its_roll_back() {
         .read(|state| state.changes_before(u64::MAX).next().unwrap().1.note.clone());
     assert_eq!((&*last.caller, &*last.method), ("belfry", "FollowExecutors"));
 
+    let dry_run = pb::UseOwnerVersionRequest {
+        name: OWNER.into(),
+        version: 2,
+        validate_only: true,
+        explain: true,
+        ..Default::default()
+    };
+    let effects =
+        service.client().use_owner_version(dry_run).await.unwrap().into_inner().consequences.unwrap().effects;
+    assert!(matches!(&effects[..], [only] if only.text.starts_with("Starts 1 run: score")), "{effects:?}");
+
     let mut third = service.process("third", &[paying("score", "")]).await;
     assert_eq!(
         third.take(1).await[0].nominal_unix_ms,
