@@ -41,13 +41,16 @@ impl Api {
         let permit = caller.may(Right::Run, &key.namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
         let schedule = match request.schedule {
-            Some(given) => self.unsaved(caller, key, given)?,
+            Some(given) => {
+                let schedule = self.unsaved(caller, key, given)?;
+                self.check_pool(&permit, &schedule.key, &schedule.definition)?;
+                schedule
+            }
             None => {
                 let stored = self.0.replica.read(|state| state.schedule_named(&key).cloned());
                 stored.ok_or(Rejection::ScheduleNotFound { key })?
             }
         };
-        self.check_pool(&permit, &schedule.key, &schedule.definition)?;
         let mut executors = self.0.leader.all_executors().executors;
         executors.retain(|executor| takes_runs_of(executor, &schedule));
         let (questions, target) = (self.0.leader.questions(), &schedule.definition.target);
