@@ -43,11 +43,10 @@ impl DoubtedWork {
         all.map(|(instants, sign)| Self { instants, sign: in_words(state, schedule, sign) }).collect()
     }
 
-    /// The step that records the work as done, and the one that runs it.
-    pub(crate) fn steps(&self, state: &State, schedule: &Schedule) -> [pb::Step; 2] {
+    /// The step that records the work as done, and the one that runs it. `others` is the [`warning`].
+    pub(crate) fn steps(&self, schedule: &Schedule, others: &str) -> [pb::Step; 2] {
         let (name, (first, last)) = (names::schedule_name(&schedule.key), self.instants);
         let span = if first == last { time(first) } else { format!("{} to {}", time(first), time(last)) };
-        let others = warning(state, schedule);
         let narrow = if first == last { "" } else { " If only a part was done, narrow the range." };
         let text = format!(
             "Check the work of {} for {span}: {}.{others}{narrow} If it was done, record that",

@@ -106,6 +106,10 @@ pub fn run_count(entry: &Entry) -> u64 {
     entry.runs + (entry.target.triggers.len() + entry.target.replaced.len()) as u64
 }
 
+/// The sentence for a page of a plan that its namespace has no room for.
+pub const EXCEEDS_QUOTA: &str = " This part may exceed the quota of the namespace, and then does not start. An \
+    administrator has no quota, and can repair the rest.";
+
 /// Numbers the entries of a plan in the order in which they run. If `post@lyon` runs 18:00 again, it has stage 1, the downstream
 /// `close` has 2, and `statements` after that 3. Stage 0 means that nothing runs, as for all three while a person pauses `post`.
 #[derive(Debug, Default)]
@@ -140,6 +144,16 @@ impl Stages {
     }
 }
 
+/// The warning about downstream doubts for each schedule of a plan. It reads all downstream items, so the items of a schedule share it.
+#[derive(Debug, Default)]
+pub struct Warnings(BTreeMap<ScheduleId, String>);
+
+impl Warnings {
+    fn of(&mut self, state: &State, schedule: &Schedule) -> &str {
+        self.0.entry(state.declared(schedule.id)).or_insert_with(|| doubts::warning(state, schedule))
+    }
+}
+
 /// Converts the plan for one schedule to the contract, with its text and steps.
 pub fn entry(
     state: &State,
@@ -147,9 +161,10 @@ pub fn entry(
     entry: &Entry,
     mode: Mode,
     stage: u32,
+    warnings: &mut Warnings,
 ) -> pb::repair_response::Entry {
     let target = &entry.target;
-    let hindrances = entry.hindrances.iter().filter_map(|it| hindrance(state, schedule, *it));
+    let hindrances = entry.hindrances.iter().filter_map(|it| hindrance(state, schedule, *it, warnings));
     let (mut obstacles, steps): (Vec<_>, Vec<_>) = hindrances.take(ENTRY_STEPS_MAX).unzip();
     obstacles.dedup();
     let steps = steps.into_iter().flatten().collect();
@@ -272,7 +287,12 @@ fn owed_runs(state: &State, schedule: &Schedule, entry: &Entry) -> String {
 }
 
 /// Describes an obstacle to the repair of a schedule: a clause, and its steps unless only the plan's summary has those.
-fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option<(String, Vec<pb::Step>)> {
+fn hindrance(
+    state: &State,
+    schedule: &Schedule,
+    hindrance: Hindrance,
+    warnings: &mut Warnings,
+) -> Option<(String, Vec<pb::Step>)> {
     let name = &names::schedule_name(&schedule.key);
     let (clause, step) = match hindrance {
         Hindrance::Unknown(run) => {
@@ -319,7 +339,7 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
                 Omission::PossiblyDone => {
                     let doubted = DoubtedWork::between(state, schedule, first, last);
                     clause.extend(doubted.last().map(|work| format!(": {}", work.sign)));
-                    steps_for_doubts(state, schedule, &doubted, (first, last))
+                    steps_for_doubts(schedule, &doubted, (first, last), warnings.of(state, schedule))
                 }
                 Omission::Restored => vec![steps::repair_restored(&names::short(name))],
                 Omission::Overtaken => Vec::new(),
@@ -339,17 +359,17 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
 
 /// The answers to the first doubts of a schedule. Those of restored time have no `doubted` work, because it is not plainly owed.
 fn steps_for_doubts(
-    state: &State,
     schedule: &Schedule,
     doubted: &[DoubtedWork],
     instants: (UnixMillis, UnixMillis),
+    warning: &str,
 ) -> Vec<pb::Step> {
     if doubted.is_empty() {
         let name = names::schedule_name(&schedule.key);
-        return vec![steps::repair_restored_in_doubt(&name, instants, &doubts::warning(state, schedule))];
+        return vec![steps::repair_restored_in_doubt(&name, instants, warning)];
     }
     let (named, others) = doubted.split_at(doubted.len().min(ENTRY_STEPS_MAX / 2));
-    let mut all: Vec<_> = named.iter().flat_map(|work| work.steps(state, schedule)).collect();
+    let mut all: Vec<_> = named.iter().flat_map(|work| work.steps(schedule, warning)).collect();
     if !others.is_empty() {
         let more = counted(others.len() as u64, "further doubt", "further doubts");
         all[0].text.insert_str(

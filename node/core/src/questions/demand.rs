@@ -32,14 +32,24 @@ pub struct Demand {
     pub reach: usize,
 }
 
+impl Demand {
+    /// The bytes of a repair whose targets have this [size](Target::size) in all.
+    pub fn of_repair(size: usize, reason_bytes: usize) -> u64 {
+        size as u64 * ((OBJECT_BYTES + reason_bytes) as u64 + ROW_BYTES)
+    }
+}
+
 impl State {
     /// The cost of an action.
     pub fn demand(&self, action: &Action) -> Demand {
         if let Action::Repair { namespace, plan, reason, .. } = action {
             let reach = plan.targets.iter().filter(|it| it.has_work()).map(Target::size).sum::<usize>()
                 + plan.request.verdicts.len();
-            let each = (OBJECT_BYTES + reason.len()) as u64 + ROW_BYTES;
-            return Demand { namespace: namespace.clone(), bytes: reach as u64 * each, reach };
+            return Demand {
+                namespace: namespace.clone(),
+                bytes: Demand::of_repair(reach, reason.len()),
+                reach,
+            };
         }
         if let Action::Declare(declare) = action {
             return self.demand_of_set(declare);

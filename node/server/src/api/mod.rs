@@ -228,6 +228,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> (Ro
         reach: Arc::new(Semaphore::new(admission::REACH_MAX)),
         room,
         long_reads: LongReads::default(),
+        drafts: repair::Drafts::default(),
         catch_up_starts_per_second: parts.catch_up_starts_per_second,
         clients,
         stop,
@@ -304,6 +305,7 @@ struct Shared {
     reach: Arc<Semaphore>,
     room: room::Room,
     long_reads: LongReads,
+    drafts: repair::Drafts,
     /// The cluster's rate of catch-up, for plans.
     catch_up_starts_per_second: u32,
     clients: RecentClients,

@@ -1,5 +1,6 @@
 //! `RepairService`: plans a repair, proposes it, and follows it.
 
+mod drafts;
 mod planning;
 mod started;
 
@@ -13,6 +14,7 @@ use belfry_proto::v1 as pb;
 use belfry_proto::v1::repair_service_server::RepairService;
 use belfry_schedule::Violations;
 
+pub(super) use self::drafts::Drafts;
 use self::planning::RepairQuery;
 use super::consequences::Flags;
 use super::delegate::delegate;

@@ -8,7 +8,7 @@ use belfry_core::run::Resolution;
 use belfry_core::{Rejection, ScheduleKey, State};
 use belfry_diagnosis::catch_up::Starts;
 use belfry_diagnosis::left_out::{self, Omissions, Selection};
-use belfry_diagnosis::repair::{self as words, Stages, Sums};
+use belfry_diagnosis::repair::{self as words, Sums, Warnings};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_schedule::filter::Filter;
@@ -16,6 +16,7 @@ use belfry_schedule::selector::Selector;
 use prost::Message as _;
 
 use super::READ_PER_SLICE;
+use super::drafts::{Draft, Planned};
 use crate::access::Caller;
 use crate::api::coverage::read_range;
 use crate::api::pages::{self, PAGE_BYTES_MAX, Place};
@@ -200,7 +201,7 @@ impl Api {
     ) -> Result<(Plan, pb::RepairResponse), ApiError> {
         let (mut namespace, mut after) = question.after.clone().unwrap_or_default();
         if let Some(only) = &question.namespace {
-            return self.plan_in(question, only, after).await;
+            return self.plan_in(caller, question, only, after).await;
         }
         let mut refused = Vec::new();
         loop {
@@ -212,7 +213,7 @@ impl Api {
             }
             let position = after.take();
             if caller.may(Right::Run, &namespace).is_ok() {
-                let (plan, mut page) = self.plan_in(question, &namespace, position).await?;
+                let (plan, mut page) = self.plan_in(caller, question, &namespace, position).await?;
                 if page.next_page_token.is_empty() {
                     page.next_page_token = question.token(&namespace, None);
                 }
@@ -222,7 +223,7 @@ impl Api {
                     return Ok((plan, page));
                 }
             } else if refused.len() < LISTED_MAX && caller.may(Right::View, &namespace).is_ok() {
-                let (plan, page) = self.plan_in(question, &namespace, None).await?;
+                let (plan, page) = self.plan_in(caller, question, &namespace, None).await?;
                 let needs_work = |(target, entry): &(&Target, &pb::repair_response::Entry)| {
                     target.has_work() || !entry.steps.is_empty()
                 };
@@ -241,40 +242,42 @@ impl Api {
         Ok((Plan::default(), pb::RepairResponse { summary, parent, left_out: refused, ..Default::default() }))
     }
 
-    /// Plans one page of a namespace. Earlier pages are planned again, because they pass their time downstream.
+    /// Plans one page of a namespace.
     async fn plan_in(
         &self,
+        caller: &Caller,
         question: &RepairQuery,
         namespace: &str,
         after: Option<Position>,
     ) -> Result<(Plan, pb::RepairResponse), ApiError> {
         let request = self.0.replica.read(|state| question.request_in(state, namespace))?;
-        let mut planner = Planner::new(request.clone());
-        self.select(&mut planner, question, namespace).await?;
+        let mut draft = match self.0.drafts.take(&question.token(namespace, after), &request) {
+            Some(draft) => draft,
+            None => self.begin_draft(question, namespace, request.clone()).await?,
+        };
         let mut plan = Plan { request, targets: Vec::new() };
         let mut page = pb::RepairResponse { parent: names::namespace_name(namespace), ..Default::default() };
         let mut sums = Sums::default();
         let mut starts = Starts::default();
-        let mut stages = Stages::default();
+        let mut warnings = Warnings::default();
+        let mut lacks_room = false;
         let mut omissions = Omissions::default();
         let mut last = after;
         let mut size = 0;
         let mut bytes = 0;
         let now = self.0.clock.now();
         self.take_steps(|state, read| {
-            let Some((position, entry)) = planner.step(state, read) else { return false };
-            if !entry.is_notable() {
-                return true;
-            }
-            let schedule = state.schedule(position.schedule).expect("the planner has just read it");
-            let stage = stages.add(state, schedule, &entry, question.mode);
-            if Some(position) <= after {
+            let Some(planned) = draft.step(state, read) else { return false };
+            if !planned.entry.is_notable() || Some(planned.position) <= after {
                 return true;
             }
             if size >= PAGE_SIZE || bytes >= PAGE_BYTES_MAX {
-                page.next_page_token = question.token(namespace, last);
+                draft.left_over = Some(planned);
                 return false;
             }
+            let Planned { position, entry, stage, exceeds_quota } = planned;
+            let Some(schedule) = state.schedule(position.schedule) else { return true };
+            lacks_room |= exceeds_quota;
             for hindrance in &entry.hindrances {
                 if let Hindrance::Unknown(run) = hindrance
                     && page.unknown_runs.len() < LISTED_MAX
@@ -284,7 +287,7 @@ impl Api {
                     page.unknown_runs.extend(name);
                 }
             }
-            let mut told = words::entry(state, schedule, &entry, question.mode, stage);
+            let mut told = words::entry(state, schedule, &entry, question.mode, stage, &mut warnings);
             let has_runs = entry.target.windows.all().next().is_some() || entry.is_under_way;
             let freeze = (has_runs && question.mode != Mode::Done)
                 .then(|| Freeze::of(state, &self.0.timings, schedule, now))
@@ -309,7 +312,28 @@ impl Api {
         page.summary += &starts.sentence(self.0.catch_up_starts_per_second);
         let excluded = question.excluded.iter().filter(|key| key.namespace == namespace);
         page.summary += &left_out::excluded(excluded.map(|key| &*key.name));
+        if lacks_room && caller.is_known().is_limited() {
+            page.summary += words::EXCEEDS_QUOTA;
+        }
+        if draft.left_over.is_some() {
+            page.next_page_token = question.token(namespace, last);
+            self.0.drafts.keep(page.next_page_token.clone(), draft);
+        }
         Ok((plan, page))
+    }
+
+    async fn begin_draft(
+        &self,
+        question: &RepairQuery,
+        namespace: &str,
+        request: Request,
+    ) -> Result<Draft, Rejection> {
+        let mut planner = Planner::new(request.clone());
+        self.select(&mut planner, question, namespace).await?;
+        let room = |state: &State| {
+            self.0.room.quota.of(state, namespace, 0).saturating_sub(state.stored_bytes(namespace))
+        };
+        Ok(Draft::new(request, planner, self.0.replica.read(room)))
     }
 
     /// Gives a planner the named schedules, or those of a namespace that fit the selector and the filter.

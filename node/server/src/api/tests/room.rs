@@ -1,8 +1,11 @@
 //! The limits that keep one team from taking the state, or the pools, of another.
 
+use std::time::Duration;
+
 use belfry_proto::v1::account::Right;
 use belfry_proto::v1::calendar_service_client::CalendarServiceClient;
 use belfry_proto::v1::namespace_service_client::NamespaceServiceClient;
+use belfry_proto::v1::repair_service_client::RepairServiceClient;
 
 use super::access::Guarded;
 use super::*;
@@ -204,5 +207,67 @@ async fn a_pool_that_was_given_away_is_closed_to_the_namespace_of_its_name() {
     create("reports", "b", "reports").await.unwrap();
     give("billing", &["reports"]).await;
     create("gpu", "a", "gpu").await.unwrap();
+    guarded.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn an_operator_checks_a_schedule_whose_pool_an_administrator_has_chosen() {
+    let guarded = Guarded::start().await;
+    let schedule = Some(pb::Schedule { pool: "gpu".into(), ..schedule() });
+    let creation = pb::CreateScheduleRequest { schedule: schedule.clone(), ..creation("a", "x") };
+    guarded.schedules_by(&guarded.statement()).create_schedule(creation).await.unwrap();
+    let mut ben = guarded.schedules_by(&guarded.account("ben", &[("a", Right::Edit)], &[]).await);
+    let check =
+        |id, schedule| pb::CheckScheduleRequest { name: format!("namespaces/a/schedules/{id}"), schedule };
+    ben.check_schedule(check("x", None)).await.unwrap();
+    assert_eq!(reason(ben.check_schedule(check("y", schedule)).await), "POOL_NOT_ALLOWED");
+    guarded.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_plan_names_the_part_that_exceeds_the_quota_and_is_equal_without_its_draft() {
+    let guarded = Guarded::start_by(|config| config.limits.namespace_bytes_max = 21_500_000).await;
+    let at = crate::codec::normal::timestamp(guarded.alone.clock.now().plus(Duration::from_secs(60)));
+    let start_deadline = Some(prost_types::Duration { seconds: 10, nanos: 0 });
+    let schedule = Some(pb::Schedule {
+        timing: Some(pb::Timing {
+            include: vec![pb::Rule { rule: Some(pb::rule::Rule::AtTime(at)) }],
+            ..Default::default()
+        }),
+        each: Some(Box::new(pb::Each {
+            items: (0..10_000).map(|item| format!("t{item}")).collect(),
+            ..Default::default()
+        })),
+        policies: Some(pb::Policies { start_deadline, ..Default::default() }),
+        ..schedule()
+    });
+    for id in ["x", "y"] {
+        let creation = pb::CreateScheduleRequest { schedule: schedule.clone(), ..creation("a", id) };
+        guarded.schedules_by(&guarded.statement()).create_schedule(creation).await.unwrap();
+    }
+    tokio::time::sleep(Duration::from_secs(90)).await;
+    let ben = guarded.account("ben", &[("a", Right::Run)], &[]).await;
+    let mut repairs = RepairServiceClient::new(guarded.by(&ben));
+    let asked =
+        pb::RepairRequest { parent: "namespaces/a".into(), reason: "late".repeat(25), ..Default::default() };
+    let page = |page_token| pb::RepairRequest { validate_only: true, page_token, ..asked.clone() };
+    let mut pages = vec![repairs.repair(page(String::new())).await.unwrap().into_inner()];
+    while let token = pages.last().unwrap().next_page_token.clone()
+        && !token.is_empty()
+    {
+        pages.push(repairs.repair(page(token.clone())).await.unwrap().into_inner());
+        assert!(pages.last() == Some(repairs.repair(page(token)).await.unwrap().get_ref()));
+    }
+    assert_eq!(pages.iter().map(|page| page.entries.len()).sum::<usize>(), 20_000);
+    let fitting = pages.iter().take_while(|page| !page.summary.contains("exceed the quota")).count();
+    assert!(
+        (1..pages.len()).contains(&fitting),
+        "{fitting} fit beside {}",
+        guarded.alone.replica().read(|state| state.stored_bytes("a"))
+    );
+    for (number, page) in pages.into_iter().enumerate().take(fitting + 1) {
+        let started = repairs.repair(pb::RepairRequest { plan: page.plan, ..asked.clone() }).await;
+        assert_eq!(reason(started), if number < fitting { "" } else { "NAMESPACE_TOO_LARGE" });
+    }
     guarded.alone.stop().await;
 }

@@ -22,7 +22,14 @@ impl Life {
         let mut steps = Vec::new();
         while let Some((_, entry)) = planner.step(state, &mut 0) {
             let schedule = self.schedule(entry.target.schedule);
-            let shown = belfry_diagnosis::repair::entry(state, schedule, &entry, plan.request.mode, 0);
+            let shown = belfry_diagnosis::repair::entry(
+                state,
+                schedule,
+                &entry,
+                plan.request.mode,
+                0,
+                &mut Default::default(),
+            );
             steps.extend(shown.steps.into_iter().map(|step| (schedule.id, step)));
         }
         // A person whose record is refused does not run that work instead.
