@@ -62,20 +62,26 @@ const TRAILERS: [&str; 8] = [
     "make: *** ",
 ];
 
-/// The pattern of a command that failed. Empty if its output says nothing of the cause.
-///
-/// The error is the last line that is not indented, with the lines after it. Stack frames do not count.
-pub(crate) fn of_command(exit: &str, newest_first: impl Iterator<Item = String>) -> String {
+/// The error in the output of a command, newest line first: the last line that is not indented, with the lines after it. Stack
+/// frames do not count.
+pub(crate) fn error_lines(newest_first: impl Iterator<Item = String>) -> Vec<String> {
     let is_informative = |line: &String| {
         line.contains(char::is_alphabetic) && !TRAILERS.iter().any(|it| line.trim_start().starts_with(it))
     };
-    let mut patterns = Vec::new();
+    let mut lines = Vec::new();
     for line in newest_first.filter(is_informative).take(LINES_MAX) {
-        patterns.push(pattern(&line));
-        if !line.starts_with(char::is_whitespace) {
+        let is_first = !line.starts_with(char::is_whitespace);
+        lines.push(line);
+        if is_first {
             break;
         }
     }
+    lines
+}
+
+/// The pattern of a command that failed. Empty if its output says nothing of the cause.
+pub(crate) fn of_command(exit: &str, newest_first: impl Iterator<Item = String>) -> String {
+    let mut patterns: Vec<_> = error_lines(newest_first).iter().map(|line| pattern(line)).collect();
     patterns.retain(|it| !it.is_empty());
     if patterns.is_empty() { String::new() } else { format!("{exit}: {}", patterns.join(" ")) }
 }

@@ -299,15 +299,23 @@ impl EndedRun {
     }
 }
 
-/// The reason that an attempt gave for its failure. An exit code says little, so the last line of the output follows it.
+/// The reason that an attempt gave for its failure. An exit code says little, so the error in the output follows it.
 pub(crate) fn error_text(report: &Report) -> String {
     let message = clipped(&report.message);
-    let output = String::from_utf8_lossy(&report.output_tail);
-    let last = output.lines().rev().map(without_colours).find(|line| !line.trim().is_empty());
-    match last {
-        Some(line) if message.starts_with(EXIT_CODE) => format!("{message}: {}", clipped(&line)),
-        Some(_) | None => message,
+    if !message.starts_with(EXIT_CODE) {
+        return message;
     }
+    let output = String::from_utf8_lossy(&report.output_tail);
+    let newest_first = || output.lines().rev().map(without_colours);
+    let mut lines = error_pattern::error_lines(newest_first());
+    if lines.is_empty() {
+        lines.extend(newest_first().find(|line| !line.trim().is_empty()));
+    }
+    let Some((last, before)) = lines.split_first() else { return message };
+    // A long heading must not push the last line out.
+    let before = before.iter().rev().map(|line| line.trim()).collect::<Vec<_>>().join(" ");
+    let error = format!("{} {}", clipped(&before), clipped(last));
+    format!("{message}: {}", error.trim_start())
 }
 
 /// The pattern of a run's error. For an HTTP target it includes the host, so that `status 503` from two hosts is two causes.
@@ -330,7 +338,7 @@ fn pattern(report: &Report) -> String {
     let (exit, error) = report.message.split_once(": ").unwrap_or((&report.message, ""));
     let output = String::from_utf8_lossy(&report.output_tail);
     let lines = error.lines().take(1).chain(output.lines().rev());
-    error_pattern::of_command(&clipped(exit), lines.map(|line| without_colours(&line.replace('\t', " "))))
+    error_pattern::of_command(&clipped(exit), lines.map(without_colours))
 }
 
 /// Leaves out the control sequences of terminals.
@@ -339,6 +347,7 @@ fn without_colours(line: &str) -> String {
     while let Some(next) = chars.next() {
         match next {
             '\u{1b}' => _ = chars.find(char::is_ascii_alphabetic),
+            '\t' => plain.push(' '),
             next if next.is_control() => {}
             next => plain.push(next),
         }
@@ -351,7 +360,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_error_of_a_command_has_its_last_line() {
+    fn the_error_of_a_command_has_its_last_lines_without_trailers() {
         let report = |message: &str, output: &str| Report {
             message: message.into(),
             output_tail: output.to_owned().into(),
@@ -363,5 +372,17 @@ mod tests {
         assert_eq!(pattern(&report("exit code 75", output)), "exit code 75: no route to mail");
         assert_eq!(pattern(&report("exit code 75", "")), "");
         assert_eq!(error_text(&report("the host is away", output)), "the host is away");
+        let long = format!("Backup\n{}  ERROR: no space\n", "  copied a table with a long name\n".repeat(5));
+        assert!(error_text(&report("exit code 1", &long)).ends_with("… ERROR: no space"));
+        for (output, error) in [
+            ("psql: refused\n\tIs the server running on that host?\n", "psql: refused"),
+            (
+                "TypeError: fetch failed\n    at f (a.js:1) {\n  [cause]: refused\n}\n\nNode.js v20.1\n",
+                "TypeError: fetch failed [cause]: refused",
+            ),
+            ("404\n", "404"),
+        ] {
+            assert_eq!(error_text(&report("exit code 1", output)), format!("exit code 1: {error}"));
+        }
     }
 }
