@@ -8,7 +8,8 @@
 //! - INCIDENT-2: an incident is over only when none of its members may still have its cause. If they get another cause instead, the
 //!   incident takes that over.
 //! - INCIDENT-3: many causes of one kind are one incident, so no cause is left out and no receiver is flooded.
-//! - INCIDENT-6: an incident also takes schedules that fail later with a similar error, and work that its advice leaves owed.
+//! - INCIDENT-6: an incident also takes schedules that fail in its first minute or later with a similar error, and work that its advice
+//!   leaves owed.
 //!
 //! An incident tracks its *members*: the affected schedules, or a node. A judgement names only the main cause of a schedule, so a
 //! cause that vanishes may only be hidden by another one, or by a running repair.
@@ -19,6 +20,7 @@
 
 mod deadlines;
 mod ending;
+mod failures;
 mod stopped_repairs;
 mod unknown;
 
@@ -39,6 +41,9 @@ use crate::words;
 /// Time from finding a cause to its first message. Schedules that fail together then share a message, and an executor that restarts
 /// causes none.
 const GATHER_FOR: Duration = Duration::from_secs(4);
+
+/// Failures that begin within this time share an incident, whatever their errors. One outage has many wordings.
+const TOGETHER_WITHIN: Duration = Duration::from_secs(60);
 
 /// An incident must be quiet for this long before it is resolved. Its [`ending`] may ask for longer.
 const QUIET_FOR: Duration = Duration::from_secs(10);
@@ -124,6 +129,7 @@ pub fn decide(
             deadlines::remember(&mut open, now);
         } else {
             open.track_causes(judgement, now);
+            failures::forget_recovered(&mut open, judgement);
             deadlines::remember(&mut open, now);
             let must_wait =
                 !may_open_unknown && !open.is_announced() && unknown::is_about_runs(&open.incident);
@@ -222,7 +228,7 @@ struct OpenIncident<'a> {
 /// Gives each finding to an existing incident, and returns the findings that need a new one.
 ///
 /// It tries in turn: the incident with the finding's key or kind, one with the same error, one that has lost its own cause and has
-/// most of the finding's members, and one whose advice has led to the finding.
+/// most of the finding's members, one whose advice has led to the finding, and one that has just opened for another failure.
 fn assign<'a>(
     all: &mut [OpenIncident<'a>],
     wishes: ChannelSettings,
@@ -244,7 +250,9 @@ fn assign<'a>(
         // An incident of many causes takes a new one only if that cannot get a message of its own.
         let index = find(&finding.key, &|open| !open.members.is_disjoint(&finding.members))
             .or_else(|| find(&finding.key, &|_| true))
-            .or_else(|| find(cause_name(finding), &|open| !open.members.is_disjoint(&finding.members)))
+            .or_else(|| {
+                all.iter().position(|open| open.has_among_many(finding) && open.may_take(finding, now))
+            })
             .or_else(|| {
                 find(cause_name(finding), &|open| !open.is_announced() || active_count(all) >= INCIDENTS_MAX)
             });
@@ -286,7 +294,14 @@ fn assign<'a>(
         open.findings.push(finding);
         false
     });
-    unassigned.into_iter().filter(move |finding| !wishes.tolerates(finding))
+    unassigned.retain(|finding| !wishes.tolerates(finding));
+    if let Some(open) = all.iter_mut().find(|open| open.has_just_failed(now)) {
+        for finding in unassigned.extract_if(.., |finding| is_failure(finding)) {
+            cause_name(finding).clone_into(&mut open.incident.key);
+            open.findings.push(finding);
+        }
+    }
+    unassigned.into_iter()
 }
 
 /// Opens incidents for new findings (INCIDENT-3).
@@ -301,7 +316,8 @@ fn open_new<'a>(
         kinds.entry((finding.concern.can_wait, cause_name(finding))).or_default().push(finding)
     });
     for ((_, kind), findings) in kinds {
-        let are_many = findings.len() > SINGLES_MAX || active_count(all) + findings.len() > INCIDENTS_MAX;
+        let singles_max = if is_failure(findings[0]) { 1 } else { SINGLES_MAX };
+        let are_many = findings.len() > singles_max || active_count(all) + findings.len() > INCIDENTS_MAX;
         for findings in findings.chunks(if are_many { findings.len() } else { 1 }) {
             let key = if are_many { kind } else { &findings[0].key };
             let incident =
@@ -358,6 +374,24 @@ impl OpenIncident<'_> {
 
     fn is_announced(&self) -> bool {
         self.incident.told_count > 0
+    }
+
+    /// Reports whether the incident stands for many causes of a finding's kind, and has one of its members.
+    ///
+    /// A schedule that owes each period stays in the incident of its failures when a later run succeeds.
+    fn has_among_many(&self, finding: &Finding) -> bool {
+        let key = &self.incident.key;
+        let is_left_owed = key == Cause::Failing.as_str_name()
+            && finding.concern.cause() == Cause::NotServed
+            && finding.members.is_subset(&self.members);
+        is_left_owed || (key == cause_name(finding) && !self.members.is_disjoint(&finding.members))
+    }
+
+    /// Reports whether the incident is about failures that have begun within [`TOGETHER_WITHIN`].
+    fn has_just_failed(&self, now: UnixMillis) -> bool {
+        !self.has_changed
+            && self.findings.first().is_some_and(|finding| is_failure(finding))
+            && now.since(UnixMillis(self.incident.opened_unix_ms)) <= TOGETHER_WITHIN
     }
 
     /// Reports whether a finding has the error of an incident that has no other cause now (INCIDENT-6).
@@ -490,6 +524,12 @@ impl OpenIncident<'_> {
         if incident.has_news || stopped_repairs::unannounced(self).is_some() {
             return Some(UPDATE_EVERY);
         }
+        failures::update_after(self).into_iter().chain(self.owed_update_after()).min()
+    }
+
+    /// The time from the last message to an update about more owed work. `None` if there is no more.
+    fn owed_update_after(&self) -> Option<Duration> {
+        let incident = &self.incident;
         let announced_at = UnixMillis(incident.last.as_ref()?.unix_ms);
         // A leader of feature level 7 does not store `newest_unix_ms`.
         let covered_until =
@@ -528,10 +568,13 @@ impl OpenIncident<'_> {
         let mut notice = describe(causes, Notice { kind: kind.into(), id, unix_ms: now.0, ..last });
         let owed: u64 = self.findings.iter().map(|finding| finding.work.owed_count).sum();
         let periods = format!(" {owed} owed periods");
+        let is_of_repair = of_repair.is_some();
         if let Some((text, failed_run)) = of_repair {
             notice.text = text;
             notice.run = failed_run.unwrap_or(notice.run);
-        } else if kind != Kind::Opened && owed > 1 && !notice.text.contains(&periods) {
+        }
+        failures::announce(self, &mut notice.text);
+        if !is_of_repair && kind != Kind::Opened && owed > 1 && !notice.text.contains(&periods) {
             notice.text += &format!(";{periods} so far");
         }
         if !self.findings.is_empty() {
@@ -560,6 +603,11 @@ fn can_alternate(one: Cause, other: Cause) -> bool {
         (Cause::Failing | Cause::NotServed, Cause::Failing | Cause::NotServed)
             | (Cause::AtRisk | Cause::NotDone, Cause::AtRisk | Cause::NotDone)
     )
+}
+
+/// Reports whether a finding is about failed runs, and is urgent.
+fn is_failure(finding: &Finding) -> bool {
+    finding.concern.cause() == Cause::Failing && !finding.concern.can_wait
 }
 
 fn cause_name(finding: &Finding) -> &'static str {

@@ -184,7 +184,7 @@ fn incident_3_many_causes_of_a_kind_are_one_incident() {
             "210 Resolved 1 s300",
         ]
     );
-    let one_by_one = sent((1..40).map(|count| (10 * count as i64, sees((0..count).map(failing)))));
+    let one_by_one = sent((1..40).map(|count| (70 * count as i64, sees((0..count).map(failing)))));
     assert_eq!(one_by_one.iter().filter(|line| line.contains("Opened")).count(), INCIDENTS_MAX + 1);
     assert!(one_by_one.last().unwrap().contains("s20 (and 18 more causes)"), "{one_by_one:?}");
 }
@@ -489,4 +489,71 @@ fn one_repair_is_advised_only_within_a_namespace() {
     let step = |other| describe(&[&owing("shop"), &owing(other)], Notice::default()).next_step;
     assert!(step("shop").contains("belfry repair -N shop "));
     assert!(step("ops").contains("`belfry report -N -`"));
+}
+
+fn failing_with(member: u64, error: u32, owes_each: bool) -> Finding {
+    let (mut finding, name) = (failing(member), format!("s{member}"));
+    finding.concern.text = format!("{name}: error {error}.");
+    let error = Some((error, format!("error {error}.")));
+    finding.work.failures.push(crate::now::Failure { member, name, owes_each, error });
+    finding
+}
+
+#[test]
+fn incident_6_the_failures_of_one_minute_page_once_and_each_error_is_told() {
+    let first = |count: u32| sees((0..count).map(|it| failing_with(it.into(), it, false)));
+    assert_eq!(
+        sent([(12, first(1)), (24, first(2)), (100, first(3)), (200, first(4))]),
+        [
+            "4 Opened 1 s0: error 0.",
+            "64 Updated 3 s0: error 0. (and 2 more causes); among them s1 (error 1.), s2 (error 2.)",
+            "104 Opened 1 s3: error 3.",
+        ]
+    );
+}
+
+#[test]
+fn incident_8_a_changed_error_is_news_and_ever_new_ones_flood_nobody() {
+    let with = |error| sees([failing_with(1, error, false)]);
+    assert_eq!(
+        sent([(100, with(1)), (200, with(2)), (300, with(1)), (400, with(2))]),
+        ["4 Opened 1 s1: error 1.", "100 Updated 1 s1: error 2."]
+    );
+    let hour = sent((1..360).map(|turn| (10 * i64::from(turn), with(turn))));
+    assert_eq!(hour.len(), 8, "{hour:?}");
+}
+
+#[test]
+fn incident_8_each_schedule_that_owes_each_period_is_named_and_again_after_its_repair() {
+    let among = |count| sees((0..count).map(|member| failing_with(member, 1, member > 0)));
+    let lines = sent([(1000, among(300))]);
+    assert_eq!(lines.len(), 2, "{lines:?}");
+    let words: BTreeSet<_> = lines.iter().flat_map(|line| line.split([' ', ','])).collect();
+    assert!((1..300).all(|member| words.contains(format!("s{member}").as_str())));
+    let lines = sent([(100, among(2)), (200, among(1)), (290, among(2))]);
+    assert!(lines.len() == 2 && lines.iter().all(|line| line.ends_with("; among them s1")), "{lines:?}");
+}
+
+#[test]
+fn incident_8_an_error_without_room_comes_in_the_next_update() {
+    let lines = sent([(9000, sees((0..45).map(|it| failing_with(it.into(), it, false))))]);
+    assert_eq!(lines.len(), 2, "{lines:?}");
+    assert!((0..45).all(|it| lines.concat().contains(&format!("error {it}."))), "{lines:?}");
+}
+
+#[test]
+fn incident_8_a_noisy_schedule_hides_neither_the_changed_error_nor_the_relapse_of_another() {
+    let both = |turn| sees([failing_with(1, turn, false), failing_with(2, 1000 + turn / 300, false)]);
+    let changed = sent((1..370).map(|turn| (10 * i64::from(turn), both(turn)))).pop().unwrap();
+    assert!(changed.starts_with("2990 ") && changed.ends_with("s2 (error 1001.)"), "{changed}");
+    let again = sent([(100, both(1)), (150, sees([failing_with(1, 1, false)])), (900, both(1))]);
+    assert_eq!(again[1..], ["304 Updated 2 s1: error 1. (and 1 more cause); among them s2"]);
+}
+
+#[test]
+fn incident_8_owed_work_in_an_incident_of_another_family_is_named_once() {
+    let mut cancelled = failing_with(1, 1, true);
+    cancelled.work.is_left_by_person = true;
+    let lines = sent([(10, sees([dead(1..3)])), (900, sees([dead(2..3), cancelled]))]);
+    assert_eq!(lines.len(), 2, "{lines:?}");
 }

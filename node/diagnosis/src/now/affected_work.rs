@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 
 use belfry_core::UnixMillis;
 use belfry_proto::v1::concern::Cause;
+use belfry_schedule::each::declared;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::facts::Suspect;
 use super::findings::family;
 use super::judge::Affected;
 use super::stopped_repair::StoppedRepair;
+use crate::{error_pattern, names};
 
 /// The work that one cause affects.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +28,44 @@ pub(crate) struct AffectedWork {
     pub(crate) is_left_by_person: bool,
     /// The repairs that have ended before this work was done, one entry for each.
     pub(crate) stopped_repairs: Vec<StoppedRepair>,
+    /// Its schedules and items that fail, owe work or cannot start.
+    pub(crate) failures: Vec<Failure>,
+}
+
+/// A schedule or an item that fails, owes work or cannot start.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Failure {
+    pub(crate) member: u64,
+    /// The short name of the schedule, also for an item.
+    pub(crate) name: String,
+    pub(crate) owes_each: bool,
+    /// The hash of the pattern of its error, and that error.
+    pub(crate) error: Option<(u32, String)>,
+}
+
+impl Failure {
+    fn of(cause: Cause, suspect: &Suspect) -> Self {
+        let error = if cause == Cause::CannotStart {
+            suspect
+                .blocked_run
+                .as_ref()
+                .map(|run| (error_pattern::pattern(&run.message), run.message.clone()))
+        } else {
+            let run = suspect.owed.as_ref().and_then(|owed| owed.run.as_ref());
+            run.filter(|run| run.ended_by.is_none()).map(|run| (run.pattern.clone(), run.message.clone()))
+        };
+        let hashed = |(pattern, message): (String, String)| {
+            // A command without output still has its exit code.
+            let pattern = if pattern.is_empty() { error_pattern::pattern(&message) } else { pattern };
+            (xxh3_64(pattern.as_bytes()) as u32, message)
+        };
+        Self {
+            member: suspect.id.0,
+            name: names::short(declared(&suspect.name)),
+            owes_each: suspect.owes_each,
+            error: error.filter(|(_, message)| !message.is_empty()).map(hashed),
+        }
+    }
 }
 
 impl AffectedWork {
@@ -47,6 +88,9 @@ impl AffectedWork {
             let mut starts = BTreeSet::new();
             let repairs = suspects().filter_map(|it| it.stopped_repair.as_deref());
             work.stopped_repairs.extend(repairs.filter(|it| starts.insert(it.started_at)).cloned());
+        }
+        if family(cause) == Cause::Failing || cause == Cause::CannotStart {
+            work.failures = suspects().map(|suspect| Failure::of(cause, suspect)).collect();
         }
         work
     }

@@ -37,6 +37,7 @@ use std::cmp::Reverse;
 
 use belfry_proto::v1 as pb;
 
+pub(crate) use self::affected_work::Failure;
 pub(crate) use self::all_clear::has_excused;
 pub use self::archives::LateArchive;
 pub use self::cluster::{Cluster, HeldLevel};

@@ -140,6 +140,23 @@ async fn incident_6_a_new_outage_is_not_hidden_in_the_incident_of_the_schedule_t
 }
 
 #[belfry_limit::test(paused)]
+async fn incident_8_an_update_names_the_payroll_that_joins_a_like_error() {
+    let payroll = owing_each(declared("payroll", "0 2 * * *", &[], None));
+    let mut night = Night::with(vec![declared("cache", "0 1 * * *", &[], None), payroll]).await;
+    night.site.at(0, 1, 0).await;
+    night.fail("status 500").await;
+    night.hear_one(Kind::Opened).await;
+    night.site.at(0, 2, 0).await;
+    night.fail("status 500").await;
+    let text = night.hear_one(Kind::Updated).await.text;
+    assert!(
+        text.starts_with("2 schedules fail with the same error: status 500; among them team/payroll"),
+        "{text}"
+    );
+    night.site.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn alike_2_one_status_from_two_hosts_is_two_causes() {
     let request = |(id, url): (&str, &str)| {
         let http = pb::target::Target::Http(pb::HttpTarget { url: url.into(), ..Default::default() });
@@ -156,7 +173,7 @@ async fn alike_2_one_status_from_two_hosts_is_two_causes() {
     let leases = hand.begin(&grants).await;
     hand.fail(&leases, "status 503 Service Unavailable").await;
     let counts: Vec<_> = night.concerns().await.concerns.iter().map(|it| it.schedule_count).collect();
-    assert_eq!((counts, kinds(&night.listen().await)), (vec![2, 1], vec![Kind::Opened; 2]));
+    assert_eq!((counts, kinds(&night.listen().await)), (vec![2, 1], vec![Kind::Opened]));
     night.site.alone.stop().await;
 }
 
