@@ -89,7 +89,7 @@ const (
 	ArchiveRecord_Gap_CAUSE_UNSPECIFIED ArchiveRecord_Gap_Cause = 0
 	// A limit of the nodes made retention drop them before they were exported.
 	ArchiveRecord_Gap_DROPPED ArchiveRecord_Gap_Cause = 1
-	// The cluster was restored from a snapshot. The former cluster may have had records that were not exported.
+	// The cluster was restored, or went back in time. The former cluster may have had records that were not exported.
 	ArchiveRecord_Gap_RESTORED ArchiveRecord_Gap_Cause = 2
 )
 
@@ -221,8 +221,8 @@ func (x *Archive) GetHasClusterChanges() bool {
 type ArchiveRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  ArchiveRecord_Kind     `protobuf:"varint,1,opt,name=kind,proto3,enum=belfry.v1.ArchiveRecord_Kind" json:"kind,omitempty"`
-	// Rises from record to record within a track. Of two records of one run, the higher one is in force, unless only
-	// that one is `provisional`.
+	// Rises from record to record within a track. Of two records of one run with one `begin_time`, the higher one is in
+	// force, unless only that one is `provisional`.
 	Sequence uint64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// The end of the run or the verdict on it, the time of the change, or the end of the gap.
 	Time *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`

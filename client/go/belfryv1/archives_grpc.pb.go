@@ -37,13 +37,15 @@ const (
 type ArchiveServiceClient interface {
 	// Registers an archive, so that retention waits for it. A second call with the same `folder_id` changes nothing.
 	RegisterArchive(ctx context.Context, in *RegisterArchiveRequest, opts ...grpc.CallOption) (*Archive, error)
-	// Reads the records from a position on. A page may be empty although more follow.
+	// Reads the records from a position on. A page may be empty although more follow. From feature level 10 on, a position
+	// that this cluster has not given out gets a gap, and the archive reports that the cluster may have gone back in time.
 	ReadArchive(ctx context.Context, in *ReadArchiveRequest, opts ...grpc.CallOption) (*ArchivePage, error)
 	// Says that the records before a position are stored safely. Retention may drop them, and they cannot be read again.
 	ConfirmArchive(ctx context.Context, in *ConfirmArchiveRequest, opts ...grpc.CallOption) (*Archive, error)
 	// Lists archives, in order of name. `namespaces/-` lists those of all namespaces.
 	ListArchives(ctx context.Context, in *ListArchivesRequest, opts ...grpc.CallOption) (*ListArchivesResponse, error)
-	// Forgets an archive. Retention stops waiting for it, and its folder cannot be continued.
+	// Forgets an archive. Retention stops waiting for it, and its folder cannot be continued. The caller that has registered it
+	// at feature level 10 or later needs only the right to view.
 	DeleteArchive(ctx context.Context, in *DeleteArchiveRequest, opts ...grpc.CallOption) (*emptypb.Empty, error)
 }
 
@@ -111,13 +113,15 @@ func (c *archiveServiceClient) DeleteArchive(ctx context.Context, in *DeleteArch
 type ArchiveServiceServer interface {
 	// Registers an archive, so that retention waits for it. A second call with the same `folder_id` changes nothing.
 	RegisterArchive(context.Context, *RegisterArchiveRequest) (*Archive, error)
-	// Reads the records from a position on. A page may be empty although more follow.
+	// Reads the records from a position on. A page may be empty although more follow. From feature level 10 on, a position
+	// that this cluster has not given out gets a gap, and the archive reports that the cluster may have gone back in time.
 	ReadArchive(context.Context, *ReadArchiveRequest) (*ArchivePage, error)
 	// Says that the records before a position are stored safely. Retention may drop them, and they cannot be read again.
 	ConfirmArchive(context.Context, *ConfirmArchiveRequest) (*Archive, error)
 	// Lists archives, in order of name. `namespaces/-` lists those of all namespaces.
 	ListArchives(context.Context, *ListArchivesRequest) (*ListArchivesResponse, error)
-	// Forgets an archive. Retention stops waiting for it, and its folder cannot be continued.
+	// Forgets an archive. Retention stops waiting for it, and its folder cannot be continued. The caller that has registered it
+	// at feature level 10 or later needs only the right to view.
 	DeleteArchive(context.Context, *DeleteArchiveRequest) (*emptypb.Empty, error)
 	mustEmbedUnimplementedArchiveServiceServer()
 }

@@ -313,7 +313,12 @@ fn retain_1_changes_wait_for_an_archive_up_to_twice_their_size() {
     let key = ScheduleKey::new("shop", "main");
     log.change(
         "shop",
-        Action::RegisterArchive { key: key.clone(), folder: "f".into(), by_administrator: false },
+        Action::RegisterArchive {
+            key: key.clone(),
+            folder: "f".into(),
+            by_administrator: false,
+            creator: "".into(),
+        },
     );
     log.remind("shop", 40);
     log.remind("other", 5);

@@ -221,9 +221,10 @@ fn action() -> impl Strategy<Value = Action> {
             memory: (number > 0).then(|| number.to_string().into()),
             secrets: Some(Secrets { version: number.into(), sealed: "sealed anew".into() }),
         }])),
-        1 => (name(), 0..9u64, any::<bool>()).prop_map(|(key, runs, is_new)| match is_new {
-            true => Action::RegisterArchive { key, folder: "f".into(), by_administrator: false },
-            false => Action::ConfirmArchive { key, folder: "f".into(), position: Position { runs, changes: runs / 2 } },
+        1 => (name(), 0..9u64, 0..3u8).prop_map(|(key, runs, kind)| match kind {
+            0 => Action::RegisterArchive { key, folder: "f".into(), by_administrator: false, creator: "ann".into() },
+            1 => Action::ReadArchive { key, folder: "f".into(), position: Position { runs, changes: runs / 2 } },
+            _ => Action::ConfirmArchive { key, folder: "f".into(), position: Position { runs, changes: runs / 2 } },
         }),
         1 => (0..4u8, 0..60i64).prop_map(|(kind, at)| match (kind, UnixMillis(at * SECOND)) {
             (0, _) => Action::ResumeCluster,
@@ -857,7 +858,7 @@ proptest! {
             };
             drop(apply(&mut state, now, action));
             if step == before {
-                apply(&mut state, now, Action::RegisterArchive { key: key.clone(), folder: "f".into(), by_administrator: false }).unwrap();
+                apply(&mut state, now, Action::RegisterArchive { key: key.clone(), folder: "f".into(), by_administrator: false, creator: "".into() }).unwrap();
             } else if step < before {
                 continue;
             }
@@ -870,6 +871,9 @@ proptest! {
             if step % 9 == 4 {
                 state = restarted(&state);
             }
+            let position = Position { runs: next, changes: 0 };
+            apply(&mut state, now, Action::ReadArchive { key: key.clone(), folder: "f".into(), position }).unwrap();
+            prop_assert_eq!(state.archive(&key).unwrap().set_back, None);
             let most = if step == last { usize::MAX } else { reads.saturating_sub(7) };
             for (sequence, item) in pages::runs(&state, state.archive(&key).unwrap(), next).take(most) {
                 prop_assert!(sequence >= next);

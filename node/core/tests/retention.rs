@@ -454,7 +454,12 @@ impl World {
         self.apply(
             0,
             None,
-            Action::RegisterArchive { key: key(), folder: "f".into(), by_administrator: false },
+            Action::RegisterArchive {
+                key: key(),
+                folder: "f".into(),
+                by_administrator: false,
+                creator: "".into(),
+            },
         );
         let position = belfry_core::archive::Position { runs, changes: 0 };
         self.apply(0, None, Action::ConfirmArchive { key: key(), folder: "f".into(), position });

@@ -12,9 +12,12 @@
 //! - ARCHIVE-1: a sequence that an archive has passed never gets a record. So an export that continues behind its last line
 //!   writes each record once.
 //! - ARCHIVE-2: a record that leaves the state before an archive has confirmed it is part of a [`Gap`] of that archive.
+//! - ARCHIVE-3: the log has the end of each page before a folder gets it. So a folder that is further has records of a lost
+//!   history, however many records the cluster has made since. It gets a [seam](Track::seam), and then all records that it lacks.
 
 use arcstr::ArcStr;
 
+use crate::data::coverage::Window;
 use crate::data::ids::{ScheduleKey, UnixMillis};
 use crate::data::object::Calendar;
 use crate::data::run::Run;
@@ -22,8 +25,14 @@ use crate::data::run::Run;
 /// The namespace of an archive that has all namespaces.
 pub const ALL_NAMESPACES: &str = "-";
 
-/// Limit on the archives of a namespace. Retention asks each of them about each record.
+/// Limit on the archives that one caller begins in a namespace. Retention asks each of them about each record.
 pub const ARCHIVES_MAX: usize = 8;
+
+/// Limit on the archives of a namespace, beyond which only administrators begin one.
+pub const ARCHIVES_IN_ALL_MAX: usize = 32;
+
+/// Limit on the sequences of a folder. JSON numbers end there.
+pub const SEQUENCE_MAX: u64 = 1 << 53;
 
 /// Limit on the namespaces that have archives. An account that views all namespaces can name any number of them.
 pub const ARCHIVED_NAMESPACES_MAX: usize = 4096;
@@ -45,6 +54,12 @@ pub struct Archive {
     pub changes: Track,
     /// The last time that retention dropped a record which it waited for.
     pub lost_at: Option<UnixMillis>,
+    /// The caller that has registered it. Empty without a key, and if that was below feature level 10.
+    pub creator: ArcStr,
+    /// No page has gone beyond this position (ARCHIVE-3). `None` until it is read at feature level 10.
+    pub read_until: Option<Position>,
+    /// The time in which its folder has seen a lost history, until a person acknowledges that.
+    pub set_back: Option<Window>,
 }
 
 /// The place of an archive in one kind of records.
@@ -54,6 +69,12 @@ pub struct Track {
     pub next: u64,
     /// The records that it has lost, until it confirms their gap.
     pub gap: Option<Gap>,
+    /// The distance of the folder's sequences from those of the cluster. They keep rising after a set-back.
+    pub shift: u64,
+    /// The gap between a lost history and this one, until it is confirmed. Its sequence is that of the folder.
+    ///
+    /// The folder has 0 to 149, and the copy was read up to 100. The seam is 150, and record 100 of the cluster becomes 151.
+    pub seam: Option<Gap>,
 }
 
 /// Records that an archive may lack.
@@ -90,7 +111,29 @@ impl Archive {
             runs: Track::default(),
             changes: Track::default(),
             lost_at: None,
+            creator: ArcStr::new(),
+            read_until: None,
+            set_back: None,
         }
+    }
+
+    /// A position of its folder in the sequences of the cluster.
+    pub fn in_cluster(&self, position: Position) -> Position {
+        Position {
+            runs: self.runs.in_cluster(position.runs),
+            changes: self.changes.in_cluster(position.changes),
+        }
+    }
+
+    /// Reports whether a position of its folder lies beyond all pages that the log knows of (ARCHIVE-3).
+    pub fn is_unread(&self, position: Position) -> bool {
+        self.in_cluster(position).exceeds(self.reach())
+    }
+
+    /// The furthest position that its folder can have without a further gap.
+    pub(crate) fn reach(&self) -> Position {
+        let read = self.read_until.unwrap_or_default();
+        Position { runs: self.runs.reach(read.runs), changes: self.changes.reach(read.changes) }
     }
 
     /// Reports whether it has the records of a namespace. `None` stands for the changes of the cluster.
@@ -110,11 +153,47 @@ impl Archive {
     }
 }
 
+impl Position {
+    /// Reports whether it is further than another one in any track.
+    pub fn exceeds(self, other: Self) -> bool {
+        self.runs > other.runs || self.changes > other.changes
+    }
+}
+
 impl Track {
-    /// Moves on. A repeated or late confirmation changes nothing.
+    /// The first sequence of the folder that it has not confirmed.
+    pub fn unconfirmed(&self) -> u64 {
+        self.seam.map_or(self.next + self.shift, |seam| seam.sequence)
+    }
+
+    /// The first sequence of the cluster that a folder lacks, if it lacks its own from `next` on.
+    pub(crate) fn in_cluster(&self, next: u64) -> u64 {
+        if self.seam.is_some_and(|seam| next <= seam.sequence) {
+            self.next
+        } else {
+            next.saturating_sub(self.shift)
+        }
+    }
+
+    fn reach(&self, read_until: u64) -> u64 {
+        // The gap of a restore lies behind all sequences of the former cluster, and accounts for them.
+        let of_restore = self.gap.filter(|gap| gap.count.is_none()).map_or(0, |gap| gap.sequence);
+        read_until.max(self.next).max(of_restore)
+    }
+
+    /// Moves on to a sequence of the folder. A repeated or late confirmation changes nothing.
     pub(crate) fn confirm(&mut self, next: u64) {
-        self.next = self.next.max(next);
+        self.next = self.next.max(self.in_cluster(next));
         self.gap.take_if(|gap| gap.sequence < self.next);
+        self.seam.take_if(|seam| seam.sequence < next);
+    }
+
+    /// Puts a seam at the `next` sequence of a folder, which has the records of this history up to `reach` at most.
+    pub(crate) fn join(&mut self, next: u64, reach: u64, lost: Window) {
+        let next = next.max(self.unconfirmed());
+        self.confirm(next.min(reach + self.shift));
+        self.shift = next + 1 - self.next;
+        self.seam = Some(Gap { sequence: next, count: None, from: lost.start, until: lost.end });
     }
 
     /// Adds records to the gap (ARCHIVE-2).

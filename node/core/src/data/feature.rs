@@ -194,4 +194,8 @@ features! {
     HiddenInstants = 10,
     /// A hold has a field for its purpose.
     HoldKinds = 10,
+    /// An archive knows its creator and how far it was read, so it notices a folder that has records of a lost history.
+    ArchiveSeams = 10,
+    /// The state has the times in which it stood still, and a set-back has the last known moment of the lost history.
+    Standstills = 10,
 }

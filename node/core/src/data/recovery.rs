@@ -28,6 +28,24 @@ pub struct SetBack {
     pub until: UnixMillis,
     /// Number of the runs of that time that had begun again before the cluster noticed.
     pub doubled: u64,
+    /// The last known moment of the lost history. Feature level 10.
+    pub seen_at: Option<UnixMillis>,
+}
+
+/// The time between two changes of the state, if the leader was replaced or an instant waited meanwhile. An election, an outage and a
+/// set-back each leave one. Feature level 10.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Standstill {
+    /// The date of the state before it.
+    pub dated_at: UnixMillis,
+    /// The time from which an instant waited, if one did.
+    pub due_at: Option<UnixMillis>,
+    /// Its end. Two copies of a cluster differ in this.
+    pub until: UnixMillis,
+    /// The term after it.
+    pub term: u64,
+    /// The last fencing token before it.
+    pub token: FencingToken,
 }
 
 /// A leader's proof that its cluster once had log entries that are now lost.

@@ -19,8 +19,7 @@ pub enum Item<'a> {
 }
 
 /// The sequences of a track from some place on, in order. Those of other readers have no item, so a caller can bound its work.
-/// The caller continues behind the last sequence that it has seen. At the end it continues at
-/// [`State::end_of_archives`].
+/// The caller continues behind the last sequence that it has seen, and finally at the [`end`]. All are sequences of the folder.
 pub trait Sequences<'a>: Iterator<Item = (u64, Option<Item<'a>>)> {}
 
 impl<'a, T: Iterator<Item = (u64, Option<Item<'a>>)>> Sequences<'a> for T {}
@@ -34,15 +33,25 @@ pub fn opened<'a>(
 ) -> Result<&'a Archive, Rejection> {
     let archive = state.archive_at(key, folder, from)?;
     // Retention has not waited for the records in between.
-    if from.runs < archive.runs.next || from.changes < archive.changes.next {
+    if from.runs < archive.runs.unconfirmed() || from.changes < archive.changes.unconfirmed() {
         let why = "has confirmed more records than its folder holds, so the folder is an older copy";
         return Err(Rejection::WrongFolder { key: key.clone(), why });
     }
     Ok(archive)
 }
 
+/// The position of a folder that has all records so far.
+pub fn end(state: &State, archive: &Archive) -> Position {
+    let end = state.end_of_archives();
+    Position {
+        runs: end.runs.max(archive.first_entry) + archive.runs.shift,
+        changes: end.changes + archive.changes.shift,
+    }
+}
+
 /// The ended rows of an archive.
-pub fn runs<'a>(state: &'a State, archive: &'a Archive, from: u64) -> impl Sequences<'a> {
+pub fn runs<'a>(state: &'a State, archive: &'a Archive, next: u64) -> impl Sequences<'a> {
+    let from = archive.runs.in_cluster(next);
     let item = move |sequence: u64, run: &'a Run| {
         let is_own = run.state.ended_at().is_some()
             && archive.sequence_of(run) == sequence
@@ -52,15 +61,23 @@ pub fn runs<'a>(state: &'a State, archive: &'a Archive, from: u64) -> impl Seque
     let past = state.runs.range(RunId(from.min(archive.first_entry))..RunId(archive.first_entry));
     let entries = state.entries_from(from.max(archive.first_entry));
     let rows = past.map(move |run| item(run.id.0, run));
-    with_gap(rows.chain(entries.map(move |(entry, id)| item(entry, &state.runs[&id]))), archive.runs, from)
+    for_folder(rows.chain(entries.map(move |(entry, id)| item(entry, &state.runs[&id]))), archive.runs, next)
 }
 
 /// The changes of an archive.
-pub fn changes<'a>(state: &'a State, archive: &'a Archive, from: u64) -> impl Sequences<'a> {
-    let all = state.noted().all().range(from..);
+pub fn changes<'a>(state: &'a State, archive: &'a Archive, next: u64) -> impl Sequences<'a> {
+    let all = state.noted().all().range(archive.changes.in_cluster(next)..);
     let changes =
         all.map(|(sequence, it)| (sequence, archive.covers(it.namespace()).then_some(Item::Change(it))));
-    with_gap(changes, archive.changes, from)
+    for_folder(changes, archive.changes, next)
+}
+
+/// Adds the seam and the gap of a track to the sequences of the cluster, and turns them into those of the folder.
+fn for_folder<'a>(sequences: impl Sequences<'a>, track: Track, next: u64) -> impl Sequences<'a> {
+    let seam =
+        track.seam.filter(|seam| next <= seam.sequence).map(|seam| (seam.sequence, Some(Item::Gap(seam))));
+    let rest = with_gap(sequences, track, track.in_cluster(next));
+    seam.into_iter().chain(rest.map(move |(sequence, item)| (sequence + track.shift, item)))
 }
 
 /// Puts the gap of a track in its place.

@@ -214,6 +214,7 @@ impl<'a> Choice<'a> {
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }
             | Action::RegisterArchive { .. }
+            | Action::ReadArchive { .. }
             | Action::ConfirmArchive { .. }
             | Action::NoteSetBack(_)
             | Action::ResumeCluster
@@ -455,8 +456,13 @@ impl<'a> Choice<'a> {
         let state = self.state;
         let totals = &state.totals;
         let chores = totals.chores.of_schedules(&self.schedules);
-        let totals =
-            Totals { chores, zones: totals.zones.clone(), restore: totals.restore.clone(), ..*totals };
+        let totals = Totals {
+            chores,
+            zones: totals.zones.clone(),
+            restore: totals.restore.clone(),
+            standstills: Vec::new(),
+            ..*totals
+        };
         let mut records = vec![Record::Totals(Box::new(totals))];
         records.extend(
             self.schedules.iter().map(|id| Record::Schedule(Box::new(state.slots[id].schedule.clone()))),

@@ -60,9 +60,10 @@ impl Step<'_> {
             Action::SetStanding { owner, expected, standing } => {
                 self.set_standing(&owner, expected, *standing)
             }
-            Action::RegisterArchive { key, folder, by_administrator } => {
-                self.register_archive(key, folder, by_administrator)
+            Action::RegisterArchive { key, folder, by_administrator, creator } => {
+                self.register_archive(key, folder, by_administrator, creator)
             }
+            Action::ReadArchive { key, folder, position } => self.read_archive(&key, &folder, position),
             Action::ConfirmArchive { key, folder, position } => self.confirm_archive(&key, &folder, position),
             Action::NoteSetBack(lost) => Ok(self.note_set_back(&lost)),
             Action::ResumeCluster => Ok(self.resume_cluster()),

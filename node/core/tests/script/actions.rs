@@ -273,7 +273,7 @@ impl World {
                 retired: listed(words, "retired").map(|name| self.schedules[name]).collect(),
                 ..Prune::default()
             }),
-            "register" | "confirm" => self.archive_action(words),
+            "register" | "read" | "confirm" => self.archive_action(words),
             "chores" => Action::DoChores { batch: name.parse().unwrap() },
             // `T set-back SEEN copy=T token=N`
             "set-back" => Action::NoteSetBack(Box::new(belfry_core::recovery::LostHistory {

@@ -10,22 +10,34 @@ use super::World;
 use super::words::{Words, key};
 
 impl World {
-    /// `register NAME`, or `confirm NAME` for all records so far. The folder is `f`, or that of `folder=`.
+    /// `register NAME`, `read NAME` from the confirmed position, or `confirm NAME` for all records so far. `runs=` gives another
+    /// position. The folder is `f`, or that of `folder=`.
     pub(super) fn archive_action(&self, words: &Words<'_>) -> Action {
         let (key, folder) = (key(words.words[2]), words.options.get("folder").copied().unwrap_or("f").into());
         if words.words[1] == "register" {
-            return Action::RegisterArchive { key, folder, by_administrator: false };
+            return Action::RegisterArchive { key, folder, by_administrator: false, creator: "".into() };
         }
-        let end = self.state.end_of_archives();
-        let runs = words.options.get("runs").map_or(end.runs, |runs| runs.parse().unwrap());
-        Action::ConfirmArchive { key, folder, position: Position { runs, ..end } }
+        let archive = self.state.archive(&key);
+        let given = |usual: Option<Position>| {
+            let usual = usual.unwrap_or_default();
+            Position {
+                runs: words.options.get("runs").map_or(usual.runs, |runs| runs.parse().unwrap()),
+                ..usual
+            }
+        };
+        if words.words[1] == "read" {
+            let confirmed =
+                archive.map(|it| Position { runs: it.runs.unconfirmed(), changes: it.changes.unconfirmed() });
+            return Action::ReadArchive { key, folder, position: given(confirmed) };
+        }
+        Action::ConfirmArchive { key, folder, position: given(archive.map(|it| pages::end(&self.state, it))) }
     }
 
     /// The rows and gaps that an archive has not confirmed.
     pub(super) fn unconfirmed(&self, name: &str) -> String {
         let archive = self.state.archive(&key(name)).unwrap();
         let mut out = String::new();
-        for (sequence, item) in pages::runs(&self.state, archive, archive.runs.next) {
+        for (sequence, item) in pages::runs(&self.state, archive, archive.runs.unconfirmed()) {
             match item {
                 Some(Item::Run(run)) => {
                     writeln!(out, "  {sequence}: #{} {}", run.id, run.state.name()).unwrap()

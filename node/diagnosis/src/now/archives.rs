@@ -1,8 +1,9 @@
-//! Archives that are behind.
+//! Archives that are behind, or whose folders have seen a lost history.
 
 use std::time::Duration;
 
 use belfry_core::archive::Archive;
+use belfry_core::coverage::Window;
 use belfry_core::object::Object;
 use belfry_core::{State, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -36,6 +37,8 @@ enum ArchiveTrouble {
     Backlog,
     /// It has had no export for [`SILENCE_MAX`].
     Silence,
+    /// Its folder has records of this time that the cluster lacks. Any viewer can claim that, so it decides nothing.
+    SetBack(Window),
 }
 
 impl LateArchive {
@@ -59,9 +62,14 @@ impl LateArchive {
         } else if archive.runs.gap.is_none() && backlog.min(state.rows_under(archive)) > rows_max as u64 / 2 {
             (ArchiveTrouble::Backlog, None)
         } else {
-            return None;
+            archive.set_back.map(|lost| (ArchiveTrouble::SetBack(lost), Some(lost.end)))?
         };
         Some(Self { name: names::archive_name(&archive.key), since, exported_at, trouble })
+    }
+
+    /// The state on its card.
+    pub(super) fn state(&self) -> &'static str {
+        if matches!(self.trouble, ArchiveTrouble::SetBack(_)) { "Ahead of the cluster" } else { "Behind" }
     }
 
     /// The sentence of its cause.
@@ -80,6 +88,12 @@ impl LateArchive {
             ArchiveTrouble::Silence => {
                 format!("Archive {name} has not been exported since {exported}, and retention waits for it")
             }
+            ArchiveTrouble::SetBack(lost) => format!(
+                "The folder of archive {name} has records that the cluster does not know, so the cluster may have gone back in \
+                 time. Then work from {} to {} may have run twice, and the changes of that time are lost",
+                time(lost.start),
+                time(lost.end)
+            ),
         }
     }
 
@@ -89,6 +103,13 @@ impl LateArchive {
                 "Check that its export runs. If it does, run it more often, or with --follow"
             }
             ArchiveTrouble::Silence => "Start its export again, into the same folder",
+            ArchiveTrouble::SetBack(_) => {
+                let check = "If the nodes came back from a backup, look for runs that have begun twice by its files, and repeat the lost changes";
+                return vec![
+                    steps::advice(check, ""),
+                    steps::advice("Then end this warning", "belfry cluster resume"),
+                ];
+            }
         };
         let (namespace, name) = (names::namespace_of(&self.name), names::last_segment(&self.name));
         let delete = format!("belfry archive delete {name} -N {namespace}");

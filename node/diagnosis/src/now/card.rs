@@ -249,7 +249,7 @@ fn wording(problem: &Problem, affected: &Affected<'_>) -> Card {
         Problem::Cluster(cluster) => whole(cluster.state()),
         Problem::SettingsDiffer(_) => whole("Settings differ"),
         Problem::SetNotInForce(_) => whole("Not in force"),
-        Problem::ArchiveBehind(_) => whole("Behind"),
+        Problem::ArchiveBehind(archive) => whole(archive.state()),
         Problem::SettingsDropped(_) => whole("Settings lost"),
         Problem::CalendarEnding { has_ended, .. } => whole(if *has_ended { "Ended" } else { "Ends soon" }),
         Problem::TokenExpiring { has_expired, .. } => {

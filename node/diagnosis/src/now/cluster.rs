@@ -154,7 +154,10 @@ impl ClusterProblem {
 
     pub(super) fn text(&self) -> String {
         match self {
-            Self::WentBack { set_back: SetBack { from, until, doubled }, lies_ahead } => {
+            Self::WentBack { set_back: SetBack { from, until, doubled, seen_at }, lies_ahead } => {
+                let seen = seen_at.map_or_else(String::new, |at| {
+                    format!(". It worked at least until {}, so give a repair no earlier --from", time(at.next()))
+                });
                 let again = match doubled {
                     0 => String::new(),
                     count => format!(
@@ -171,7 +174,7 @@ impl ClusterProblem {
                 };
                 format!(
                     "The cluster went back in time: its data is {copy}. Later changes are lost, and the work up to {} is \
-                     possibly done{ahead}{again}",
+                     possibly done{ahead}{seen}{again}",
                     time(*until)
                 )
             }
@@ -289,7 +292,7 @@ mod tests {
     fn a_set_back_that_stops_all_runs_says_so() {
         let unrecorded = Cluster { has_unrecorded_set_back: true, ..Cluster::default() };
         assert_eq!(causes(&unrecorded.of_teams(), None, day(1)), [(Cause::WentBack, false)]);
-        let set_back = Some(SetBack { from: None, until: day(30), doubled: 0 });
+        let set_back = Some(SetBack { from: None, until: day(30), doubled: 0, seen_at: None });
         let cluster =
             Cluster { recovery: Recovery { set_back, ..Recovery::default() }, ..Cluster::default() };
         let text = |now| {

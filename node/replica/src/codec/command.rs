@@ -216,10 +216,16 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             items: amendments.iter().map(objects::encode_amendment).collect(),
         }),
         Action::Declare(declare) => Wire::Declare(owners::encode_declare(declare)),
-        Action::RegisterArchive { key, folder, by_administrator } => Wire::RegisterArchive(pb::ArchiveCall {
-            by_administrator: *by_administrator,
-            ..archives::encode_call(key, folder, Default::default())
-        }),
+        Action::RegisterArchive { key, folder, by_administrator, creator } => {
+            Wire::RegisterArchive(pb::ArchiveCall {
+                creator: creator.to_string(),
+                by_administrator: *by_administrator,
+                ..archives::encode_call(key, folder, Default::default())
+            })
+        }
+        Action::ReadArchive { key, folder, position } => {
+            Wire::ReadArchive(archives::encode_call(key, folder, *position))
+        }
         Action::ConfirmArchive { key, folder, position } => {
             Wire::ConfirmArchive(archives::encode_call(key, folder, *position))
         }
@@ -438,6 +444,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
         }
         Wire::Declare(declare) => Action::Declare(Box::new(owners::decode_declare(declare, definitions)?)),
         Wire::RegisterArchive(call) => archives::decode_registration(call),
+        Wire::ReadArchive(call) => archives::decode_read(call),
         Wire::ConfirmArchive(call) => archives::decode_confirmation(call),
         Wire::NoteSetBack(lost) => Action::NoteSetBack(Box::new(super::recovery::decode_lost(lost))),
         Wire::ResumeCluster(_) => Action::ResumeCluster,

@@ -285,6 +285,7 @@ fn encode_totals(totals: &Totals) -> pb::Totals {
         dated_unix_ms: totals.dated_at.map(|at| at.0),
         chores: chains::encode_chores(&totals.chores),
         recovery: super::recovery::encode(totals.recovery),
+        standstills: totals.standstills.iter().map(super::recovery::encode_standstill).collect(),
     }
 }
 
@@ -322,6 +323,7 @@ fn decode_totals(totals: &pb::Totals) -> Result<Totals, CodecError> {
         dated_at: totals.dated_unix_ms.map(UnixMillis),
         chores: chains::decode_chores(totals.chores.as_ref())?,
         recovery: totals.recovery.map(super::recovery::decode).unwrap_or_default(),
+        standstills: totals.standstills.iter().map(super::recovery::decode_standstill).collect(),
     })
 }
 

@@ -1,6 +1,7 @@
 //! `ArchiveService`: registers archives, and reads their records.
 //!
 //! - Upholds ARCHIVE-1: a page ends behind the last sequence that it has looked at, whether the archive has it or not.
+//! - Upholds ARCHIVE-3: a page is sent only after the log has its end.
 
 use std::collections::BTreeSet;
 
@@ -56,21 +57,23 @@ impl Api {
         let mut found = Violations::default();
         let request = request_key(&mut given, caller, &mut found);
         check_folder(&given.folder_id, &mut found);
-        let (key, permit) = self.enter_archive(caller, Right::View, &given.name, found).await?;
+        let (key, permit) = self.enter_archive(caller, &given.name, found).await?;
         let now = self.0.clock.now();
+        let by_administrator = caller.administers().is_ok();
+        let knows_creators = self.0.replica.read(|state| state.has(Feature::ArchiveSeams));
+        let creator = if knows_creators { caller.name() } else { Default::default() };
         if given.validate_only {
-            self.0.replica.read(|state| state.may_register_archive(&key, &given.folder_id))?;
+            self.0.replica.read(|state| {
+                state.may_register_archive(&key, &given.folder_id, by_administrator, &creator)
+            })?;
             return Ok(pb::Archive {
                 name: given.name,
                 export_time: Some(timestamp(now)),
                 ..Default::default()
             });
         }
-        let action = Action::RegisterArchive {
-            key,
-            folder: given.folder_id.into(),
-            by_administrator: caller.administers().is_ok(),
-        };
+        let action =
+            Action::RegisterArchive { key, folder: given.folder_id.into(), by_administrator, creator };
         self.archive_of(self.propose(&permit, now, request, action).await?)
     }
 
@@ -81,13 +84,32 @@ impl Api {
     ) -> Result<pb::ArchivePage, ApiError> {
         let mut found = Violations::default();
         check_folder(&given.folder_id, &mut found);
-        let (key, _) = self.enter_archive(caller, Right::View, &given.name, found).await?;
+        let (key, permit) = self.enter_archive(caller, &given.name, found).await?;
         let from = Position { runs: given.next_run, changes: given.next_change };
+        let record_read = async |until: Position| {
+            let is_unread = self.0.replica.read(|state| {
+                let archive = records::opened(state, &key, &given.folder_id, from);
+                archive.map(|archive| state.has(Feature::ArchiveSeams) && archive.is_unread(until))
+            })?;
+            if is_unread {
+                let action = Action::ReadArchive {
+                    key: key.clone(),
+                    folder: given.folder_id.as_str().into(),
+                    position: from,
+                };
+                self.propose(&permit, self.0.clock.now(), None, action).await?;
+            }
+            Ok::<_, ApiError>(())
+        };
+        // A folder of a lost history gets its seam before the page is read.
+        record_read(from).await?;
         let reader = Reader { now: self.0.clock.now() };
-        Ok(self.0.replica.read(|state| {
+        let page = self.0.replica.read(|state| {
             records::opened(state, &key, &given.folder_id, from)
                 .map(|archive| reader.page(state, archive, from))
-        })?)
+        })?;
+        record_read(Position { runs: page.next_run, changes: page.next_change }).await?;
+        Ok(page)
     }
 
     async fn confirm(
@@ -99,7 +121,7 @@ impl Api {
         // A confirmation can be repeated as it is, and an answer for each page would only take room.
         request_key(&mut given, caller, &mut found);
         check_folder(&given.folder_id, &mut found);
-        let (key, permit) = self.enter_archive(caller, Right::View, &given.name, found).await?;
+        let (key, permit) = self.enter_archive(caller, &given.name, found).await?;
         let position = Position { runs: given.next_run, changes: given.next_change };
         // A call that would be rejected stays out of the log.
         let stored = self.0.replica.read(|state| {
@@ -152,7 +174,14 @@ impl Api {
     ) -> Result<(), ApiError> {
         let mut found = Violations::default();
         let request = request_key(&mut given, caller, &mut found);
-        let (key, permit) = self.enter_archive(caller, Right::Edit, &given.name, found).await?;
+        let (key, mut permit) = self.enter_archive(caller, &given.name, found).await?;
+        let is_own = |archive: &Archive| !archive.creator.is_empty() && archive.creator == caller.name();
+        // A repeated request finds the archive gone, and gets its first answer.
+        if !self.0.replica.read(|state| state.archive(&key).is_some_and(is_own))
+            && !self.has_answered(request.as_ref())
+        {
+            permit = caller.may_on(Right::Edit, namespace_of(&key))?;
+        }
         let name = ObjectName::Archive(key);
         if given.validate_only {
             return Ok(self.0.replica.read(|state| state.deletable(&name, None).map(drop))?);
@@ -161,18 +190,16 @@ impl Api {
         self.propose(&permit, self.0.clock.now(), request, action).await.map(drop)
     }
 
-    /// Reads the name of an archive, judges the caller's right on its namespaces, and waits for a fresh state.
+    /// Reads the name of an archive, checks that the caller may view its namespaces, and waits for a fresh state.
     async fn enter_archive(
         &self,
         caller: &Caller,
-        needs: Right,
         name: &str,
         mut found: Violations,
     ) -> Result<(ScheduleKey, Permit), ApiError> {
         let key = found.take("name", names::parse_archive(name, self.name_max()));
         let key = found.or(key)?;
-        let namespace = (key.namespace != ALL_NAMESPACES).then_some(key.namespace.as_str());
-        let permit = caller.may_on(needs, namespace)?;
+        let permit = caller.may_on(Right::View, namespace_of(&key))?;
         self.barrier(&permit, Freshness::Linearizable).await?;
         self.needs(Feature::Archives, "archive")?;
         // A reader that skipped the changes of the cluster would lose them without a gap.
@@ -201,6 +228,11 @@ impl Api {
     }
 }
 
+/// The namespace of an archive. `None` stands for all.
+fn namespace_of(key: &ScheduleKey) -> Option<&str> {
+    (key.namespace != ALL_NAMESPACES).then_some(key.namespace.as_str())
+}
+
 fn check_folder(id: &str, found: &mut Violations) {
     if !FOLDER_ID_BYTES.contains(&id.len()) {
         found.add("folder_id", "must be a random text of 16 to 64 bytes");
@@ -221,10 +253,10 @@ impl Reader {
         let runs = self.read(state, archive, "runs", records::runs(state, archive, from.runs), &mut parts);
         let changes =
             self.read(state, archive, "audit", records::changes(state, archive, from.changes), &mut parts);
-        let end = state.end_of_archives();
+        let end = records::end(state, archive);
         pb::ArchivePage {
             parts,
-            next_run: runs.unwrap_or(end.runs.max(archive.first_entry)),
+            next_run: runs.unwrap_or(end.runs),
             next_change: changes.unwrap_or(end.changes),
             caught_up: runs.is_none() && changes.is_none(),
             today: day_of(self.now),

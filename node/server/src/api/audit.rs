@@ -229,7 +229,7 @@ impl Api {
                 (method, self.0.replica.read(name).unwrap_or_default())
             }
             // Each export confirms, and an entry would give the next export something to confirm.
-            Action::ConfirmArchive { .. } => return None,
+            Action::ReadArchive { .. } | Action::ConfirmArchive { .. } => return None,
             Action::ResumeCluster => ("ResumeCluster", super::cluster::CLUSTER.to_owned()),
             Action::RaiseFeatureLevel(level) => {
                 ("RaiseFeatureLevel", crate::leader::upgrade::level_name(*level))

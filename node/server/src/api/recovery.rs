@@ -80,9 +80,10 @@ impl Api {
     ) -> Result<pb::ResumeClusterResponse, ApiError> {
         let permit = caller.administers()?;
         self.barrier(&permit, Freshness::Linearizable).await?;
+        let has_archive = self.0.replica.read(State::has_archive_set_back);
         let answer = |before: Recovery| pb::ResumeClusterResponse {
             was_paused: before.is_paused,
-            had_gone_back: before.set_back.is_some(),
+            had_gone_back: before.set_back.is_some() || has_archive,
         };
         let foreseen = answer(self.0.replica.read(State::recovery));
         // Only a cluster of feature level 9 has anything to resume.

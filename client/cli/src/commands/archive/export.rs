@@ -15,7 +15,7 @@ use crate::commands::Context;
 use crate::commands::cluster::series;
 use crate::exit::{Exit, Failure};
 use crate::output::view::Instant as Time;
-use crate::output::warning;
+use crate::output::{prose, warning};
 
 /// Time between two looks for new records, and between two tries while the cluster is away.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -176,6 +176,10 @@ async fn registered(
                 _other => failure(error),
             })?;
             folder.set_source(Source::Archive(name.clone()))?;
+            prose(&format!(
+                "Retention now waits for archive {id}: export it regularly, or end it with `belfry archive delete {id} -N {}`.",
+                super::namespace(context)
+            ));
             Ok(name)
         }
     }
@@ -202,7 +206,7 @@ fn failure(error: ClientError) -> Failure {
         ClientError::NotFound(_) => Failure::new(
             Exit::NotFound,
             format!(
-                "{error}: it was deleted, or this is another cluster; to begin a new archive, export into a new folder"
+                "{error}: it was deleted, or this is another cluster or a copy from before the archive began; to begin a new archive, export into a new folder"
             ),
         ),
         other => other.into(),
@@ -222,7 +226,7 @@ impl Tally {
                     [&gap.start_time, &gap.end_time].map(|at| Time::of(at.as_ref()).unwrap_or(Time(0)));
                 let cause = match gap.count {
                     Some(count) => format!("retention has dropped up to {count} record(s)"),
-                    None => "the cluster was restored from a snapshot".to_owned(),
+                    None => "the cluster was restored, or went back in time".to_owned(),
                 };
                 warning(&format!("the folder {} has a gap from {from} to {until}: {cause}", part.track));
             }

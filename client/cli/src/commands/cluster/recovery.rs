@@ -39,7 +39,7 @@ pub(super) async fn resume(context: &Context, check: &CheckArgs) -> Result<(), F
         }
         (false, true, true) => "the warning about the set-back would end",
         (false, true, false) => {
-            "the warning has ended: `belfry report` shows the periods that are possibly done"
+            "the warning has ended: `belfry report` shows any periods that are possibly done"
         }
     });
     check.remark("changed");

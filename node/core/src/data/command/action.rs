@@ -245,6 +245,17 @@ pub enum Action {
         folder: ArcStr,
         /// The caller may view the changes of the cluster.
         by_administrator: bool,
+        /// The caller. Empty below feature level 10.
+        creator: ArcStr,
+    },
+    /// Lets a folder read all records so far (ARCHIVE-3). Feature level 10.
+    ReadArchive {
+        /// The name of its archive.
+        key: ScheduleKey,
+        /// Its id.
+        folder: ArcStr,
+        /// The first records that it lacks.
+        position: Position,
     },
     /// Lets retention drop the records that an archive has written. Feature level 9.
     ConfirmArchive {
@@ -307,6 +318,7 @@ impl Action {
             | Action::Repair { .. }
             | Action::Declare(_)
             | Action::RegisterArchive { .. }
+            | Action::ReadArchive { .. }
             | Action::ConfirmArchive { .. }
             | Action::NoteSetBack(_)
             | Action::ResumeCluster

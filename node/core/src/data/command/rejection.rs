@@ -4,7 +4,7 @@ use arcstr::ArcStr;
 use thiserror::Error;
 
 use crate::data::account::TOKENS_MAX;
-use crate::data::archive::{ARCHIVED_NAMESPACES_MAX, ARCHIVES_MAX};
+use crate::data::archive::{ARCHIVED_NAMESPACES_MAX, ARCHIVES_IN_ALL_MAX, ARCHIVES_MAX};
 use crate::data::chain::ChainProblem;
 use crate::data::channel::CHANNELS_MAX;
 use crate::data::coverage::PeriodKind;
@@ -203,7 +203,7 @@ pub enum Rejection {
     },
     /// The namespace has as many archives as it may.
     #[error(
-        "there is no room for an archive of namespace {namespace}: delete one; {ARCHIVED_NAMESPACES_MAX} namespaces can have {ARCHIVES_MAX} each"
+        "there is no room for an archive of namespace {namespace}: delete one; an account can begin {ARCHIVES_MAX} there, and {ARCHIVED_NAMESPACES_MAX} namespaces can have {ARCHIVES_IN_ALL_MAX} each"
     )]
     TooManyArchives {
         /// The namespace.

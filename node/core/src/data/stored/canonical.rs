@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use super::records::Record;
 use crate::data::account::Session;
 use crate::data::answer::Subject;
-use crate::data::archive::Archive;
+use crate::data::archive::{Archive, Gap};
 use crate::data::backfill::{Backfill, BackfillScope, BackfillState};
 use crate::data::chain::Judgement;
 use crate::data::change::{Change, Choices, Details, Note};
@@ -124,6 +124,15 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                     out.signed(set_back.from.map_or(i64::MIN, |at| at.0))
                         .signed(set_back.until.0)
                         .number(set_back.doubled)
+                        .unless_default(100, set_back.seen_at, instant)
+                })
+            })
+            .unless_default(100, totals.standstills.as_slice(), |out, all| {
+                all.iter().fold(out.number(all.len() as u64), |out, it| {
+                    instant(out.signed(it.dated_at.0), it.due_at)
+                        .signed(it.until.0)
+                        .number(it.term)
+                        .number(it.token.0)
                 })
             })
             .unless_default(70, totals.dated_at, instant)
@@ -302,14 +311,26 @@ fn write_late_work(out: Canonical, work: LateWork) -> Canonical {
 fn write_archive(out: Canonical, archive: &Archive) -> Canonical {
     let out = out.text(&archive.folder).number(archive.has_cluster.into()).number(archive.first_entry);
     let out = out.option(archive.lost_at, |out, at| out.signed(at.0));
-    [archive.runs, archive.changes].into_iter().fold(out, |out, track| {
-        out.number(track.next).option(track.gap, |out, gap| {
+    let write_gap = |out: Canonical, gap: Option<Gap>| {
+        out.option(gap, |out, gap| {
             out.number(gap.sequence)
                 .option(gap.count, Canonical::number)
                 .signed(gap.from.0)
                 .signed(gap.until.0)
         })
-    })
+    };
+    let out = [archive.runs, archive.changes].into_iter().fold(out, |out, track| {
+        write_gap(out.number(track.next), track.gap)
+            .unless_default(100, track.shift, Canonical::number)
+            .unless_default(101, track.seam, write_gap)
+    });
+    out.unless_default(102, archive.creator.as_str(), Canonical::text)
+        .unless_default(103, archive.read_until, |out, read| {
+            out.option(read, |out, read| out.number(read.runs).number(read.changes))
+        })
+        .unless_default(104, archive.set_back, |out, lost| {
+            out.option(lost, |out, lost| out.signed(lost.start.0).signed(lost.end.0))
+        })
 }
 
 fn write_details(out: Canonical, Details { mode, work, release, choices }: &Details) -> Canonical {

@@ -13,7 +13,7 @@ use crate::data::change::Change;
 use crate::data::chores::Chores;
 use crate::data::ids::{ObjectId, RunId, ScheduleId, UnixMillis};
 use crate::data::object::Object;
-use crate::data::recovery::Recovery;
+use crate::data::recovery::{Recovery, Standstill};
 use crate::data::run::{Report, Run};
 use crate::data::schedule::Schedule;
 use crate::data::zones::ZoneData;
@@ -177,6 +177,8 @@ pub struct Totals {
     pub chores: Chores,
     /// The last snapshot, and the state of a recovery.
     pub recovery: Recovery,
+    /// The last standstills, oldest first.
+    pub standstills: Vec<Standstill>,
 }
 
 /// The restore that made a cluster (RESTORE-6).
@@ -205,6 +207,7 @@ impl Default for Totals {
             dated_at: None,
             chores: Chores::default(),
             recovery: Recovery::default(),
+            standstills: Vec::new(),
         }
     }
 }

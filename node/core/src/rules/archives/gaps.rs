@@ -54,6 +54,8 @@ impl State {
         if !self.has_archives() {
             return;
         }
+        // Their step, `cluster resume`, would end the pause of a restore.
+        self.acknowledge_archives();
         let totals = self.totals_mut();
         totals.next_entry = counter_after_restore(totals.next_entry, now);
         let change = totals.next_change;
@@ -64,6 +66,23 @@ impl State {
             archive.runs.lose(gap);
             archive.changes.lose(Gap { sequence: change, ..gap });
         }
+    }
+
+    /// Reports whether the folder of an archive has seen a lost history, and no person has acknowledged that.
+    pub fn has_archive_set_back(&self) -> bool {
+        self.archives_set_back().next().is_some()
+    }
+
+    /// Ends the causes of those archives.
+    pub(crate) fn acknowledge_archives(&mut self) {
+        for id in self.archives_set_back().collect::<Vec<_>>() {
+            self.archive_mut(id).set_back = None;
+        }
+    }
+
+    fn archives_set_back(&self) -> impl Iterator<Item = ObjectId> {
+        let all = self.archives.by_namespace.values().flatten().copied();
+        all.filter(|id| self.objects[id].archive().is_some_and(|archive| archive.set_back.is_some()))
     }
 
     /// Dates a loss, which is no older than its record.

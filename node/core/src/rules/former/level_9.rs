@@ -19,6 +19,16 @@ impl Step<'_> {
 }
 
 impl State {
+    /// Reports whether the folder of an archive goes on from any position that the cluster has reached.
+    pub(crate) fn trusts_counts_of_folders(&self) -> bool {
+        !self.has(Feature::ArchiveSeams)
+    }
+
+    /// Reports whether the state keeps neither its standstills nor the last known moment of a lost history.
+    pub(crate) fn forgets_standstills(&self) -> bool {
+        !self.has(Feature::Standstills)
+    }
+
     /// Reports whether a killed attempt is a plain failure, and a trigger says nothing of owed periods.
     pub(crate) fn overlooks_signs(&self) -> bool {
         !self.has(Feature::SignsOfWork)

@@ -80,6 +80,7 @@ impl State {
     /// Equal states and equal commands give equal results, on every node and for ever (APPLY-1). No request
     /// of a client can make it panic.
     pub fn apply(&mut self, at: LogPosition, command: Command) -> Applied {
+        let standstill = self.standstill_until(at.term, command.now);
         let mut step = Step::new(self, at, command.now);
         step.budget = step.state.batch_of(&command.action);
         let mut outcome = step.answer_once(command.request, command.note, command.action);
@@ -88,7 +89,7 @@ impl State {
             _makes_no_rows => step.follow_chains(&mut FireTally::default()),
         }
         step.forget_leaving();
-        step.note_date();
+        step.note_date(standstill);
         step.enter_changed_rows();
         if let Some(error) = step.left_out {
             outcome = Err(error);

@@ -4,19 +4,32 @@
 //!   those of the lost history.
 //! - SETBACK-2: a run of the lost time that has begun again before that moment is marked as done twice.
 
+use std::time::Duration;
+
 use super::restoration::Instant;
 use crate::data::command::Outcome;
 use crate::data::coverage::Window;
 use crate::data::ids::{FencingToken, UnixMillis};
-use crate::data::recovery::{LostHistory, Recovery, SetBack};
+use crate::data::recovery::{LostHistory, Recovery, SetBack, Standstill};
 use crate::data::run::{Ending, Reason, Run, Series, Trigger};
 use crate::rules::{State, Step};
+
+/// Shortest wait of an instant that counts. An election takes a second or two.
+const STANDSTILL_MIN: Duration = Duration::from_secs(5);
+
+/// Number of the standstills that are kept. The nodes may restart several times before an executor brings its proof.
+const STANDSTILLS_MAX: usize = 32;
 
 impl Step<'_> {
     /// Upholds SETBACK-1.
     pub(crate) fn note_set_back(&mut self, lost: &LostHistory) -> Outcome {
         if self.state.last_restore().map(|restore| restore.at) != lost.expected {
-            return self.change_recovery(|_| {});
+            // A further executor may have seen more of the same history.
+            return self.change_recovery(|recovery| {
+                if let Some(SetBack { seen_at: Some(seen_at), until, .. }) = &mut recovery.set_back {
+                    *seen_at = lost.seen_at.min(*until).max(*seen_at);
+                }
+            });
         }
         // The clock of the lost history may have been ahead, so its time does not date this restore.
         let restored_at = self.now.max(lost.restored_at.map_or(self.now, UnixMillis::next));
@@ -32,10 +45,15 @@ impl Step<'_> {
         let doubled = self.mark_begun_again(since, lost.seen_at);
         self.enter_rows_ended_after(since);
         let from = (lost.from <= lost.seen_at).then_some(lost.from);
+        let seen_at = (!self.state.forgets_standstills()).then_some(lost.seen_at);
         self.change_recovery(|recovery| {
-            let former = recovery.set_back.unwrap_or(SetBack { from, until, doubled: 0 });
-            recovery.set_back =
-                Some(SetBack { from: former.from.min(from), until, doubled: former.doubled + doubled });
+            let former = recovery.set_back.unwrap_or(SetBack { from, until, doubled: 0, seen_at });
+            recovery.set_back = Some(SetBack {
+                from: former.from.min(from),
+                until,
+                doubled: former.doubled + doubled,
+                seen_at: former.seen_at.max(seen_at),
+            });
         })
     }
 
@@ -77,6 +95,7 @@ impl Step<'_> {
     /// Ends RESTORE-7, and the cause of a set-back. A lost history whose clock was ahead keeps no later instant from running.
     pub(crate) fn resume_cluster(&mut self) -> Outcome {
         let now = self.now;
+        self.state.acknowledge_archives();
         if self.state.recovery().set_back.is_some_and(|set_back| set_back.until > now) {
             self.state.totals_mut().restored_until = Some(now);
         }
@@ -105,6 +124,37 @@ impl State {
     #[inline]
     pub fn recovery(&self) -> Recovery {
         self.totals.recovery
+    }
+
+    /// The last standstills that have ended, oldest first.
+    pub fn standstills(&self) -> &[Standstill] {
+        &self.totals.standstills
+    }
+
+    /// The standstill that a change in this term at `now` would end.
+    #[inline]
+    pub fn standstill_until(&self, term: u64, now: UnixMillis) -> Option<Standstill> {
+        let dated_at = self.totals.dated_at.unwrap_or_default();
+        let latest = now.minus(STANDSTILL_MIN);
+        let waiting = if dated_at <= latest { self.due().until(latest).next() } else { None };
+        let due_at = waiting.map(|(at, _)| at.max(dated_at));
+        let is_new_term = self.totals.standstills.last().is_none_or(|last| last.term != term);
+        (is_new_term || due_at.is_some()).then(|| Standstill {
+            dated_at,
+            due_at,
+            until: now,
+            term,
+            token: self.last_token(),
+        })
+    }
+
+    pub(super) fn keep_standstill(&mut self, standstill: Standstill) {
+        if self.forgets_standstills() {
+            return;
+        }
+        let all = &mut self.totals_mut().standstills;
+        all.push(standstill);
+        all.drain(..all.len().saturating_sub(STANDSTILLS_MAX));
     }
 
     /// The last fencing token that was handed out.

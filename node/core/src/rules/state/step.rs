@@ -13,6 +13,7 @@ use crate::data::command::{Changes, Effect, Rejection, ScheduleChange};
 use crate::data::definition::Definition;
 use crate::data::feature::Feature;
 use crate::data::ids::{LogPosition, Revision, ScheduleId, UnixMillis};
+use crate::data::recovery::Standstill;
 use crate::rules::State;
 
 /// One command that is being applied.
@@ -112,12 +113,15 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Dates the state, if the command has changed a schedule or a row.
-    pub(super) fn note_date(&mut self) {
+    /// Dates the state, if the command has changed a schedule or a row. That ends a standstill.
+    pub(super) fn note_date(&mut self, standstill: Option<Standstill>) {
         if self.state.has(Feature::RestoreOrigin)
             && !(self.changes.runs.is_empty() && self.changes.schedules.is_empty())
         {
             self.state.totals_mut().dated_at = Some(self.now);
+            if let Some(standstill) = standstill {
+                self.state.keep_standstill(standstill);
+            }
         }
     }
 }

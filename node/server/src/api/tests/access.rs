@@ -180,7 +180,8 @@ fn sample(method: &str) -> Vec<u8> {
         }
         .encode_to_vec(),
         "DeleteArchive" => {
-            pb::DeleteArchiveRequest { name: format!("{parent}/archives/a"), ..Default::default() }
+            // The viewer has begun `a`, and may end it.
+            pb::DeleteArchiveRequest { name: format!("{parent}/archives/b"), ..Default::default() }
                 .encode_to_vec()
         }
         "ListArchives" => pb::ListArchivesRequest { parent, ..Default::default() }.encode_to_vec(),

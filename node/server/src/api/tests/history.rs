@@ -219,3 +219,30 @@ async fn a_history_that_another_limit_overrules_has_a_warning_at_each_write() {
     }
     alone.stop().await;
 }
+
+#[belfry_limit::test(paused)]
+async fn a_viewer_ends_its_own_archives_and_takes_no_room_from_others() {
+    let guarded = Guarded::start().await;
+    let client = |token: &str| ArchiveServiceClient::new(guarded.by(token));
+    let mut viewers = Vec::new();
+    for name in ["a", "b", "c", "d", "e"] {
+        let mut viewer = client(&guarded.account(name, &[("*", Right::View)], &[]).await);
+        let mut count = 0;
+        while records(&mut viewer, &format!("namespaces/-/archives/{name}{count}")).await.is_ok() {
+            count += 1;
+        }
+        assert_eq!(count, if name == "e" { 0 } else { 8 });
+        viewers.push(viewer);
+    }
+    records(&mut client(&guarded.statement()), "namespaces/-/archives/main").await.unwrap();
+    let deletion = pb::DeleteArchiveRequest {
+        name: "namespaces/-/archives/a0".into(),
+        request_id: "1".into(),
+        ..Default::default()
+    };
+    assert_eq!(viewers[1].delete_archive(deletion.clone()).await.unwrap_err().code(), Code::PermissionDenied);
+    for _ in 0..2 {
+        viewers[0].delete_archive(deletion.clone()).await.unwrap();
+    }
+    guarded.alone.stop().await;
+}
