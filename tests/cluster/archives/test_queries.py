@@ -6,6 +6,8 @@ It needs jq, libfaketime, and the DuckDB of install.sh.
 import csv
 import json
 import re
+import shutil
+import signal
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,9 +16,11 @@ from typing import Any
 import pytest
 
 from cluster.archives.stage import Shop, live_a_year
+from harness.python import shop as hourly
 from harness.python.checkout import ROOT
 from harness.python.cluster import NOBODY, temporary
-from harness.python.times import PATIENCE
+from harness.python.processes import end
+from harness.python.times import PATIENCE, stamp
 
 HERE = Path(__file__).parent
 GUIDE = (ROOT / "docs/history.md").read_text()
@@ -74,7 +78,12 @@ def block(beginning: str) -> str:
 
 def ask(tool: str, archive: Path, month: str) -> list[tuple[str, ...]]:
     """Runs a query of the guide for another month and folder. Gives the lines without their times."""
-    command = block(tool).replace("2026-03-25", f"2026-{month}-25").replace("history/", f"{archive.name}/")
+    return ask_about(tool, archive, "billing/schedules/payout", f"2026-{month}-25T06:00:00")
+
+
+def ask_about(tool: str, archive: Path, schedule: str, instant: str) -> list[tuple[str, ...]]:
+    command = block("gzip" if tool == "jq" else tool).replace("history/", f"{archive.name}/")
+    command = command.replace("billing/schedules/payout", schedule).replace("2026-03-25T06:00:00", instant)
     command = command.replace("duckdb", "duckdb -bail -init /dev/null -csv -noheader -nullvalue ''")
     done = subprocess.run(
         ["bash", "-ec", command], cwd=archive.parent, capture_output=True, text=True, timeout=PATIENCE
@@ -112,6 +121,56 @@ def test_a_verdict_and_a_restore_add_a_second_record(archive: Path, day: str, st
     name = f"namespaces/billing/schedules/payout/runs/2026{day}T060000Z"
     runs = [record["run"] for record in records(archive) if "run" in record]
     assert [run["state"] for run in runs if run["name"] == name] == states
+
+
+@pytest.mark.parametrize("tool", TOOLS)
+def test_a_query_reads_compressed_files_beside_plain_ones(tool: str, tmp_path: Path) -> None:
+    archive = shutil.copytree(HERE / "frozen" / FROZEN[0], tmp_path / "history")
+    expected = ask(tool, archive, "03")
+    subprocess.run(["gzip", *archive.glob("runs/*.jsonl")], check=True, timeout=PATIENCE)
+    assert ask(tool, archive, "03") == expected
+
+
+@pytest.mark.parametrize("exports_early", [True, False])
+def test_the_queries_agree_with_the_witness_after_a_set_back_of_the_whole_machine(
+    clusters: hourly.Clusters, exports_early: bool
+) -> None:
+    """The copy is of 02:00, and the lost history runs 03:00 and 04:00. No executor lives to tell."""
+    shop = hourly.Shop(clusters.new(1))
+    cluster, witness = shop.cluster, shop.witness
+    cluster.add_account("archive", "--view '*'")
+
+    def export() -> str:
+        done = cluster.call("archive export history", account="archive")
+        assert done.returncode == 0, done.stderr
+        return done.stderr
+
+    shop.work(1)
+    assert "Retention now waits" in export()
+    shop.work(2)
+    shop.copy_disks()
+    shop.work(3, 4)
+    assert export() == ""
+    end(shop.executor, signal.SIGKILL)
+    shop.set_disks_back()
+    cluster.set_clock(hourly.hour(5.5))
+    cluster.start(cluster.nodes)
+    said = export() if exports_early else ""
+    cluster.executor()
+    shop.work(6, 7)
+    assert (said + export()).count("has a gap") == 2
+
+    assert sorted(witness.instants("pay")) == [hourly.hour(number) for number in (1, 2, 3, 3, 4, 4, 5, 6, 7)]
+    for tool in TOOLS:
+        for at in hourly.hours(1, 7):
+            lines = ask_about(tool, cluster.folder / "history", "default/schedules/pay", stamp(at).rstrip("Z"))
+            events = [line[0] for line in lines]
+            assert events.count("SUCCEEDED") == witness.instants("pay").count(at), (tool, lines)
+            assert "GAP" in events or at > hourly.hour(5)
+    assert "gone back in time" in cluster.wait_for_cause("ARCHIVE_BEHIND")["text"]
+    cluster.run("cluster resume")
+    assert export() == ""
+    assert not cluster.causes()
 
 
 def test_the_guide_shows_the_answer_for_march() -> None:
