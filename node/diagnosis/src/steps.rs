@@ -241,9 +241,9 @@ pub(crate) fn widen_pool(pool: &str) -> Step {
     advice("Give the pool more slots", format!("belfry pool set {pool} --slots N"))
 }
 
-/// Fixes the token or the account of a refused executor.
+/// Points to the refused executors of a pool.
 pub(crate) fn admit_executor(pool: &str) -> Step {
-    let text = "Give the refused executor a valid token, of an account that may execute the pool";
+    let text = "Remove the cause of the refusal. The list has it for each executor";
     advice(text, format!("belfry executor list --pool {pool}"))
 }
 

@@ -10,7 +10,7 @@ import pytest
 
 from harness.python.cluster import schedule_of
 from harness.python.processes import end, freeze
-from harness.python.shop import Clusters, Shop, hour, hours, manual
+from harness.python.shop import Clusters, Shop, copy_of, hour, hours, manual
 from harness.python.times import seconds, stamp, until
 
 # Seconds for which a cluster that comes up with old work offers nothing.
@@ -75,6 +75,73 @@ def test_an_executor_that_dials_after_the_lost_hours_have_their_rows_tells_it_to
     shop.executor.send_signal(signal.SIGCONT)
     shop.cluster.wait_for_cause("WENT_BACK")
     recover(shop, "WENT_BACK")
+
+
+def test_a_proof_counts_after_further_restarts_and_names_the_lost_time(clusters: Clusters) -> None:
+    shop = lose_two_hours(clusters, 1)
+    cluster = shop.cluster
+    freeze(shop.executor)
+    cluster.start(cluster.nodes)
+    shop.wait_for_rows(6)
+    cluster.kill(cluster.nodes)
+    cluster.start(cluster.nodes)
+    shop.executor.send_signal(signal.SIGCONT)
+    text = cluster.wait_for_cause("WENT_BACK")["text"]
+    assert f"a copy of {stamp(hour(2))[:15]}" in text
+    assert f"at least until {stamp(hour(4))[:15]}" in text
+    recover(shop, "WENT_BACK")
+
+
+def test_the_alert_has_the_time_of_the_newest_mark(clusters: Clusters) -> None:
+    shop = Shop(clusters.new(1))
+    cluster, early = shop.cluster, shop.executor
+    shop.work(1)
+    shop.copy_disks()
+    shop.work(2)
+    freeze(early)
+    cluster.kill(cluster.nodes)
+    cluster.start(cluster.nodes)
+    late = cluster.executor()
+    shop.work(3)
+    freeze(late)
+    shop.set_disks_back()
+    cluster.set_clock(hour(4.5))
+    cluster.start(cluster.nodes)
+    early.send_signal(signal.SIGCONT)
+    assert f"at least until {stamp(hour(2))[:15]}" in cluster.wait_for_cause("WENT_BACK")["text"]
+    late.send_signal(signal.SIGCONT)
+    until("the later time", lambda: f"until {stamp(hour(3))[:15]}" in cluster.wait_for_cause("WENT_BACK")["text"])
+
+
+def test_an_executor_that_comes_from_a_copy_is_refused_and_harms_nobody(clusters: Clusters) -> None:
+    shop = Shop(clusters.new(1))
+    cluster, [real] = shop.cluster, shop.cluster.nodes
+    shop.work(1)
+    shop.witness.create("nightly", "--by-hand --executor-label host=away")
+    shop.copy_disks()
+    copy = cluster.add_node()
+    copy_of(real).rename(copy.data)
+    cluster.start([copy])
+    cluster.run("schedule trigger nightly")
+    visitor = cluster.executor("visitor", [f"--endpoint={copy.api},{real.api}"])
+    until("the visit", lambda: "visitor" in cluster.run(f"executor list --endpoint {copy.api}"))
+    cluster.kill([copy])
+
+    def is_refused() -> bool:
+        done = cluster.call("executor list")
+        return "visitor has worked for a second cluster" in done.stdout + done.stderr
+
+    until("the refusal", is_refused)
+    cluster.kill([real])
+    cluster.start([real])
+    until("the refusal after a restart", is_refused)
+    assert "executors/visitor" in cluster.run("audit -N - -o json")
+    end(visitor)
+    cluster.executor("visitor", ["--label=host=away"])
+    until("the trigger", lambda: shop.witness.starts("nightly"))
+    shop.work(2)
+    cluster.wait_for_clean_report()
+    shop.check_each_hour_once(2)
 
 
 def test_a_restarted_executor_waits_for_one_with_a_mark(clusters: Clusters) -> None:

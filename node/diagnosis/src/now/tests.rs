@@ -403,7 +403,7 @@ fn a_refused_executor_is_named_if_it_could_take_the_runs() {
         judge(&Facts { executors: Some(vec![refused]), ..facts(vec![waiting("a", "default", 1)]) }).remove(0)
     };
     assert!(of("command").text.ends_with("An executor is refused (account ops: the token expired)"));
-    assert!(of("command").remedy.starts_with("Give the refused executor a valid token"));
+    assert!(of("command").remedy.starts_with("Remove the cause of the refusal"));
     assert!(!format!("{:?}", of("mail")).contains("refused"));
 }
 

@@ -444,7 +444,9 @@ impl DispatchLoop {
             waiting: backlogs.collect(),
             catch_up_budget: self.dispatch.budget_left(Instant::now()).into(),
         });
-        let refused = self.shared.refused.list(self.shared.clock.now(), |pool| self.dispatch.is_in_use(pool));
+        let mut refused =
+            self.shared.refused.list(self.shared.clock.now(), |pool| self.dispatch.is_in_use(pool));
+        refused.extend(self.shared.marks.visitors.list());
         *report.lock().unwrap_or_else(PoisonError::into_inner) =
             pb::ListExecutorsResponse { executors: status, refused };
     }

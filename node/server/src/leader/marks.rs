@@ -1,14 +1,18 @@
 //! Notices a set-back by the marks that executors carry.
 //!
 //! A mark says how far the log was committed when the leader wrote it. An executor keeps its last one, and names it in each Hello.
-//! A leader whose log lacks that entry has an older copy of the data, and proposes `NoteSetBack` before it welcomes the executor.
+//! If the mark is [of a lost history](origin), the leader proposes `NoteSetBack` before it welcomes the executor. If it is of a second
+//! cluster, the leader [refuses](visitors) that executor.
 //!
 //! - MARK-1: the cluster key signs each mark. So an executor can prove a set-back, and cannot invent one.
 //! - MARK-2: a leader that a newer one has replaced signs no entry of that one, and draws no conclusion from its marks.
 //! - MARK-3: no run is offered or begun while a proof waits, nor in the first seconds of a cluster that comes up with old work. An
 //!   executor that has restarted has no mark, and must not get that work before one with a mark has dialled.
 
-use std::cmp::Ordering;
+mod origin;
+pub(super) mod visitors;
+
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -23,7 +27,9 @@ use prost::Message as _;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::outage::OUTAGE_MIN;
+use self::origin::{History, Origin, Start};
+use self::visitors::Visitors;
+use super::outage::{OUTAGE_MIN, Outage};
 use super::{EXECUTORS_DIAL_FOR, Shared};
 use crate::keyring::Keyring;
 use crate::raft::Replica;
@@ -34,69 +40,85 @@ const NUMBER_MAX: u64 = 1 << 53;
 /// Pause after a proof that could not be committed.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
+/// Longest time that an executor spends on one node after a long outage: a pause of 5 seconds, and 2 for a host that is gone.
+const DIAL_OF_NODE_MAX: Duration = Duration::from_secs(7);
+
 /// The marks of one reign.
 pub(super) struct Marks {
     keyring: Option<Keyring>,
     cluster: String,
-    term: u64,
-    /// The time at which the reign began, which tells its marks from those of others.
-    reign: u64,
-    /// The end of the log and the date of the state at that time.
-    first_index: u64,
-    dated_at: UnixMillis,
-    /// The end of the wait for executors (MARK-3).
-    offers_from: Option<Instant>,
+    start: Start,
+    wait: Option<Wait>,
     /// The newest mark, with its index. It is empty below feature level 9.
     newest: Mutex<(u64, Bytes)>,
-    /// A mark whose entry this node lacks.
+    /// A mark of a lost history.
     proof: watch::Sender<Option<Mark>>,
+    pub(super) visitors: Visitors,
 }
 
-/// The history of a leader, as far as a mark can contradict it.
-#[derive(Clone, Copy)]
-struct History {
-    restored_at: Option<i64>,
-    /// The last entry that the writer of the mark can have known.
-    index: u64,
-    /// The term of the entry that the mark names, if the log still has it.
-    term: Option<u64>,
+/// The wait for executors with marks (MARK-3).
+struct Wait {
+    since: Instant,
+    /// The time in which each executor has tried all nodes.
+    longest: Duration,
+    /// True once an executor has shown whether data is lost.
+    has_witness: AtomicBool,
 }
 
-impl History {
-    fn lacks(self, mark: &Mark) -> bool {
-        match mark.restored_unix_ms.cmp(&self.restored_at) {
-            // The cluster has dealt with that history.
-            Ordering::Less => false,
-            Ordering::Greater => true,
-            Ordering::Equal => mark.index > self.index || self.term.is_some_and(|term| term != mark.term),
-        }
+impl Wait {
+    fn is_over(&self) -> bool {
+        let has_witness = self.has_witness.load(Ordering::Relaxed);
+        self.since.elapsed() >= if has_witness { EXECUTORS_DIAL_FOR } else { self.longest }
     }
 }
 
+/// The answer to the mark of a Hello.
+pub(super) enum Heard {
+    Welcome,
+    /// A second cluster has signed it at that time.
+    Visitor(UnixMillis),
+    /// This node may not lead any more.
+    Undecided,
+}
+
 impl Marks {
-    /// The marks of a reign that begins now. `is_first` if this process has known no leader before.
+    /// The marks of a reign that begins now. `led_since` is the time at which this process first knew a leader, if it has known one.
     pub(super) fn new(
         replica: &Replica,
         keyring: Option<Keyring>,
         (term, now): (u64, UnixMillis),
-        is_first: bool,
+        led_since: Option<UnixMillis>,
     ) -> Self {
-        let (at, dated_at, has_work) = replica.read_at(|at, state| {
+        let status = replica.status();
+        let longest = DIAL_OF_NODE_MAX * u32::try_from(status.members.len()).unwrap_or(1);
+        let (start, waits) = replica.read_at(|at, state| {
+            let dated_at = state.dated_at().unwrap_or(now);
+            let audited_at = state.changes_before(u64::MAX).next().map(|(_, change)| change.at);
+            let start = Start {
+                at: now,
+                led_since: led_since.unwrap_or(now),
+                term,
+                // A leader has every committed entry, also if it has yet to apply it.
+                index: at.index.max(status.last_log_index),
+                dated_at,
+                alive_at: state.dated_at().max(audited_at).unwrap_or_default(),
+            };
+            // The first leader may have failed during its wait.
+            let is_recent = |at: UnixMillis| now.since(at.min(start.led_since)) < longest;
+            let standstill =
+                state.standstills().iter().rfind(|it| it.due_at.is_some() && is_recent(it.until));
+            let down_since = standstill.map(|it| it.dated_at).or(led_since.is_none().then_some(dated_at));
             let has_work = state.census().get("DUE") > 0 || state.due().until(now).next().is_some();
-            (at, state.dated_at().unwrap_or(now), has_work)
+            (start, has_work && down_since.is_some_and(|since| now.since(since) >= OUTAGE_MIN))
         });
-        let waits = is_first && has_work && now.since(dated_at) >= OUTAGE_MIN;
         let marks = Self {
             keyring,
             cluster: replica.cluster_id().unwrap_or_default(),
-            term,
-            reign: now.0.unsigned_abs(),
-            // A leader has every committed entry, also if it has yet to apply it.
-            first_index: at.index.max(replica.status().last_log_index),
-            dated_at,
-            offers_from: waits.then(|| Instant::now() + EXECUTORS_DIAL_FOR),
+            start,
+            wait: waits.then(|| Wait { since: Instant::now(), longest, has_witness: AtomicBool::new(false) }),
             newest: Mutex::default(),
             proof: watch::Sender::default(),
+            visitors: Visitors::default(),
         };
         marks.renew(replica, now);
         marks
@@ -104,7 +126,7 @@ impl Marks {
 
     /// Upholds MARK-3.
     pub(super) fn let_offer(&self) -> bool {
-        self.proof.borrow().is_none() && self.offers_from.is_none_or(|from| from <= Instant::now())
+        self.proof.borrow().is_none() && self.wait.as_ref().is_none_or(Wait::is_over)
     }
 
     /// Returns true if a proof waits for a higher feature level.
@@ -121,14 +143,15 @@ impl Marks {
     /// Writes a mark of the entries that are applied by now.
     pub(super) fn renew(&self, replica: &Replica, now: UnixMillis) {
         let mark = replica.read_at(|at, state| {
-            (at.term == self.term && state.has(Feature::Recovery)).then(|| Mark {
+            (at.term == self.start.term && state.has(Feature::Recovery)).then(|| Mark {
                 cluster_id: self.cluster.clone(),
                 restored_unix_ms: restored_at(state),
-                reign: self.reign,
+                reign: self.start.at.0.unsigned_abs(),
                 term: at.term,
                 index: at.index,
                 fencing_token: state.last_token().0,
                 unix_ms: now.0,
+                standstill_unix_ms: state.standstills().last().map(|it| it.until.0),
             })
         });
         let Some(mark) = mark else { return };
@@ -140,15 +163,33 @@ impl Marks {
     }
 
     /// Judges the mark of a Hello. If it proves a set-back, this returns once the cluster has dealt with that.
-    pub(super) async fn hear(&self, replica: &Replica, signed: &[u8]) {
-        let Some(mark) = self.read(signed) else { return };
-        if self.is_lost(replica, &mark).await {
-            self.proof.send_modify(|proof| {
-                *proof = proof.take().into_iter().chain([mark]).max_by_key(|mark| mark.unix_ms);
-            });
-            // The sender lives as long as this borrow.
-            let _ = self.proof.subscribe().wait_for(Option::is_none).await;
+    pub(super) async fn hear(&self, replica: &Replica, signed: &[u8], now: UnixMillis) -> Heard {
+        let Some(mark) = self.read(signed) else { return Heard::Welcome };
+        // An executor that has restarted gets a mark with its first Welcome, and that says nothing of the outage.
+        let is_witness = mark.unix_ms < self.start.led_since.0;
+        match self.origin_of(replica, &mark, now).await {
+            Origin::Known => {}
+            Origin::Lost(_) => {
+                self.proof.send_modify(|proof| {
+                    *proof = proof.take().into_iter().chain([mark]).max_by_key(|mark| mark.unix_ms);
+                });
+                // The sender lives as long as this borrow.
+                let _ = self.proof.subscribe().wait_for(Option::is_none).await;
+            }
+            Origin::SecondCluster if self.still_leads(replica).await => {
+                return Heard::Visitor(UnixMillis(mark.unix_ms));
+            }
+            Origin::SecondCluster => return Heard::Undecided,
         }
+        if let Some(wait) = &self.wait {
+            wait.has_witness.fetch_or(is_witness, Ordering::Relaxed);
+        }
+        Heard::Welcome
+    }
+
+    /// MARK-2: a majority confirms this term, after all marks that have been heard were written.
+    async fn still_leads(&self, replica: &Replica) -> bool {
+        replica.read_barrier().await.is_ok() && replica.read_at(|at, _| at.term) == self.start.term
     }
 
     /// Reads a mark of this cluster (MARK-1).
@@ -160,11 +201,43 @@ impl Marks {
         (is_sane && mark.cluster_id == self.cluster).then_some(mark)
     }
 
-    async fn is_lost(&self, replica: &Replica, mark: &Mark) -> bool {
+    async fn origin_of(&self, replica: &Replica, mark: &Mark, now: UnixMillis) -> Origin {
         let term = replica.term_of(mark.index).await;
-        let (applied, restored_at) = replica.read_at(|at, state| (at.index, restored_at(state)));
-        let index = if mark.reign == self.reign { applied } else { self.first_index };
-        History { restored_at, index, term }.lacks(mark)
+        replica.read_at(|at, state| {
+            let standstills: Vec<_> = state
+                .standstills()
+                .iter()
+                .copied()
+                .chain(state.standstill_until(self.start.term, now))
+                .collect();
+            let history = History {
+                start: self.start,
+                now,
+                restored_at: restored_at(state),
+                applied_index: at.index,
+                term,
+                standstills: &standstills,
+            };
+            // A later mark of a history that is known to be lost corrects the time in the alert.
+            let set_back = state.recovery().set_back.and_then(|it| Some(it.seen_at?.next()..=it.until));
+            if set_back.is_some_and(|unseen| unseen.contains(&UnixMillis(mark.unix_ms)))
+                && let lost @ Origin::Lost(_) =
+                    (History { restored_at: mark.restored_unix_ms, ..history }).origin_of(mark)
+            {
+                return lost;
+            }
+            // Below feature level 9 a proof halts the cluster. Only runs that could begin again are worth that.
+            let is_harmless = !state.has(Feature::Recovery) && mark.fencing_token <= state.last_token().0;
+            match history.origin_of(mark) {
+                Origin::Lost(_) if is_harmless => Origin::SecondCluster,
+                // A state without standstills shows an earlier outage by its rows.
+                Origin::SecondCluster if !is_harmless && !state.has(Feature::Standstills) => {
+                    Outage::around(state, UnixMillis(mark.unix_ms))
+                        .map_or(Origin::SecondCluster, |it| Origin::Lost(it.from))
+                }
+                origin => origin,
+            }
+        })
     }
 
     fn with_signer<T>(&self, work: impl FnOnce(&Signer) -> T) -> T {
@@ -198,14 +271,16 @@ pub(super) async fn run(shared: Arc<Shared>) {
 /// Returns true once the state knows of the set-back that a mark proves.
 async fn settle(shared: &Shared, mark: &Mark, has_warned: &mut bool) -> bool {
     let Shared { replica, marks, .. } = shared;
-    // MARK-2: a majority has confirmed this term after the mark was written.
-    if replica.read_barrier().await.is_err() || replica.read_at(|at, _| at.term) != marks.term {
+    if !marks.still_leads(replica).await {
         return false;
     }
     let (expected, has_rule) = replica.read(|state| (restored_at(state), state.has(Feature::Recovery)));
-    if !marks.is_lost(replica, mark).await {
-        return true;
-    }
+    let from = match marks.origin_of(replica, mark, shared.clock.now()).await {
+        Origin::Known => return true,
+        Origin::Lost(from) => from,
+        // A proof has waited for the feature level until it is too old to be one.
+        Origin::SecondCluster => marks.start.dated_at,
+    };
     if !has_rule {
         if !std::mem::replace(has_warned, true) {
             tracing::error!(
@@ -215,38 +290,26 @@ async fn settle(shared: &Shared, mark: &Mark, has_warned: &mut bool) -> bool {
         }
         return false;
     }
+    let is_news = mark.restored_unix_ms >= expected;
     let lost = LostHistory {
         cluster: marks.cluster.as_str().into(),
-        expected: expected.map(UnixMillis),
+        expected: expected.min(mark.restored_unix_ms).map(UnixMillis),
         restored_at: mark.restored_unix_ms.map(UnixMillis),
-        from: marks.dated_at,
+        from,
         seen_at: UnixMillis(mark.unix_ms),
         token: FencingToken(mark.fencing_token),
     };
     let action = Action::NoteSetBack(Box::new(lost));
     let note = Note { method: "NoteSetBack".into(), resource: "cluster".into(), ..Note::default() };
-    let command = Command { now: shared.clock.now(), request: None, note: Some(note), action };
+    let command = Command { now: shared.clock.now(), request: None, note: is_news.then_some(note), action };
     let Some(Outcome::Recovery(_)) = shared.propose("set-back", &command).await else { return false };
+    if !is_news {
+        return true;
+    }
     tracing::error!(
-        copy_of = belfry_timing::format_time(marks.dated_at.0),
+        copy_of = belfry_timing::format_time(from.0),
         seen_at = belfry_timing::format_time(mark.unix_ms),
         "the cluster went back in time: the work since the copy counts as possibly done; see `belfry report`"
     );
     true
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_history_lacks_later_entries_and_those_of_other_terms() {
-        let own = History { restored_at: Some(50), index: 10, term: None };
-        let mark = |restored, index| Mark { restored_unix_ms: restored, index, term: 3, ..Mark::default() };
-        assert!(!own.lacks(&mark(Some(50), 10)) && own.lacks(&mark(Some(50), 11)));
-        assert!(!History { term: Some(3), ..own }.lacks(&mark(Some(50), 9)));
-        assert!(History { term: Some(4), ..own }.lacks(&mark(Some(50), 9)), "the copy has caught up");
-        assert!(!own.lacks(&mark(None, 99)), "that set-back is known");
-        assert!(own.lacks(&mark(Some(51), 1)), "the cluster went back to before its last set-back");
-    }
 }

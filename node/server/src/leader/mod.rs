@@ -248,20 +248,21 @@ impl Leader {
     /// Runs a reign whenever this node leads, until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let mut leadership = self.replica.leadership();
-        let mut has_known_leader = false;
+        let mut led_since = None;
         loop {
             let own = self.replica.node_id().0;
             let (term, leader) = match &*leadership.borrow_and_update() {
                 Leadership::Leader { term } => (Some(*term), Some(own)),
                 Leadership::Follower { leader } => (None, leader.as_ref().map(|(id, _)| id.0)),
             };
-            self.with_elections(|elections| elections.note(self.clock.now(), own, leader));
+            let now = self.clock.now();
+            self.with_elections(|elections| elections.note(now, own, leader));
             if let Some(term) = term {
                 tracing::info!(term, "leading: schedules fire from here");
-                self.reign(term, !has_known_leader, &mut leadership, &stop).await;
+                self.reign(term, led_since, &mut leadership, &stop).await;
                 tracing::info!(term, "no longer leading");
             }
-            has_known_leader |= leader.is_some();
+            led_since = led_since.or(leader.and(Some(now)));
             if stop.is_cancelled() {
                 return;
             }
@@ -273,11 +274,11 @@ impl Leader {
         }
     }
 
-    /// Runs one reign to its end. `is_first` if this process has known no leader before.
+    /// Runs one reign to its end. `led_since` is the time at which this process first knew a leader, if it has known one.
     async fn reign(
         &self,
         term: u64,
-        is_first: bool,
+        led_since: Option<UnixMillis>,
         leadership: &mut watch::Receiver<Leadership>,
         stop: &CancellationToken,
     ) {
@@ -293,7 +294,7 @@ impl Leader {
             tracing::warn!("{}", outage.text());
             *self.outage.lock().unwrap_or_else(PoisonError::into_inner) = Some(outage);
         }
-        let marks = marks::Marks::new(&self.replica, self.keyring.clone(), (term, now), is_first);
+        let marks = marks::Marks::new(&self.replica, self.keyring.clone(), (term, now), led_since);
         let (reign, mut tasks) = self.begin_reign(term, marks, is_new);
         self.reign.send_replace(Some(reign.clone()));
         let task_ended = tokio::select! {

@@ -31,9 +31,10 @@ use super::dispatch_loop::Event;
 use super::expiry;
 use super::hello::NAME_BYTES_MAX;
 use super::latest_notes::{Progress, lease_of};
+use super::marks::{Heard, visitors};
 use super::questions::Answers;
 use super::refused::{self, Refusal};
-use super::{Declarations, Leader, Reign};
+use super::{Declarations, Leader, Reign, Shared};
 use crate::access::{Caller, Guard, Purpose};
 use crate::errors::{self, ApiError};
 
@@ -187,9 +188,20 @@ async fn hello(
         note_refusal(reign, caller, pb::ExecutorStatus { pool: pool.into(), ..Default::default() }, &denied);
         return Err(ApiError::from(denied).into());
     }
-    let heard = reign.ended.run_until_cancelled(reign.shared.marks.hear(&reign.shared.replica, &hello.mark));
-    if !matches!(tokio::time::timeout(HELLO_TIMEOUT, heard).await, Ok(Some(()))) {
-        return Err(ApiError::DialAgain.status());
+    let Shared { marks, replica, clock, .. } = &*reign.shared;
+    let heard = reign.ended.run_until_cancelled(marks.hear(replica, &hello.mark, clock.now()));
+    match tokio::time::timeout(HELLO_TIMEOUT, heard).await.ok().flatten() {
+        Some(Heard::Welcome) => {}
+        Some(Heard::Visitor(signed_at)) => {
+            let executor = pb::ExecutorStatus {
+                executor_id: caller.executor_id(pool, hello.executor_id),
+                display_name: clipped(hello.display_name, NAME_BYTES_MAX),
+                pool: pool.into(),
+                ..Default::default()
+            };
+            return Err(visitors::refuse(&reign.shared, caller, executor, signed_at).await);
+        }
+        Some(Heard::Undecided) | None => return Err(ApiError::DialAgain.status()),
     }
     let gone = reign.ended.child_token();
     let counts = gone.clone().drop_guard();

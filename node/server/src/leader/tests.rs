@@ -47,7 +47,7 @@ fn shared(replica: Replica) -> Shared {
         retention: config::Config::default().retention(),
     };
     Shared {
-        marks: super::marks::Marks::new(&replica, None, (1, true_clock().now()), false),
+        marks: super::marks::Marks::new(&replica, None, (1, true_clock().now()), Some(true_clock().now())),
         held_level: Default::default(),
         replica,
         clock: true_clock(),

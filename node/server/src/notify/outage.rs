@@ -14,8 +14,11 @@ pub(super) fn report(memory: &mut ChannelMemory, uid: u64, outage: &Outage) -> b
     memory.outbox.push(Notice {
         text: outage.text(),
         since_unix_ms: outage.from.0,
-        next_step: "Schedules fire again. Check that the missed work gets done: `belfry report -N -`"
-            .to_owned(),
+        next_step: format!(
+            "Schedules fire again. If the nodes came back from a backup and all executors have restarted, Belfry cannot notice \
+             that, and runs this time a second time. Check its work: `belfry report -N - --from {}`",
+            belfry_timing::format_time(outage.from.0)
+        ),
         ..outbox::single(Kind::Outage, format!("{uid}-{}-outage", outage.until.0), outage.until)
     });
     true

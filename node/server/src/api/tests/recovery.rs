@@ -15,8 +15,13 @@ use super::*;
 
 /// Dials with a mark. Returns the mark of the Welcome.
 async fn dial(guarded: &Guarded, token: &str, mark: Vec<u8>) -> Vec<u8> {
+    try_to_dial(guarded, token, mark).await.unwrap()
+}
+
+async fn try_to_dial(guarded: &Guarded, token: &str, mark: Vec<u8>) -> Result<Vec<u8>, Status> {
     let hello = pb::Hello {
         executor_id: "E".into(),
+        display_name: "web-1".into(),
         pool: "team".into(),
         handlers: vec!["bill".into()],
         slots: 1,
@@ -25,8 +30,30 @@ async fn dial(guarded: &Guarded, token: &str, mark: Vec<u8>) -> Vec<u8> {
     };
     let hello = pb::ExecutorMessage { message: Some(Message::Hello(hello)) };
     let messages = tokio_stream::once(hello).chain(tokio_stream::pending());
-    let mut replies = ExecutorServiceClient::new(guarded.by(token)).session(messages).await.unwrap();
-    replies.get_mut().message().await.unwrap().unwrap().mark.into()
+    let mut replies = ExecutorServiceClient::new(guarded.by(token)).session(messages).await?;
+    Ok(replies.get_mut().message().await?.unwrap().mark.into())
+}
+
+#[belfry_limit::test(paused)]
+async fn mark_4_a_visitor_of_a_copy_is_refused_and_named_once() {
+    let guarded = Guarded::start().await;
+    let token = guarded.account("team", &[], &["team"]).await;
+    let signer = Signer::new(&guarded.keys);
+    let own = Mark::decode(signer.check(&dial(&guarded, &token, Vec::new()).await).unwrap()).unwrap();
+    let of_copy = Mark { index: own.index + 1000, term: own.term + 1, reign: own.reign + 1, ..own };
+    for _ in 0..3 {
+        let refusal = try_to_dial(&guarded, &token, signer.sign(&of_copy.encode_to_vec())).await.unwrap_err();
+        assert_eq!(refusal.code(), Code::Unavailable);
+        assert!(refusal.message().starts_with("web-1 has worked for a second cluster"), "{refusal}");
+    }
+    guarded.alone.replica().read(|state| {
+        assert_eq!(state.last_restore(), None);
+        assert_eq!(
+            state.changes_before(u64::MAX).filter(|(_, it)| it.note.resource == "executors/web-1").count(),
+            1
+        );
+    });
+    guarded.alone.stop().await;
 }
 
 #[belfry_limit::test(paused)]
@@ -37,7 +64,7 @@ async fn mark_1_an_executor_proves_a_set_back_and_cannot_invent_one() {
     let signer = Signer::new(&guarded.keys);
     let own = dial(&guarded, &token, Vec::new()).await;
     let mark = Mark::decode(signer.check(&own).unwrap()).unwrap();
-    let later = Mark { index: mark.index + 1000, fencing_token: 1 << 50, reign: 1, ..mark };
+    let later = Mark { index: mark.index + 1000, fencing_token: 1 << 50, ..mark };
     let foreign = Mark { cluster_id: "another".into(), ..later.clone() }.encode_to_vec();
     let later = later.encode_to_vec();
     let before = seen();
