@@ -92,7 +92,7 @@ part licences '.ci/deny' '.ci/deny deny.toml Cargo.lock *Cargo.toml'
 
 with build nightly fresh-cases 'cargo test --workspace --locked --no-fail-fast --tests'
 nightly fresh-seeds '"$(tests/harness/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 1000 --minutes 10'
-nightly slow-disks '"$(tests/harness/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 12 --slow'
+nightly slow-disks '"$(tests/harness/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 13 --slow'
 nightly fresh-lives '"$(tests/harness/program.sh lives)" --from "$BELFRY_TEST_SEED" --seeds 10000'
 with planted-sim nightly planted-in-clusters 'tests/simulated/sim/mutations/run'
 with planted-lives nightly planted-in-lives 'tests/simulated/lives/mutations/run'

@@ -16,7 +16,7 @@ use belfry_server::store::{
 };
 use futures_util::future::BoxFuture;
 use tempfile::TempDir;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use crate::chance::Chance;
 
@@ -48,6 +48,8 @@ struct Pace {
     full: AtomicBool,
     /// True if the disk was full at some time since a process opened it.
     was_full: AtomicBool,
+    /// True while no sync ends.
+    hangs: watch::Sender<bool>,
 }
 
 /// The longest sync of a healthy disk.
@@ -57,6 +59,13 @@ impl Pace {
     fn sync(&self) -> Duration {
         let max = self.sync_ms_max.load(Ordering::Relaxed);
         self.chance().millis(self.sync_ms_min.load(Ordering::Relaxed)..max + 1)
+    }
+
+    /// Waits for this time, and for the end of a hang.
+    async fn take(&self, time: Duration) {
+        tokio::time::sleep(time).await;
+        // The sender lives as long as this call.
+        let _ = self.hangs.subscribe().wait_for(|hangs| !hangs).await;
     }
 
     fn chance(&self) -> MutexGuard<'_, Chance> {
@@ -79,6 +88,7 @@ impl SimDisk {
                 sync_ms_max: AtomicU64::new(SYNC_MS_MAX),
                 full: AtomicBool::new(false),
                 was_full: AtomicBool::new(false),
+                hangs: watch::Sender::default(),
             }),
             folder: tempfile::tempdir()?,
         })
@@ -102,6 +112,11 @@ impl SimDisk {
     pub fn set_sync(&self, each: Duration) {
         self.set_sync_max(Some(each));
         self.pace.sync_ms_min.store(self.pace.sync_ms_max.load(Ordering::Relaxed), Ordering::Relaxed);
+    }
+
+    /// Lets no sync end, as on a volume that has lost its server, or ends that.
+    pub fn set_hanging(&self, hangs: bool) {
+        self.pace.hangs.send_replace(hangs);
     }
 
     /// Returns true if the disk was full at some time since the present process opened it. A store that has
@@ -160,6 +175,14 @@ impl SimDisk {
             checkpoint.replace(head, &mut stored.blocks()?)?;
         }
         Ok(DiskCopy { log: lock(&self.log).copy(), checkpoint })
+    }
+
+    /// A second disk with the durable content and the identity of this one.
+    pub fn cloned(&self, seed: u64, node: u64) -> io::Result<Self> {
+        let clone = Self::new(seed, node)?;
+        clone.set_back(self.copy()?);
+        *lock(&clone.identity) = lock(&self.identity).clone();
+        Ok(clone)
     }
 
     /// Puts an older copy of this disk in its place. No process runs on its host.
@@ -222,7 +245,7 @@ async fn sync_for_ever(log: Arc<MemoryLog>, pending: Arc<Pending>, pace: Arc<Pac
             if count == 0 {
                 break;
             }
-            tokio::time::sleep(pace.sync()).await;
+            pace.take(pace.sync()).await;
             pending.count.fetch_sub(count, Ordering::Relaxed);
             log.release(count);
         }
@@ -286,9 +309,9 @@ struct SlowCalls(Arc<Pace>);
 
 impl OffloadPort for SlowCalls {
     fn run(&self, call: DiskCall) -> BoxFuture<'static, io::Result<()>> {
-        let wait = self.0.sync();
+        let (pace, wait) = (self.0.clone(), self.0.sync());
         Box::pin(async move {
-            tokio::time::sleep(wait).await;
+            pace.take(wait).await;
             call();
             Ok(())
         })

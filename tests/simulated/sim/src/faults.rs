@@ -2,6 +2,7 @@
 //! simulation.
 
 mod set_back;
+mod visit;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use crate::restore;
 use crate::seeds::Workload;
 
 /// Every kind of fault, and of change of members. A set of seeds must have seen all of them.
-pub const KINDS: [&str; 24] = [
+pub const KINDS: [&str; 26] = [
     "away",
     "crash",
     "crash_lost_writes",
@@ -44,6 +45,8 @@ pub const KINDS: [&str; 24] = [
     "retired",
     "restore",
     "set_back",
+    "hung_disk",
+    "visitor_refused",
 ];
 
 /// The shortest delay of a message, in milliseconds.
@@ -105,7 +108,7 @@ struct Blow {
 type Strike = fn(&mut Faults, &mut Sim<'_>, Blow);
 
 /// The faults, each with its share of the draws. An edit changes what every seed does.
-const BLOWS: [(u64, Strike); 19] = [
+const BLOWS: [(u64, Strike); 20] = [
     (1, Faults::crash_one),
     (2, Faults::crash_with_unsynced),
     (1, Faults::crash_all),
@@ -115,6 +118,7 @@ const BLOWS: [(u64, Strike); 19] = [
     (1, Faults::hold_messages),
     (1, Faults::slow_link),
     (1, Faults::slow_disk),
+    (1, Faults::hang_disk),
     (1, Faults::fill_disk),
     (1, Faults::skew_clock),
     (1, Faults::jump_clock),
@@ -143,6 +147,7 @@ pub struct Faults {
     power_cut_at: Option<Duration>,
     disaster: Option<Disaster>,
     set_back: Option<set_back::Stage>,
+    visit: Option<visit::Stage>,
     /// The processes that were told to end or were replaced, each as its host and its number there.
     ending: Vec<(String, u64)>,
     workload: Workload,
@@ -159,6 +164,8 @@ impl Faults {
             disaster: restores.then(|| Disaster::Save(chance.millis(3_000..12_000))),
             set_back: (workload == Workload::Periods && !restores && !chance.one_in(3))
                 .then(|| set_back::Stage::Copy(chance.millis(3_000..10_000))),
+            visit: (workload != Workload::Periods && chance.one_in(2))
+                .then(|| visit::Stage::Copy(chance.millis(2_000..10_000))),
             ending: Vec::new(),
             workload,
             chance: Chance::new(seed, "faults"),
@@ -185,6 +192,7 @@ impl Faults {
         self.cut_power(sim, now);
         self.face_disaster(sim, now);
         self.go_back_in_time(sim, now);
+        self.visit_a_copy(sim, now);
         if now >= self.next_at && !self.awaits_proof() {
             self.next_at = now + self.chance.millis(200..3_000);
             self.break_something(sim, now);
@@ -218,6 +226,7 @@ impl Faults {
         let due: Vec<_> = self.mends.extract_if(.., |(at, _)| *at <= now).map(|(_, mend)| mend).collect();
         due.into_iter().for_each(|mend| self.mend(sim, mend));
         self.go_back_in_time(sim, now);
+        self.visit_a_copy(sim, now);
     }
 
     /// Removes a process that has ended by itself, with its connections, and plans its next start as a
@@ -342,6 +351,16 @@ impl Faults {
         self.world.site(node).disk.set_sync_max(Some(slow));
         self.mends.push((now + long, Mend::FastDisk(node)));
         self.count("slow_disk");
+    }
+
+    /// Hangs the disk of a follower, at times for several checkpoints.
+    fn hang_disk(&mut self, sim: &mut Sim<'_>, Blow { node, now, long }: Blow) {
+        let leads = self.world.record.lock().leaders().any(|(leader, _)| leader == node);
+        let node = if leads { node % self.world.sites.len() as u64 + 1 } else { node };
+        self.say(sim, &format!("FAULT the disk of {} hangs for {:?}", host(node), 2 * long));
+        self.world.site(node).disk.set_hanging(true);
+        self.mends.push((now + 2 * long, Mend::FastDisk(node)));
+        self.count("hung_disk");
     }
 
     fn fill_disk(&mut self, sim: &mut Sim<'_>, Blow { node, now, long }: Blow) {
@@ -595,6 +614,7 @@ impl Faults {
             Mend::FastDisk(node) => {
                 self.world.site(node).disk.set_sync_max(None);
                 self.world.site(node).disk.set_full(false);
+                self.world.site(node).disk.set_hanging(false);
             }
             Mend::RightClock(node) => self.world.site(node).clock.set_skew(0),
             Mend::Resume(executor) => self.world.places[executor].gate.open(),

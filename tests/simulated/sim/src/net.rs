@@ -23,17 +23,26 @@ pub async fn incoming(port: u16) -> io::Result<Incoming> {
     Ok(Incoming::by(accepted.boxed()))
 }
 
-/// The dialer of the nodes.
-pub fn dialer() -> Dialer {
-    Dialer::by(Arc::new(|address| {
+/// The dialer of the nodes. `network` comes before the name of each host.
+pub fn dialer(network: &'static str) -> Dialer {
+    Dialer::by(Arc::new(move |address| {
+        let address = format!("{network}{address}");
         Box::pin(async move { Ok(Box::new(TcpStream::connect(address).await?) as Box<dyn Connection>) })
     }))
 }
 
 /// The dialer of the SDK.
 pub fn sdk_dialer() -> belfry_sdk::transport::Dialer {
+    switched_dialer(|| "")
+}
+
+/// A dialer of the SDK that asks for its network at each dial.
+pub fn switched_dialer(
+    network: impl Fn() -> &'static str + Send + Sync + 'static,
+) -> belfry_sdk::transport::Dialer {
     use belfry_sdk::transport::Connection;
-    belfry_sdk::transport::Dialer::by(Arc::new(|address| {
+    belfry_sdk::transport::Dialer::by(Arc::new(move |address| {
+        let address = format!("{}{address}", network());
         Box::pin(async move { Ok(Box::new(TcpStream::connect(address).await?) as Box<dyn Connection>) })
     }))
 }

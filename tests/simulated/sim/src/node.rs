@@ -69,6 +69,11 @@ pub fn config(id: u64, founders: u64, disk: &SimDisk) -> Config {
 impl Site {
     /// Runs the node's process once, from its start to its end. Called on its host.
     pub async fn live(self: Arc<Self>) -> turmoil::Result {
+        self.live_in("").await
+    }
+
+    /// Runs the process among hosts whose names begin with `network`.
+    pub async fn live_in(self: Arc<Self>, network: &'static str) -> turmoil::Result {
         let stores = self.disk.open();
         let state = stores.log.state();
         let (last, purged) = (state.last.map(|id| id.index), state.purged.map(|id| id.index));
@@ -81,7 +86,7 @@ impl Site {
             keyring: None,
             clock: Arc::new(self.clock.clone()),
             stores,
-            dialer: net::dialer(),
+            dialer: net::dialer(network),
             api: net::incoming(net::API_PORT).await?,
             peer: net::incoming(net::PEER_PORT).await?,
             admin: None,

@@ -1,7 +1,7 @@
 //! The record of a simulation: the trace, the starts of executors, the faults and the violations. All hosts
 //! share one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -70,6 +70,8 @@ pub struct Inner {
     pub cancelled: BTreeMap<String, Duration>,
     /// The values of parameters that were seen first, by the name of a trigger without its suffix.
     pub values: BTreeMap<(String, &'static str), String>,
+    /// The schedules whose repair an operator has asked for.
+    pub repaired: BTreeSet<String>,
     /// Ends of user code, by the token of its lease.
     pub ends: BTreeMap<u64, End>,
     /// The number of the last process on each host of a node or an executor, from 1 on.

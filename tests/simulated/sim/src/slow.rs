@@ -36,6 +36,8 @@ enum Part {
     DisksOfFollowers,
     DiskOfLeader,
     DiskOfSingleNode,
+    /// The disk of one follower, on which no sync ends.
+    HungFollower,
     /// The links of the executors, in each direction.
     Executors,
     /// The links between the nodes, in each direction.
@@ -43,7 +45,7 @@ enum Part {
 }
 
 /// The cases, each with its delay in milliseconds. Seeds take them in turn, and draw the rest.
-const CASES: [(Part, u64); 12] = [
+const CASES: [(Part, u64); 13] = [
     (Part::AllDisks, 250),
     (Part::AllDisks, 450),
     (Part::AllDisks, 700),
@@ -56,6 +58,7 @@ const CASES: [(Part, u64); 12] = [
     (Part::DiskOfSingleNode, 2000),
     (Part::Executors, 600),
     (Part::Peers, 100),
+    (Part::HungFollower, 0),
 ];
 
 /// The schedules that fire: name, seconds between instants, policies and pool. The pool `narrow` has one slot.
@@ -101,7 +104,7 @@ pub fn run(seed: u64, record: &Record) -> SeedResult {
     let wall = Instant::now();
     let (part, delay_ms) = CASES[usize::try_from(seed % CASES.len() as u64).expect("few cases")];
     record.lock().trace_at(None, &format!("slow: {part:?}, {delay_ms} ms"));
-    let mut slow = Slow::start(seed, if part == Part::DiskOfSingleNode { 1 } else { 3 }, record);
+    let mut slow = Slow::start(seed, part, record);
     if let Err(what) = slow.play(seed, part, Duration::from_millis(delay_ms)) {
         record.violation("SLOW-1", format!("{part:?}, {delay_ms} ms: {what}"));
     }
@@ -111,7 +114,8 @@ pub fn run(seed: u64, record: &Record) -> SeedResult {
 }
 
 impl Slow<'_> {
-    fn start(seed: u64, nodes: u64, record: &Record) -> Self {
+    fn start(seed: u64, part: Part, record: &Record) -> Self {
+        let nodes = if part == Part::DiskOfSingleNode { 1 } else { 3 };
         belfry_server::random::seed_this_thread(Chance::new(seed, "server").number());
         belfry_sdk::random::seed_this_thread(Chance::new(seed, "sdk").number());
         let mut sim = turmoil::Builder::new()
@@ -126,9 +130,14 @@ impl Slow<'_> {
             .build();
         let site = |id| {
             let disk = SimDisk::new(seed, id).expect("a folder for snapshots can be made");
+            let mut config = node::config(id, nodes, &disk);
+            if part == Part::HungFollower {
+                config.raft.log_keep_mib = 0;
+                config.raft.checkpoint_interval = belfry_server::config::Period::from_secs(2);
+            }
             Arc::new(Site {
                 id,
-                config: node::config(id, nodes, &disk),
+                config,
                 disk,
                 clock: SimClock::default(),
                 terminate: Notify::new(),
@@ -159,6 +168,11 @@ impl Slow<'_> {
             return Err(format!("node {leader} has not stayed the leader of term {term}"));
         }
         self.check_named(&slow)?;
+        if part == Part::HungFollower {
+            self.check_purge(leader)?;
+            // After the crash below, no commit succeeds before this follower has caught up.
+            self.sites.iter().for_each(|site| site.disk.set_hanging(false));
+        }
 
         let gap_max = gap_max + felt * DELAYS_PER_ELECTION + SLACK;
         if self.sites.len() > 1 && part != Part::Executors {
@@ -220,10 +234,15 @@ impl Slow<'_> {
             Part::AllDisks | Part::DiskOfSingleNode => true,
             Part::DisksOfFollowers => id != leader,
             Part::DiskOfLeader => id == leader,
+            Part::HungFollower => id == leader % 3 + 1,
             Part::Executors | Part::Peers => false,
         };
+        let slow_down = |site: &&Arc<Site>| {
+            site.disk.set_sync(delay);
+            site.disk.set_hanging(part == Part::HungFollower);
+        };
         let slow = self.sites.iter().filter(|site| is_slow(site.id));
-        slow.inspect(|site| site.disk.set_sync(delay)).map(|site| site.id).collect()
+        slow.inspect(slow_down).map(|site| site.id).collect()
     }
 
     fn set_links(&mut self, part: Part, delay: Duration) {
@@ -231,7 +250,11 @@ impl Slow<'_> {
             let ends: Vec<_> = match part {
                 Part::Executors => POOLS.iter().map(|(pool, _)| (*pool).to_owned()).collect(),
                 Part::Peers => (1..site.id).map(host).collect(),
-                Part::AllDisks | Part::DisksOfFollowers | Part::DiskOfLeader | Part::DiskOfSingleNode => {
+                Part::AllDisks
+                | Part::DisksOfFollowers
+                | Part::DiskOfLeader
+                | Part::DiskOfSingleNode
+                | Part::HungFollower => {
                     return;
                 }
             };
@@ -258,6 +281,20 @@ impl Slow<'_> {
             }
         }
         if starved.is_empty() { Ok(()) } else { Err(starved.join("; ")) }
+    }
+
+    /// Checks STRAGGLE-3: the leader has dropped entries that a member lacks.
+    fn check_purge(&self, leader: u64) -> Result<(), String> {
+        let status = self.record.lock().replicas[&leader].status();
+        if status
+            .members
+            .iter()
+            .filter_map(|member| member.matched_index)
+            .any(|index| index < status.purged_index)
+        {
+            return Ok(());
+        }
+        Err(format!("the leader keeps its log from {} to {}", status.purged_index, status.last_log_index))
     }
 
     /// Asks each node for the slow disks.

@@ -19,3 +19,8 @@ fn no_invariant_is_violated_in_a_seed_of_each_workload() {
 fn a_seed_leaves_the_same_trace_in_every_process() {
     sim(&["--seed", "1", "--seconds", "8", "--twice"]);
 }
+
+#[test]
+fn a_follower_whose_disk_hangs_holds_no_log_back() {
+    sim(&["--slow", "--seed", "12"]);
+}

@@ -118,6 +118,12 @@ impl Faults {
             self.down.insert(name.clone(), ());
             self.mends.push((sim.elapsed() + self.chance.millis(50..500), Mend::Start(name)));
         }
+        // An archive may be the first to meet the copy.
+        let stalled_until = sim.elapsed() + self.chance.millis(0..4_000);
+        for (number, place) in self.world.places.iter().enumerate() {
+            place.gate.close();
+            self.mends.push((stalled_until, Mend::Resume(number)));
+        }
         let mut record = self.world.record.lock();
         let now =
             record.latest_clock.plus(self.chance.millis(if is_brief { 1..4_000 } else { 31_000..35_000 }));

@@ -46,8 +46,12 @@ pub fn starts(record: &Record, run: &RunContext) {
             record.count(if run.manual { "own_values" } else { "own_values_repeated" });
         }
         same(record, instant_of(run.run.as_str()), NOTE.0, note);
-        // A repair gives a repeat the parameters of the current definition, so only attempts agree on all of them.
-        same(record, run.run.as_str(), "all", &format!("{:?}", run.params));
+        // A repair gives a repeat the parameters of the current definition, so only attempts agree on all of them. It also
+        // passes an edit on to a retry that has only defaults.
+        let schedule = run.run.as_str().split("/runs/").next().unwrap_or_default();
+        if note != NOTE.1 || !record.lock().repaired.contains(schedule) {
+            same(record, run.run.as_str(), "all", &format!("{:?}", run.params));
+        }
     }
 }
 

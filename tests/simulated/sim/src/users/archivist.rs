@@ -3,6 +3,7 @@
 //! - Checks ARCHIVE-1: sequences rise, and no record comes twice.
 //! - Checks ARCHIVE-2: each run that was listed as ended is in the archive once the export has caught up. No limit of the
 //!   nodes is reached here, so only a restore makes a gap.
+//! - Checks ARCHIVE-3: that also holds for the runs after a set-back, whether the cluster has noticed it or not.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,13 +25,15 @@ struct Folder {
     runs: BTreeMap<(String, String), pb::Run>,
     /// The runs that have been listed as ended since the export last caught up.
     listed: BTreeSet<(String, String)>,
+    /// True if some of those were asked for before a restore or a set-back.
+    may_list_lost_runs: bool,
 }
 
 const FOLDER_ID: &str = "the folder of the archivist";
 
-/// Exports until all faults have ended. Two thirds of the seeds have no archive, because it holds retention back.
+/// Exports until all faults have ended. Half of the seeds have no archive, because it holds retention back.
 pub(super) async fn export(mut chance: Chance, client: Client, record: Record) {
-    let (mut folder, has_archive) = (Folder::default(), chance.one_in(3));
+    let (mut folder, has_archive) = (Folder::default(), chance.one_in(2));
     while has_archive && record.lock().phase == Phase::Safety {
         tokio::time::sleep(chance.millis(200..2500)).await;
         // A restored snapshot may be older than the registration.
@@ -52,6 +55,7 @@ impl Folder {
             client.register_archive(request).await?;
             self.is_registered = true;
         }
+        self.may_list_lost_runs |= !record.lock().restored.is_cancelled();
         let request = pb::ListRunsRequest { parent: "namespaces/-/schedules/-".into(), ..Default::default() };
         let ended = client.list_runs(request).await?.runs.into_iter().filter(|run| run.end_time.is_some());
         // An UNKNOWN run may wait for another attempt by the time of the export.
@@ -70,8 +74,7 @@ impl Folder {
             part.records.into_iter().for_each(|one| self.store(&part.track, one, record));
         }
         self.position = (page.next_run, page.next_change);
-        if record.lock().awaits_proof {
-            // The position is that of the lost history. The gap of the set-back covers this time.
+        if record.lock().restored.is_cancelled() && std::mem::take(&mut self.may_list_lost_runs) {
             self.listed.clear();
         }
         if page.caught_up {
@@ -103,7 +106,12 @@ impl Folder {
         }
         match one.gap.map(|gap| gap.cause()) {
             Some(pb::archive_record::gap::Cause::Restored) => {
-                self.listed.clear();
+                if !record.lock().restored.is_cancelled() {
+                    record.violation("ARCHIVE-3", "the archive has a gap, and no history was lost");
+                }
+                if record.lock().awaits_proof {
+                    record.count("archive_met_set_back");
+                }
                 // The restored cluster ends some runs anew.
                 self.runs.values_mut().for_each(|run| *run = pb::Run::default());
             }

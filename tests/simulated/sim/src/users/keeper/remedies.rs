@@ -54,6 +54,7 @@ impl Keeper {
             .await;
         let Some(planned) = planned.filter(|it| it.has_work) else { return };
         self.intend(format!("repair: {}", planned.summary));
+        self.record.lock().repaired.insert(self.name.clone());
         self.ask(Some("repair"), |client, request_id| {
             client.repair(pb::RepairRequest { request_id, plan: planned.plan.clone(), ..request.clone() })
         })
@@ -173,6 +174,17 @@ impl Keeper {
         let request = pb::GetCoverageRequest { name: self.name.clone(), ..Default::default() };
         let coverage =
             self.ask(None, |client, _| client.get_coverage(request.clone())).await.unwrap_or_default();
+        // Such time has no periods, so a resume owes it from the start of the pause on. An answer is about that whole period.
+        let blurred = || coverage.periods.iter().filter(|one| one.state() == pb::period::State::Blurred);
+        for before in blurred().filter(|one| !one.owing) {
+            if blurred().any(|owed| owed.owing && owed.start_time == before.end_time) {
+                let end = instant(before.end_time);
+                self.excuses.add(Window::new(
+                    instant(before.start_time).max(UnixMillis(end.0 - super::PERIOD_MS_MAX)),
+                    end,
+                ));
+            }
+        }
         let all =
             coverage.periods.iter().filter(|one| one.owing && one.state() == pb::period::State::Blurred);
         all.map(|period| Window::new(instant(period.start_time), instant(period.end_time))).collect()
