@@ -176,10 +176,9 @@ impl Api {
         let request = request_key(&mut given, caller, &mut found);
         let (key, mut permit) = self.enter_archive(caller, &given.name, found).await?;
         let is_own = |archive: &Archive| !archive.creator.is_empty() && archive.creator == caller.name();
+        let is_own = self.0.replica.read(|state| state.archive(&key).map(is_own));
         // A repeated request finds the archive gone, and gets its first answer.
-        if !self.0.replica.read(|state| state.archive(&key).is_some_and(is_own))
-            && !self.has_answered(request.as_ref())
-        {
+        if !is_own.unwrap_or_else(|| self.has_answered(request.as_ref())) {
             permit = caller.may_on(Right::Edit, namespace_of(&key))?;
         }
         let name = ObjectName::Archive(key);

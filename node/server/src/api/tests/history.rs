@@ -244,5 +244,7 @@ async fn a_viewer_ends_its_own_archives_and_takes_no_room_from_others() {
     for _ in 0..2 {
         viewers[0].delete_archive(deletion.clone()).await.unwrap();
     }
+    let same_id = pb::DeleteArchiveRequest { name: "namespaces/-/archives/b0".into(), ..deletion };
+    assert_eq!(viewers[0].delete_archive(same_id).await.unwrap_err().code(), Code::PermissionDenied);
     guarded.alone.stop().await;
 }
