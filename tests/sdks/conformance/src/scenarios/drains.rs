@@ -50,6 +50,8 @@ async fn drains(stage: &mut Stage, cause: Cause) -> Result<(), Breach> {
         stage.new_leader().await?;
         stage.until("DRAIN-1", "Drain is said on the next stream, too", |book| book.draining).await?;
     }
+    // All of the above can pass within one tick of the executor's timer.
+    stage.pass(GRACE / 10).await?;
     let ended = stage.book.of(running).ended;
     check("DRAIN-2", ended == 0, "running code goes on", "it has ended")?;
     stage.release(running);
