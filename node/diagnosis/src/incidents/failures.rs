@@ -119,7 +119,7 @@ fn quote_errors<'a>(failures: &[&'a Failure], told: &mut Vec<u64>, sentence: &st
     let mut errors = errors(failures, told);
     errors.sort_by_key(|error| (error.wait, !error.has_changed));
     let mut quoted: BTreeSet<_> =
-        errors.iter().filter(|it| sentence.contains(it.message)).map(|it| it.pattern).collect();
+        errors.iter().filter(|it| quotes(sentence, it.message)).map(|it| it.pattern).collect();
     for error in errors.iter().filter(|error| error.wait.is_some()) {
         if list.text.len() < QUOTES_BYTES_MAX && quoted.insert(error.pattern) {
             list.add(error.name, &format!(" ({})", error.message));
@@ -133,6 +133,13 @@ fn quote_errors<'a>(failures: &[&'a Failure], told: &mut Vec<u64>, sentence: &st
     told.retain(|key| !current.contains(key));
     told.splice(..0, current);
     told.truncate(4 * ERRORS_MAX);
+}
+
+/// Reports whether a sentence has a whole error: `exit code 137` does not quote `exit code 1`.
+fn quotes(sentence: &str, error: &str) -> bool {
+    sentence
+        .match_indices(error)
+        .any(|(at, _)| !sentence[at + error.len()..].starts_with(char::is_alphanumeric))
 }
 
 /// The list at the end of a message.

@@ -535,6 +535,17 @@ fn incident_8_each_schedule_that_owes_each_period_is_named_and_again_after_its_r
 }
 
 #[test]
+fn incident_8_an_error_is_not_quoted_by_a_longer_one() {
+    let exits = |member, code| {
+        let mut finding = failing_with(member, code, false);
+        finding.work.failures[0].error = Some((code, format!("error {code}")));
+        finding
+    };
+    let lines = sent([(100, sees([exits(0, 137), exits(1, 1)]))]);
+    assert!(lines[0].ends_with("among them s1 (error 1)"), "{lines:?}");
+}
+
+#[test]
 fn incident_8_an_error_without_room_comes_in_the_next_update() {
     let lines = sent([(9000, sees((0..45).map(|it| failing_with(it.into(), it, false))))]);
     assert_eq!(lines.len(), 2, "{lines:?}");
