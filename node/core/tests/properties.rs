@@ -226,9 +226,10 @@ fn action() -> impl Strategy<Value = Action> {
             1 => Action::ReadArchive { key, folder: "f".into(), position: Position { runs, changes: runs / 2 } },
             _ => Action::ConfirmArchive { key, folder: "f".into(), position: Position { runs, changes: runs / 2 } },
         }),
-        1 => (0..4u8, 0..60i64).prop_map(|(kind, at)| match (kind, UnixMillis(at * SECOND)) {
+        1 => (0..5u8, 0..60i64).prop_map(|(kind, at)| match (kind, UnixMillis(at * SECOND)) {
             (0, _) => Action::ResumeCluster,
             (1, _) => Action::NoteSnapshot,
+            (2, _) => Action::NoteAlive,
             (_, seen_at) => Action::NoteSetBack(Box::new(belfry_core::recovery::LostHistory {
                 cluster: "c".into(), expected: None, restored_at: None, from: UnixMillis(0), seen_at, token: FencingToken(9),
             })),

@@ -120,6 +120,21 @@ impl World {
 }
 
 #[test]
+fn an_idle_state_tells_the_time_in_which_it_was_alive_from_an_outage() {
+    let after_signs_of_life = |level| {
+        let mut world = World::at_level(level);
+        world.create("s", 9000);
+        for now in [10, 21, 600, 610] {
+            world.act(now, Action::NoteAlive);
+        }
+        let outages = world.state.standstills().iter().filter_map(|it| Some(it.due_at?..it.until));
+        (world.state.dated_at(), outages.collect::<Vec<_>>())
+    };
+    assert_eq!(after_signs_of_life(10), (Some(at(610)), vec![at(21)..at(600)]));
+    assert_eq!(after_signs_of_life(9), (Some(at(0)), vec![]));
+}
+
+#[test]
 fn restore_1_what_waited_and_what_came_since_does_not_begin() {
     let mut world = World::new();
     let schedule = world.create("s", 10);

@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from harness.python.cluster import schedule_of
+from harness.python.cluster import Cluster, schedule_of
 from harness.python.processes import end, freeze
 from harness.python.shop import Clusters, Shop, copy_of, hour, hours, manual
 from harness.python.times import seconds, stamp, until
@@ -142,6 +142,64 @@ def test_an_executor_that_comes_from_a_copy_is_refused_and_harms_nobody(clusters
     shop.work(2)
     cluster.wait_for_clean_report()
     shop.check_each_hour_once(2)
+
+
+def wait_for_sign_of_life(cluster: Cluster) -> None:
+    """Waits until an idle cluster writes a log entry."""
+    before = cluster.ask("cluster status")["applied_index"]
+    until("a sign of life", lambda: cluster.ask("cluster status")["applied_index"] > before)
+
+
+def test_an_idle_cluster_that_restarts_refuses_a_visitor(clusters: Clusters) -> None:
+    shop = Shop(clusters.new(1))
+    cluster, [real] = shop.cluster, shop.cluster.nodes
+    shop.witness.create("nightly", "--by-hand --executor-label host=away")
+    cluster.run("schedule trigger nightly")
+    shop.copy_disks()
+    copy = cluster.add_node()
+    copy_of(real).rename(copy.data)
+    cluster.start([copy])
+    for _ in range(3):
+        cluster.run(f"schedule trigger nightly --endpoint {copy.api}")
+    visitor = cluster.executor("visitor", [f"--endpoint={copy.api},{real.api}"])
+    until("the visit", lambda: "visitor" in cluster.run(f"executor list --endpoint {copy.api}"))
+    freeze(visitor)
+    cluster.kill([copy])
+    wait_for_sign_of_life(cluster)
+    cluster.kill([real])
+    cluster.start([real])
+    visitor.send_signal(signal.SIGCONT)
+
+    until("the refusal", lambda: "executors/visitor" in cluster.run("audit -N - -o json"))
+    assert "WENT_BACK" not in cluster.causes()
+    cluster.executor("away", ["--label=host=away"])
+    until("the trigger", lambda: shop.witness.starts("nightly"))
+
+
+def test_a_proof_counts_in_an_idle_cluster_after_a_cold_copy_and_two_starts(clusters: Clusters) -> None:
+    shop = Shop(clusters.new(1))
+    cluster, witness = shop.cluster, shop.witness
+    end(shop.executor)
+    witness.create("nightly", "--by-hand")
+    cluster.run("schedule trigger nightly")
+    shop.copy_disks()
+    cluster.kill(cluster.nodes)
+    cluster.start(cluster.nodes)
+    executor = cluster.executor()
+    until("the trigger", lambda: witness.starts("nightly"))
+    shop.wait_until_idle()
+    freeze(executor)
+    shop.set_disks_back()
+    cluster.set_clock(hour(0.75))
+    cluster.start(cluster.nodes)
+    witness.create("later", "--by-hand")
+    cluster.kill(cluster.nodes)
+    cluster.start(cluster.nodes)
+    executor.send_signal(signal.SIGCONT)
+
+    cluster.wait_for_cause("WENT_BACK")
+    shop.work(1)
+    assert len(witness.starts("nightly")) == 1
 
 
 def test_a_restarted_executor_waits_for_one_with_a_mark(clusters: Clusters) -> None:

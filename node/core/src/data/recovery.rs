@@ -32,13 +32,13 @@ pub struct SetBack {
     pub seen_at: Option<UnixMillis>,
 }
 
-/// The time between two changes of the state, if the leader was replaced or an instant waited meanwhile. An election, an outage and a
+/// The time between two dates of the state, if the leader was replaced or the second one was overdue. An election, an outage and a
 /// set-back each leave one. Feature level 10.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Standstill {
     /// The date of the state before it.
     pub dated_at: UnixMillis,
-    /// The time from which an instant waited, if one did.
+    /// The time from which the cluster may have been down, if an instant or `NoteAlive` was overdue.
     pub due_at: Option<UnixMillis>,
     /// Its end. Two copies of a cluster differ in this.
     pub until: UnixMillis,

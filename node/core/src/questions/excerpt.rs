@@ -219,6 +219,7 @@ impl<'a> Choice<'a> {
             | Action::NoteSetBack(_)
             | Action::ResumeCluster
             | Action::NoteSnapshot
+            | Action::NoteAlive
             | Action::AmendChannels(_)
             | Action::ChangeRoster(_)
             | Action::DoChores { .. }

@@ -68,6 +68,7 @@ impl Step<'_> {
             Action::NoteSetBack(lost) => Ok(self.note_set_back(&lost)),
             Action::ResumeCluster => Ok(self.resume_cluster()),
             Action::NoteSnapshot => Ok(self.note_snapshot()),
+            Action::NoteAlive => Ok(self.note_alive()),
             Action::PutObject { declared, expected } => self.put_object(declared, expected),
             Action::DeleteObject { name, expected } => self.delete_object(name, expected),
             Action::AmendChannels(amendments) => self.state.amend_channels(amendments),

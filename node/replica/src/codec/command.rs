@@ -235,6 +235,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             Wire::SetStanding(owners::encode_set_standing(owner, *expected, **standing))
         }
         Action::NoteSnapshot => Wire::NoteSnapshot(true),
+        Action::NoteAlive => Wire::NoteAlive(true),
         Action::DoChores { batch } => Wire::DoChores(*batch),
         Action::ChangeRoster(change) => Wire::ChangeRoster(pb::ChangeRoster {
             schedule: change.group.0,
@@ -450,6 +451,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
         Wire::ResumeCluster(_) => Action::ResumeCluster,
         Wire::SetStanding(given) => owners::decode_set_standing(given),
         Wire::NoteSnapshot(_) => Action::NoteSnapshot,
+        Wire::NoteAlive(_) => Action::NoteAlive,
         Wire::DoChores(batch) => Action::DoChores { batch },
         Wire::ChangeRoster(change) => Action::ChangeRoster(belfry_core::each::RosterChange {
             group: ScheduleId(change.schedule),

@@ -237,6 +237,7 @@ impl Api {
             // SaveSnapshot has written the entry.
             Action::NoteSnapshot => return None,
             Action::EndPauses(_)
+            | Action::NoteAlive
             | Action::SetStanding { .. }
             | Action::AmendChannels(_)
             | Action::ChangeRoster(_)

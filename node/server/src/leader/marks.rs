@@ -37,7 +37,7 @@ use crate::raft::Replica;
 /// Limit of the numbers in a mark, which anybody can write in a cluster without a key. JSON numbers end there.
 const NUMBER_MAX: u64 = 1 << 53;
 
-/// Pause after a proof that could not be committed.
+/// Pause after a proof that could not be committed, and between two looks at the date of the state.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Longest time that an executor spends on one node after a long outage: a pause of 5 seconds, and 2 for a host that is gone.
@@ -210,33 +210,19 @@ impl Marks {
                 .copied()
                 .chain(state.standstill_until(self.start.term, now))
                 .collect();
+            let outage = || Outage::around(state, UnixMillis(mark.unix_ms)).map(|it| it.from);
             let history = History {
                 start: self.start,
                 now,
                 restored_at: restored_at(state),
+                set_back: state.recovery().set_back,
                 applied_index: at.index,
                 term,
                 standstills: &standstills,
+                outage_from: if state.has(Feature::Standstills) { &|| None } else { &outage },
+                halts_above: (!state.has(Feature::Recovery)).then(|| state.last_token()),
             };
-            // A later mark of a history that is known to be lost corrects the time in the alert.
-            let set_back = state.recovery().set_back.and_then(|it| Some(it.seen_at?.next()..=it.until));
-            if set_back.is_some_and(|unseen| unseen.contains(&UnixMillis(mark.unix_ms)))
-                && let lost @ Origin::Lost(_) =
-                    (History { restored_at: mark.restored_unix_ms, ..history }).origin_of(mark)
-            {
-                return lost;
-            }
-            // Below feature level 9 a proof halts the cluster. Only runs that could begin again are worth that.
-            let is_harmless = !state.has(Feature::Recovery) && mark.fencing_token <= state.last_token().0;
-            match history.origin_of(mark) {
-                Origin::Lost(_) if is_harmless => Origin::SecondCluster,
-                // A state without standstills shows an earlier outage by its rows.
-                Origin::SecondCluster if !is_harmless && !state.has(Feature::Standstills) => {
-                    Outage::around(state, UnixMillis(mark.unix_ms))
-                        .map_or(Origin::SecondCluster, |it| Origin::Lost(it.from))
-                }
-                origin => origin,
-            }
+            history.origin_of(mark)
         })
     }
 
@@ -250,6 +236,19 @@ impl Marks {
 
 fn restored_at(state: &State) -> Option<i64> {
     state.last_restore().map(|restore| restore.at.0)
+}
+
+/// Dates an idle state, until the reign ends. So the log shows when the cluster ran (MARK-4).
+pub(super) async fn keep_dated(shared: Arc<Shared>) {
+    loop {
+        let now = shared.clock.now();
+        if shared.replica.read(|state| state.needs_date(now)) {
+            shared
+                .propose("date", &Command { now, request: None, note: None, action: Action::NoteAlive })
+                .await;
+        }
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
 }
 
 /// Commits each proof of a set-back, until the reign ends.

@@ -352,6 +352,7 @@ impl Leader {
         tasks.spawn(owner.task("housekeeping", housekeeping::run(shared.clone())));
         tasks.spawn(owner.task("upgrade", upgrade::run(shared.clone(), is_new)));
         tasks.spawn(owner.task("marks", marks::run(shared.clone())));
+        tasks.spawn(owner.task("dates", marks::keep_dated(shared.clone())));
         tasks.spawn(owner.task("members", members::run(shared.clone())));
         tasks.spawn(owner.task("rosters", rosters::run(shared.clone(), executors.clone())));
         tasks.spawn(owner.task("backfills", backfill::run(shared.clone())));

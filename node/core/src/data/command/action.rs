@@ -272,6 +272,8 @@ pub enum Action {
     ResumeCluster,
     /// Records that a snapshot was saved now.
     NoteSnapshot,
+    /// Dates the state of an idle cluster, so that idle time differs from an outage. Feature level 10.
+    NoteAlive,
     /// Replaces the standing of an owner. Feature level 9.
     SetStanding {
         /// The owner.
@@ -323,6 +325,7 @@ impl Action {
             | Action::NoteSetBack(_)
             | Action::ResumeCluster
             | Action::NoteSnapshot
+            | Action::NoteAlive
             | Action::SetStanding { .. }
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }

@@ -170,7 +170,7 @@ pub struct Totals {
     pub restored_until: Option<UnixMillis>,
     /// The restore that made this cluster.
     pub restore: Option<Restore>,
-    /// The date of the last command that changed a schedule or a row. It is not the greatest date, so that it
+    /// The date of the last command that changed a schedule or a row, or of `NoteAlive`. It is not the greatest date, so that it
     /// comes back from a time at which the clocks were ahead.
     pub dated_at: Option<UnixMillis>,
     /// The work that chains have left.

@@ -135,7 +135,7 @@ impl State {
         self.totals.feature_level
     }
 
-    /// The date of the last command that changed a schedule or a row. Absent below feature level 7.
+    /// The date of the last command that changed a schedule or a row, or of `NoteAlive`. Absent below feature level 7.
     pub fn dated_at(&self) -> Option<UnixMillis> {
         self.totals.dated_at
     }

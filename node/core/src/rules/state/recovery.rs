@@ -17,6 +17,9 @@ use crate::rules::{State, Step};
 /// Shortest wait of an instant that counts. An election takes a second or two.
 const STANDSTILL_MIN: Duration = Duration::from_secs(5);
 
+/// Longest time between two dates of a cluster that works. An idle one pays a small log entry for each.
+const DATED_EVERY: Duration = Duration::from_secs(10);
+
 /// Number of the standstills that are kept. The nodes may restart several times before an executor brings its proof.
 const STANDSTILLS_MAX: usize = 32;
 
@@ -112,6 +115,13 @@ impl Step<'_> {
         self.change_recovery(|recovery| recovery.snapshot_saved_at = Some(now))
     }
 
+    pub(crate) fn note_alive(&mut self) -> Outcome {
+        if self.state.needs_date(self.now) {
+            self.state.date(self.now, self.state.standstill_until(self.at.term, self.now));
+        }
+        Outcome::Recovery(Box::new([self.state.recovery(); 2]))
+    }
+
     fn change_recovery(&mut self, change: impl FnOnce(&mut Recovery)) -> Outcome {
         let before = self.state.recovery();
         change(&mut self.state.totals_mut().recovery);
@@ -137,7 +147,9 @@ impl State {
         let dated_at = self.totals.dated_at.unwrap_or_default();
         let latest = now.minus(STANDSTILL_MIN);
         let waiting = if dated_at <= latest { self.due().until(latest).next() } else { None };
-        let due_at = waiting.map(|(at, _)| at.max(dated_at));
+        // Before its first standstill the state is of a feature level whose idle leaders are silent.
+        let was_silent = !self.totals.standstills.is_empty() && dated_at.plus(DATED_EVERY) <= latest;
+        let due_at = was_silent.then_some(dated_at).or(waiting.map(|(at, _)| at.max(dated_at)));
         let is_new_term = self.totals.standstills.last().is_none_or(|last| last.term != term);
         (is_new_term || due_at.is_some()).then(|| Standstill {
             dated_at,
@@ -148,13 +160,22 @@ impl State {
         })
     }
 
-    pub(super) fn keep_standstill(&mut self, standstill: Standstill) {
-        if self.forgets_standstills() {
-            return;
+    /// Reports whether the leader must propose `NoteAlive`. A state that never had a schedule has no work to lose.
+    pub fn needs_date(&self, now: UnixMillis) -> bool {
+        let is_off = |at: UnixMillis| now.since(at).max(at.since(now)) >= DATED_EVERY;
+        !self.forgets_standstills() && self.totals.dated_at.is_some_and(is_off)
+    }
+
+    /// Dates the state, which ends a standstill.
+    pub(super) fn date(&mut self, now: UnixMillis, standstill: Option<Standstill>) {
+        self.totals_mut().dated_at = Some(now);
+        if let Some(standstill) = standstill
+            && !self.forgets_standstills()
+        {
+            let all = &mut self.totals_mut().standstills;
+            all.push(standstill);
+            all.drain(..all.len().saturating_sub(STANDSTILLS_MAX));
         }
-        let all = &mut self.totals_mut().standstills;
-        all.push(standstill);
-        all.drain(..all.len().saturating_sub(STANDSTILLS_MAX));
     }
 
     /// The last fencing token that was handed out.

@@ -20,7 +20,7 @@ use crate::rules::State;
 pub(crate) struct Step<'a> {
     pub(crate) state: &'a mut State,
     /// Place of the command in the log.
-    at: LogPosition,
+    pub(super) at: LogPosition,
     /// Clock of the proposer.
     pub(crate) now: UnixMillis,
     /// Work for the leader.
@@ -113,15 +113,12 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Dates the state, if the command has changed a schedule or a row. That ends a standstill.
+    /// Dates the state, if the command has changed a schedule or a row.
     pub(super) fn note_date(&mut self, standstill: Option<Standstill>) {
         if self.state.has(Feature::RestoreOrigin)
             && !(self.changes.runs.is_empty() && self.changes.schedules.is_empty())
         {
-            self.state.totals_mut().dated_at = Some(self.now);
-            if let Some(standstill) = standstill {
-                self.state.keep_standstill(standstill);
-            }
+            self.state.date(self.now, standstill);
         }
     }
 }

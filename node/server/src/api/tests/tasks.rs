@@ -13,12 +13,13 @@ use crate::raft::Fault;
 use crate::tasks::saboteur::Saboteur;
 
 /// The tasks that are started again. The end of any other one ends the node.
-const RESTARTED: [&str; 17] = [
+const RESTARTED: [&str; 18] = [
     "backfills",
     "begins",
     "chores",
     "completions",
     "count of causes",
+    "dates",
     "dispatch",
     "expiry",
     "housekeeping",

@@ -6,8 +6,8 @@
 use std::cmp::Ordering;
 use std::time::Duration;
 
-use belfry_core::UnixMillis;
-use belfry_core::recovery::Standstill;
+use belfry_core::recovery::{SetBack, Standstill};
+use belfry_core::{FencingToken, UnixMillis};
 use belfry_internal::Mark;
 
 /// Time after a start in which a later mark can prove a set-back: the lost history had its clocks ahead, or was stopped late.
@@ -49,16 +49,38 @@ pub(super) struct History<'a> {
     pub(super) start: Start,
     pub(super) now: UnixMillis,
     pub(super) restored_at: Option<i64>,
+    pub(super) set_back: Option<SetBack>,
     pub(super) applied_index: u64,
     /// The term of the entry that the mark names, if the log still has it.
     pub(super) term: Option<u64>,
     /// Oldest first, with one that has not ended yet.
     pub(super) standstills: &'a [Standstill],
+    /// Without stored standstills: finds the start of the outage around the mark. It reads many rows, so few marks call it.
+    pub(super) outage_from: &'a dyn Fn() -> Option<UnixMillis>,
+    /// Below feature level 9, where a proof halts the cluster: the last token. Only runs that could begin again are worth a halt.
+    pub(super) halts_above: Option<FencingToken>,
 }
 
 impl History<'_> {
     /// Upholds MARK-4.
     pub(super) fn origin_of(&self, mark: &Mark) -> Origin {
+        // A later mark of a history that is known to be lost corrects the time in the alert.
+        let unseen = self.set_back.and_then(|it| Some(it.seen_at?.next()..=it.until));
+        if unseen.is_some_and(|it| it.contains(&UnixMillis(mark.unix_ms)))
+            && let lost @ Origin::Lost(_) =
+                (Self { restored_at: mark.restored_unix_ms, ..*self }).compare(mark)
+        {
+            return lost;
+        }
+        let is_harmless = self.halts_above.is_some_and(|token| mark.fencing_token <= token.0);
+        match self.compare(mark) {
+            Origin::Lost(_) | Origin::SecondCluster if is_harmless => Origin::SecondCluster,
+            Origin::SecondCluster => (self.outage_from)().map_or(Origin::SecondCluster, Origin::Lost),
+            origin => origin,
+        }
+    }
+
+    fn compare(&self, mark: &Mark) -> Origin {
         let lacks_restore = match mark.restored_unix_ms.cmp(&self.restored_at) {
             Ordering::Less => return Origin::Known,
             order => order == Ordering::Greater,
@@ -75,7 +97,9 @@ impl History<'_> {
         } else if is_of_reign || self.was_down_for(mark) {
             Origin::Lost(self.start.dated_at)
         } else {
-            Origin::SecondCluster
+            // The other history may have made only edits.
+            let standstill = self.standstills.iter().find(|it| self.ran_in(it, it.until, mark));
+            standstill.map_or(Origin::SecondCluster, |it| Origin::Lost(it.dated_at))
         }
     }
 
@@ -89,10 +113,20 @@ impl History<'_> {
         self.passed_by(mark).find(|it| {
             // A cluster that has worked in place of this one may be stopped only after this one has started.
             let has_stood_in = known_until.is_some_and(|at| at.plus(STARTS_WITHIN) <= it.until);
-            let until = if has_stood_in { it.until.plus(JUST_STARTED_FOR) } else { it.until };
-            let was_waiting = it.due_at.is_some_and(|at| (at..until).contains(&UnixMillis(mark.unix_ms)));
-            was_waiting && known_until.is_none_or(|at| at >= it.dated_at)
+            self.ran_in(it, if has_stood_in { it.until.plus(JUST_STARTED_FOR) } else { it.until }, mark)
         })
+    }
+
+    /// Reports whether a mark was signed while this cluster was down, by a history that had not parted from it before.
+    fn ran_in(&self, standstill: &Standstill, until: UnixMillis, mark: &Mark) -> bool {
+        standstill.due_at.is_some_and(|at| (at..until).contains(&UnixMillis(mark.unix_ms)))
+            && !self.has_parted_before(standstill.dated_at, mark)
+    }
+
+    /// Reports whether the writer of a mark had a standstill of its own before a time.
+    fn has_parted_before(&self, time: UnixMillis, mark: &Mark) -> bool {
+        let is_foreign = |at: i64| self.standstills.iter().all(|it| it.until.0 != at);
+        mark.standstill_unix_ms.is_some_and(|at| at < time.0 && is_foreign(at))
     }
 
     /// The standstills that the writer of a mark did not know of, although it had begun more runs than came before them.
@@ -103,7 +137,7 @@ impl History<'_> {
     }
 
     /// Reports whether a mark was signed between the last sign of life and the start of this process. This needs no standstill, so
-    /// it also serves feature level 9, and a history that has lost only edits.
+    /// it also serves feature level 9.
     fn was_down_for(&self, mark: &Mark) -> bool {
         let (signed_at, Start { led_since, alive_at, term, .. }) = (UnixMillis(mark.unix_ms), self.start);
         let began_later = mark.reign > alive_at.0.unsigned_abs();
@@ -111,17 +145,14 @@ impl History<'_> {
         if signed_at > self.now {
             return may_be_former_leader && self.now.since(led_since) < JUST_STARTED_FOR;
         }
-        let has_parted = |at: i64| at < alive_at.0 && self.standstills.iter().all(|it| it.until.0 != at);
         (began_later || may_be_former_leader)
-            && !mark.standstill_unix_ms.is_some_and(has_parted)
+            && !self.has_parted_before(alive_at, mark)
             && (alive_at..led_since).contains(&signed_at)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use belfry_core::FencingToken;
-
     use super::*;
 
     fn minute(number: i64) -> UnixMillis {
@@ -139,6 +170,9 @@ mod tests {
             applied_index: 20,
             term: None,
             standstills: &[],
+            set_back: None,
+            outage_from: &|| None,
+            halts_above: None,
         }
     }
 
@@ -171,6 +205,20 @@ mod tests {
         assert_eq!(of_running_copy.map(|mark| own.origin_of(&mark)), [Origin::SecondCluster; 2]);
         let idle_failover = History { start: Start { led_since: minute(0), ..own.start }, ..own };
         assert_eq!(idle_failover.origin_of(&mark(99, 30)), Origin::SecondCluster);
+    }
+
+    #[test]
+    fn a_held_level_halts_only_for_lost_runs_and_finds_an_outage_by_its_rows() {
+        let level_8 = |token| History { halts_above: Some(FencingToken(token)), ..restarted() };
+        assert_eq!(
+            [11, 10].map(|token| level_8(token).origin_of(&mark(11, 30))),
+            [Origin::SecondCluster, Origin::Lost(minute(10))]
+        );
+        let level_9 = History { outage_from: &|| Some(minute(2)), ..restarted() };
+        assert_eq!(
+            [10, 11].map(|index| level_9.origin_of(&mark(index, 5))),
+            [Origin::Known, Origin::Lost(minute(2))]
+        );
     }
 
     #[test]
@@ -212,6 +260,8 @@ mod tests {
             [Origin::Lost(minute(70)), Origin::SecondCluster],
             "it was stopped late"
         );
+        let of_edits = |signed_at| own.origin_of(&Mark { fencing_token: 10, ..mark(501, signed_at) });
+        assert_eq!([30, 61].map(of_edits), [Origin::Lost(minute(10)), Origin::SecondCluster]);
         let by_slow_clock = Mark { standstill_unix_ms: Some(minute(60).0), ..mark(11, 59) };
         assert_eq!(own.origin_of(&by_slow_clock), Origin::Known);
     }
