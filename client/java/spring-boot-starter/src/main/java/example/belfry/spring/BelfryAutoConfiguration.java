@@ -46,6 +46,11 @@ public final class BelfryAutoConfiguration {
   }
 
   @Bean
+  BelfryExecutor.Readiness belfryReadiness(BelfryExecutor executor) {
+    return executor.new Readiness();
+  }
+
+  @Bean
   @Lazy(false)
   @ConditionalOnMissingBean
   BelfryClient belfryClient(BelfryProperties properties) {

@@ -8,15 +8,19 @@ import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicReference;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.springframework.boot.availability.AvailabilityChangeEvent;
+import org.springframework.boot.availability.ReadinessState;
 import org.springframework.boot.context.event.ApplicationStartedEvent;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.SmartLifecycle;
+import org.springframework.core.Ordered;
 
 /**
- * Declares the application's schedules when it has started, takes their runs, and drains when it
+ * Declares the application's schedules when it is ready, takes their runs, and drains when it
  * stops.
  *
  * <p>A refusal by the cluster fails the start. One that comes later is logged as an error, and the
@@ -39,6 +43,9 @@ public final class BelfryExecutor
   private final BelfryProperties properties;
   private final boolean isEnabled;
 
+  /** Holds the factory between the application's start and its readiness. */
+  private final AtomicReference<ServiceFactory> waiting = new AtomicReference<>();
+
   private volatile ServiceFactory factory;
   private volatile BelfryService service;
   private volatile Throwable refusal;
@@ -53,7 +60,7 @@ public final class BelfryExecutor
 
   /** The state of the connection. */
   public enum State {
-    /** Belfry is switched off, or the application has nothing for it. */
+    /** Belfry is switched off, or the application is not ready or has nothing for it. */
     OFF,
     /** The cluster can offer runs to this process. */
     CONNECTED,
@@ -80,10 +87,7 @@ public final class BelfryExecutor
     return Optional.ofNullable(refusal).map(Throwable::getMessage);
   }
 
-  /**
-   * Spring makes its tasks after the start of lifecycle beans, so the first connection waits for
-   * this event.
-   */
+  /** Checks the methods. Spring makes their tasks only after the start of lifecycle beans. */
   @Override
   @SuppressWarnings("ReferenceEquality")
   public void onApplicationEvent(ApplicationStartedEvent event) {
@@ -99,10 +103,15 @@ public final class BelfryExecutor
     SdkLog.install();
     var made = new ServiceFactory(context, properties);
     if (!made.isIdle()) {
-      factory = made;
-      connect();
-      awaitAnswer();
+      waiting.set(made);
+      remindAfter(ANSWER_TIMEOUT);
     }
+  }
+
+  /** Keeps the event on the starting thread, where an exception fails the start. */
+  @Override
+  public boolean supportsAsyncExecution() {
+    return false;
   }
 
   @Override
@@ -126,6 +135,19 @@ public final class BelfryExecutor
   @Override
   public boolean isRunning() {
     return isRunning;
+  }
+
+  /** A runner may never return, as that of Spring Shell does. */
+  private void remindAfter(Duration time) {
+    CompletableFuture.delayedExecutor(time.toMillis(), TimeUnit.MILLISECONDS)
+        .execute(
+            () -> {
+              if (isRunning && waiting.get() != null) {
+                LOG.warn(
+                    "Belfry's methods do not run until the application is ready. A runner that never returns must call AvailabilityChangeEvent.publish(context, ReadinessState.ACCEPTING_TRAFFIC)");
+                remindAfter(RETRY_AFTER);
+              }
+            });
   }
 
   private synchronized void connect() {
@@ -211,5 +233,40 @@ public final class BelfryExecutor
           + ". Write `formerly` in @BelfrySchedule, and `remove` as the property belfry.removed";
     }
     return text;
+  }
+
+  /**
+   * Connects after the runners and the listeners of ApplicationReadyEvent, which may load data that
+   * a waiting run needs.
+   */
+  final class Readiness
+      implements ApplicationListener<AvailabilityChangeEvent<ReadinessState>>, Ordered {
+    @Override
+    @SuppressWarnings("ReferenceEquality")
+    public void onApplicationEvent(AvailabilityChangeEvent<ReadinessState> event) {
+      if (event.getSource() != context || event.getState() != ReadinessState.ACCEPTING_TRAFFIC) {
+        return;
+      }
+      ServiceFactory made = waiting.getAndSet(null);
+      if (made != null) {
+        factory = made;
+        connect();
+        // The context may have stopped during a runner.
+        if (service != null) {
+          awaitAnswer();
+        }
+      }
+    }
+
+    /** Comes before the readiness probe, so that a refused release stops its rollout. */
+    @Override
+    public int getOrder() {
+      return HIGHEST_PRECEDENCE;
+    }
+
+    @Override
+    public boolean supportsAsyncExecution() {
+      return false;
+    }
   }
 }
