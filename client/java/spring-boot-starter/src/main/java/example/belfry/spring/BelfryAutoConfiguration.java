@@ -121,6 +121,20 @@ public final class BelfryAutoConfiguration {
     }
   }
 
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnClass(name = "net.javacrumbs.shedlock.core.LockProvider")
+  static final class Locks {
+    private Locks() {}
+
+    /** A test without a cluster keeps its providers as they are, because they may be mocks. */
+    @Bean
+    static RefusedLocks belfryRefusedLocks(Environment environment) {
+      return new RefusedLocks(
+          !TestRuns.isTest()
+              || environment.getProperty("belfry.enabled-in-tests", Boolean.class, false));
+    }
+  }
+
   /** Spring's own observation counts and times the runs. */
   @Configuration(proxyBeanMethods = false)
   @ConditionalOnClass(MeterBinder.class)

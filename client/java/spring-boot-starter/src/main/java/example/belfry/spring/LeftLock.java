@@ -258,6 +258,8 @@ final class LeftLock {
             Instant.now(), lock.getName(), lock.getLockAtMostFor(), lock.getLockAtLeastFor());
     LockingTaskExecutor.TaskWithResult<Run> task =
         () -> {
+          // The probe of a receipt is a refusal, too.
+          RefusedLocks.forget();
           handler.handle(run);
           return run;
         };

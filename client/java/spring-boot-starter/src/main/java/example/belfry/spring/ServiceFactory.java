@@ -103,7 +103,7 @@ final class ServiceFactory implements Supplier<BelfryService> {
                 .bind("spring.lifecycle.timeout-per-shutdown-phase", Duration.class)
                 .orElse(Duration.ofSeconds(30))));
     builder.removed(properties.removed().toArray(String[]::new));
-    builder.middleware(BelfryRun::around);
+    builder.middleware(BelfryRun::around).middleware(RefusedLocks::around);
     served.forEach(it -> builder.schedule(it.method.name(), it.method.spec(), it.handler));
     customizers.forEach(it -> it.customize(builder));
     return builder.build();
