@@ -68,6 +68,9 @@ final class ServiceFactory implements Supplier<BelfryService> {
             "its object has no bean definition. Make it a @Component or a @Bean");
       }
     }
+    if (!served.isEmpty()) {
+      new SchedulerHooks(context).warn(context.getBean(SpringTasks.class).local());
+    }
   }
 
   /** True if the application has nothing to declare or serve. */

@@ -11,6 +11,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Delayed;
 import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
+import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.context.EmbeddedValueResolverAware;
 import org.springframework.scheduling.SchedulingAwareRunnable;
 import org.springframework.scheduling.TaskScheduler;
@@ -35,6 +36,7 @@ final class SpringTasks implements SchedulingConfigurer, EmbeddedValueResolverAw
   private final List<Task> tasks = new CopyOnWriteArrayList<>();
   private StringValueResolver placeholders = text -> text;
   private volatile boolean isSealed;
+  private volatile TaskScheduler local;
 
   @Override
   public void setEmbeddedValueResolver(StringValueResolver resolver) {
@@ -43,7 +45,18 @@ final class SpringTasks implements SchedulingConfigurer, EmbeddedValueResolverAw
 
   @Override
   public void configureTasks(ScheduledTaskRegistrar registrar) {
-    registrar.setTaskScheduler(new Router(registrar.getScheduler()));
+    local = registrar.getScheduler();
+    registrar.setTaskScheduler(new Router());
+  }
+
+  /** Returns the scheduler that the application has chosen. */
+  TaskScheduler local() {
+    return local;
+  }
+
+  static Object withoutProxies(Object bean) {
+    Object target = AopProxyUtils.getSingletonTarget(bean);
+    return target == null ? bean : withoutProxies(target);
   }
 
   /** Returns all tasks, and refuses further ones. The declared set would lack them. */
@@ -116,11 +129,6 @@ final class SpringTasks implements SchedulingConfigurer, EmbeddedValueResolverAw
 
   private final class Router implements TaskScheduler {
     private static final Trigger NO_TRIGGER = context -> null;
-    private final TaskScheduler local;
-
-    Router(TaskScheduler local) {
-      this.local = local;
-    }
 
     @Override
     public Clock getClock() {
