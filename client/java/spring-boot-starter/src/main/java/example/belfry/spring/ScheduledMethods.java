@@ -11,6 +11,7 @@ import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Flow;
 import java.util.concurrent.Future;
 import java.util.stream.Stream;
+import org.springframework.aop.framework.Advised;
 import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
@@ -18,10 +19,12 @@ import org.springframework.beans.factory.config.EmbeddedValueResolver;
 import org.springframework.core.KotlinDetector;
 import org.springframework.core.MethodIntrospector;
 import org.springframework.core.ReactiveAdapterRegistry;
+import org.springframework.core.ResolvableType;
 import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.core.annotation.AnnotationUtils;
 import org.springframework.core.annotation.MergedAnnotation;
 import org.springframework.scheduling.annotation.Async;
+import org.springframework.scheduling.annotation.AsyncAnnotationAdvisor;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.scheduling.annotation.Schedules;
 import org.springframework.util.Assert;
@@ -139,7 +142,9 @@ final class ScheduledMethods implements SmartInitializingSingleton {
             "the bean "
                 + one.beanName
                 + " is no singleton. Move the method to a singleton that calls this bean");
-    refuseAsynchronous(one);
+    // This creates a lazy bean, so that Spring makes its tasks.
+    Object bean = beans.getBean(one.beanName);
+    refuseAsynchronous(one, bean);
     BelfrySchedule settings =
         Objects.requireNonNullElseGet(
             AnnotatedElementUtils.findMergedAnnotation(one.method, BelfrySchedule.class),
@@ -153,11 +158,10 @@ final class ScheduledMethods implements SmartInitializingSingleton {
                 + " is not 1 to 128 letters, digits, dots, hyphens and underscores. Give another in @BelfrySchedule");
     MethodTiming timing = MethodTiming.of(one.annotations, this::resolve);
     var spec = ScheduledMethod.spec(timing, settings, this::resolve);
-    // This creates a lazy bean, so that Spring makes its tasks.
-    return new ScheduledMethod(name, beans.getBean(one.beanName), one.method, timing, spec);
+    return new ScheduledMethod(name, bean, one.method, timing, spec);
   }
 
-  private static void refuseAsynchronous(Found one) {
+  private static void refuseAsynchronous(Found one, Object bean) {
     String consequence = ", so a run would succeed before its work is done. ";
     Assert.isTrue(
         !AnnotatedElementUtils.hasAnnotation(one.method, Async.class)
@@ -166,7 +170,15 @@ final class ScheduledMethods implements SmartInitializingSingleton {
     Assert.isTrue(
         !KotlinDetector.isSuspendingFunction(one.method),
         "it is a suspending function" + consequence + "Make it a plain function with runBlocking");
-    Class<?> result = one.method.getReturnType();
+    Assert.isTrue(
+        !isAdvisedAsync(one, bean),
+        "@EnableAsync moves it to another thread"
+            + consequence
+            + "Remove the annotation that asks for that");
+    ResolvableType returned = ResolvableType.forMethodReturnType(one.method, one.type);
+    ResolvableType element =
+        returned.isArray() ? returned.getComponentType() : returned.asCollection().getGeneric();
+    Class<?> result = element.resolve(returned.toClass());
     Assert.isTrue(
         Stream.of(Future.class, CompletionStage.class, Flow.Publisher.class)
                 .noneMatch(it -> it.isAssignableFrom(result))
@@ -175,6 +187,16 @@ final class ScheduledMethods implements SmartInitializingSingleton {
             + result.getSimpleName()
             + consequence
             + "Return void, and wait in the method with join() or block()");
+  }
+
+  /** Spring also obeys Jakarta's Asynchronous, and an annotation that the application names. */
+  private static boolean isAdvisedAsync(Found one, Object bean) {
+    return bean instanceof Advised proxy
+        && Stream.of(proxy.getAdvisors())
+            .anyMatch(
+                it ->
+                    it instanceof AsyncAnnotationAdvisor async
+                        && async.getPointcut().getMethodMatcher().matches(one.method, one.type));
   }
 
   /** Several beans of one class are told apart by their names. */

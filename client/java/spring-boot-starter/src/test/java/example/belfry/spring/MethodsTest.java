@@ -39,6 +39,8 @@ import org.springframework.context.annotation.Lazy;
 import org.springframework.core.task.TaskDecorator;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.scheduling.TaskScheduler;
+import org.springframework.scheduling.annotation.Async;
+import org.springframework.scheduling.annotation.EnableAsync;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.scheduling.config.ScheduledTask;
 import org.springframework.scheduling.config.ScheduledTaskHolder;
@@ -294,7 +296,12 @@ class MethodsTest {
   }
 
   @Lazy
+  @EnableAsync
   static class Sleepy {
+    /** Only this method is asynchronous, so the other one is not refused. */
+    @Async
+    void other() {}
+
     @Scheduled(cron = NEVER_SOON, scheduler = "belfry")
     void work() {}
   }

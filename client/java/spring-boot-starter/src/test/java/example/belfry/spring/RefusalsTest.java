@@ -3,6 +3,9 @@ package example.belfry.spring;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.junit.jupiter.params.provider.Arguments.arguments;
 
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.stream.Stream;
@@ -14,6 +17,7 @@ import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
 import org.springframework.context.annotation.Scope;
 import org.springframework.scheduling.SchedulingAwareRunnable;
 import org.springframework.scheduling.annotation.Async;
+import org.springframework.scheduling.annotation.EnableAsync;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.scheduling.annotation.SchedulingConfigurer;
 import org.springframework.scheduling.config.ScheduledTaskRegistrar;
@@ -29,6 +33,9 @@ class RefusalsTest {
         arguments(Asynchronous.class, "Asynchronous.work(): it is @Async"),
         arguments(AsynchronousClass.class, "AsynchronousClass.work(): it is @Async"),
         arguments(Later.class, "Later.work(): it returns a Future"),
+        arguments(Inherited.class, "Generic.work(): it returns a Future"),
+        arguments(Several.class, "Several.work(): it returns a Future"),
+        arguments(OwnAsync.class, "OwnAsync.work(): @EnableAsync moves it to another thread"),
         arguments(Reactive.class, "Reactive.work(): it returns a Mono"),
         arguments(TwoZones.class, "different zones"),
         arguments(OddZone.class, "has no IANA name"),
@@ -105,6 +112,32 @@ class RefusalsTest {
     Future<String> work() {
       return new CompletableFuture<>();
     }
+  }
+
+  static class Generic<T> {
+    @Scheduled(cron = "@daily", scheduler = "belfry")
+    T work() {
+      return null;
+    }
+  }
+
+  static class Inherited extends Generic<Future<String>> {}
+
+  static class Several {
+    @Scheduled(cron = "@daily", scheduler = "belfry")
+    List<Future<String>> work() {
+      return List.of();
+    }
+  }
+
+  @Retention(RetentionPolicy.RUNTIME)
+  @interface Background {}
+
+  @EnableAsync(annotation = Background.class)
+  static class OwnAsync {
+    @Background
+    @Scheduled(cron = "@daily", scheduler = "belfry")
+    void work() {}
   }
 
   static class Reactive {
