@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import inspect
 import logging
 import traceback
 from collections import deque
@@ -13,7 +12,7 @@ from contextvars import Context, copy_context
 from dataclasses import dataclass
 from typing import Literal
 
-from belfry import _handlers
+from belfry import _handlers, _returned
 from belfry._handlers import Handler
 from belfry.errors import Cancelled, NoRetry, NotStarted, ResultUnknown, Unanswered
 from belfry.run import Run, current
@@ -24,7 +23,7 @@ Around = Callable[[Run], contextlib.AbstractContextManager[object] | contextlib.
 """A hook that gives the context manager around an attempt."""
 
 # The frames of these files are left out at the top of a traceback.
-_OWN_FILES = (__file__, _handlers.__file__, contextlib.__file__)
+_OWN_FILES = (__file__, _handlers.__file__, _returned.__file__, contextlib.__file__)
 
 
 @dataclass(slots=True)
@@ -47,7 +46,7 @@ def carry_out(handler: Handler, run: Run, around: Around | None) -> End:
     try:
         with _plain(around(run)) if around else contextlib.nullcontext():
             try:
-                _check_returned(handler, handler.call(run))
+                _returned.finish(handler, handler.call(run))
             except BaseException as raised:
                 # A hook that swallows the exception does not make the attempt a success.
                 own = raised
@@ -72,7 +71,7 @@ async def carry_out_async(handler: Handler, run: Run, around: Around | None) -> 
             else:
                 hook.enter_context(manager)
             try:
-                _check_returned(handler, await handler.call(run))
+                await _returned.finish_async(handler, await handler.call(run))
             except BaseException as raised:
                 own = raised
                 raise
@@ -87,20 +86,6 @@ def _plain(manager: object) -> contextlib.AbstractContextManager[object]:
     if not isinstance(manager, contextlib.AbstractContextManager):
         raise TypeError(f"around returned a {type(manager).__name__}: a `def` handler needs a plain context manager")
     return manager
-
-
-def _check_returned(handler: Handler, value: object) -> None:
-    """Refuses a value that holds code which has not run, as a wrapper around a coroutine function returns it."""
-    if value is None:
-        return
-    if inspect.iscoroutine(value):
-        value.close()
-        fix = "await it" if handler.is_coroutine else "declare it with async def"
-        raise NoRetry(f"the handler {handler.name!r} returned a coroutine: {fix}")
-    if inspect.isgenerator(value) or inspect.isasyncgen(value):
-        raise NoRetry(handler.is_a_generator)
-    if isinstance(value, (map, filter)) or (_is_a(value, "Observable") and hasattr(value, "pipe")):
-        raise NoRetry(f"the handler {handler.name!r} returned a lazy {type(value).__name__}: run it to its end")
 
 
 def end_of(
@@ -142,7 +127,7 @@ def _related(*errors: BaseException | None) -> list[BaseException]:
         found[id(error)] = error
         # A context counts even behind `from None`, which libraries write to shorten a traceback.
         waiting += (error.__cause__, error.__context__)
-        if _is_a(error, "BaseExceptionGroup"):
+        if isinstance(error, _returned.Failures) or _returned.is_a(error, "BaseExceptionGroup"):
             waiting += error.exceptions  # type: ignore[attr-defined]
     return list(found.values())
 
@@ -160,11 +145,6 @@ def _marked(errors: list[BaseException]) -> tuple[Result, str] | None:
     if final:
         return "failed for good", _text(final[0])
     return None
-
-
-def _is_a(value: object, name: str) -> bool:
-    """``isinstance`` for a class that may not be installed."""
-    return any(kind.__name__ == name for kind in type(value).__mro__)
 
 
 def verdict(run: Run, end: End, accept_late_success: bool) -> tuple[int, str]:

@@ -6,6 +6,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -157,6 +158,10 @@ class Observable:
 @executor.handler("lazy")
 def lazy(run: belfry.Run, payload: bytes) -> Any:
     with told(run, payload):
+        if payload == b"lazy:futures":
+            future: Future[None] = Future()
+            threading.Timer(0.01, future.set_exception, [RuntimeError("the bank refuses")]).start()
+            return [future]
         return (page for page in range(3)) if payload == b"lazy:generator" else Observable()
 
 
