@@ -70,7 +70,10 @@ async function* pages() {
 }
 // The shape of an Observable of RxJS.
 const observable = { subscribe: () => undefined, "@@observable": (): unknown => observable };
-executor.handler("lazy", told((name) => (name === "lazy:generator" ? pages() : observable)));
+executor.handler("lazy", told((name) => {
+  if (name === "lazy:futures") return [sleep(10).then(() => { throw new Error("the bank refuses"); })];
+  return name === "lazy:generator" ? pages() : observable;
+}));
 
 if ("BELFRY_CONFORMANCE_DECLARE" in process.env) {
   executor.declare("conformance", [schedule("nightly", { cron: "0 2 * * *", handler: "succeed" })]);

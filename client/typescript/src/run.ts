@@ -1,5 +1,6 @@
 // The run that a handler gets, and the carrying out of one attempt on the main thread.
 import { AsyncLocalStorage } from "node:async_hooks";
+import { ChildProcess } from "node:child_process";
 import { inspect } from "node:util";
 import type * as api from "./contract.js";
 import { Cancelled, NoRetry, NotStarted, ResultUnknown, Unanswered } from "./errors.js";
@@ -145,7 +146,7 @@ export class Attempt {
     capturePrints();
     const work = async () => {
       const input = code.input && (await inputOf(code.input, this.run.payload));
-      refuseLazy(await code.work(this.run, input as never));
+      await finish(await code.work(this.run, input as never));
     };
     try {
       await current.run(this.run, () => (around ? within(around, this.run, work) : work()));
@@ -216,8 +217,21 @@ function wordsOf(value: unknown): string {
   return typeof words === "string" ? words : inspect(words, { depth: 0 });
 }
 
-/** Refuses a returned value that holds code which has not run. */
-function refuseLazy(value: unknown): void {
+/** Waits for all promises in a returned array, as `orders.map(async …)` gives it. Throws unless the work has succeeded. */
+async function finish(value: unknown): Promise<void> {
+  refuseUnfinished(value);
+  if (!Array.isArray(value)) return;
+  const isWork = (one: unknown) => one instanceof ChildProcess || typeof (one as { then?: unknown } | null)?.then === "function";
+  const ends = await Promise.allSettled(value.filter(isWork).map(async (one) => { refuseUnfinished(await one); }));
+  const errors = ends.flatMap((end) => (end.status === "rejected" ? [end.reason as unknown] : []));
+  if (errors.length > 0) throw new AggregateError(errors, `${errors.length} of ${ends.length} parts of the returned work failed`);
+}
+
+/** Refuses a returned value that holds code which has not run, or has not ended. */
+function refuseUnfinished(value: unknown): void {
+  if (value instanceof ChildProcess && value.exitCode === null && value.signalCode === null) {
+    throw new ResultUnknown("the handler returned a running child process: await its end");
+  }
   const has = (method: PropertyKey) => typeof (value as Record<PropertyKey, unknown> | null | undefined)?.[method] === "function";
   if (has("next") && has("throw")) throw new NoRetry("the handler returned a generator, whose code has not run: loop over it");
   // RxJS marks its Observables with this symbol if a polyfill has defined it. A `subscribe` alone may be a Redis client's.

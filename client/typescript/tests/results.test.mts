@@ -1,9 +1,10 @@
 // Warnings, secrets and the hook. The conformance suite has the table of results.
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { test, type TestContext } from "node:test";
 import { setImmediate as later } from "node:timers/promises";
-import { type Around, Client, Executor, type ExecutorOptions, ResultUnknown, type Run } from "belfry-sdk";
+import { type Around, Client, Executor, type ExecutorOptions, NotStarted, ResultUnknown, type Run } from "belfry-sdk";
 import { Cluster, QUIET, serve } from "./surroundings.mjs";
 
 const { endpoints } = await Cluster.start(1);
@@ -101,6 +102,35 @@ test("a hook cannot hide a failure, repeat the work or skip it unnoticed", async
   }
   assert.equal((await trial(() => undefined, (_, work) => work())).result, "succeeded");
   assert.equal((await trial(() => undefined, (_, work) => work().then(broken))).result, "failed");
+});
+
+test("a returned list of promises is awaited to its end, and all its errors count", async () => {
+  const cases: [(Error | undefined)[], string][] = [
+    [[undefined, undefined], "succeeded"],
+    [[new Error("no account"), undefined], "failed"],
+    [[new Error("no account"), new ResultUnknown("paid?")], "unknown"],
+    [[new NotStarted("no connection"), undefined], "failed"],
+  ];
+  for (const [errors, expected] of cases) {
+    let ended = 0;
+    const { result } = await trial(() => errors.map(async (error, index) => {
+      while (ended < index) await later();
+      await later();
+      ended++;
+      if (error) throw error;
+    }));
+    assert.deepEqual([result, ended], [expected, 2]);
+  }
+  assert.equal((await trial(() => [1, null, { rows: [] }])).result, "succeeded");
+});
+
+test("a returned child process that still runs is no success", async (t) => {
+  const child = spawn("cat");
+  t.after(() => child.kill());
+  assert.equal((await trial(() => child)).result, "unknown");
+  child.stdin.end();
+  await once(child, "exit");
+  assert.equal((await trial(() => child)).result, "succeeded");
 });
 
 test("a mark is found at the end of a large group that contains itself", async () => {
