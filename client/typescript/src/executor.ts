@@ -126,6 +126,7 @@ export class Executor {
    * signal ends the process. With `signals: false` it leaves the signals to the program.
    *
    * Throws if the cluster refuses it or its schedules at its start, and if it ends with runs that it could not report.
+   * After 5 seconds without a cluster, an executor that declares only logs a refusal, and keeps trying.
    */
   async run(options: { signals?: boolean | undefined } = {}): Promise<void> {
     refuseUnknown(options, ["signals"]);

@@ -23,6 +23,7 @@ const ANSWER_MS = 30_000;
 /** The time after the grace period in which code ends and its completion is delivered. */
 const LAST_WORDS_MS = 15_000;
 
+const NO_LEADER = "the executor has no leader, so its jobs do not run. It keeps trying. In development, start `belfry dev`";
 const TOO_OLD = "the cluster is too old to take schedules from an executor: upgrade it, or declare them with a version";
 
 const { cluster, hello, graceMs } = workerData as LinkData;
@@ -141,6 +142,8 @@ async function dial(): Promise<void> {
   let [failures, foreign, lostAt] = [0, 0, performance.now()];
   let since = lostAt;
   let detour: Detour | undefined;
+  // A service that has started without a cluster is serving by now. An error would end all its replicas at once.
+  let hasStartedAlone = false;
   for (let turn = 0; ; turn++) {
     if (detour) turn = cluster.nodes.indexOf(detour.node);
     const node = cluster.nodes[turn % cluster.nodes.length] as Address;
@@ -158,13 +161,14 @@ async function dial(): Promise<void> {
     foreign = error instanceof OtherCluster ? foreign + 1 : 0;
     const isRefused = [InvalidArgument, PermissionDenied, Unauthenticated].some((kind) => error instanceof kind);
     if (isRefused || foreign >= cluster.nodes.length) {
-      if (!served) {
+      if (!served && (!hasStartedAlone || error.message === TOO_OLD)) {
         tellMain({ kind: "done", error: { name: error.name, message: error.message } });
         return;
       }
       complain("error", `the executor is refused, and keeps trying: ${error.message}`);
     } else if (performance.now() - lostAt > WELCOME_MS) {
-      complain("warn", `the executor has no leader, and keeps trying: ${error.message}`);
+      hasStartedAlone = !!hello.declaration;
+      complain("warn", `${NO_LEADER}. Cause: ${error.message}`);
     }
     await sleep(Math.max(retryAfter, backoff(++failures, cluster.nodes.length, BACKOFF_MAX_MS)));
   }

@@ -48,6 +48,23 @@ test("a service starts while the cluster is down, and then declares and serves i
   assert.deepEqual(executors.map(({ namespaces }) => namespaces), [["default"]]);
 });
 
+test("a refusal after a start without a cluster is only logged", async (t) => {
+  await cluster.kill(1);
+  const log: string[] = [];
+  const note = (text: string) => log.push(text);
+  const wrong = schedule("export", { cron: "61 * * * *", handler: "export" });
+  const { executor } = release("wrong", [wrong], { namespaces: ["late"], logger: { ...QUIET, warn: note, error: note } });
+  t.after(() => executor.stop());
+  const running = executor.run({ signals: false }).catch((error: unknown) => note(`run has thrown ${String(error)}`));
+  await until("it has found no node", () => log.length > 0);
+  cluster.startNode(1);
+  await until("it is refused", () => log.some((line) => line.includes("export")));
+  await executor.stop();
+  await running;
+  assert.match(log.at(-1) ?? "", /^the executor is refused/);
+  assert.match(log.join(), /its jobs do not run.*`belfry dev`/);
+});
+
 test("an old process that restarts changes nothing, and a roll-back needs no command", async (t) => {
   const options = { namespaces: ["rollout"] };
   const { owner, outputOf } = inspector("rollout");
