@@ -67,7 +67,7 @@ func (c *Client) Remind(ctx context.Context, key string, at time.Time, target Ta
 	return err
 }
 
-// Ensure creates a schedule without an owner, such as a customer's, or changes it. The spec is that of [Cron.AddFunc].
+// Ensure creates a schedule without an owner, such as a customer's, or changes it. The spec is that of [Cron.Handle].
 // The call replaces the target, the rules and the time zone. A pause stays, and so does each setting that it does not name.
 func (c *Client) Ensure(ctx context.Context, name, spec string, target Target, settings ...Setting) (*belfryv1.Schedule, error) {
 	request, err := c.update(name, define(ruleOf(spec), target, settings))

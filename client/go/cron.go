@@ -23,6 +23,8 @@ const declarationBytesMax = 1 << 20
 // ErrUnreported is part of the error of [Cron.Run] if runs were still open at its end.
 var ErrUnreported = link.ErrUnreported
 
+var errMayBeCutOff = errors.New("a function without a result returned during a shutdown, which may have cut it off: use Handle")
+
 // Cron declares the schedules of a service, and is the executor of their runs.
 //
 // Add all schedules and handlers before [Cron.Run], which returns their mistakes. A later addition panics: use
@@ -51,22 +53,26 @@ func NewCron(owner string, options ...Option) *Cron {
 	return c
 }
 
-// AddFunc runs a function on a schedule. The spec is an expression of robfig/cron v3, which the cluster reads: five
-// fields, six with seconds first, a macro or "@every 90s", with an optional "CRON_TZ=" in front.
+// AddFunc runs a plain function on a schedule. Prefer [Cron.Handle], which gives it a context and takes its error.
 //
-// The function cannot be told to stop, and fails only by a panic. [Cron.Handle] gives it a context and an error.
+// The function cannot be told to stop, and fails only by a panic. If it returns after the context of [Cron.Run] has
+// ended, its run is UNKNOWN: it may use that context, and cannot say whether its work was cut off.
 func (c *Cron) AddFunc(name, spec string, work func(), settings ...Setting) {
 	var handler Handler
 	if work != nil {
 		handler = func(context.Context, Run) error {
 			work()
+			if c.isStopping() {
+				return ResultUnknown(errMayBeCutOff)
+			}
 			return nil
 		}
 	}
 	c.Handle(name, spec, handler, settings...)
 }
 
-// Handle runs a handler on a schedule. Both get the name. The spec is that of [Cron.AddFunc].
+// Handle runs a handler on a schedule. Both get the name. The spec is an expression of robfig/cron v3, which the cluster
+// reads: five fields, six with seconds first, a macro or "@every 90s", with an optional "CRON_TZ=" in front.
 func (c *Cron) Handle(name, spec string, handler Handler, settings ...Setting) {
 	c.Register(name, handler)
 	c.Schedule(name, spec, Target{Handler: name}, settings...)
@@ -88,7 +94,7 @@ func (c *Cron) Register(name string, handler Handler) {
 	}
 }
 
-// Schedule declares a schedule for any target. The spec is that of [Cron.AddFunc]. It may be empty if a setting gives
+// Schedule declares a schedule for any target. The spec is that of [Cron.Handle]. It may be empty if a setting gives
 // the timing.
 func (c *Cron) Schedule(name, spec string, target Target, settings ...Setting) {
 	defer c.change()()
@@ -111,7 +117,8 @@ func (c *Cron) Handler(name string) Handler {
 // reported, and leaves no goroutine behind. The contexts of handlers have the values of ctx, but outlast it by the grace
 // period. Run gives up 15 seconds after that period, with [ErrUnreported]. A handler that has not returned then goes on.
 //
-// Run returns an error at once if the cluster refuses the token or a schedule. A Cron runs only once.
+// Run returns an error at once if the cluster refuses the token or a schedule. After 5 seconds without a cluster, a Cron
+// with an owner only logs a refusal and keeps trying, because its service is up by then. A Cron runs only once.
 func (c *Cron) Run(ctx context.Context) error {
 	config, err := c.begin(ctx)
 	if err == nil && ctx.Err() == nil {
@@ -123,15 +130,18 @@ func (c *Cron) Run(ctx context.Context) error {
 	return nil
 }
 
-// Connected is true while a leader can offer runs to this process. It suits a readiness probe.
-func (c *Cron) Connected() bool {
+// Connected is true while a leader can offer runs to this process. As a readiness probe, it takes the service out of
+// its load balancer while the cluster is down.
+func (c *Cron) Connected() bool { return !c.isStopping() && c.connected.Load() }
+
+func (c *Cron) isStopping() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	select {
 	case <-c.stopping:
-		return false
+		return true
 	default:
-		return c.connected.Load()
+		return false
 	}
 }
 

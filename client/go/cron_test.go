@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -204,8 +205,43 @@ func TestARefusedSetEndsRun(t *testing.T) {
 	empty := belfry.NewCron("billing", at(cluster), quiet)
 	empty.Register("pay", succeed)
 	err := empty.Run(patient(t))
-	contains(t, err, "remove")
+	contains(t, err, "`belfry.WithRemoved`")
 	equal(t, "the reason", belfry.Reason(err), "SET_REFUSED")
+
+	renamed := belfry.NewCron("billing", at(cluster), quiet)
+	renamed.Register("pay", succeed)
+	renamed.Schedule("payments", "@monthly", belfry.Target{Handler: "pay"})
+	contains(t, renamed.Run(patient(t)), "`belfry.Formerly`")
+}
+
+// logLines passes on the lines of a log.
+type logLines chan string
+
+func (l logLines) Write(line []byte) (int, error) {
+	l <- string(line)
+	return len(line), nil
+}
+
+func TestARefusalAfterAStartWithoutAClusterIsOnlyLogged(t *testing.T) {
+	t.Parallel()
+	cluster := rig.Start(t, rig.Options{})
+	hang(t, cluster, 0)
+	log := make(logLines, 1000)
+	c := belfry.NewCron("billing", at(cluster), belfry.WithLogger(slog.New(slog.NewTextHandler(log, nil))))
+	c.Handle("pay", "61 * * * *", succeed)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	go func() { log <- fmt.Sprint("Run has returned ", c.Run(ctx)) }()
+
+	outage := rig.Receive(t, log)
+	contains(t, outage, "its jobs do not run")
+	contains(t, outage, "`belfry dev`")
+	equal(t, "the error of SIGCONT", cluster.Nodes[0].Process.Signal(syscall.SIGCONT), nil)
+	if line := rig.Receive(t, log); !strings.Contains(line, "the executor is refused") {
+		t.Fatal(line)
+	}
+	stop()
+	equal(t, "the last line", rig.Receive(t, log), "Run has returned <nil>")
 }
 
 func TestTheCauseSaysWhyAContextEnds(t *testing.T) {
@@ -269,6 +305,24 @@ func TestHandlersOutlastTheContextOfRun(t *testing.T) {
 	equal(t, "the state", awaitRun(t, client, trigger(t, client, "last"), hasEnded).State, belfryv1.Run_SUCCEEDED)
 	equal(t, "the error of Run", stop(), nil)
 	contains(t, c.Run(t.Context()), "runs only once")
+}
+
+func TestAPlainFunctionThatReturnsInAShutdownIsUnknown(t *testing.T) {
+	t.Parallel()
+	cluster := rig.Start(t, rig.Options{})
+	client := clientOf(t, at(cluster))
+	ctx, shutDown := context.WithCancel(t.Context())
+	defer shutDown()
+	c := belfry.NewCron("billing", at(cluster), quiet)
+	c.AddFunc("whole", "", func() {}, belfry.ByHand())
+	// A retry would repeat work that may be done.
+	c.AddFunc("cut", "", shutDown, belfry.ByHand(), belfry.Retries(3))
+	stop := serve(t, ctx, c)
+	equal(t, "the state of whole", awaitRun(t, client, trigger(t, client, "whole"), hasEnded).State, belfryv1.Run_SUCCEEDED)
+	cut := awaitRun(t, client, trigger(t, client, "cut"), hasEnded)
+	equal(t, "the state of cut", cut.State, belfryv1.Run_UNKNOWN)
+	contains(t, cut.Message, "use Handle")
+	equal(t, "the error of Run", stop(), nil)
 }
 
 func TestRunNamesTheRunsThatItGivesUp(t *testing.T) {

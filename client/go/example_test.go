@@ -26,7 +26,6 @@ func Example() {
 	defer stop()
 
 	c := belfry.NewCron("billing")
-	c.AddFunc("report", "0 2 * * *", func() { fmt.Println("reporting") })
 	c.Handle("pay", "@monthly", func(ctx context.Context, run belfry.Run) error {
 		slog.InfoContext(ctx, "paying", "until", run.NominalTime, "key", run.PeriodKey)
 		return nil
@@ -34,6 +33,14 @@ func Example() {
 	if err := c.Run(ctx); err != nil {
 		log.Print(err)
 	}
+}
+
+func ExampleCron_AddFunc() {
+	c := belfry.NewCron("billing")
+	c.AddFunc("report", "0 2 * * *", func() { fmt.Println("reporting") })
+
+	belfrytest.Try(context.Background(), c.Handler("report"), belfry.Run{})
+	// Output: reporting
 }
 
 func ExampleTyped() {

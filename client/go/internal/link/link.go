@@ -26,6 +26,8 @@ const (
 	namedMax = 10
 )
 
+const noLeader = "belfry: the executor has no leader, so its jobs do not run. It keeps trying. In development, start `belfry dev`"
+
 // ErrUnreported is part of the error of an executor that has ended with open runs.
 var ErrUnreported = errors.New("runs were not reported, and may become UNKNOWN")
 
@@ -104,11 +106,14 @@ func Serve(ctx context.Context, config Config) error {
 	}
 }
 
-// dial serves stream after stream. It returns the refusal of an executor that no leader has ever welcomed.
+// dial serves stream after stream. It returns the refusal of an executor that no leader has ever welcomed, unless
+// its service has started without a cluster.
 func (l *link) dial(ctx context.Context) error {
 	lostAt := time.Now()
 	since := lostAt
 	var seat, failures, foreign int
+	// A service that has started without a cluster is serving by now. An error would end all its replicas at once.
+	hasStartedAlone := false
 	for {
 		wasWelcomed, err := l.serve(ctx, seat, since)
 		if ctx.Err() != nil {
@@ -125,12 +130,13 @@ func (l *link) dial(ctx context.Context) error {
 		switch code := refusal.Code(); {
 		case code == codes.InvalidArgument, code == codes.PermissionDenied, code == codes.Unauthenticated,
 			err == errTooOld, foreign >= l.pool.Size():
-			if l.served == nil {
+			if l.served == nil && (!hasStartedAlone || err == errTooOld) {
 				return err
 			}
 			l.refusals.log(l.Logger.Error, "belfry: the executor is refused, and keeps trying", err.Error())
 		case time.Since(lostAt) > welcomeTimeout:
-			l.outages.log(l.Logger.Warn, "belfry: the executor has no leader, and keeps trying", err.Error())
+			hasStartedAlone = len(l.Hello.Declaration) > 0
+			l.outages.log(l.Logger.Warn, noLeader, err.Error())
 		}
 		failures++
 		if detour, ok := errors.AsType[*nodes.Detour](err); ok {

@@ -19,6 +19,10 @@ type Refusal struct {
 	text       string
 }
 
+// goNames puts the names of this SDK in place of the fields that a refused set mentions.
+var goNames = strings.NewReplacer("`formerly`", "`belfry.Formerly`", "in `remove`", "in `belfry.WithRemoved`",
+	"into `remove`", "into `belfry.WithRemoved`")
+
 // RefusalOf reads the error of a call. An error without a status has the code Unknown.
 func RefusalOf(err error) *Refusal {
 	r := &Refusal{status: status.Convert(err)}
@@ -37,6 +41,7 @@ func RefusalOf(err error) *Refusal {
 			}
 		}
 	}
+	r.text = goNames.Replace(r.text)
 	return r
 }
 
