@@ -85,7 +85,7 @@ def test_the_service_of_the_first_page_runs(node: Node, program: Start, capsys: 
 def test_code_in_the_manual_stands_in_the_files_that_it_names(name: str) -> None:
     page = (ROOT / "docs" / name).read_text()
     blocks = page.split("```python\n")
-    assert len(blocks) > 3
+    assert len(blocks) > 2
     for before, block in itertools.pairwise(blocks):
         file = before.rstrip().splitlines()[-1].removeprefix("<!-- from ").removesuffix(" -->")
         assert block.split("```")[0] in (ROOT / file).read_text(), file

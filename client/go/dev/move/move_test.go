@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"belfry.example/go/internal/rig"
 )
@@ -27,7 +28,7 @@ func TestTheGuideQuotesItsCode(t *testing.T) {
 	}
 }
 
-func TestAServiceMovesAndGoesBack(t *testing.T) {
+func TestAServiceMovesGoesBackAndReturns(t *testing.T) {
 	s := moved(t, rig.Root, rig.Options{})
 	if modules := s.shell("go list -m all"); strings.Contains(modules, "robfig") || strings.Contains(modules, "protocompile") {
 		t.Errorf("the service needs modules of the SDK's tests:\n%s", modules)
@@ -38,12 +39,20 @@ func TestAServiceMovesAndGoesBack(t *testing.T) {
 		t.Errorf("the schedule is %s", pay)
 	}
 
-	s.shell(command(t, "belfry owner delete"))
-	if list := s.cluster.Do("schedule", "list", "-o", "name"); list != "" {
-		t.Errorf("these schedules are left: %s", list)
-	}
-	s.shell("git apply --reverse move.diff && go mod tidy && go build -o billing")
+	s.shell("mv billing moved && git apply --reverse move.diff && go mod tidy && go build -o billing")
 	s.serves("@every 1s")
+	rig.Until(t, "runs wait", func() bool { return s.cluster.Do("run", "list", "pay", "--state", "due", "-o", "name") != "" })
+	s.shell(command(t, "belfry owner delete"))
+
+	// The same release returns. It does both jobs again, and no period of the old timer.
+	s.shell("mv moved billing && : > witness")
+	returnedAt := time.Now().Unix()
+	s.serves("@every 1s")
+	for _, one := range s.lines("began") {
+		if one.instant < returnedAt {
+			t.Errorf("the period %d is paid again after the return at %d", one.instant, returnedAt)
+		}
+	}
 }
 
 func guide(t *testing.T) string { return page(t, "go.md") }
@@ -85,9 +94,30 @@ func moved(t *testing.T, clone string, options rig.Options) *service {
 	}
 	s.shell(fmt.Sprintf("cp %[1]q/service/*.go %[1]q/move.diff . && touch witness", rig.Must(os.Getwd())(t)))
 	s.shell("git init --quiet && go mod init billing && go get github.com/robfig/cron/v3@v3.0.1 && git apply move.diff")
-	s.shell(strings.ReplaceAll(command(t, "go mod edit"), "/path/to/belfry", fmt.Sprintf("%q", clone)))
+	s.shell(s.publish(clone).Replace(command(t, "go mod edit")))
 	s.shell("go build -o billing")
 	return s
+}
+
+// publish commits the SDK of a clone to a repository that stands for a git host. It returns the guide's placeholders.
+func (s *service) publish(clone string) *strings.Replacer {
+	host := s.t.TempDir()
+	config := fmt.Sprintf(`[user]
+name = test
+email = test@git.example
+[url "file://%s/"]
+insteadOf = https://git.example/
+[protocol]
+allow = never
+[protocol "file"]
+allow = always
+`, host)
+	// With a fixed date, equal code is one version in Go's caches.
+	s.environment = append(s.environment, "GIT_CONFIG_GLOBAL="+s.cluster.Write("gitconfig", config), "GOPRIVATE=git.example",
+		"GIT_AUTHOR_DATE=2026-01-01T00:00:00Z", "GIT_COMMITTER_DATE=2026-01-01T00:00:00Z")
+	commit := s.shell(fmt.Sprintf(`cd %q && git init --quiet belfry.git && cd belfry.git && mkdir client
+		cp -r %q/client/go client && git add . && git commit --quiet -m SDK && git rev-parse HEAD`, host, clone))
+	return strings.NewReplacer("HOST", "git.example", "COMMIT", strings.TrimSpace(commit))
 }
 
 func (s *service) shell(script string) string {
