@@ -2,17 +2,16 @@ package example.belfry.spring;
 
 import belfry.v1.UnknownOutcomePolicy;
 import example.belfry.Handler;
-import example.belfry.NotStartedException;
+import example.belfry.NoRetryException;
 import example.belfry.ResultUnknownException;
 import example.belfry.ScheduleSpec;
 import java.lang.reflect.Method;
 import java.lang.reflect.UndeclaredThrowableException;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
-import java.util.List;
-import java.util.Optional;
+import java.util.UUID;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.UnaryOperator;
-import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.boot.convert.DurationStyle;
 import org.springframework.core.task.TaskDecorator;
@@ -26,6 +25,9 @@ record ScheduledMethod(
 
   /** Belfry's default timeout serves as the limit for a warning. */
   private static final Duration WARN_AFTER = Duration.ofHours(1);
+
+  /** The protocol sets this limit for the name of a handler. */
+  private static final int NAME_LENGTH_MAX = 128;
 
   static ScheduleSpec spec(
       MethodTiming timing, BelfrySchedule settings, UnaryOperator<String> resolve) {
@@ -68,23 +70,33 @@ record ScheduledMethod(
     return method.getDeclaringClass().getName() + "." + method.getName() + "()";
   }
 
-  /** Returns the handler that calls Spring's task for this method. */
-  Handler handler(List<SpringTasks.Task> tasks, TaskDecorator decorator) {
-    Method invocable = AopUtils.selectInvocableMethod(method, bean.getClass());
-    Optional<SpringTasks.Task> task = tasks.stream().filter(this::has).findFirst();
-    if (task.isEmpty() && !timing.isOff()) {
-      throw refusal(
-          method,
-          "Spring has not handed it over, and may run it in every replica. Let no SchedulingConfigurer of an auto-configuration set a scheduler after Belfry's, and let no BeanPostProcessor depend on its bean");
+  /**
+   * A method that is off has a handler of another name, so the cluster offers it no runs of a
+   * release that has it on.
+   */
+  String handlerName() {
+    if (!timing.isOff()) {
+      return name;
     }
-    // Spring makes no task for "-", but a trigger or a waiting run still calls the method.
-    Runnable body =
-        task.map(it -> it.runnable).orElseGet(() -> new ScheduledMethodRunnable(bean, invocable));
+    String off = name + ".off";
+    return off.length() <= NAME_LENGTH_MAX
+        ? off
+        : UUID.nameUUIDFromBytes(name.getBytes(StandardCharsets.UTF_8)) + ".off";
+  }
+
+  /** Returns the handler that calls Spring's task for this method inside its lock. */
+  Handler handler(SpringTasks tasks, TaskDecorator decorator, UnaryOperator<Handler> lock) {
+    // Spring makes no task for "-", but a trigger still calls the method.
+    Runnable direct =
+        new ScheduledMethodRunnable(bean, AopUtils.selectInvocableMethod(method, bean.getClass()));
     return run -> {
-      if (task.isPresent() && task.get().isCancelled()) {
-        throw new NotStartedException("the application has cancelled the task of " + label(method));
+      if (timing.isOff() && !run.isManual()) {
+        // A run that was handed back would keep triggers waiting.
+        throw new NoRetryException(
+            "the method was not called, because it is switched off by cron = \"-\"");
       }
-      call(body, decorator);
+      Runnable body = timing.isOff() ? direct : tasks.callable(this);
+      lock.apply(locked -> call(body, decorator)).handle(run);
       // A method that was written for Spring often catches the interrupt, and returns half done.
       if (run.stopReason().isPresent()) {
         throw new ResultUnknownException(
@@ -93,20 +105,11 @@ record ScheduledMethod(
     };
   }
 
-  boolean has(SpringTasks.Task task) {
-    return isBean(task.method.getTarget())
-        && task.method.getMethod().getName().equals(method.getName());
-  }
-
-  /** A later post-processor may have put another proxy around the object that Spring calls. */
+  /** A later post-processor or a refresh may put other proxies around the same object. */
   @SuppressWarnings("ReferenceEquality")
-  private boolean isBean(Object target) {
-    for (Object layer = bean; layer != null; layer = AopProxyUtils.getSingletonTarget(layer)) {
-      if (layer == target) {
-        return true;
-      }
-    }
-    return false;
+  boolean has(SpringTasks.Task task) {
+    return task.method.getMethod().getName().equals(method.getName())
+        && SpringTasks.withoutProxies(task.method.getTarget()) == SpringTasks.withoutProxies(bean);
   }
 
   /** Throws what the method has thrown, even if the decorator catches it. */

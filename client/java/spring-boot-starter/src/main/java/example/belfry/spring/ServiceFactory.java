@@ -2,12 +2,14 @@ package example.belfry.spring;
 
 import example.belfry.BelfryService;
 import example.belfry.Handler;
+import example.belfry.Target;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 import java.util.Optional;
 import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.context.ApplicationContext;
 import org.springframework.core.task.TaskDecorator;
@@ -36,7 +38,8 @@ final class ServiceFactory implements Supplier<BelfryService> {
     this.properties = properties;
     methods = context.getBean(ScheduledMethods.class);
     customizers = context.getBeanProvider(BelfryCustomizer.class).orderedStream().toList();
-    List<SpringTasks.Task> tasks = context.getBean(SpringTasks.class).seal();
+    SpringTasks spring = context.getBean(SpringTasks.class);
+    List<SpringTasks.Task> tasks = spring.seal(methods.forBelfry());
     var decorator =
         new CompositeTaskDecorator(
             context.getBeanProvider(TaskDecorator.class).orderedStream().toList());
@@ -55,10 +58,16 @@ final class ServiceFactory implements Supplier<BelfryService> {
             method.method(),
             "the application has no name. Set spring.application.name, which becomes the owner of the schedules");
       }
-      Handler handler = method.handler(tasks, decorator);
+      if (!method.timing().isOff() && tasks.stream().noneMatch(method::has)) {
+        throw ScheduledMethod.refusal(
+            method.method(),
+            "Spring has not handed it over, and may run it in every replica. Let no SchedulingConfigurer of an auto-configuration set a scheduler after Belfry's, and let no BeanPostProcessor depend on its bean");
+      }
       Optional<LeftLock> lock =
           hasShedLock ? LeftLock.of(method, methods, context) : Optional.empty();
-      served.add(new Served(method, lock.isPresent() ? lock.get().around(handler) : handler));
+      UnaryOperator<Handler> locked =
+          lock.isPresent() ? lock.get()::around : UnaryOperator.identity();
+      served.add(new Served(method, method.handler(spring, decorator, locked)));
       lock.ifPresent(locks::add);
     }
     for (SpringTasks.Task task : tasks) {
@@ -69,7 +78,7 @@ final class ServiceFactory implements Supplier<BelfryService> {
       }
     }
     if (!served.isEmpty()) {
-      new SchedulerHooks(context).warn(context.getBean(SpringTasks.class).local());
+      new SchedulerHooks(context).warn(spring.local());
     }
   }
 
@@ -107,7 +116,12 @@ final class ServiceFactory implements Supplier<BelfryService> {
                 .orElse(Duration.ofSeconds(30))));
     builder.removed(properties.removed().toArray(String[]::new));
     builder.middleware(BelfryRun::around).middleware(RefusedLocks::around);
-    served.forEach(it -> builder.schedule(it.method.name(), it.method.spec(), it.handler));
+    for (Served it : served) {
+      String handler = it.method.handlerName();
+      builder
+          .handler(handler, it.handler)
+          .schedule(it.method.name(), it.method.spec(), Target.of(handler));
+    }
     customizers.forEach(it -> it.customize(builder));
     return builder.build();
   }

@@ -1,9 +1,11 @@
 package example.belfry.spring;
 
+import example.belfry.NotStartedException;
 import java.lang.reflect.Field;
 import java.time.Clock;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -11,6 +13,8 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Delayed;
 import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.context.EmbeddedValueResolverAware;
 import org.springframework.scheduling.SchedulingAwareRunnable;
@@ -33,9 +37,14 @@ import org.springframework.util.StringValueResolver;
  * registered after those of the application, so it stands in front of whatever they have chosen.
  */
 final class SpringTasks implements SchedulingConfigurer, EmbeddedValueResolverAware {
+  private static final Logger LOG = LoggerFactory.getLogger(SpringTasks.class);
+
   private final List<Task> tasks = new CopyOnWriteArrayList<>();
   private StringValueResolver placeholders = text -> text;
-  private volatile boolean isSealed;
+
+  /** The methods whose schedules are declared. It is null until then. */
+  private volatile List<ScheduledMethod> declared;
+
   private volatile TaskScheduler local;
 
   @Override
@@ -59,25 +68,48 @@ final class SpringTasks implements SchedulingConfigurer, EmbeddedValueResolverAw
     return target == null ? bean : withoutProxies(target);
   }
 
-  /** Returns all tasks, and refuses further ones. The declared set would lack them. */
-  List<Task> seal() {
-    isSealed = true;
+  /** Returns all tasks, and refuses those of further methods. The declared set would lack them. */
+  List<Task> seal(List<ScheduledMethod> methods) {
+    declared = methods;
     return List.copyOf(tasks);
   }
 
-  private Optional<ScheduledFuture<?>> take(Runnable runnable, Trigger trigger) {
+  /** Returns the task that a run calls, or hands the run back. */
+  Runnable callable(ScheduledMethod method) {
+    Task task =
+        tasks.stream()
+            .filter(it -> !it.isCancelled() && method.has(it))
+            .min(Comparator.comparing(it -> it.startsAt))
+            .orElseThrow(
+                () ->
+                    new NotStartedException(
+                        "the application has cancelled the task of "
+                            + ScheduledMethod.label(method.method())));
+    if (local.getClock().instant().isBefore(task.startsAt)) {
+      throw new NotStartedException(
+          "the initialDelay of this process lasts until " + task.startsAt);
+    }
+    return task.runnable;
+  }
+
+  private Optional<ScheduledFuture<?>> take(Runnable runnable, Trigger trigger, Instant startsAt) {
     if (!(runnable instanceof SchedulingAwareRunnable aware)
         || aware.getQualifier() == null
         || !ScheduledMethods.SCHEDULER.equals(
             placeholders.resolveStringValue(aware.getQualifier()))) {
       return Optional.empty();
     }
-    if (isSealed) {
-      throw new IllegalStateException(
-          runnable
-              + " appears after Belfry's schedules were declared: make its bean a singleton that is not lazy");
+    var task = new Task(runnable, methodOf(runnable), trigger, startsAt);
+    if (declared != null) {
+      if (declared.stream().noneMatch(it -> it.has(task))) {
+        throw new IllegalStateException(
+            runnable
+                + " appears after Belfry's schedules were declared: make its bean a singleton that is not lazy");
+      }
+      // A refresh of Spring Cloud destroys a bean with properties, and initialises it again.
+      LOG.info("{} is refreshed. Its schedule changes only with a restart", runnable);
+      tasks.removeIf(Task::isCancelled);
     }
-    var task = new Task(runnable, methodOf(runnable), trigger);
     tasks.add(task);
     return Optional.of(task);
   }
@@ -107,11 +139,14 @@ final class SpringTasks implements SchedulingConfigurer, EmbeddedValueResolverAw
     final Runnable runnable;
     final ScheduledMethodRunnable method;
     private final Trigger trigger;
+    private final Instant startsAt;
 
-    private Task(Runnable runnable, ScheduledMethodRunnable method, Trigger trigger) {
+    private Task(
+        Runnable runnable, ScheduledMethodRunnable method, Trigger trigger, Instant startsAt) {
       this.runnable = runnable;
       this.method = method;
       this.trigger = trigger;
+      this.startsAt = startsAt;
     }
 
     /** Gives Actuator the next execution. Zero means that only the cluster knows it. */
@@ -137,33 +172,36 @@ final class SpringTasks implements SchedulingConfigurer, EmbeddedValueResolverAw
 
     @Override
     public ScheduledFuture<?> schedule(Runnable task, Trigger trigger) {
-      return take(task, trigger).orElseGet(() -> local.schedule(task, trigger));
+      return take(task, trigger, Instant.MIN).orElseGet(() -> local.schedule(task, trigger));
     }
 
     @Override
     public ScheduledFuture<?> schedule(Runnable task, Instant start) {
-      return take(task, NO_TRIGGER).orElseGet(() -> local.schedule(task, start));
+      return take(task, NO_TRIGGER, start).orElseGet(() -> local.schedule(task, start));
     }
 
     @Override
     public ScheduledFuture<?> scheduleAtFixedRate(Runnable task, Instant start, Duration period) {
-      return take(task, NO_TRIGGER).orElseGet(() -> local.scheduleAtFixedRate(task, start, period));
+      return take(task, NO_TRIGGER, start)
+          .orElseGet(() -> local.scheduleAtFixedRate(task, start, period));
     }
 
     @Override
     public ScheduledFuture<?> scheduleAtFixedRate(Runnable task, Duration period) {
-      return take(task, NO_TRIGGER).orElseGet(() -> local.scheduleAtFixedRate(task, period));
+      return take(task, NO_TRIGGER, Instant.MIN)
+          .orElseGet(() -> local.scheduleAtFixedRate(task, period));
     }
 
     @Override
     public ScheduledFuture<?> scheduleWithFixedDelay(Runnable task, Instant start, Duration delay) {
-      return take(task, NO_TRIGGER)
+      return take(task, NO_TRIGGER, start)
           .orElseGet(() -> local.scheduleWithFixedDelay(task, start, delay));
     }
 
     @Override
     public ScheduledFuture<?> scheduleWithFixedDelay(Runnable task, Duration delay) {
-      return take(task, NO_TRIGGER).orElseGet(() -> local.scheduleWithFixedDelay(task, delay));
+      return take(task, NO_TRIGGER, Instant.MIN)
+          .orElseGet(() -> local.scheduleWithFixedDelay(task, delay));
     }
   }
 }
