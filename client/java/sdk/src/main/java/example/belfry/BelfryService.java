@@ -113,7 +113,8 @@ public final class BelfryService implements AutoCloseable {
    *
    * <ul>
    *   <li>The cluster has refused the token or a schedule at the first contact. A later refusal is
-   *       only logged, because the service may have results to report.
+   *       only logged, because the service may have results to report. With an owner, so is a
+   *       refusal after 5 seconds without a cluster, because the program is serving by then.
    *   <li>Runs were still open 15 seconds after the grace period. The reason is {@link
    *       BelfryException#UNREPORTED}.
    * </ul>
@@ -122,9 +123,14 @@ public final class BelfryService implements AutoCloseable {
     return link.terminated();
   }
 
-  /** Returns true while a leader can offer runs to this process. It suits a readiness probe. */
+  /** Returns true while a leader can offer runs to this process. */
   public boolean isConnected() {
     return link.isConnected();
+  }
+
+  /** Returns the cluster's last refusal of the token or a schedule, until a leader accepts both. */
+  public Optional<BelfryException> refusal() {
+    return link.refusal();
   }
 
   /** Takes no further runs, begins the grace period, and returns at once. */

@@ -71,10 +71,32 @@ class ProcessTest {
         "node.belfry.test:" + node[1],
         Programs.java(FatJar.path(), Sleeper.class, "-Djdk.net.hosts.file=" + hosts),
         "0");
-    awaitLine("has no leader, and keeps trying: cannot connect to node.belfry.test");
+    awaitLine("start `belfry dev`: cannot connect to node.belfry.test");
 
     nodes.write("hosts", node[0] + " node.belfry.test\n");
     awaitLine("connected to node.belfry.test");
+  }
+
+  @Test
+  void aRefusalThatComesLateIsTriedAgain() throws Exception {
+    // Another owner has the name of the program's schedule.
+    try (BelfryService other =
+        BelfryService.builder("other")
+            .endpoints(nodes.endpoints())
+            .schedule("sleep", ScheduleSpec.byHand(), run -> {})
+            .build()) {
+      other.start();
+      Runs.valueOf(other.connected());
+    }
+    nodes.signal(0, "STOP");
+    start(nodes.endpoints().get(0), Programs.java(FatJar.path(), Sleeper.class), "0");
+    awaitLine("the executor has no leader");
+    nodes.signal(0, "CONT");
+    awaitLine("is refused, and keeps trying");
+    assertThat(output()).contains("its jobs do not run");
+
+    nodes.ask("owner", "delete", "other");
+    awaitLine("connected to");
   }
 
   private void start(String endpoint, List<String> java, String... arguments) throws Exception {

@@ -1,5 +1,6 @@
 package example.belfry.spring;
 
+import example.belfry.BelfryException;
 import example.belfry.BelfryService;
 import java.time.Duration;
 import java.util.Optional;
@@ -24,8 +25,8 @@ import org.springframework.core.Ordered;
  * stops.
  *
  * <p>A refusal by the cluster fails the start. One that comes later is logged as an error, and the
- * executor tries again each minute. The drain is in the first phase of a shutdown, so runs still
- * have all beans.
+ * executor keeps trying. The drain is in the first phase of a shutdown, so runs still have all
+ * beans.
  */
 public final class BelfryExecutor
     implements SmartLifecycle, ApplicationListener<ApplicationStartedEvent> {
@@ -79,12 +80,12 @@ public final class BelfryExecutor
     if (current.isConnected()) {
       return State.CONNECTED;
     }
-    return refusal == null ? State.DISCONNECTED : State.REFUSED;
+    return refusal().isEmpty() ? State.DISCONNECTED : State.REFUSED;
   }
 
   /** Returns the cluster's reason while the state is REFUSED. */
   public Optional<String> refusal() {
-    return Optional.ofNullable(refusal).map(Throwable::getMessage);
+    return Optional.ofNullable(refusal).or(this::lateRefusal).map(Throwable::getMessage);
   }
 
   /** Checks the methods. Spring makes their tasks only after the start of lifecycle beans. */
@@ -137,6 +138,12 @@ public final class BelfryExecutor
     return isRunning;
   }
 
+  /** Returns a refusal of the first contact, after which the SDK keeps trying. */
+  private Optional<BelfryException> lateRefusal() {
+    BelfryService current = service;
+    return current == null || current.connected().isDone() ? Optional.empty() : current.refusal();
+  }
+
   /** A runner may never return, as that of Spring Shell does. */
   private void remindAfter(Duration time) {
     CompletableFuture.delayedExecutor(time.toMillis(), TimeUnit.MILLISECONDS)
@@ -187,8 +194,13 @@ public final class BelfryExecutor
     } catch (ExecutionException refused) {
       throw new IllegalStateException(explain(refused.getCause()), refused.getCause());
     } catch (TimeoutException silence) {
+      lateRefusal()
+          .ifPresent(
+              refused -> {
+                throw new IllegalStateException(explain(refused), refused);
+              });
       LOG.warn(
-          "Belfry has not answered. The application starts, and declares its schedules when it does");
+          "Belfry has not answered, so its jobs do not run. The application starts, and connects later. In development, start `belfry dev`");
     } catch (InterruptedException interrupt) {
       Thread.currentThread().interrupt();
     }
@@ -227,12 +239,7 @@ public final class BelfryExecutor
   }
 
   private static String explain(Throwable refusal) {
-    String text = "Belfry refuses this application: " + refusal.getMessage();
-    if (text.contains("`formerly`") || text.contains("`remove`")) {
-      return text
-          + ". Write `formerly` in @BelfrySchedule, and `remove` as the property belfry.removed";
-    }
-    return text;
+    return SdkLog.inSpringTerms("Belfry refuses this application: " + refusal.getMessage());
   }
 
   /**

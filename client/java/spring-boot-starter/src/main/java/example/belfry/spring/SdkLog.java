@@ -18,10 +18,19 @@ final class SdkLog implements Log.Sink {
     Log.redirect(new SdkLog());
   }
 
+  /** Adds the places of the settings that a refusal asks for. */
+  static String inSpringTerms(String text) {
+    if (text.contains("`formerly`") || text.contains("`remove`")) {
+      return text
+          + ". Write `formerly` in @BelfrySchedule, and `remove` as the property belfry.removed";
+    }
+    return text;
+  }
+
   @Override
   public void write(Level level, String text, Throwable failure) {
     switch (level) {
-      case ERROR -> LOG.error(text, failure);
+      case ERROR -> LOG.error(inSpringTerms(text), failure);
       case WARNING -> LOG.warn(text, failure);
       case INFO -> LOG.info(text, failure);
       case ALL, TRACE, DEBUG, OFF -> LOG.debug(text, failure);

@@ -17,6 +17,7 @@ import example.belfry.internal.nodes.Pool;
 import io.grpc.Status;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.util.Optional;
 
 /** Opens stream after stream, and keeps the facts that outlast one. The link's thread runs it. */
 final class Dialing {
@@ -39,6 +40,8 @@ final class Dialing {
   private volatile ByteString mark = ByteString.EMPTY;
   private volatile boolean isServed;
   private volatile boolean isDismissed;
+  // The last refusal since the last Welcome, or null.
+  private volatile BelfryException refusal;
 
   Dialing(Pool pool, Leases leases, Notices notices, Runnable onWelcome) {
     this.pool = pool;
@@ -51,13 +54,22 @@ final class Dialing {
     return isServed && !isDismissed;
   }
 
-  /** Dials until it is interrupted. Throws the refusal of an executor that was never welcomed. */
+  Optional<BelfryException> refusal() {
+    return Optional.ofNullable(refusal);
+  }
+
+  /**
+   * Dials until it is interrupted. Throws the refusal of an executor that was never welcomed,
+   * unless its service has started without a cluster.
+   */
   void run(Hello hello) throws InterruptedException {
     long lostAt = System.nanoTime();
     long since = lostAt;
     int seat = 0;
     int failures = 0;
     int foreignInARow = 0;
+    // Such a service is serving by now. An exception would end all its replicas at once.
+    boolean hasStartedAlone = false;
     while (true) {
       BelfryException end = serve(hello, seat, since);
       if (wasWelcomed) {
@@ -67,14 +79,18 @@ final class Dialing {
       }
       foreignInARow = end instanceof OtherCluster ? foreignInARow + 1 : 0;
       if (end instanceof OtherCluster ? foreignInARow >= pool.cluster().size() : isRefusal(end)) {
-        if (served == null) {
+        refusal = end;
+        if (served == null && (!hasStartedAlone || isTooOld(end))) {
           throw end;
         }
         notices.complain(
             Level.ERROR, "the executor is refused, and keeps trying: " + end.getMessage());
       } else if (System.nanoTime() - lostAt > Session.WELCOME_TIMEOUT.toNanos()) {
+        hasStartedAlone = !hello.getDeclaration().isEmpty();
         notices.complain(
-            Level.WARNING, "the executor has no leader, and keeps trying: " + end.getMessage());
+            Level.WARNING,
+            "the executor has no leader, so its jobs do not run. It keeps trying. In development, start `belfry dev`: "
+                + end.getMessage());
       }
       failures++;
       if (end instanceof Detour detour) {
@@ -132,6 +148,7 @@ final class Dialing {
     }
     boolean isFirst = served == null;
     served = welcome;
+    refusal = null;
     mark = greeting.getMark();
     wasWelcomed = true;
     isServed = welcome.getRefusal().isEmpty();
@@ -167,8 +184,12 @@ final class Dialing {
   private static boolean isRefusal(BelfryException end) {
     return switch (end.code()) {
       case INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICATED -> true;
-      // The SDK's own refusal has no status of a node as its cause.
-      default -> end.getCause() == null && end.reason().equals(TOO_OLD);
+      default -> isTooOld(end);
     };
+  }
+
+  /** The SDK's own refusal has no status of a node as its cause. */
+  private static boolean isTooOld(BelfryException end) {
+    return end.getCause() == null && end.reason().equals(TOO_OLD);
   }
 }

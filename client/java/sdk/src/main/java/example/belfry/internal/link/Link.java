@@ -12,6 +12,7 @@ import java.net.InetAddress;
 import java.net.UnknownHostException;
 import java.time.Duration;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
@@ -67,6 +68,10 @@ public final class Link {
 
   public boolean isConnected() {
     return !isDraining && dialing.getsOffers();
+  }
+
+  public Optional<BelfryException> refusal() {
+    return dialing.refusal();
   }
 
   /** Begins the grace period, at the first call. */
