@@ -195,8 +195,10 @@ make_java() {
         cd "$work/java/client/java"
         mvn --batch-mode --quiet -Prelease -Dmaven.test.skip -Dproject.build.outputTimestamp="$SOURCE_DATE_EPOCH" package >&2
         cp pom.xml "$out/belfry-parent-$version.pom"
-        for jar in */target/*-"$version".jar; do
-            cp "${jar%.jar}"{,-sources,-javadoc}.jar "$out"
+        for jar in */target/belfry-*-"$version".jar; do
+            cp "$jar" "$out"
+            # The shaded jar has no code of its own.
+            [[ $jar = *-shaded/* ]] || cp "${jar%.jar}"-{sources,javadoc}.jar "$out"
             cp "${jar%%/*}/pom.xml" "$out/$(basename "$jar" .jar).pom"
         done
     )

@@ -21,6 +21,7 @@
   <modules>
     <module>sdk</module>
     <module>spring-boot-starter</module>
+    <module>spring-boot-starter-shaded</module>
   </modules>
 
   <properties>
@@ -28,6 +29,8 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- A fixed time makes the jars reproducible. The release script gives that of the commit. -->
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
+    <!-- The starter is compiled against the oldest Spring Boot that it supports. -->
+    <spring-boot.version>3.5.16</spring-boot.version>
     <!-- These are the last versions that run on Java 17. -->
     <error-prone.version>2.42.0</error-prone.version>
     <google-java-format.version>1.28.0</google-java-format.version>

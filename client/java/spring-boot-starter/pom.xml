@@ -14,8 +14,6 @@
   <description>Runs the @Scheduled methods of a Spring Boot application through Belfry.</description>
 
   <properties>
-    <!-- The jar is compiled against the oldest Spring Boot that it supports. -->
-    <spring-boot.version>3.5.16</spring-boot.version>
     <spring-boot-4.version>4.2.0</spring-boot-4.version>
     <shedlock.version>6.10.0</shedlock.version>
   </properties>
@@ -131,6 +129,8 @@
         <configuration>
           <!-- The auto-configurations in this jar of Spring Boot 4 do not load beside Spring Boot 3. -->
           <classpathDependencyExcludes>org.springframework.boot:spring-boot-health</classpathDependencyExcludes>
+          <!-- The module of the shaded jar runs it. -->
+          <excludes>**/LibrariesTest.java,**/*$*</excludes>
           <!-- Most tests wait for instants, so two processes halve the time. -->
           <forkCount>2</forkCount>
           <argLine>-XX:TieredStopAtLevel=1</argLine>

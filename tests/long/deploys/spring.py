@@ -1,4 +1,4 @@
-"""Follows docs/spring.md as a reader does, and judges by the table that the service writes.
+"""Follows docs/spring.md and client/java/README.md, and judges by the table that the service writes.
 
 A service outside the checkout moves from ShedLock to Belfry. Three replicas go through the first rollout, a roll-back,
 a roll-forward, the release without the lock, a change of a property, a crash and a killed leader. It starts 19 JVMs,

@@ -1,5 +1,7 @@
 package example.belfry.spring;
 
+import example.belfry.ScheduleSpec;
+import example.belfry.internal.Libraries;
 import java.lang.reflect.Method;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -157,7 +159,12 @@ final class ScheduledMethods implements SmartInitializingSingleton {
                 + name
                 + " is not 1 to 128 letters, digits, dots, hyphens and underscores. Give another in @BelfrySchedule");
     MethodTiming timing = MethodTiming.of(one.annotations, this::resolve);
-    var spec = ScheduledMethod.spec(timing, settings, this::resolve);
+    ScheduleSpec spec;
+    try {
+      spec = ScheduledMethod.spec(timing, settings, this::resolve);
+    } catch (LinkageError error) {
+      throw Libraries.misfit(error);
+    }
     return new ScheduledMethod(name, bean, one.method, timing, spec);
   }
 

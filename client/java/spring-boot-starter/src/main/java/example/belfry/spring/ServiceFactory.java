@@ -3,6 +3,7 @@ package example.belfry.spring;
 import example.belfry.BelfryService;
 import example.belfry.Handler;
 import example.belfry.Target;
+import example.belfry.internal.Libraries;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -43,10 +44,6 @@ final class ServiceFactory implements Supplier<BelfryService> {
     var decorator =
         new CompositeTaskDecorator(
             context.getBeanProvider(TaskDecorator.class).orderedStream().toList());
-    boolean hasShedLock =
-        ClassUtils.isPresent(
-            "net.javacrumbs.shedlock.spring.ExtendedLockConfigurationExtractor",
-            getClass().getClassLoader());
     for (ScheduledMethod method : methods.forBelfry()) {
       if (context.getBeanNamesForType(ScheduledAnnotationBeanPostProcessor.class).length == 0) {
         throw ScheduledMethod.refusal(
@@ -63,8 +60,7 @@ final class ServiceFactory implements Supplier<BelfryService> {
             method.method(),
             "Spring has not handed it over, and may run it in every replica. Let no SchedulingConfigurer of an auto-configuration set a scheduler after Belfry's, and let no BeanPostProcessor depend on its bean");
       }
-      Optional<LeftLock> lock =
-          hasShedLock ? LeftLock.of(method, methods, context) : Optional.empty();
+      Optional<LeftLock> lock = leftLock(method);
       UnaryOperator<Handler> locked =
           lock.isPresent() ? lock.get()::around : UnaryOperator.identity();
       served.add(new Served(method, method.handler(spring, decorator, locked)));
@@ -124,6 +120,20 @@ final class ServiceFactory implements Supplier<BelfryService> {
     }
     customizers.forEach(it -> it.customize(builder));
     return builder.build();
+  }
+
+  private Optional<LeftLock> leftLock(ScheduledMethod method) {
+    String shedLock = "net.javacrumbs.shedlock.spring.ExtendedLockConfigurationExtractor";
+    if (!ClassUtils.isPresent(shedLock, getClass().getClassLoader())) {
+      return Optional.empty();
+    }
+    try {
+      return LeftLock.of(method, methods, context);
+    } catch (LinkageError error) {
+      // With the error as its cause, Spring Boot would print its own analysis in place of this.
+      throw new IllegalStateException(
+          Libraries.jarOf(shedLock) + " does not fit Belfry: use ShedLock 5.16 or newer. " + error);
+    }
   }
 
   /** Spring closes the connection pool when the phase is over, so the grace period ends before. */

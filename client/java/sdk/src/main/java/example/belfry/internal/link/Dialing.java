@@ -8,6 +8,7 @@ import belfry.v1.Hello;
 import belfry.v1.Welcome;
 import com.google.protobuf.ByteString;
 import example.belfry.BelfryException;
+import example.belfry.internal.Libraries;
 import example.belfry.internal.Nanos;
 import example.belfry.internal.nodes.Connection;
 import example.belfry.internal.nodes.Detour;
@@ -72,6 +73,9 @@ final class Dialing {
     boolean hasStartedAlone = false;
     while (true) {
       BelfryException end = serve(hello, seat, since);
+      if (served == null && end.reason().equals(Libraries.MISFIT)) {
+        throw end;
+      }
       if (wasWelcomed) {
         failures = 0;
         lostAt = System.nanoTime();

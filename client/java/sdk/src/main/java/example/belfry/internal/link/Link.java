@@ -3,6 +3,7 @@ package example.belfry.internal.link;
 import belfry.v1.Hello;
 import example.belfry.BelfryException;
 import example.belfry.StopReason;
+import example.belfry.internal.Libraries;
 import example.belfry.internal.Nanos;
 import example.belfry.internal.Threads;
 import example.belfry.internal.nodes.Pool;
@@ -118,6 +119,8 @@ public final class Link {
       failure = unreported();
     } catch (BelfryException e) {
       failure = e;
+    } catch (LinkageError e) {
+      failure = Libraries.misfit(e);
     } catch (RuntimeException | Error e) {
       failure =
           BelfryException.from(

@@ -152,6 +152,9 @@ final class Dialer {
       probe.next(CONNECT_TIMEOUT.toNanos());
     } catch (BelfryException e) {
       Throwable cause = e.getCause() == null ? null : Status.fromThrowable(e.getCause()).getCause();
+      if (cause instanceof LinkageError error) {
+        throw error;
+      }
       if (cause instanceof NotSslRecordException) {
         return "the node does not use TLS, so it has no cluster key or this is not its API port";
       }

@@ -3,6 +3,7 @@ package example.belfry.internal.nodes;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
 import example.belfry.BelfryException;
+import example.belfry.internal.Libraries;
 import example.belfry.internal.Threads;
 import io.grpc.ConnectivityState;
 import io.grpc.ManagedChannel;
@@ -213,6 +214,8 @@ public final class Pool implements AutoCloseable {
                 }
               } catch (BelfryException e) {
                 shared.dialed.completeExceptionally(e);
+              } catch (LinkageError e) {
+                shared.dialed.completeExceptionally(Libraries.misfit(e));
               } catch (InterruptedException | RuntimeException | Error e) {
                 Status status =
                     Status.UNAVAILABLE.withDescription(
