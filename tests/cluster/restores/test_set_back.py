@@ -221,6 +221,25 @@ def test_a_restarted_executor_waits_for_one_with_a_mark(clusters: Clusters) -> N
         witness.check_nothing_twice()
 
 
+def test_a_second_start_waits_for_a_mark_too(clusters: Clusters) -> None:
+    shop = Shop(clusters.new(1))
+    cluster, witness = shop.cluster, shop.witness
+    end(shop.executor)
+    witness.create("nightly", "--by-hand")
+    cluster.run("schedule trigger nightly")
+    cluster.kill(cluster.nodes)
+    cluster.set_clock(hour(0.75))
+    cluster.start(cluster.nodes)
+    witness.create("later", "--by-hand")
+    cluster.kill(cluster.nodes)
+    cluster.set_clock(int(cluster.now()) + 10)
+    began_at = time.monotonic()
+    cluster.start(cluster.nodes)
+    cluster.executor()
+    until("the trigger", lambda: witness.starts("nightly"))
+    assert time.monotonic() - began_at >= EXECUTORS_DIAL_FOR
+
+
 def test_work_that_begins_again_before_the_mark_comes_is_named(clusters: Clusters) -> None:
     shop = lose_two_hours(clusters, 1)
     cluster, witness = shop.cluster, shop.witness

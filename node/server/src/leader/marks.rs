@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use belfry_core::change::Note;
 use belfry_core::command::{Action, Command, Outcome};
-use belfry_core::recovery::LostHistory;
+use belfry_core::recovery::{LostHistory, Standstill};
 use belfry_core::{Feature, FencingToken, State, UnixMillis};
 use belfry_internal::Mark;
 use belfry_trust::Signer;
@@ -103,10 +103,14 @@ impl Marks {
                 dated_at,
                 alive_at: state.dated_at().max(audited_at).unwrap_or_default(),
             };
-            // The first leader may have failed during its wait.
-            let is_recent = |at: UnixMillis| now.since(at.min(start.led_since)) < longest;
-            let standstill =
-                state.standstills().iter().rfind(|it| it.due_at.is_some() && is_recent(it.until));
+            // The first leader may have failed during its wait, or all nodes may have restarted before any run began.
+            let is_open = |it: &Standstill| {
+                now.since(it.until.min(start.led_since)) < longest
+                    || (led_since.is_none() && it.token == state.last_token())
+            };
+            let mut outages =
+                state.standstills().iter().filter(|it| it.until.since(it.dated_at) >= OUTAGE_MIN);
+            let standstill = outages.rfind(|it| it.due_at.is_some() && is_open(it));
             let down_since = standstill.map(|it| it.dated_at).or(led_since.is_none().then_some(dated_at));
             let has_work = state.census().get("DUE") > 0 || state.due().until(now).next().is_some();
             (start, has_work && down_since.is_some_and(|since| now.since(since) >= OUTAGE_MIN))

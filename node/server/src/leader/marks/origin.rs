@@ -112,7 +112,8 @@ impl History<'_> {
         }
         self.passed_by(mark).find(|it| {
             // A cluster that has worked in place of this one may be stopped only after this one has started.
-            let has_stood_in = known_until.is_some_and(|at| at.plus(STARTS_WITHIN) <= it.until);
+            let has_stood_in =
+                known_until.is_some_and(|at| (it.dated_at..=it.until.minus(STARTS_WITHIN)).contains(&at));
             self.ran_in(it, if has_stood_in { it.until.plus(JUST_STARTED_FOR) } else { it.until }, mark)
         })
     }
@@ -123,10 +124,12 @@ impl History<'_> {
             && !self.has_parted_before(standstill.dated_at, mark)
     }
 
-    /// Reports whether the writer of a mark had a standstill of its own before a time.
+    /// Reports whether the writer of a mark had started beside this cluster before a time. A backup that is started for a test has
+    /// stood still during the elections of its cluster.
     fn has_parted_before(&self, time: UnixMillis, mark: &Mark) -> bool {
-        let is_foreign = |at: i64| self.standstills.iter().all(|it| it.until.0 != at);
-        mark.standstill_unix_ms.is_some_and(|at| at < time.0 && is_foreign(at))
+        let was_running =
+            |at: i64| self.standstills.iter().all(|it| !(it.dated_at.0..=it.until.0).contains(&at));
+        mark.standstill_unix_ms.is_some_and(|at| at < time.0 && was_running(at))
     }
 
     /// The standstills that the writer of a mark did not know of, although it had begun more runs than came before them.
@@ -259,6 +262,11 @@ mod tests {
             [95, 200].map(|at| after(71, at)),
             [Origin::Lost(minute(70)), Origin::SecondCluster],
             "it was stopped late"
+        );
+        assert_eq!(
+            [80, 95].map(|at| after(30, at)),
+            [Origin::Lost(minute(70)), Origin::SecondCluster],
+            "this is a backup that was tested from minute 60 to 70"
         );
         let of_edits = |signed_at| own.origin_of(&Mark { fencing_token: 10, ..mark(501, signed_at) });
         assert_eq!([30, 61].map(of_edits), [Origin::Lost(minute(10)), Origin::SecondCluster]);
