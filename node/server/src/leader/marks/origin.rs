@@ -120,8 +120,12 @@ impl History<'_> {
 
     /// Reports whether a mark was signed while this cluster was down, by a history that had not parted from it before.
     fn ran_in(&self, standstill: &Standstill, until: UnixMillis, mark: &Mark) -> bool {
-        standstill.due_at.is_some_and(|at| (at..until).contains(&UnixMillis(mark.unix_ms)))
-            && !self.has_parted_before(standstill.dated_at, mark)
+        let signed_at = UnixMillis(mark.unix_ms);
+        let was_down = standstill.due_at.is_some_and(|at| (at..until).contains(&signed_at));
+        // A short standstill may be a mere election, so the other history must have started in it, too.
+        let is_within = |at: UnixMillis| standstill.dated_at < at && at < standstill.until;
+        (was_down && !self.has_parted_before(standstill.dated_at, mark))
+            || (is_within(signed_at) && mark.standstill_unix_ms.map(UnixMillis).is_some_and(is_within))
     }
 
     /// Reports whether the writer of a mark had started beside this cluster before a time. A backup that is started for a test has
@@ -148,8 +152,10 @@ impl History<'_> {
         if signed_at > self.now {
             return may_be_former_leader && self.now.since(led_since) < JUST_STARTED_FOR;
         }
+        // The cluster has run for some seconds after its last sign of life, so any earlier start of a clone counts here.
+        let has_parted = |at: i64| at < alive_at.0 && self.standstills.iter().all(|it| it.until.0 != at);
         (began_later || may_be_former_leader)
-            && !self.has_parted_before(alive_at, mark)
+            && !mark.standstill_unix_ms.is_some_and(has_parted)
             && (alive_at..led_since).contains(&signed_at)
     }
 }
@@ -268,6 +274,8 @@ mod tests {
             [Origin::Lost(minute(70)), Origin::SecondCluster],
             "this is a backup that was tested from minute 60 to 70"
         );
+        assert_eq!([69, 71].map(|known| after(known, 72)), [Origin::SecondCluster, Origin::Lost(minute(70))]);
+        assert_eq!(after(30, 72), Origin::SecondCluster, "by a clone of a cold copy, just before a restart");
         let of_edits = |signed_at| own.origin_of(&Mark { fencing_token: 10, ..mark(501, signed_at) });
         assert_eq!([30, 61].map(of_edits), [Origin::Lost(minute(10)), Origin::SecondCluster]);
         let by_slow_clock = Mark { standstill_unix_ms: Some(minute(60).0), ..mark(11, 59) };
