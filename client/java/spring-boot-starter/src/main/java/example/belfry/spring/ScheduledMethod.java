@@ -93,7 +93,7 @@ record ScheduledMethod(
       if (timing.isOff() && !run.isManual()) {
         // A run that was handed back would keep triggers waiting.
         throw new NoRetryException(
-            "the method was not called, because it is switched off by cron = \"-\"");
+            "the method was not called, because it is switched off by cron = \"-\": switch it on before a repair");
       }
       Runnable body = timing.isOff() ? direct : tasks.callable(this);
       lock.apply(locked -> call(body, decorator)).handle(run);
