@@ -184,7 +184,8 @@ def try_under_load(released: str, new: str, seconds: int) -> None:
         cluster.program = new
         assert levels(cluster) == (old_level, new_level)
         cluster.run("cluster raise-level")
-        assert levels(cluster) == (new_level, 0)
+        # The status is that of the asked node, which may still be catching up.
+        until("the new level", lambda: levels(cluster) == (new_level, 0))
         cluster.executor("upgraded", ["--slots=64"])
         end(load.executor)
         load.change()
@@ -253,7 +254,7 @@ def hold_for_a_week(released: str, new: str) -> None:
         cluster.run(note.split("`")[1].removeprefix("belfry "))
         assert "BUFFER_ALL" in cluster.run("schedule get yearly --output json")
         cluster.wait_for_end_of("LEVEL_HELD")
-        assert levels(cluster)[0] > old_level
+        until("the new level", lambda: levels(cluster)[0] > old_level)
         go_to(7 * 24 + 3)
         shop.witness.check_nothing_twice()
         print("raise-level waits for an old or absent node, and LEVEL_HELD comes after a week, also across a restart")
