@@ -84,6 +84,12 @@ fn a_life_in_which_two_linked_schedules_delete_themselves_at_once() {
 }
 
 #[test]
+fn a_life_in_which_an_item_returns_at_an_instant_that_then_moves() {
+    check(229_905_355..229_905_356);
+    check_drawn(draw::ordinary_acts, 229_905_355..229_905_356);
+}
+
+#[test]
 fn a_life_that_stops_a_repair_of_two_branches() {
     check(56_210_742..56_210_743);
 }

@@ -35,7 +35,8 @@ impl Step<'_> {
     fn expect_second_instant(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
         // A new item has no earlier period, unless its name has returned.
-        if schedule.handed_until != schedule.created_at && !schedule.is_retired() {
+        let has_period = schedule.handed_until != schedule.created_at || schedule.coverage().is_some();
+        if has_period && !schedule.is_retired() {
             // Another doubt must outlast an edit that is taken back.
             let is_doubted = schedule
                 .has_open_doubt(Window::of_range(schedule.handed_until, schedule.handed_until.next()));
