@@ -152,10 +152,8 @@ impl History<'_> {
         if signed_at > self.now {
             return may_be_former_leader && self.now.since(led_since) < JUST_STARTED_FOR;
         }
-        // The cluster has run for some seconds after its last sign of life, so any earlier start of a clone counts here.
-        let has_parted = |at: i64| at < alive_at.0 && self.standstills.iter().all(|it| it.until.0 != at);
         (began_later || may_be_former_leader)
-            && !mark.standstill_unix_ms.is_some_and(has_parted)
+            && !self.has_parted_before(alive_at, mark)
             && (alive_at..led_since).contains(&signed_at)
     }
 }
@@ -275,7 +273,7 @@ mod tests {
             "this is a backup that was tested from minute 60 to 70"
         );
         assert_eq!([69, 71].map(|known| after(known, 72)), [Origin::SecondCluster, Origin::Lost(minute(70))]);
-        assert_eq!(after(30, 72), Origin::SecondCluster, "by a clone of a cold copy, just before a restart");
+        assert_eq!(after(30, 72), Origin::Lost(minute(70)), "the tested backup has taken over at once");
         let of_edits = |signed_at| own.origin_of(&Mark { fencing_token: 10, ..mark(501, signed_at) });
         assert_eq!([30, 61].map(of_edits), [Origin::Lost(minute(10)), Origin::SecondCluster]);
         let by_slow_clock = Mark { standstill_unix_ms: Some(minute(60).0), ..mark(11, 59) };
