@@ -824,7 +824,9 @@ type ExecutorStatus struct {
 	// The namespaces whose runs it takes. Empty: all.
 	Namespaces []string `protobuf:"bytes,12,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	// Set if it gets no runs because of its token or its account: the cause and the fix. `draining` is set, too.
-	Refusal       string `protobuf:"bytes,13,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	Refusal string `protobuf:"bytes,13,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	// The owner whose schedules it declares, as `namespace/name`.
+	Owner         string `protobuf:"bytes,14,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -967,6 +969,13 @@ func (x *ExecutorStatus) GetNamespaces() []string {
 func (x *ExecutorStatus) GetRefusal() string {
 	if x != nil {
 		return x.Refusal
+	}
+	return ""
+}
+
+func (x *ExecutorStatus) GetOwner() string {
+	if x != nil {
+		return x.Owner
 	}
 	return ""
 }
@@ -2392,7 +2401,7 @@ const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"_silent_msB\x11\n" +
 	"\x0f_clock_ahead_msB\n" +
 	"\n" +
-	"\b_answers\"\xdd\x05\n" +
+	"\b_answers\"\xfb\x05\n" +
 	"\x0eExecutorStatus\x12\x1f\n" +
 	"\vexecutor_id\x18\x01 \x01(\tR\n" +
 	"executorId\x12!\n" +
@@ -2414,7 +2423,9 @@ const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"namespaces\x18\f \x03(\tB\x06\u0083\x1c\x028\aR\n" +
 	"namespaces\x12 \n" +
-	"\arefusal\x18\r \x01(\tB\x06\u0083\x1c\x028\aR\arefusal\x1a9\n" +
+	"\arefusal\x18\r \x01(\tB\x06\u0083\x1c\x028\aR\arefusal\x12\x1c\n" +
+	"\x05owner\x18\x0e \x01(\tB\x06\u0083\x1c\x028\n" +
+	"R\x05owner\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a?\n" +

@@ -448,8 +448,10 @@ type Owner struct {
 	// Executors have declared the set in force, and the cluster goes to another one when they are gone. False for a set with a
 	// version of its own, and while UseOwnerVersion holds one.
 	FollowsExecutors bool `protobuf:"varint,6,opt,name=follows_executors,json=followsExecutors,proto3" json:"follows_executors,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The sentence of the cause about this owner, such as a refused release. Only the leader knows all of them.
+	Warning       string `protobuf:"bytes,7,opt,name=warning,proto3" json:"warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Owner) Reset() {
@@ -522,6 +524,13 @@ func (x *Owner) GetFollowsExecutors() bool {
 		return x.FollowsExecutors
 	}
 	return false
+}
+
+func (x *Owner) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type GetOwnerRequest struct {
@@ -1010,14 +1019,16 @@ const file_belfry_v1_owners_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\t@\x01R\aexplain\"\xe9\x04\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\t@\x01R\aexplain\"\x8b\x05\n" +
 	"\x05Owner\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12'\n" +
 	"\x0fhighest_version\x18\x03 \x01(\x04R\x0ehighestVersion\x124\n" +
 	"\bversions\x18\x04 \x03(\v2\x18.belfry.v1.Owner.VersionR\bversions\x124\n" +
 	"\tschedules\x18\x05 \x03(\v2\x16.belfry.v1.Owner.EntryR\tschedules\x123\n" +
-	"\x11follows_executors\x18\x06 \x01(\bB\x06\u0083\x1c\x028\tR\x10followsExecutors\x1a\xb8\x01\n" +
+	"\x11follows_executors\x18\x06 \x01(\bB\x06\u0083\x1c\x028\tR\x10followsExecutors\x12 \n" +
+	"\awarning\x18\a \x01(\tB\x06\u0083\x1c\x028\n" +
+	"R\awarning\x1a\xb8\x01\n" +
 	"\aVersion\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12=\n" +
 	"\fdeclare_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vdeclareTime\x12%\n" +

@@ -562,7 +562,7 @@ const (
 	Concern_CERTIFICATE_EXPIRING Concern_Cause = 31
 	// The time-zone data of the program is over a year old.
 	Concern_ZONE_DATA_OLD Concern_Cause = 32
-	// A service has declared a set of schedules that is not in force. `subject`: the owner.
+	// A service has declared a set of schedules that is not in force, or a switch of its sets had warnings. `subject`: the owner.
 	Concern_SET_NOT_IN_FORCE Concern_Cause = 33
 	// A move from cron or systemd, or back, has stopped halfway, so neither may run the work.
 	Concern_OPEN_HAND_OVER Concern_Cause = 34

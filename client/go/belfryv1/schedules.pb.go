@@ -3891,6 +3891,9 @@ type UpdateScheduleRequest struct {
 	// runs after a success, or beside a run that waits, is running or is UNKNOWN. Needs `allow_past`. A one-off that was deleted
 	// without a success gives FAILED_PRECONDITION, with the reason ALREADY_FIRED.
 	Again bool `protobuf:"varint,200,opt,name=again,proto3" json:"again,omitempty"`
+	// The owner that the calling process declares in this namespace, such as `billing`. A schedule with a handler and without an owner
+	// gets it as the label `belfry/owner`. If a process of that owner has offered the handler, only its processes get the runs.
+	CallerOwner string `protobuf:"bytes,201,opt,name=caller_owner,json=callerOwner,proto3" json:"caller_owner,omitempty"`
 	// Fills `status.consequences` in the answer.
 	Explain       bool `protobuf:"varint,160,opt,name=explain,proto3" json:"explain,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3995,6 +3998,13 @@ func (x *UpdateScheduleRequest) GetAgain() bool {
 		return x.Again
 	}
 	return false
+}
+
+func (x *UpdateScheduleRequest) GetCallerOwner() string {
+	if x != nil {
+		return x.CallerOwner
+	}
+	return ""
 }
 
 func (x *UpdateScheduleRequest) GetExplain() bool {
@@ -6015,7 +6025,7 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x15ListSchedulesResponse\x121\n" +
 	"\tschedules\x18\x01 \x03(\v2\x13.belfry.v1.ScheduleR\tschedules\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1a\n" +
-	"\brevision\x18\x03 \x01(\x04R\brevision\"\x8c\x04\n" +
+	"\brevision\x18\x03 \x01(\x04R\brevision\"\xba\x04\n" +
 	"\x15UpdateScheduleRequest\x129\n" +
 	"\bschedule\x18\x01 \x01(\v2\x13.belfry.v1.ScheduleB\b\u0083\x1c\x04\b\x010\x01R\bschedule\x12;\n" +
 	"\vupdate_mask\x18\x02 \x01(\v2\x1a.google.protobuf.FieldMaskR\n" +
@@ -6029,7 +6039,9 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\n" +
 	"allow_past\x18n \x01(\bB\b\u0083\x1c\x048\a@\x01R\tallowPast\x12,\n" +
 	"\rfrom_cron_job\x18o \x01(\bB\b\u0083\x1c\x048\a@\x01R\vfromCronJob\x12\x1d\n" +
-	"\x05again\x18\xc8\x01 \x01(\bB\x06\u0083\x1c\x028\bR\x05again\x12#\n" +
+	"\x05again\x18\xc8\x01 \x01(\bB\x06\u0083\x1c\x028\bR\x05again\x12,\n" +
+	"\fcaller_owner\x18\xc9\x01 \x01(\tB\b\u0083\x1c\x048\n" +
+	"@\x01R\vcallerOwner\x12#\n" +
 	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\"\xb0\x02\n" +
 	"\x15DeleteScheduleRequest\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x04name\x12\x12\n" +
