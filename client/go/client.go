@@ -25,6 +25,9 @@ var ErrMayBeDone = calls.ErrMayBeDone
 // A call goes from node to node until one answers, or its context ends. Without a deadline it has ten seconds. A change
 // gets a request id, so it is carried out once. Errors have a gRPC status for [status.Code], and most have a [Reason].
 //
+// If the process has called [NewCron] for exactly one owner in the namespace, [Client.Remind] and [Client.Ensure] name that
+// service. If it has the handler, no other service gets their runs. A cluster below feature level 10 ignores this.
+//
 // A Client is a [grpc.ClientConnInterface]. The generated clients of the package belfryv1 get all of this from it.
 type Client struct {
 	config    config
@@ -128,6 +131,7 @@ func (c *Client) update(name string, d definition) (*belfryv1.UpdateScheduleRequ
 	if err != nil {
 		return nil, invalid(name, err)
 	}
+	request.CallerOwner = processOwners.only(c.namespace)
 	return request, nil
 }
 

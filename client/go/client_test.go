@@ -2,6 +2,7 @@ package belfry_test
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"io"
 	"log/slog"
@@ -106,6 +107,28 @@ func TestEnsureChangesOnlyWhatItNames(t *testing.T) {
 		equal(t, what+" may be done", errors.Is(err, belfry.ErrMayBeDone), false)
 	}
 	equal(t, "the etag after refusals", stored(t, client, "weekly-7").Etag, changed.Etag)
+}
+
+func TestRemindAndEnsureNameTheOnlyOwnerOfTheProcess(t *testing.T) {
+	t.Parallel()
+	// All tests share the process, so this one needs a namespace of its own.
+	own := belfry.WithNamespace("shop-" + strings.ToLower(rand.Text()))
+	client, target := clientOf(t, at(rig.Start(t, rig.Options{})), own, quiet), sendMail.With(Mail{})
+	belfry.NewCron("billing")
+	for _, step := range []struct{ name, owner, want string }{
+		{"none", "", ""},
+		{"one", "store", "store"},
+		{"the-same", "store", "store"},
+		{"only-handlers", "", "store"},
+		{"two", "mailer", ""},
+		{"still-two", "store", ""},
+	} {
+		belfry.NewCron(step.owner, own)
+		equal(t, "the error of Remind", client.Remind(patient(t), step.name, time.Now().Add(time.Hour), target), nil)
+		equal(t, "the owner of "+step.name, stored(t, client, step.name).Labels["belfry/owner"], step.want)
+		daily := rig.Must(client.Ensure(patient(t), step.name+"-daily", "@daily", target))(t)
+		equal(t, "the owner of "+daily.Name, daily.Labels["belfry/owner"], step.want)
+	}
 }
 
 func TestAChangeWhoseAnswerIsTooLargeMayBeDone(t *testing.T) {

@@ -28,7 +28,7 @@ var errMayBeCutOff = errors.New("a function without a result returned during a s
 // Cron declares the schedules of a service, and is the executor of their runs.
 //
 // Add all schedules and handlers before [Cron.Run], which returns their mistakes. A later addition panics: use
-// [Client.Ensure] for schedules that come from data. All processes of a release must add the same schedules.
+// [Client.Ensure] for schedules that come from data. A schedule stays while any process of the owner has it.
 type Cron struct {
 	owner     string
 	config    config
@@ -50,6 +50,7 @@ func NewCron(owner string, options ...Option) *Cron {
 	for _, option := range options {
 		option.apply(&c.config)
 	}
+	processOwners.add(c.config.ownNamespace(), owner)
 	return c
 }
 

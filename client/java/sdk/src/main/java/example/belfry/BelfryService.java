@@ -6,6 +6,7 @@ import belfry.v1.DeclareSchedulesRequest;
 import belfry.v1.Hello;
 import com.google.protobuf.ByteString;
 import com.google.protobuf.CodedOutputStream;
+import example.belfry.internal.Owners;
 import example.belfry.internal.Release;
 import example.belfry.internal.link.Link;
 import example.belfry.internal.link.Settings;
@@ -38,7 +39,7 @@ import java.util.function.UnaryOperator;
  *     .run();
  * }</pre>
  *
- * <p>All processes of a release must declare the same schedules. Use {@link BelfryClient#ensure}
+ * <p>A schedule stays while any process of the owner declares it. Use {@link BelfryClient#ensure}
  * for those that come from data. The SDK logs to the {@link System.Logger} "example.belfry".
  */
 public final class BelfryService implements AutoCloseable {
@@ -325,10 +326,11 @@ public final class BelfryService implements AutoCloseable {
       DeclareSchedulesRequest declaration = declaration();
       ClassLoader loader = Thread.currentThread().getContextClassLoader();
       Hello hello = hello(bytesOf(declaration));
-      return new BelfryService(
+      Settings settings =
           new Settings(
-              cluster(), hello, Map.copyOf(wrapped), executor, loader, grace, acceptsLateSuccess),
-          declaration);
+              cluster(), hello, Map.copyOf(wrapped), executor, loader, grace, acceptsLateSuccess);
+      Owners.add(ownNamespace(), owner);
+      return new BelfryService(settings, declaration);
     }
 
     @Override

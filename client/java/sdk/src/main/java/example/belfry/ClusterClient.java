@@ -9,6 +9,7 @@ import belfry.v1.TriggerScheduleRequest;
 import belfry.v1.UpdateScheduleRequest;
 import com.google.protobuf.Timestamp;
 import example.belfry.internal.Log;
+import example.belfry.internal.Owners;
 import example.belfry.internal.calls.Caller;
 import example.belfry.internal.calls.ClusterChannel;
 import io.grpc.Channel;
@@ -91,6 +92,7 @@ final class ClusterClient implements BelfryClient {
   }
 
   private Schedule update(UpdateScheduleRequest.Builder request) {
+    request.setCallerOwner(Owners.only(namespace));
     return caller.call(ScheduleServiceGrpc.getUpdateScheduleMethod(), request.build());
   }
 

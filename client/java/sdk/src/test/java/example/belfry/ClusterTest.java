@@ -88,6 +88,31 @@ class ClusterTest {
   }
 
   @Test
+  void aClientNamesTheOnlyOwnerOfItsProcess() throws Exception {
+    record Step(String name, BelfryService.Builder service, String owner) {}
+    // All tests share the process, so this one needs a namespace of its own.
+    try (Nodes nodes = new Nodes(folder, 1, Nodes.Key.WITHOUT).start();
+        BelfryClient client = clientOf(nodes).namespace("callers").build()) {
+      BelfryService.builder("billing").handler("greet", run -> {}).build().close();
+      for (Step step :
+          List.of(
+              new Step("none", BelfryService.builder(), ""),
+              new Step("one", BelfryService.builder("store"), "store"),
+              new Step("the-same", BelfryService.builder("store"), "store"),
+              new Step("only-handlers", BelfryService.builder(), "store"),
+              new Step("two", BelfryService.builder("mailer"), ""),
+              new Step("still-two", BelfryService.builder("store"), ""))) {
+        step.service().namespace("callers").handler("greet", run -> {}).build().close();
+        Schedule daily =
+            client.ensure(step.name(), ScheduleSpec.cron("@daily"), GREET.with("Anna"));
+        assertThat(daily.getLabelsOrDefault("belfry/owner", ""))
+            .as(step.name())
+            .isEqualTo(step.owner());
+      }
+    }
+  }
+
+  @Test
   void aClientSetsRemindersAndSchedules() throws Exception {
     try (Nodes nodes = new Nodes(folder, 1, Nodes.Key.WITHOUT).start();
         BelfryClient client = clientOf(nodes).build();

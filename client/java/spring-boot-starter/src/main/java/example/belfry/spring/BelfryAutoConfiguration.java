@@ -1,11 +1,13 @@
 package example.belfry.spring;
 
 import example.belfry.BelfryClient;
+import example.belfry.internal.Owners;
 import io.micrometer.core.instrument.Gauge;
 import io.micrometer.core.instrument.binder.MeterBinder;
 import java.time.Clock;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.AutoConfigureOrder;
@@ -13,12 +15,14 @@ import org.springframework.boot.autoconfigure.condition.ConditionalOnBooleanProp
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.core.Ordered;
 import org.springframework.core.env.Environment;
+import org.springframework.util.StringUtils;
 
 /**
  * The beans of the starter. It comes last, so that it sees the scheduler that others have chosen.
@@ -28,6 +32,18 @@ import org.springframework.core.env.Environment;
 @EnableConfigurationProperties(BelfryProperties.class)
 public final class BelfryAutoConfiguration {
   BelfryAutoConfiguration() {}
+
+  /** Names the owner before any bean can set a reminder, also in a role that builds no service. */
+  @Bean
+  static BeanFactoryPostProcessor belfryOwner(Environment environment) {
+    return beans -> {
+      // The property also stands for BELFRY_NAMESPACE.
+      String namespace = Binder.get(environment).bind("belfry.namespace", String.class).orElse("");
+      Owners.add(
+          StringUtils.hasText(namespace) ? namespace : "default",
+          ScheduledMethods.plain(environment.getProperty("spring.application.name", "")));
+    };
+  }
 
   @Bean
   SpringTasks belfryTasks() {

@@ -221,7 +221,7 @@ final class ScheduledMethods implements SmartInitializingSingleton {
     return owner + "." + plain(middle + "." + one.method.getName());
   }
 
-  private static String plain(String name) {
+  static String plain(String name) {
     return name.replaceAll("[^A-Za-z0-9._-]", "-");
   }
 

@@ -3,9 +3,15 @@ package example.belfry.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import belfry.v1.GetScheduleRequest;
 import belfry.v1.Run;
+import belfry.v1.ScheduleServiceGrpc;
+import example.belfry.BelfryClient;
+import example.belfry.Target;
+import jakarta.annotation.PostConstruct;
 import java.io.IOException;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.Arrays;
 import java.util.List;
@@ -93,6 +99,17 @@ class DeploysTest {
       witness.awaitMore();
     }
     assertThat(witness.periods).doesNotHaveDuplicates().doesNotContain(offFrom, offUntil);
+  }
+
+  @Test
+  void aRoleWithoutMethodsNamesItsOwnerFromItsFirstBeanOn() {
+    // All tests share the process, so this one needs a namespace of its own.
+    try (var web = app("store", Welcome.class).with("belfry.namespace=callers").start()) {
+      var request = GetScheduleRequest.newBuilder().setName("namespaces/callers/schedules/welcome");
+      var reminder =
+          ScheduleServiceGrpc.newBlockingStub(node.client.channel()).getSchedule(request.build());
+      assertThat(reminder.getLabelsMap()).containsEntry("belfry/owner", "store");
+    }
   }
 
   @Test
@@ -248,6 +265,13 @@ class DeploysTest {
     @Scheduled(cron = "* * * * * *", scheduler = "belfry")
     void pay() {
       witness.note();
+    }
+  }
+
+  record Welcome(BelfryClient client) {
+    @PostConstruct
+    void remind() {
+      client.remind("welcome", Instant.now().plus(Duration.ofHours(1)), Target.of("send-mail"));
     }
   }
 
