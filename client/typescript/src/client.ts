@@ -8,6 +8,7 @@ import { BelfryError, InvalidArgument, NoLeader, NotEnded, NotFound, Unreachable
 import { CONSOLE, type Logger } from "./logger.js";
 import { noteClient, ownNamespace } from "./namespaces.js";
 import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
+import { ownerIn } from "./owners.js";
 import { invalid, refuseUnknown } from "./refusal.js";
 import { declaredOf, emptyTiming, hasLiveTiming, payloadWarning, reminder, requestOf } from "./settings.js";
 import type { Handler, NamedSchedule, ReminderSettings, Settings } from "./settings.js";
@@ -123,7 +124,7 @@ export class Client {
    * `exclude`, `startTime` and `endTime` of the timing. A pause stays, and so does each other setting that is not named.
    */
   async ensure<Payload>(name: string, settings: Settings<Payload>): Promise<api.Schedule> {
-    const request = requestOf(this.#schedule(name), settings);
+    const request = this.#update(name, settings);
     const empty = emptyTiming(settings);
     if (empty) await this.#refuseIfLive(name, empty);
     const stored = await this.call("UpdateSchedule", request);
@@ -153,7 +154,7 @@ export class Client {
   async ensureAll(schedules: Iterable<NamedSchedule>): Promise<(api.Schedule | BelfryError)[]> {
     const all = [...schedules];
     const results = (await this.#inBatches("BatchUpdateSchedules", all, async ({ name, settings }) => {
-      const request = requestOf(this.#schedule(name), settings);
+      const request = this.#update(name, settings);
       const bytes = encode(contract.lookupType("belfry.v1.UpdateScheduleRequest"), request).length;
       const empty = emptyTiming(settings);
       if (empty) await this.#refuseIfLive(name, empty);
@@ -340,6 +341,10 @@ export class Client {
       for (const [index, { place }] of batch.entries()) results[place] = answers[index];
     }
     return results;
+  }
+
+  #update(name: string, settings: Settings): Given<api.UpdateScheduleRequest> {
+    return { ...requestOf(this.#schedule(name), settings), callerOwner: ownerIn(this.namespace) };
   }
 
   async #refuseIfLive(name: string, emptySetting: string): Promise<void> {

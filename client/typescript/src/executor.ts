@@ -12,6 +12,7 @@ import { atExit, atSignal } from "./exit.js";
 import { CONSOLE, type Logger } from "./logger.js";
 import { ownNamespace, warningAbout } from "./namespaces.js";
 import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
+import { type Declared, noteOwner } from "./owners.js";
 import { withNodeOptions, withoutPreloads } from "./preloads.js";
 import { invalid, refuseUnknown } from "./refusal.js";
 import { type Around, Attempt, type Code, type Facts, factsOf, type Run, type Schema } from "./run.js";
@@ -66,6 +67,7 @@ export class Executor {
   readonly #options: ExecutorOptions;
   readonly #logger: Logger;
   readonly #stopped = new AbortController();
+  #declared: Declared | undefined;
   #serving: Promise<void> | undefined;
   #isConnected = false;
   #hasWarnedOfNamespace = false;
@@ -107,7 +109,8 @@ export class Executor {
    * A new set comes into force when its first executor connects, and after a roll-back the former set returns by itself.
    * All processes of a release must give the same set, so take no value from the clock or the host. Needs feature level 9.
    *
-   * The executor takes only the runs of its own namespace, and accepts late successes.
+   * The executor takes only the runs of its own namespace, and accepts late successes. From feature level 10, a schedule
+   * stays while any process of the owner declares it. The reminders that this process sets from now on belong to the owner.
    */
   declare(owner: string, schedules: Iterable<NamedSchedule>, options: Pick<DeclareOptions, "remove"> = {}): void {
     refuseUnknown(options, ["remove"]);
@@ -117,8 +120,10 @@ export class Executor {
       throw invalid("ownNamespace", "is false, but an executor that declares cannot serve all namespaces: give `namespaces`");
     }
     // A mistake shows now. `run` reads BELFRY_NAMESPACE again, because a program may load its variables in between.
-    namespaceAmong(this.#namedNamespaces());
+    const namespace = namespaceAmong(this.#namedNamespaces());
     declarations.set(this, new Declaration(owner, [...schedules], options.remove));
+    this.#declared = { owner, namespace: this.#options.namespaces ? namespace : undefined };
+    noteOwner(this.#declared);
   }
 
   /**
@@ -133,6 +138,7 @@ export class Executor {
     if (this.#serving) throw new Error("an executor runs only once: make a new one");
     if (this.#options.ownNamespace ?? declarations.has(this)) this.#checkNamespace(ownNamespace());
     this.#serving = this.#serve(this.#linkData());
+    if (this.#declared) this.#declared.namespace = namespaceAmong(this.#namedNamespaces());
     void declarations.get(this)?.checkPayloads((warning) => { this.#logger.warn(warning); });
     const undos = [atExit(() => { this.#logAbandoned(); })];
     if (options.signals ?? true) undos.push(atSignal(() => { this.#stopped.abort(); }));

@@ -1,6 +1,7 @@
 // An executor that declares its schedules, through rollouts and roll-backs.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { createRequire } from "node:module";
 import { test } from "node:test";
 import { Client, Executor, type ExecutorOptions, FakeClient, InvalidArgument, reminder, schedule } from "belfry-sdk";
 import type { NamedSchedule } from "belfry-sdk";
@@ -117,6 +118,35 @@ test("a refused set ends the executor with the node's message, and `remove` conf
   serve(t, second);
   await until("it is connected", () => second.isConnected());
   assert.equal(await outputOf("payments"), "second");
+});
+
+test("a reminder names the one owner that its process declares in its namespace", async (t) => {
+  const ownersOf = async (key: string, client: Client) => {
+    const stored = [await client.remind(key, FAR, "pay"), ...await client.ensureAll([reminder(`${key}-batch`, FAR, "pay")])];
+    return stored.map((one) => (one instanceof Error ? one : one.labels["belfry/owner"]));
+  };
+  const { client } = inspector("caller");
+  assert.deepEqual(await ownersOf("before", client), [undefined, undefined]);
+
+  // The program loads its variables after `declare`.
+  const { executor, connected } = release("first", [far("pay")], {});
+  process.env.BELFRY_NAMESPACE = "caller";
+  t.after(() => { delete process.env.BELFRY_NAMESPACE; });
+  assert.deepEqual(await ownersOf("declared", client), ["billing", "billing"]);
+  serve(t, executor);
+  await connected();
+  delete process.env.BELFRY_NAMESPACE;
+  assert.deepEqual(await ownersOf("elsewhere", inspector("elsewhere").client), [undefined, undefined]);
+
+  // A second copy of the package, as in a route of Next.js.
+  const load = createRequire(import.meta.url);
+  for (const file of Object.keys(load.cache)) if (!file.includes("node_modules")) Reflect.deleteProperty(load.cache, file);
+  const copy = load("belfry-sdk") as { Client: typeof Client };
+  assert.notEqual(copy.Client, Client);
+  assert.deepEqual(await ownersOf("route", new copy.Client({ endpoints, namespace: "caller" })), ["billing", "billing"]);
+
+  new Executor({ namespaces: ["caller"] }).declare("shop", [far("digest")]);
+  assert.deepEqual(await ownersOf("several", client), [undefined, undefined]);
 });
 
 for (const [acceptLateSuccess, state] of [[undefined, "SUCCEEDED"], [false, "TIMED_OUT"]] as const) {
