@@ -18,40 +18,23 @@ import urllib.request
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from functools import cache, partial
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 import belfry
-from harness.python.checkout import ROOT, binary
+from harness.python.checkout import binary
 from harness.python.dev import DevCluster
 from harness.python.times import PATIENCE, until
-
-
-@cache
-def programs() -> dict[str, list[str]]:
-    """Builds the programs for Go and Java. Returns the command that asks each SDK."""
-    go = subprocess.check_output([ROOT / "client/go/install.sh"], text=True).strip()
-    subprocess.run([f"{go}/go", "build", "-o", ROOT / "target/ask-go", "./ask"], cwd=ROOT / "client/go/dev", check=True)
-    java = ROOT / "client/java/sdk/target"
-    plugin = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1"
-    goals = ["test-compile", f"{plugin}:build-classpath", f"-Dmdep.outputFile={java}/jars"]
-    subprocess.run(["mvn", "--quiet", "--batch-mode", *goals], cwd=java.parent, check=True)
-    classes = f"{java}/classes:{java}/test-classes:{(java / 'jars').read_text()}"
-    return {
-        "Rust": [str(Path(binary()).with_name("ask"))],
-        "TypeScript": ["node", f"{ROOT}/target/typescript/build/tests/ask.mjs"],
-        "Go": [f"{ROOT}/target/ask-go"],
-        "Java": ["java", "-XX:TieredStopAtLevel=1", "-cp", classes, "example.belfry.programs.Ask"],
-    }
+from sdks.clients import programs
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DevCluster]:
     # A build beside the nodes would starve them.
-    programs()
+    programs.askers()
     with closing(DevCluster(tmp_path_factory.mktemp("cluster"), 3)) as cluster:
         yield cluster
 
@@ -122,7 +105,7 @@ def by_program(command: list[str], cluster: DevCluster, question: str, name: str
 def check(cluster: DevCluster, question: str, name: str, expected: str) -> None:
     """Asks all clients at once. The Python SDK has no report."""
     clients: dict[str, Callable[[DevCluster, str, str], str]] = {"CLI": by_cli, "REST": by_rest}
-    clients |= {language: partial(by_program, command) for language, command in programs().items()}
+    clients |= {language: partial(by_program, command) for language, command in programs.askers().items()}
     if question != "report":
         clients["Python"] = by_python
     with ThreadPoolExecutor(len(clients)) as pool:

@@ -1,4 +1,5 @@
 // Ask answers a question of tests/sdks/clients/test_answers.py with the Go SDK: ask ENDPOINT QUESTION NAME.
+// With the one argument "serve", it is the service of test_services.py.
 package main
 
 import (
@@ -20,6 +21,12 @@ var questions = map[string]func(context.Context, *belfry.Client, string) (string
 }
 
 func main() {
+	if len(os.Args) == 2 && os.Args[1] == "serve" {
+		if err := serve(); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
 	if len(os.Args) != 4 || questions[os.Args[2]] == nil {
 		log.Fatal("usage: ask ENDPOINT repeat|trigger|report NAME")
 	}
