@@ -3,7 +3,7 @@
 # BELFRY_BINARY may name another belfry, with belfry-conformance beside it.
 #
 #   check.sh         the step of the gate
-#   check.sh trial   three replicas of a service through a rollout and faults: dev/move/trial_test.go
+#   check.sh trial   three replicas of a service through a rollout and faults: dev/move/trial_test.go. Then tests/long/deploys/roles.py
 set -euo pipefail
 cd "$(dirname "$0")"
 BELFRY_BINARY=$(../../tests/harness/belfry.sh)
@@ -11,7 +11,12 @@ PATH=$(./install.sh):$PATH
 # The race detector needs a C compiler.
 export BELFRY_BINARY GOWORK=off CGO_ENABLED=1 CC=${CC:-cc}
 
-if [ "$*" = trial ]; then exec go -C dev test -count=1 -v -tags trial -run BadDay ./move; fi
+if [ "$*" = trial ]; then
+    go -C dev test -count=1 -v -tags trial -run BadDay ./move
+    store=$PWD/../../target/go-store
+    go -C dev build -o "$store" ./store
+    exec ../../tests/run dev/store/trial.py "$store"
+fi
 [ $# -eq 0 ] || { echo "usage: check.sh [trial]" >&2 && exit 2; }
 
 GO111MODULE=off go vet ../../docs/receivers/jobs.go

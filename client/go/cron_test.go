@@ -202,16 +202,18 @@ func TestARefusedSetEndsRun(t *testing.T) {
 	first.Handle("pay", "@monthly", succeed)
 	serve(t, t.Context(), first)
 
-	empty := belfry.NewCron("billing", at(cluster), quiet)
-	empty.Register("pay", succeed)
-	err := empty.Run(patient(t))
-	contains(t, err, "`belfry.WithRemoved`")
-	equal(t, "the reason", belfry.Reason(err), "SET_REFUSED")
+	// A role without schedules is no mistake.
+	web := belfry.NewCron("billing", at(cluster), quiet)
+	web.Register("send-mail", succeed)
+	serve(t, t.Context(), web)
 
 	renamed := belfry.NewCron("billing", at(cluster), quiet)
 	renamed.Register("pay", succeed)
 	renamed.Schedule("payments", "@monthly", belfry.Target{Handler: "pay"})
-	contains(t, renamed.Run(patient(t)), "`belfry.Formerly`")
+	err := renamed.Run(patient(t))
+	contains(t, err, "`belfry.Formerly`")
+	contains(t, err, "`belfry.WithRemoved`")
+	equal(t, "the reason", belfry.Reason(err), "SET_REFUSED")
 }
 
 // logLines passes on the lines of a log.

@@ -3,6 +3,8 @@
 A service outside the checkout moves from ShedLock to Belfry. Three replicas go through the first rollout, a roll-back,
 a roll-forward, the release without the lock, a change of a property, a crash and a killed leader. It starts 19 JVMs,
 takes minutes, and needs Python 3.11, Maven and PostgreSQL. JAVA_HOME chooses the JDK.
+
+A second service then goes through roles.py, on Spring Boot 3 and 4.
 """
 
 import argparse
@@ -28,10 +30,14 @@ from harness.python.cluster import started
 from harness.python.postgres import Postgres
 from harness.python.processes import reserve_port
 from harness.python.times import until
+from long.deploys import roles
 
 SOURCES = ROOT / "client/java/trial"
 BILL, SEND = "billing.Billing.bill", "billing.Outbox.send"
 JAVA = str(Path(os.environ["JAVA_HOME"], "bin/java")) if "JAVA_HOME" in os.environ else "java"
+RUN_JAR = [shutil.which(JAVA) or JAVA, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar"]
+MAVEN = ["mvn", "--quiet", "--batch-mode", "-DskipTests"]
+BOOTS = ["3.5.16", "4.2.0"]
 TABLES = """
     create table shedlock (name varchar(64) primary key, lock_until timestamp, locked_at timestamp, locked_by text);
     create table invoices (period bigint, thread text);
@@ -39,23 +45,35 @@ TABLES = """
 """
 
 
-def build(folder: Path, options: argparse.Namespace) -> None:
-    """Builds the releases `lock`, `both` and `belfry`, and unpacks them for a fast start."""
-    maven = ["mvn", "--quiet", "--batch-mode", "-DskipTests"]
-    if not options.installed:
-        subprocess.run(["git", "clone", "--quiet", "--shared", ROOT, folder / "clone"], check=True)
-        subprocess.run([*maven, "install"], cwd=folder / "clone/client/java", check=True)
-    source = shutil.copytree(SOURCES / "billing", folder / "source")
-    pom = source / "pom.xml"
-    if options.boot.startswith("4"):
-        pom.write_text(pom.read_text().replace("6.10.0", "7.2.1"))
-    pom.write_text(re.sub(r"(starter-parent</artifactId>\s*<version>)[^<]*", rf"\g<1>{options.boot}", pom.read_text()))
+def install_starter(folder: Path) -> None:
+    subprocess.run(["git", "clone", "--quiet", "--shared", ROOT, folder / "clone"], check=True)
+    subprocess.run([*MAVEN, "install"], cwd=folder / "clone/client/java", check=True)
+
+
+def build_billing(folder: Path, boot: str) -> None:
+    """Builds the releases `lock`, `both` and `belfry`."""
+    source = copy_source("billing", folder, boot)
     for release, change in [("lock", None), ("both", "move.diff"), ("belfry", "unlock.diff")]:
         if change:
             subprocess.run(["git", "apply", SOURCES / change], cwd=source, check=True)
-        subprocess.run([*maven, "package"], cwd=source, check=True)
-        unpack = [JAVA, "-Djarmode=tools", "-jar", "target/billing.jar", "extract", "--destination"]
-        subprocess.run([*unpack, folder / release], cwd=source, check=True)
+        package(source, folder / release)
+
+
+def copy_source(name: str, folder: Path, boot: str) -> Path:
+    source = folder / f"source-{boot}" / name
+    shutil.copytree(SOURCES / name, source)
+    pom = source / "pom.xml"
+    if boot.startswith("4"):
+        pom.write_text(pom.read_text().replace("6.10.0", "7.2.1"))
+    pom.write_text(re.sub(r"(starter-parent</artifactId>\s*<version>)[^<]*", rf"\g<1>{boot}", pom.read_text()))
+    return source
+
+
+def package(source: Path, destination: Path) -> None:
+    """Builds a service, and unpacks it for a fast start."""
+    subprocess.run([*MAVEN, "package"], cwd=source, check=True)
+    unpack = [JAVA, "-Djarmode=tools", "-jar", f"target/{source.name}.jar", "extract", "--destination"]
+    subprocess.run([*unpack, destination], cwd=source, check=True)
 
 
 @dataclass
@@ -89,8 +107,7 @@ class Service:
 
     def start(self, release: str, log: str = "replicas", **variables: str) -> Replica:
         port = reserve_port()
-        command = [shutil.which(JAVA) or JAVA, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
-        command += ["-jar", f"{release}/billing.jar", "--server.address=127.0.0.1", f"--server.port={port}"]
+        command = [*RUN_JAR, f"{release}/billing.jar", "--server.address=127.0.0.1", f"--server.port={port}"]
         return Replica(self.cluster.spawn(log, command, self._variables | variables), port)
 
     def deploy(self, release: str, **variables: str) -> None:
@@ -187,23 +204,33 @@ def trial(stack: contextlib.ExitStack, folder: Path, *, is_virtual: bool) -> Non
     assert all("a replica without Belfry may have done" in line for line in errors), errors
 
     # The way back, as the guide has it.
-    until("the owner is deleted", lambda: service.cluster.call("owner delete billing").returncode == 0)
-    service.cluster.run("schedule", "delete", BILL, SEND, "--dismiss")
+    way_back = "owner delete billing --with-schedules --yes"
+    until("the owner is deleted", lambda: service.cluster.call(way_back).returncode == 0)
+    assert not service.cluster.run("schedule list --output name").strip()
     service.database.sql("delete from shedlock where name like 'belfry-%'")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--boot", default="3.5.16", help="the version of Spring Boot")
+    parser.add_argument("--boot", nargs="+", default=BOOTS, help="versions of Spring Boot; the move takes the first")
+    parser.add_argument("--only", choices=["move", "roles"], help="run one of the two trials")
     parser.add_argument("--virtual", action="store_true", help="use virtual threads, which need JDK 21")
     parser.add_argument("--installed", action="store_true", help="take the installed starter, not the last commit")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     folder = Path(tempfile.mkdtemp(prefix="belfry-spring-"))
     print(f"after a failure, the logs stay in {folder}", flush=True)
-    build(folder, options)
-    with contextlib.ExitStack() as stack:
-        trial(stack, folder, is_virtual=options.virtual)
+    if not options.installed:
+        install_starter(folder)
+    if options.only != "roles":
+        build_billing(folder, options.boot[0])
+        with contextlib.ExitStack() as stack:
+            trial(stack, folder, is_virtual=options.virtual)
+    if options.only != "move":
+        for boot in options.boot:
+            print(f"roles on Spring Boot {boot}", flush=True)
+            package(copy_source("store", folder, boot), folder / boot)
+            roles.trial([*RUN_JAR, str(folder / boot / "store.jar")])
     shutil.rmtree(folder)
 
 

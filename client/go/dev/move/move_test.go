@@ -42,7 +42,7 @@ func TestAServiceMovesGoesBackAndReturns(t *testing.T) {
 	s.shell("mv billing moved && git apply --reverse move.diff && go mod tidy && go build -o billing")
 	s.serves("@every 1s")
 	rig.Until(t, "runs wait", func() bool { return s.cluster.Do("run", "list", "pay", "--state", "due", "-o", "name") != "" })
-	s.shell(command(t, "belfry owner delete"))
+	s.shell(strings.TrimSpace(command(t, "belfry owner delete")) + " --yes")
 
 	// The same release returns. It does both jobs again, and no period of the old timer.
 	s.shell("mv moved billing && : > witness")
