@@ -55,12 +55,12 @@ def a_second_role_neither_stops_a_schedule_nor_gets_its_runs(cluster: Cluster, s
     def state() -> str:
         return str(cluster.ask("schedule get billing-mail")["state"])
 
-    until("three further runs", lambda: len(worker.lines()) >= goal or web.lines() or state() != "ACTIVE", pause=0.3)
+    until("three further runs", lambda: len(worker.lines()) >= goal or web.lines() or state() != "ACTIVE", pause=0.5)
     assert state() == "ACTIVE"
 
     # Until the retirement, only the web role has the handler for the runs that come due.
     end(worker.process)
-    until("the retirement", lambda: state() != "ACTIVE")
+    until("the retirement", lambda: state() != "ACTIVE", pause=0.5)
     assert web.lines() == []
     assert len(set(worker.lines())) == len(worker.lines()) >= goal
 
@@ -142,11 +142,17 @@ def play(scenario: Scenario, sdk: str, folder: Path) -> None:
 
 def start(cluster: Cluster, sdk: str, owner: str, role: str) -> Service:
     """Starts a process, and waits until it takes runs."""
-    name, others = f"{owner}-{role}", cluster.ready_executors()
+
+    def connections() -> int:
+        # The log costs less CPU than a command for each look.
+        return cluster.nodes[0].log().count("executor connected")
+
+    name, others = f"{owner}-{role}", connections()
     variables = {key: os.environ[key] for key in ("PATH", "PYTHONPATH")} | {"OWNER": owner, "ROLE": role}
     process = cluster.spawn(name, programs.services()[sdk], variables | cluster.login("services"), stdout="witness")
-    until(f"{name} to connect", lambda: process.poll() is not None or cluster.ready_executors() - others)
+    until(f"{name} to connect", lambda: process.poll() is not None or connections() > others)
     assert process.poll() is None
+    until(f"the schedules of {owner}", lambda: cluster.call(f"owner get {owner}").returncode == 0)
     return Service(process, cluster.folder / f"{name}.witness")
 
 
