@@ -71,7 +71,7 @@ const ENDS_BY_NAMESPACE: [&str; 5] = ["SUCCEEDED", "FAILED", "TIMED_OUT", "UNKNO
 /// The values of the label `trigger`, for rows that a leader makes.
 const TRIGGERS: [&str; 3] = ["timer", "catch_up", "manual"];
 /// The values of the label `what`, for the leader's own commands.
-const OWN_COMMANDS: [&str; 11] = [
+const OWN_COMMANDS: [&str; 15] = [
     "fire",
     "retime",
     "begin",
@@ -83,6 +83,10 @@ const OWN_COMMANDS: [&str; 11] = [
     "rezone",
     "roster",
     "raise feature level",
+    "hold feature level",
+    "date",
+    "set-back",
+    "refusal",
 ];
 /// The reasons of refused calls, as callers get them.
 const REFUSALS: [&str; 10] = [
