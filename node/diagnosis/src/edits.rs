@@ -50,6 +50,8 @@ pub struct Before {
     /// The definition that has its timing. That is an upstream schedule's, if it takes its instants from one.
     pub definition: Arc<Definition>,
     is_deleted: bool,
+    /// Its owner was deleted, as when a service goes back to its old timer.
+    has_lost_owner: bool,
     /// The newest instant that has had a row.
     last: Option<UnixMillis>,
     /// The end of the last window.
@@ -92,6 +94,9 @@ impl Before {
             key: key.clone(),
             definition: state.timed_by(schedule).definition.clone(),
             is_deleted: schedule.is_deleted(),
+            has_lost_owner: state
+                .claimant(schedule)
+                .is_some_and(|name| state.owner(&ScheduleKey::new(key.namespace.clone(), name)).is_none()),
             last: namesakes().find(|it| it.handed_until > it.created_at).map(|it| it.handed_until),
             handed_until: schedule.handed_until,
             next: state.next_instant(schedule),
@@ -104,7 +109,10 @@ impl Before {
     /// Reads the schedule whose timing `new` replaces. `None` if the timing stays.
     pub fn of_edit(state: &State, key: &ScheduleKey, new: &Definition) -> Option<Self> {
         let Some(schedule) = state.schedule_named(key) else { return Self::of(state, key) };
-        let owes_each = [&*schedule.definition, new].iter().all(|it| it.liveness.owes == Owes::Each);
+        // A process that has a job switched off may declare it without its settings.
+        let was_off = state.ownership(schedule).is_some() && belfry_core::owner::is_off(&schedule.definition);
+        let owes_each =
+            new.liveness.owes == Owes::Each && (was_off || schedule.definition.liveness.owes == Owes::Each);
         // A limit of runs ends a timing, so its undoing brings instants back, too.
         let minds_limit = owes_each && schedule.definition.timing == new.timing;
         let fires_alike =
@@ -274,9 +282,9 @@ impl Before {
             WindowPolicy::SinceSuccess => (" --partial", ""),
             _may_ignore_it => ("", " Add --partial if the job reads its window."),
         };
-        (self.is_deleted && needs_all_time).then(|| {
+        (self.is_deleted && needs_all_time && !self.has_lost_owner).then(|| {
             format!(
-                "No run of {} covers the time from {} until now: the deleted schedule of this name ended there, and the first window of the new one starts now. To run that time, give this after its first instant: `{}`.{hint}",
+                "No run of {} covers the time from {} until now: the deleted schedule of this name ended there, and the first window of the new one starts now. Unless another timer has done that work, give this after its first instant: `{}`.{hint}",
                 self.key,
                 pace.show(self.handed_until),
                 steps::backfill(&names::schedule_name(&self.key), (self.handed_until.next(), after.next), flag)
@@ -458,6 +466,7 @@ mod tests {
             key: ScheduleKey::new("fin", "close"),
             definition,
             is_deleted: false,
+            has_lost_owner: false,
             last: Some(last),
             handed_until: last,
             next: former.next(now).map(UnixMillis),

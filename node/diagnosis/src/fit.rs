@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use belfry_core::each::Taker;
+use belfry_core::owner::Claim;
 
 /// The abilities that an executor has declared. `T` is the caller's string type.
 pub struct Abilities<'a, T> {
@@ -21,6 +22,10 @@ pub struct Abilities<'a, T> {
     pub knows_items: bool,
     /// Its name, if that stays the same across restarts.
     pub fixed_name: Option<&'a str>,
+    /// The owner that it declares. Empty: none.
+    pub owner: &'a str,
+    /// The schedules that it declares with a timing, sorted, if the caller knows them.
+    pub timed: Option<&'a [T]>,
 }
 
 /// The abilities that a run asks for.
@@ -37,12 +42,14 @@ pub struct Wanted<'a, T> {
     pub has_params: bool,
     /// The executors that its item allows.
     pub taker: &'a Taker,
+    /// The executors that its owner allows.
+    pub claim: Option<&'a Claim>,
 }
 
 /// The first thing that an executor lacks. A greater value is nearer to a fit.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Fit {
-    /// It is of another pool, lacks the handler, or cannot pass parameters to it.
+    /// It is of another pool or service, lacks the handler, or cannot pass parameters to it.
     OtherHandler,
     /// It lacks a label, or may not take the item.
     OtherLabels,
@@ -59,6 +66,7 @@ impl<T: Ord + Deref<Target = str>> Abilities<'_, T> {
         if self.pool != run.pool
             || self.handlers.binary_search(run.handler).is_err()
             || (run.has_params && !self.takes_params)
+            || run.claim.is_some_and(|claim| !self.meets(claim))
         {
             Fit::OtherHandler
         } else if !has_labels() || !run.taker.admits(self.knows_items, self.fixed_name) {
@@ -68,6 +76,12 @@ impl<T: Ord + Deref<Target = str>> Abilities<'_, T> {
         } else {
             Fit::Fits
         }
+    }
+
+    fn meets(&self, Claim { owner, names }: &Claim) -> bool {
+        let has_name =
+            |timed: &[T]| names.iter().any(|name| timed.binary_search_by(|it| (**it).cmp(name)).is_ok());
+        self.owner == owner && (names.is_empty() || self.timed.is_none_or(has_name))
     }
 
     pub(crate) fn takes(&self, namespace: Option<&str>) -> bool {

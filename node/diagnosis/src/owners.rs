@@ -1,7 +1,7 @@
 //! Describes the declarations of owners, and *switches*: another version comes into force because only its executors are left.
 
 use belfry_core::owner::Owner;
-use belfry_core::{State, UnixMillis};
+use belfry_core::{ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::declaration::Action;
 
@@ -23,13 +23,26 @@ pub fn changes(declaration: &pb::Declaration) -> impl Iterator<Item = String> {
 /// The time and the description of the switch that put the owner's current version in force. `None` if no switch did.
 pub fn switch(state: &State, owner: &Owner) -> Option<(UnixMillis, String)> {
     let (former, at) = owner.standing.switched_from?;
-    let mut text = format!(
-        "{} has gone from version {former} of its schedules to version {}, because the executors of version {former} are gone",
-        owner.key, owner.version
-    );
+    let Owner { key, version, .. } = owner;
+    let mut text = if former == *version {
+        format!(
+            "The schedules of {key} have changed, because the executors of another version than {version} have come or gone"
+        )
+    } else {
+        format!(
+            "{key} has gone from version {former} of its schedules to version {version}, because the executors of version {former} are gone"
+        )
+    };
     let had =
         |name: &str| owner.set(former).is_none_or(|set| set.members.iter().any(|member| member.name == name));
-    let names = listed(owner.members().iter().map(|member| member.name.as_str()).filter(|name| !had(name)));
+    // Another role may have kept a schedule running.
+    let is_changed = |name: &str| {
+        let stored = state.schedule_named(&ScheduleKey::new(key.namespace.clone(), name));
+        stored.is_some_and(|it| it.updated_at >= at)
+    };
+    let names = listed(
+        owner.members().map(|member| member.name.as_str()).filter(|name| !had(name) && is_changed(name)),
+    );
     if !names.is_empty() {
         text += &format!(". That brings back {names}");
     }

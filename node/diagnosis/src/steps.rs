@@ -376,6 +376,21 @@ pub(crate) fn use_other_version(state: &State, schedule: &Schedule) -> Option<St
     Some(advice(text, format!("belfry owner use {} {}", owner.key, other.version)))
 }
 
+/// Keeps the runs of a service that has left Belfry from repeating its work.
+pub(crate) fn leave_to_old_timer(owner: &str) -> Step {
+    let text = format!(
+        "Only if {owner} is back on its old timer: these runs would do that work twice at the next deploy, so delete them first"
+    );
+    advice(text, format!("belfry owner delete {owner} --with-schedules"))
+}
+
+/// Lets other programs take the runs of a handler that an owner no longer has.
+pub(crate) fn give_up_handler(owner: &str, version: u64, handler: &str) -> Step {
+    let text =
+        format!("Only if {handler} has moved from {owner} to another program: let that one take the runs");
+    advice(text, format!("belfry owner use {owner} {version}"))
+}
+
 /// Runs a part of some possibly done time. The person must fill in the range, so that a copied command doubles no work.
 pub(crate) fn check_possibly_done(schedule: &str, (first, last): (UnixMillis, UnixMillis)) -> Step {
     let text = format!(

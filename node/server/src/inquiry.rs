@@ -240,13 +240,12 @@ impl Inquiry {
     pub(crate) fn stranded_sets(&self, now: UnixMillis, sees: impl Fn(&str) -> bool) -> Vec<StrandedSet> {
         let running = self.leader.declarations().running().clone();
         self.replica.read(|state| {
-            let ignoring =
-                state.owners_from(&ScheduleKey::new("", "")).filter(|it| it.standing.ignored.is_some());
-            let keys: BTreeSet<_> = ignoring.map(|it| &it.key).chain(running.keys()).collect();
-            let judge = |key| {
-                StrandedSet::of(key, state.owner(key), running.get(key).map_or(&[], Vec::as_slice), now)
-            };
-            keys.into_iter().filter(|key| sees(&key.namespace)).filter_map(judge).collect()
+            let owners = state.owners_from(&ScheduleKey::new("", ""));
+            let troubled =
+                owners.filter(|it| it.standing.ignored.is_some() || !it.standing.warnings.is_empty());
+            let keys: BTreeSet<_> = troubled.map(|it| &it.key).chain(running.keys()).collect();
+            let judge = |key| StrandedSet::read(state, key, running.get(key).map_or(&[], Vec::as_slice), now);
+            keys.into_iter().filter(|key| sees(&key.namespace)).flat_map(judge).collect()
         })
     }
 

@@ -198,4 +198,6 @@ features! {
     ArchiveSeams = 10,
     /// The state has the times in which it stood still, and a set-back has the last known moment of the lost history.
     Standstills = 10,
+    /// An owner knows all sets that its processes declare, the handlers that they offer, and the digests of its dropped sets.
+    Roles = 10,
 }

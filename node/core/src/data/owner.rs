@@ -22,6 +22,15 @@ pub const SETS_MAX: usize = 5;
 /// Sets of one owner that have executors at one time.
 pub const RUNNING_SETS_MAX: usize = 10;
 
+/// The label of a schedule that a process of an owner has set without declaring it, such as a reminder. Its value is that owner.
+pub const OWNER_LABEL: &str = "belfry/owner";
+
+/// Digests of dropped sets that an owner keeps: some years of daily changes.
+const DROPPED_MAX: usize = 1000;
+
+/// Handlers of one role: twice those of one executor.
+pub const HANDLERS_MAX: usize = 2048;
+
 /// Items of all schedules that one declaration changes: as many as one schedule can have with its removed ones.
 pub const CHANGED_ITEMS_MAX: usize = 3 * ITEMS_MAX;
 
@@ -44,10 +53,12 @@ pub struct Owner {
     pub sets: Vec<Arc<Set>>,
     /// The facts about the set in force that decide about the next switch, or that people must hear of.
     pub standing: Standing,
+    /// The digests of the sets that are no longer kept, oldest first. Such a set is no new release. Feature level 10.
+    pub dropped: Vec<u64>,
 }
 
 /// The facts about the set in force of an owner. Each declaration that is applied replaces them. Feature level 9.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Standing {
     /// A person has put it in force, so the executors of another set do not take that back.
     pub is_held: bool,
@@ -55,6 +66,58 @@ pub struct Standing {
     pub switched_from: Option<(u64, UnixMillis)>,
     /// The last set that was ignored, if it differs.
     pub ignored: Option<Ignored>,
+    /// The sets that processes declare, in order of precedence. The first is in force, unless a command has replaced it.
+    /// Feature level 10, like the next one.
+    pub roles: Vec<Role>,
+    /// The warnings of the switch. No caller has seen them.
+    pub warnings: Vec<String>,
+}
+
+/// The processes of an owner that declare one set, such as its workers, or an old release during a rollout.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Role {
+    /// The digest of that set.
+    pub digest: u64,
+    /// The pools and handlers that they have offered, sorted.
+    pub handlers: Vec<(ArcStr, ArcStr)>,
+    /// The names in their `remove` that no later set has declared.
+    pub removed: Vec<ArcStr>,
+    /// The schedules that they add to the set in force.
+    pub members: Vec<Member>,
+}
+
+impl Role {
+    /// Reports whether its processes have offered the handler of a definition, in its pool.
+    pub fn offers(&self, definition: &Definition) -> bool {
+        let wanted = (definition.pool.as_str(), definition.target.handler.as_str());
+        self.handlers.binary_search_by_key(&wanted, |(pool, handler)| (pool, handler)).is_ok()
+    }
+
+    /// Adds handlers, as far as there is room.
+    pub fn add_handlers(&mut self, handlers: impl IntoIterator<Item = (ArcStr, ArcStr)>) {
+        for handler in handlers {
+            if let Err(place) = self.handlers.binary_search(&handler)
+                && self.handlers.len() < HANDLERS_MAX
+            {
+                self.handlers.insert(place, handler);
+            }
+        }
+    }
+}
+
+/// The members of a set, with those that roles add or replace.
+pub fn members_with<'a>(own: &'a [Member], roles: &'a [Role]) -> impl Iterator<Item = &'a Member> {
+    let added = || roles.iter().flat_map(|role| &role.members);
+    own.iter().filter(move |own| added().all(|it| it.name != own.name)).chain(added())
+}
+
+/// The processes that may take a run of an owner.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct Claim {
+    /// The owner that they declare, as `namespace/name`.
+    pub owner: String,
+    /// The names of the schedule, of which they declare one with a timing. Empty: any process of the owner.
+    pub names: Vec<ArcStr>,
 }
 
 /// A set that was declared with a version that is not the highest.
@@ -79,6 +142,13 @@ impl Owner {
         self.sets.iter().find(|set| set.digest == Some(digest))
     }
 
+    /// The age of a set, the newest highest. One that the owner has never had, or has lost by a restore, has `None`.
+    pub fn rank_of(&self, digest: u64) -> Option<u64> {
+        self.set_of_digest(digest)
+            .map(|set| set.version)
+            .or_else(|| self.dropped.contains(&digest).then_some(0))
+    }
+
     /// The digest of the set in force, if executors have declared it.
     pub fn digest(&self) -> Option<u64> {
         self.set(self.version)?.digest
@@ -99,14 +169,22 @@ impl Owner {
         self.sets.last().map_or(0, |set| set.version)
     }
 
-    /// The schedules of the version in force.
-    pub fn members(&self) -> &[Member] {
-        self.set(self.version).map_or(&[], |set| &set.members)
+    /// The schedules in force.
+    pub fn members(&self) -> impl Iterator<Item = &Member> {
+        members_with(self.set(self.version).map_or(&[], |set| &set.members), &self.standing.roles)
     }
 
-    /// A schedule of the version in force.
+    /// A schedule in force.
     pub fn member(&self, name: &str) -> Option<&Member> {
-        self.members().iter().find(|member| member.name == name)
+        let added = self.standing.roles.iter().flat_map(|role| &role.members);
+        added.chain(&self.set(self.version)?.members).find(|member| member.name == name)
+    }
+
+    /// The role that defines a schedule in force. A set that a command has put in force has none.
+    pub(crate) fn role_of(&self, name: &str) -> Option<&Role> {
+        let roles = &self.standing.roles;
+        let in_force = roles.first().filter(|role| Some(role.digest) == self.digest());
+        roles.iter().find(|role| role.members.iter().any(|it| it.name == name)).or(in_force)
     }
 }
 
@@ -132,6 +210,24 @@ pub struct Member {
     pub formerly: Option<ArcStr>,
     /// Its settings.
     pub definition: Arc<Definition>,
+}
+
+impl Member {
+    /// Reports whether two schedules have one target, or one timing and related names.
+    pub fn resembles(&self, other: &Self) -> bool {
+        self.definition.target == other.definition.target
+            || (are_related(&self.name, &other.name) && self.definition.timing == other.definition.timing)
+    }
+}
+
+/// Reports whether a declared schedule is switched off: it runs only by hand.
+pub fn is_off(definition: &Definition) -> bool {
+    definition.timing.allows_never && definition.chain.is_none()
+}
+
+/// Reports whether one name contains the other, as `payments` and `pay` do.
+pub(crate) fn are_related(one: &str, other: &str) -> bool {
+    one.contains(other) || other.contains(one)
 }
 
 /// The tie of a schedule to its owner.
@@ -207,6 +303,10 @@ pub struct Terms {
     pub freed: Vec<ArcStr>,
     /// The leaving schedules that no executor can run.
     pub withdrawn: Vec<ScheduleId>,
+    /// The roles from now on. Feature level 10, like the next one.
+    pub roles: Vec<Role>,
+    /// The warnings of a switch.
+    pub warnings: Vec<String>,
 }
 
 /// The reason why a set comes into force.
@@ -219,7 +319,7 @@ pub enum Origin {
     Person = 1,
     /// An executor has brought a new set.
     Executor = 2,
-    /// The executors of the set in force are gone, and those of this one remain.
+    /// The executors of the set in force are gone, and those of this one remain. Or the set stays, and a role comes or goes.
     Switch = 3,
 }
 
@@ -242,11 +342,18 @@ impl Declare {
         // The highest version stays, so that no number is used twice.
         let highest = sets.last().map_or(version, |set| set.version.max(version));
         let mut surplus = (sets.len() + 1).saturating_sub(SETS_MAX);
+        let mut dropped = former.map(|owner| owner.dropped.clone()).unwrap_or_default();
+        dropped.retain(|digest| Some(*digest) != self.set.digest);
         sets.retain(|set| {
             let goes = surplus > 0 && set.version != highest && !self.terms.running.contains(&set.version);
             surplus -= usize::from(goes);
+            // Only feature level 10 has roles.
+            if goes && !self.terms.roles.is_empty() {
+                dropped.extend(set.digest);
+            }
             !goes
         });
+        dropped.drain(..dropped.len().saturating_sub(DROPPED_MAX));
         sets.push(self.set.clone());
         sets.sort_by_key(|set| set.version);
         let replaced = if self.terms.origin == Origin::Switch { former } else { None };
@@ -254,8 +361,10 @@ impl Declare {
             is_held: self.terms.origin == Origin::Person,
             switched_from: replaced.map(|owner| (owner.version, now)),
             ignored: None,
+            roles: self.terms.roles.clone(),
+            warnings: self.terms.warnings.clone(),
         };
-        Owner { key: self.owner.clone(), revision, version, sets, standing }
+        Owner { key: self.owner.clone(), revision, version, sets, standing, dropped }
     }
 }
 

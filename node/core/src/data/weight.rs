@@ -60,7 +60,12 @@ pub(crate) fn of_owner(owner: &Owner) -> u64 {
         let bytes: u64 = definitions.map(|definition| RETIRED_BYTES + of_definition(definition)).sum();
         bytes + of_texts(member.formerly.iter().chain([&member.name]))
     };
-    OBJECT_BYTES as u64 + owner.sets.iter().flat_map(|set| &set.members).map(of_member).sum::<u64>()
+    let roles = &owner.standing.roles;
+    let members =
+        owner.sets.iter().flat_map(|set| &set.members).chain(roles.iter().flat_map(|role| &role.members));
+    let handlers = roles.iter().flat_map(|role| &role.handlers).flat_map(|(pool, handler)| [pool, handler]);
+    let texts = of_texts(handlers.chain(roles.iter().flat_map(|role| &role.removed)));
+    (OBJECT_BYTES + size_of_val(&owner.dropped[..])) as u64 + members.map(of_member).sum::<u64>() + texts
 }
 
 /// A new schedule without its definition.

@@ -11,7 +11,7 @@ use thiserror::Error;
 use crate::data::definition::Definition;
 use crate::data::feature::Feature;
 use crate::data::ids::ScheduleKey;
-use crate::data::owner::{Member, Ownership};
+use crate::data::owner::{Member, Ownership, are_related};
 use crate::data::schedule::Schedule;
 use crate::rules::State;
 
@@ -79,6 +79,11 @@ pub enum Refusal {
         "{0} goes with its handler, and {1} comes with a new one: give `formerly` if this is a rename, or else name {0} in `remove`"
     )]
     HandlerLooksRenamed(ArcStr, ArcStr),
+    /// A name that other processes declare, and a new one that may do the same work.
+    #[error(
+        "{1} comes, and is like {0}, which other processes declare: give `formerly` if this is a rename. To run both, give this program an owner of its own. To stop the other one everywhere, name {0} in `remove`"
+    )]
+    Twin(ArcStr, ArcStr),
     /// A member, the former name in its link, and the name in the set. A new cluster would not know the former one.
     #[error("{0} runs after {1}, which is called {2} in this set: write {2} in its `after`")]
     FormerLink(ArcStr, String, ArcStr),
@@ -129,6 +134,11 @@ impl<'a> Names<'a> {
 impl Plan {
     /// Pairs members of different names with the schedules of a state.
     pub fn of(names: Names<'_>, members: &[Member]) -> Result<Self, Refusal> {
+        Self::of_roles(names, members, members)
+    }
+
+    /// Like [`Self::of`], for the members of all roles. Only the links within `own`, the set in force, need the present names.
+    pub fn of_roles(names: Names<'_>, members: &[Member], own: &[Member]) -> Result<Self, Refusal> {
         let Names { state, owner, .. } = names;
         let mut taken = BTreeMap::new();
         let mut pairs = Vec::new();
@@ -156,6 +166,7 @@ impl Plan {
                 };
                 if let Some(present) = present
                     && *present != link.schedule
+                    && [present, &member.name].iter().all(|name| own.iter().any(|it| it.name == **name))
                 {
                     return Err(Refusal::FormerLink(
                         member.name.clone(),
@@ -194,6 +205,27 @@ impl Plan {
             let mut new = self.pairs.iter().filter(|pair| pair.former.is_none());
             if let Some(new) = new.find(|pair| pair.member.definition.target == old.definition.target) {
                 return Err(Refusal::LooksRenamed(old.key.name.clone(), new.member.name.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses a new schedule that may be the new name of one that the former release keeps in force. Both would do the work.
+    pub fn check_twins(&self, staying: &[Member]) -> Result<(), Refusal> {
+        let has_handler =
+            |pair: &Pair, of: &Member| pair.member.definition.target.handler == of.definition.target.handler;
+        let is_known =
+            |new: &Member| self.pairs.iter().any(|it| it.current.is_some() && has_handler(it, new));
+        for old in staying {
+            let loses_handler = !self.pairs.iter().any(|it| has_handler(it, old));
+            let is_twin = |Pair { member: new, current, former, .. }: &&Pair| {
+                let is_alike =
+                    new.definition.timing == old.definition.timing || are_related(&new.name, &old.name);
+                (former.is_none() && new.definition.target == old.definition.target)
+                    || (current.is_none() && loses_handler && is_alike && !is_known(new))
+            };
+            if let Some(new) = self.pairs.iter().find(is_twin) {
+                return Err(Refusal::Twin(old.name.clone(), new.member.name.clone()));
             }
         }
         Ok(())

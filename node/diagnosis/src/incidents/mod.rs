@@ -653,12 +653,12 @@ fn describe(findings: &[&Finding], notice: Notice) -> Notice {
 }
 
 /// The advice in a message: the first step that changes something, or else the first step. If it starts an executor, a second step
-/// may follow for the case that a deploy has removed the handler.
+/// may follow for the case that a deploy has removed the handler, or has left Belfry.
 pub fn next_step(concern: &pb::Concern) -> String {
     let acts = concern.steps.iter().find(|step| step.action() != pb::step::Action::Inspect);
     let is_after_deploy = |step: &&pb::Step| {
         acts.is_some_and(|first| first.action() == pb::step::Action::StartExecutor)
-            && (step.action() == pb::step::Action::CancelRun || step.command.starts_with("belfry owner use "))
+            && (step.action() == pb::step::Action::CancelRun || step.command.starts_with("belfry owner "))
     };
     let steps = acts.or(concern.steps.first()).into_iter().chain(concern.steps.iter().find(is_after_deploy));
     words::steps(&steps.cloned().collect::<Vec<_>>())

@@ -42,8 +42,16 @@ pub(super) fn refusal(executors: &[pb::ExecutorStatus], need: &Need, namespace: 
 }
 
 fn fit(executor: &pb::ExecutorStatus, need: &Need, namespace: Option<&str>) -> Fit {
-    let Need { pool, handler, has_params, labels, taker } = need;
-    abilities(executor).fit(&Wanted { pool, handler, labels, namespace, has_params: *has_params, taker })
+    let Need { pool, handler, has_params, labels, taker, claim } = need;
+    abilities(executor).fit(&Wanted {
+        pool,
+        handler,
+        labels,
+        namespace,
+        has_params: *has_params,
+        taker,
+        claim: claim.as_ref(),
+    })
 }
 
 fn abilities(executor: &pb::ExecutorStatus) -> Abilities<'_, String> {
@@ -55,5 +63,7 @@ fn abilities(executor: &pb::ExecutorStatus) -> Abilities<'_, String> {
         takes_params: executor.takes_params,
         knows_items: executor.knows_items,
         fixed_name: executor.has_fixed_name.then_some(&executor.display_name),
+        owner: &executor.owner,
+        timed: None,
     }
 }

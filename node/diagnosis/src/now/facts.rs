@@ -1,6 +1,7 @@
 //! The input of [`judge`](super::judge), and the functions that read it from the state.
 
 use super::irregular_periods::{DoubledWork, FrozenPeriods, MergedPeriods};
+use super::moved_work::Service;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use belfry_core::coverage::{Stretch, Window};
 use belfry_core::definition::Settings;
 use belfry_core::each::Taker;
 use belfry_core::liveness::{self, Fault};
+use belfry_core::owner::Claim;
 use belfry_core::run::{RunState, Series};
 use belfry_core::{Definition, Feature, Generation, Run, RunId, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -182,6 +184,7 @@ pub struct Suspect {
     pub(super) replace_step: Option<Box<belfry_proto::v1::Step>>,
     /// The step for the waiting run in case its service was rolled back.
     pub(super) roll_back_step: Option<Box<pb::Step>>,
+    pub(super) service: Option<Box<Service>>,
     /// The first instant without a row, if that is overdue.
     pub(super) no_row_since: Option<UnixMillis>,
     pub(super) pause: Option<SchedulePause>,
@@ -245,6 +248,7 @@ pub(crate) struct Need {
     pub(super) has_params: bool,
     pub(crate) labels: BTreeMap<String, String>,
     pub(super) taker: Taker,
+    pub(super) claim: Option<Claim>,
 }
 
 /// The nominal time and the resource name of a run. The time comes first, so that runs sort by it.
@@ -328,7 +332,7 @@ impl Need {
         let Settings { pool, params, executor_labels, .. } = &**settings;
         let (handler, labels) = (target.handler.clone(), executor_labels.clone());
         let has_params = !params.is_empty();
-        Self { pool: pool.clone(), handler, has_params, labels, taker: schedule.taker() }
+        Self { pool: pool.clone(), handler, has_params, labels, taker: schedule.taker(), claim: None }
     }
 }
 
@@ -358,6 +362,9 @@ impl Suspect {
         });
         let generation = longest.map_or(schedule.generation, |(_, run)| run.generation);
         let mut need = Need::of(schedule, generation);
+        // The schedules of one owner share a cause.
+        let claim = state.claim(schedule, schedule.definition_of(generation));
+        need.claim = claim.map(|claim| Claim { names: Vec::new(), ..claim });
         if longest.is_some_and(|(_, run)| state.followed_at(run).is_some()) {
             belfry_schedule::SIGNED_FOLLOW.clone_into(&mut need.handler);
         }
@@ -411,6 +418,7 @@ impl Suspect {
             roll_back_step: longest
                 .and_then(|_| crate::steps::use_other_version(state, schedule))
                 .map(Box::new),
+            service: longest.and_then(|(_, run)| Service::of(state, schedule, run)).map(Box::new),
             no_row_since: overdue.filter(|overdue| overdue.run.is_none()).and(schedule.next_fire_at),
             pause: pause.map(|pause| SchedulePause {
                 since: pause.paused_at,

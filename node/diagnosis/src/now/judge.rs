@@ -20,6 +20,7 @@ use super::cluster::ClusterProblem;
 use super::executors::{can_run, fits, refusal};
 use super::facts::{Facts, Limit, NamedRun, Need, Suspect, UnknownRun, WaitingRun, needs_slow_disks};
 use super::held_up::HeldUp;
+use super::moved_work::step_if_moved;
 use super::settings::DifferingSettings;
 use super::{card, words};
 use crate::causes::traits;
@@ -153,6 +154,8 @@ pub(super) struct Affected<'a> {
     pub(super) needs: BTreeSet<&'a Need>,
     /// A sentence to append about a refused executor that could take the runs.
     pub(super) refusal: Option<String>,
+    /// The steps for services that may have given their work away, by command.
+    pub(super) if_moved: BTreeMap<String, pb::Step>,
     /// The summary of the items, as a further sentence, if all schedules are items of one group.
     items: Option<String>,
     pub(super) since: Option<UnixMillis>,
@@ -204,6 +207,8 @@ impl<'a> Affected<'a> {
         if problem.cause() == Cause::NoExecutor && self.refusal.is_none() {
             let namespace = names::namespace_of(&suspect.name);
             self.refusal = refusal(executors.unwrap_or_default(), &suspect.need, namespace);
+            let step = executors.and_then(|executors| step_if_moved(suspect, executors));
+            self.if_moved.extend(step.map(|step| (step.command.clone(), step)));
         }
     }
 

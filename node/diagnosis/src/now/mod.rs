@@ -23,6 +23,7 @@ mod held_up;
 mod irregular_periods;
 mod judge;
 mod lateness;
+mod moved_work;
 mod next_deadline;
 mod settings;
 mod stopped_repair;

@@ -31,6 +31,7 @@ fn suspect(name: &str) -> Suspect {
         need: Need { pool: "default".into(), handler: "command".into(), ..Default::default() },
         replace_step: None,
         roll_back_step: None,
+        service: None,
         waiting: None,
         no_row_since: None,
         pause: None,

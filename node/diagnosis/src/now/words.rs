@@ -38,11 +38,15 @@ pub(super) fn text(problem: &Problem, affected: &Affected<'_>) -> String {
         Problem::NoExecutor { pool } => {
             format!("{} for an executor: none takes runs of pool {pool}", wait())
         }
-        Problem::NoFittingExecutor { need: Need { pool, handler, has_params, labels, taker } } => {
+        Problem::NoFittingExecutor { need: Need { pool, handler, has_params, labels, taker, claim } } => {
+            let of = claim.as_ref().map(|it| format!(" of {}", it.owner)).unwrap_or_default();
             let recent = if *taker == Taker::Any { "" } else { ", of a release that supports items" };
             let labels: String = labels.iter().map(|(key, value)| format!(" and {key}={value}")).collect();
             let params = if *has_params { crate::words::TAKES_PARAMS } else { "" };
-            format!("{} for an executor with {handler}{labels}{params}{recent}: pool {pool} has none", wait())
+            format!(
+                "{} for an executor{of} with {handler}{labels}{params}{recent}: pool {pool} has none",
+                wait()
+            )
         }
         Problem::NoExecutorOfNamespace { pool, namespace } => {
             format!("{} for an executor: those of pool {pool} take no runs of namespace {namespace}", wait())
@@ -485,6 +489,7 @@ fn start_executors(affected: &Affected<'_>, namespace: Option<&str>) -> Vec<pb::
     let mut ways: Vec<_> = affected.needs.iter().map(start).collect();
     ways.dedup();
     ways.truncate(KINDS_MAX);
+    ways.extend(affected.if_moved.values().take(KINDS_MAX).cloned());
     if affected.refusal.is_some()
         && let Some(need) = affected.needs.first()
     {

@@ -232,7 +232,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
         Action::NoteSetBack(lost) => Wire::NoteSetBack(super::recovery::encode_lost(lost)),
         Action::ResumeCluster => Wire::ResumeCluster(true),
         Action::SetStanding { owner, expected, standing } => {
-            Wire::SetStanding(owners::encode_set_standing(owner, *expected, **standing))
+            Wire::SetStanding(owners::encode_set_standing(owner, *expected, standing))
         }
         Action::NoteSnapshot => Wire::NoteSnapshot(true),
         Action::NoteAlive => Wire::NoteAlive(true),
@@ -449,7 +449,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
         Wire::ConfirmArchive(call) => archives::decode_confirmation(call),
         Wire::NoteSetBack(lost) => Action::NoteSetBack(Box::new(super::recovery::decode_lost(lost))),
         Wire::ResumeCluster(_) => Action::ResumeCluster,
-        Wire::SetStanding(given) => owners::decode_set_standing(given),
+        Wire::SetStanding(given) => owners::decode_set_standing(given)?,
         Wire::NoteSnapshot(_) => Action::NoteSnapshot,
         Wire::NoteAlive(_) => Action::NoteAlive,
         Wire::DoChores(batch) => Action::DoChores { batch },

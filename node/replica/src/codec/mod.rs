@@ -704,9 +704,13 @@ mod tests {
                 slip: (version > 1).then_some(belfry_core::command::Slip::LeavesOut(UnixMillis(4))),
                 calendars: Revision(0),
             };
-            let set =
-                Set { version, declared_at: UnixMillis(5), members: vec![member], digest: Some(version) }
-                    .into();
+            let set = Set {
+                version,
+                declared_at: UnixMillis(5),
+                members: vec![member.clone()],
+                digest: Some(version),
+            }
+            .into();
             let owner = ScheduleKey::new("default", "billing");
             let expected = (version > 1).then_some(Revision(version));
             let origin = belfry_core::owner::Origin::Switch;
@@ -715,6 +719,13 @@ mod tests {
                 running: vec![1],
                 withdrawn: Vec::clone(&leaving),
                 freed: Vec::new(),
+                roles: vec![belfry_core::owner::Role {
+                    digest: version,
+                    handlers: vec![("default".into(), "pay".into())],
+                    removed: vec!["tidy".into()],
+                    members: vec![member],
+                }],
+                warnings: vec!["a day is left out".into()],
             };
             Action::Declare(Box::new(Declare { owner, expected, set, puts: vec![put], leaving, terms }))
         };

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use belfry_core::command::Retime;
 use belfry_core::coverage::Window;
-use belfry_core::owner::{Declare, Ignored, Member, Origin, Owner, Ownership, Put, Set, Standing, Terms};
+use belfry_core::owner::{
+    Declare, Ignored, Member, Origin, Owner, Ownership, Put, Role, Set, Standing, Terms,
+};
 use belfry_core::{Action, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use belfry_internal as pb;
 
@@ -19,7 +21,8 @@ pub(super) fn encode(owner: &Owner) -> pb::Owner {
         name: owner.key.name.to_string(),
         version: owner.version,
         sets: owner.sets.iter().map(|set| encode_set(set)).collect(),
-        standing: encode_standing(owner.standing),
+        standing: encode_standing(&owner.standing),
+        dropped: owner.dropped.clone(),
     }
 }
 
@@ -33,33 +36,67 @@ pub(super) fn decode(owner: pb::Owner, revision: Revision) -> Result<Arc<Owner>,
         revision,
         version: owner.version,
         sets,
-        standing: decode_standing(owner.standing),
+        standing: decode_standing(owner.standing, &mut definitions)?,
+        dropped: owner.dropped,
     }))
 }
 
 /// Leaves out the default, which is all that feature level 8 has.
-fn encode_standing(standing: Standing) -> Option<pb::Standing> {
+fn encode_standing(standing: &Standing) -> Option<pb::Standing> {
     let dated = |(version, at): (u64, UnixMillis)| pb::standing::Dated { version, unix_ms: at.0 };
-    (standing != Standing::default()).then(|| pb::Standing {
+    (*standing != Standing::default()).then(|| pb::Standing {
         is_held: standing.is_held,
         switched_from: standing.switched_from.map(dated),
         ignored: standing.ignored.map(|it| dated((it.version, it.since))),
         ignored_as_kept: standing.ignored.and_then(|it| it.kept),
+        roles: standing.roles.iter().map(encode_role).collect(),
+        warnings: standing.warnings.clone(),
     })
 }
 
-fn decode_standing(standing: Option<pb::Standing>) -> Standing {
-    let pb::Standing { is_held, switched_from, ignored, ignored_as_kept: kept } =
+fn decode_standing(
+    standing: Option<pb::Standing>,
+    definitions: &mut DefinitionDecoder,
+) -> Result<Standing, CodecError> {
+    let pb::Standing { is_held, switched_from, ignored, ignored_as_kept: kept, roles, warnings } =
         standing.unwrap_or_default();
     let dated = |it: pb::standing::Dated| (it.version, UnixMillis(it.unix_ms));
     let ignored = ignored.map(dated).map(|(version, since)| Ignored { version, since, kept });
-    Standing { is_held, switched_from: switched_from.map(dated), ignored }
+    let roles = decode_roles(roles, definitions)?;
+    Ok(Standing { is_held, switched_from: switched_from.map(dated), ignored, roles, warnings })
+}
+
+fn encode_role(role: &Role) -> pb::OwnerRole {
+    let handlers = role.handlers.iter();
+    pb::OwnerRole {
+        digest: role.digest,
+        handlers: handlers
+            .map(|it| pb::owner_role::Handler { pool: it.0.to_string(), name: it.1.to_string() })
+            .collect(),
+        removed: role.removed.iter().map(ToString::to_string).collect(),
+        members: role.members.iter().map(encode_member).collect(),
+    }
+}
+
+fn decode_roles(
+    roles: Vec<pb::OwnerRole>,
+    definitions: &mut DefinitionDecoder,
+) -> Result<Vec<Role>, CodecError> {
+    let decode = |role: pb::OwnerRole| {
+        Ok(Role {
+            digest: role.digest,
+            handlers: role.handlers.into_iter().map(|it| (it.pool.into(), it.name.into())).collect(),
+            removed: role.removed.into_iter().map(Into::into).collect(),
+            members: decode_members(role.members, definitions)?,
+        })
+    };
+    roles.into_iter().map(decode).collect()
 }
 
 pub(super) fn encode_set_standing(
     owner: &ScheduleKey,
     expected: Revision,
-    standing: Standing,
+    standing: &Standing,
 ) -> pb::SetStanding {
     pb::SetStanding {
         namespace: owner.namespace.to_string(),
@@ -69,12 +106,12 @@ pub(super) fn encode_set_standing(
     }
 }
 
-pub(super) fn decode_set_standing(given: pb::SetStanding) -> Action {
-    Action::SetStanding {
+pub(super) fn decode_set_standing(given: pb::SetStanding) -> Result<Action, CodecError> {
+    Ok(Action::SetStanding {
         owner: ScheduleKey::new(given.namespace, given.owner),
         expected: Revision(given.expected_revision),
-        standing: Box::new(decode_standing(given.standing)),
-    }
+        standing: Box::new(decode_standing(given.standing, &mut DefinitionDecoder::default())?),
+    })
 }
 
 pub(super) fn encode_ownership(ownership: &Ownership) -> pb::Ownership {
@@ -117,6 +154,8 @@ pub(super) fn encode_declare(declare: &Declare) -> pb::Declare {
         running: declare.terms.running.clone(),
         freed: declare.terms.freed.iter().map(ToString::to_string).collect(),
         withdrawn: declare.terms.withdrawn.iter().map(|id| id.0).collect(),
+        roles: declare.terms.roles.iter().map(encode_role).collect(),
+        warnings: declare.terms.warnings.clone(),
     }
 }
 
@@ -130,6 +169,8 @@ pub(super) fn decode_declare(
         running: declare.running,
         freed: declare.freed.into_iter().map(Into::into).collect(),
         withdrawn: declare.withdrawn.into_iter().map(ScheduleId).collect(),
+        roles: decode_roles(declare.roles, definitions)?,
+        warnings: declare.warnings,
     };
     Ok(Declare {
         terms,
@@ -172,23 +213,29 @@ fn decode_put(put: pb::declare::Put, definitions: &mut DefinitionDecoder) -> Res
     })
 }
 
-fn encode_set(set: &Set) -> pb::DeclaredSet {
-    let members = set.members.iter().map(|member| pb::declared_set::Member {
+fn encode_member(member: &Member) -> pb::declared_set::Member {
+    pb::declared_set::Member {
         name: member.name.to_string(),
         formerly: member.formerly.as_ref().map(ToString::to_string),
         declared: member.definition.declaration.bytes.clone(),
-    });
+    }
+}
+
+fn encode_set(set: &Set) -> pb::DeclaredSet {
     pb::DeclaredSet {
         version: set.version,
         declared_unix_ms: set.declared_at.0,
-        members: members.collect(),
+        members: set.members.iter().map(encode_member).collect(),
         digest: set.digest,
     }
 }
 
-fn decode_set(set: pb::DeclaredSet, definitions: &mut DefinitionDecoder) -> Result<Arc<Set>, CodecError> {
+fn decode_members(
+    given: Vec<pb::declared_set::Member>,
+    definitions: &mut DefinitionDecoder,
+) -> Result<Vec<Member>, CodecError> {
     let mut members = Vec::new();
-    for member in set.members {
+    for member in given {
         let definition = definitions.decode(&Stored::Declared(&member.declared[..]))?;
         members.push(Member {
             name: member.name.into(),
@@ -196,10 +243,14 @@ fn decode_set(set: pb::DeclaredSet, definitions: &mut DefinitionDecoder) -> Resu
             definition,
         });
     }
+    Ok(members)
+}
+
+fn decode_set(set: pb::DeclaredSet, definitions: &mut DefinitionDecoder) -> Result<Arc<Set>, CodecError> {
     Ok(Arc::new(Set {
         version: set.version,
         declared_at: UnixMillis(set.declared_unix_ms),
-        members,
+        members: decode_members(set.members, definitions)?,
         digest: set.digest,
     }))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use belfry_core::account::Right;
 use belfry_core::command::{Command, Fire, FireGroup, Outcome, RequestKey, Retime};
 use belfry_core::definition::Definition;
+use belfry_core::owner::OWNER_LABEL;
 use belfry_core::{Action, Feature, Rejection, Revision, Schedule, ScheduleKey, UnixMillis};
 use belfry_diagnosis::dropped::{Dropped, SIGNATURE};
 use belfry_diagnosis::reminder::ReminderState;
@@ -51,6 +52,8 @@ pub(super) struct Update {
     past: Past,
     again: bool,
     from_cron_job: bool,
+    /// The owner that the calling process declares. Empty: none.
+    caller_owner: String,
     /// Number of next times in the answer. An answer to `validate_only` always has [`NEXT_TIMES`].
     next_times: usize,
 }
@@ -200,6 +203,10 @@ impl Api {
         }
         let from_cron_job = request.from_cron_job;
         let explain = std::mem::take(&mut request.explain);
+        let caller_owner = std::mem::take(&mut request.caller_owner);
+        if !caller_owner.is_empty() {
+            found.take("caller_owner", check_segment("owner", &caller_owner, self.name_max()));
+        }
         let request_key = request_key(&mut request, caller, &mut found);
         let mask = Mask::read(request.update_mask.as_ref(), &mut found);
         let assumed = self.read_assumed(request.assumed_calendars, request.validate_only, &mut found);
@@ -230,6 +237,7 @@ impl Api {
             past,
             again: request.again,
             from_cron_job,
+            caller_owner,
             next_times,
         })
     }
@@ -466,8 +474,9 @@ impl Api {
         let mut found = Violations::default();
         // Only the cluster creates items.
         found.take("schedule.name", check_segment("schedule", &update.key.name, self.name_max()));
+        let given = self.with_caller_owner(update, update.given.clone());
         let (schedule, pause) =
-            self.read_new(&update.key, update.given.clone(), update.past, update.permit.client(), &mut found);
+            self.read_new(&update.key, given, update.past, update.permit.client(), &mut found);
         found.check()?;
         let definition = self.define(schedule)?;
         let (key, request) = (update.key.clone(), update.request.clone());
@@ -486,10 +495,27 @@ impl Api {
         })
     }
 
+    /// Labels a schedule with the owner whose process sets it (OWNER-7), unless the request has that label itself.
+    fn with_caller_owner(&self, update: &Update, mut schedule: pb::Schedule) -> pb::Schedule {
+        let target = schedule.target.as_ref().and_then(|it| it.target.as_ref());
+        let takes_label = |state: &belfry_core::State| {
+            state.has(Feature::Roles)
+                && state.schedule_named(&update.key).is_none_or(|it| state.ownership(it).is_none())
+        };
+        if !update.caller_owner.is_empty()
+            && matches!(target, Some(pb::target::Target::Handler(_)))
+            && !update.given.labels.contains_key(OWNER_LABEL)
+            && self.0.replica.read(takes_label)
+        {
+            schedule.labels.insert(OWNER_LABEL.to_owned(), update.caller_owner.clone());
+        }
+        schedule
+    }
+
     /// Applies an update to a definition. Also returns the settings that it drops although its sender may not know them.
     fn merge(&self, update: &Update, current: &Definition) -> Result<(Arc<Definition>, String), ApiError> {
         let (stored, mut found) = (declared(current), Violations::default());
-        let merged = update.mask.merged(&stored, &update.given);
+        let merged = self.with_caller_owner(update, update.mask.merged(&stored, &update.given));
         let (merged, mut dropped) =
             self.protect(&update.sender, &update.key.namespace, "Schedule", &stored, merged)?;
         let merged = update.past.read(self.reader(&update.key, &stored), merged, &mut found);
@@ -555,6 +581,7 @@ mod tests {
             past: Past::Refused,
             again: false,
             from_cron_job: false,
+            caller_owner: String::new(),
             next_times: NEXT_TIMES,
         };
         [

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use arcstr::ArcStr;
 use belfry_core::ScheduleKey;
 use belfry_diagnosis::now::RunningSet;
 use belfry_proto::v1 as pb;
@@ -25,6 +26,8 @@ const UNDECIDED: &str =
 pub(crate) struct Brought {
     /// An encoded `DeclareSchedulesRequest`, not checked yet.
     pub(crate) bytes: Bytes,
+    /// The handlers of the executor, each with its pool.
+    pub(crate) handlers: Vec<(ArcStr, ArcStr)>,
     pub(crate) caller: Caller,
     /// Fires when the executor drains or its session ends.
     pub(crate) gone: CancellationToken,
@@ -50,6 +53,7 @@ impl Declarations {
     pub(super) async fn bring(
         &self,
         hello: &pb::Hello,
+        pool: &str,
         caller: &Caller,
         gone: &CancellationToken,
     ) -> Result<Option<pb::Declared>, Status> {
@@ -60,6 +64,7 @@ impl Declarations {
         let brought = Brought {
             // A slice would keep the whole Hello in memory.
             bytes: Bytes::copy_from_slice(&hello.declaration),
+            handlers: hello.handlers.iter().map(|handler| (pool.into(), handler.into())).collect(),
             caller: caller.clone(),
             gone: gone.clone(),
             first: (!hello.has_declared).then_some(first),

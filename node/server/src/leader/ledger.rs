@@ -11,8 +11,9 @@ use arcstr::ArcStr;
 use belfry_core::definition::Settings;
 use belfry_core::each::Taker;
 use belfry_core::object::{ObjectKind, ObjectName};
+use belfry_core::owner::Claim;
 use belfry_core::run::Trigger;
-use belfry_core::{Definition, Effect, Run, RunId, State, UnixMillis};
+use belfry_core::{Definition, Effect, Run, RunId, Schedule, State, UnixMillis};
 use tokio::time::Instant;
 
 use super::dispatch::{
@@ -51,24 +52,34 @@ pub(super) struct Needs {
 }
 
 impl Needs {
-    fn of(&mut self, definition: &Arc<Definition>, taker: Taker) -> Need {
+    fn of(&mut self, definition: &Arc<Definition>, taker: Taker, claim: Option<Claim>) -> Need {
         if let Some((last, need)) = &self.last
             && Arc::ptr_eq(last, definition)
             && need.extras.taker == taker
+            && need.extras.claim == claim
         {
             return need.clone();
         }
         let (target, Settings { pool, params, executor_labels, .. }) =
             (&definition.target, &*definition.settings);
         let selector = executor_labels.iter().map(|(key, value)| (key.into(), value.into())).collect();
-        let need =
-            self.intern(pool, &target.handler, Extras { selector, has_params: !params.is_empty(), taker });
+        let need = self.intern(
+            pool,
+            &target.handler,
+            Extras { selector, has_params: !params.is_empty(), taker, claim },
+        );
         self.last.insert((definition.clone(), need)).1.clone()
     }
 
     /// The need of a run. Work that was handed on needs an executor that can follow it.
-    fn of_run(&mut self, state: &State, run: &Run, definition: &Arc<Definition>, taker: Taker) -> Need {
-        let need = self.of(definition, taker);
+    fn of_run(
+        &mut self,
+        state: &State,
+        run: &Run,
+        definition: &Arc<Definition>,
+        schedule: &Schedule,
+    ) -> Need {
+        let need = self.of(definition, schedule.taker(), state.claim(schedule, definition));
         match state.followed_at(run) {
             Some(_) => Need { handler: belfry_schedule::SIGNED_FOLLOW.into(), ..need },
             None => need,
@@ -233,7 +244,7 @@ pub(super) fn ready_run(state: &State, now: UnixMillis, id: RunId, needs: &mut N
     let wait = run.not_before().max(next_try_at.unwrap_or_default()).since(now);
     Some(ReadyRun {
         id,
-        need: needs.of_run(state, run, definition, schedule.taker()),
+        need: needs.of_run(state, run, definition, schedule),
         namespace: schedule.key.namespace.clone(),
         class,
         priority: Priority::new(definition.priority.get()).unwrap_or_default(),
@@ -316,16 +327,21 @@ mod tests {
             with(|definition| definition.executor_labels = [("zone".into(), "b".into())].into()),
         ];
         let mut needs = Needs::default();
-        let need = needs.of(&one, Taker::Any);
-        assert_eq!(needs.of(&with(|_| ()), Taker::Any), need, "alike, and not the same");
+        let need = needs.of(&one, Taker::Any, None);
+        assert_eq!(needs.of(&with(|_| ()), Taker::Any, None), need, "alike, and not the same");
         for host in ["web-1", "web-2"] {
             let taker = Taker::Named(host.into());
-            assert_eq!(needs.of(&one, taker.clone()).extras.taker, taker, "items share their definition");
+            assert_eq!(
+                needs.of(&one, taker.clone(), None).extras.taker,
+                taker,
+                "items share their definition"
+            );
         }
         for other in others {
-            let (asked, afresh) = (needs.of(&other, Taker::Any), Needs::default().of(&other, Taker::Any));
+            let (asked, afresh) =
+                (needs.of(&other, Taker::Any, None), Needs::default().of(&other, Taker::Any, None));
             assert!(asked == afresh && asked != need);
-            assert_eq!(needs.of(&one, Taker::Any), need);
+            assert_eq!(needs.of(&one, Taker::Any, None), need);
         }
     }
 }

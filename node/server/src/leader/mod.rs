@@ -20,6 +20,7 @@ pub(crate) mod backfill;
 mod chores;
 mod commit;
 mod declarations;
+mod declared;
 mod dispatch;
 mod dispatch_loop;
 mod endings;

@@ -205,7 +205,7 @@ async fn hello(
     }
     let gone = reign.ended.child_token();
     let counts = gone.clone().drop_guard();
-    let declared = declarations.bring(&hello, caller, &gone).await?;
+    let declared = declarations.bring(&hello, pool, caller, &gone).await?;
     let mut executor = Executor::new(
         // An id belongs to its account: it is shown to others, and they could say it.
         caller.executor_id(pool, hello.executor_id).into(),
@@ -220,6 +220,7 @@ async fn hello(
     .with_handler_slots(
         hello.handler_slots.into_iter().map(|(handler, slots)| (handler.into(), slots)).collect(),
     );
+    (executor.owner, executor.timed) = super::declared::names_in(&hello.declaration).unwrap_or_default();
     executor.takes_params = hello.takes_params;
     executor.takes_siblings = hello.takes_siblings;
     (executor.knows_items, executor.has_fixed_name) = (hello.knows_items, hello.has_fixed_name);

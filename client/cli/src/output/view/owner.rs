@@ -24,6 +24,9 @@ impl OwnerView {
             }
             facts.push((if index == 0 { "Kept" } else { "" }, text.into()));
         }
+        if !self.warning.is_empty() {
+            facts.push(("Warning", Cell::new(self.warning.clone(), Tone::Open)));
+        }
         let row = |entry: &pb::owner::Entry| {
             let state = match entry.retire_time.as_ref() {
                 Some(time) => Cell::new(format!("retired {}", ago(Some(time), now)), Tone::Faint),

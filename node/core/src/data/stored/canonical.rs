@@ -17,7 +17,7 @@ use crate::data::coverage::{Coverage, Stretch, Window};
 use crate::data::digest::{Canonical, Digest};
 use crate::data::ids::{RunId, UnixMillis};
 use crate::data::object::{Calendar, Object, ObjectKind};
-use crate::data::owner::{Owner, Ownership, Standing};
+use crate::data::owner::{Member, Owner, Ownership, Role, Standing};
 use crate::data::run::{Ending, Lease, Reason, Run, RunState, Series, Trigger, Verdict};
 use crate::data::schedule::Schedule;
 use crate::data::tables::ByDefinition;
@@ -354,7 +354,7 @@ fn write_details(out: Canonical, Details { mode, work, release, choices }: &Deta
 }
 
 fn write_owner(out: Canonical, owner: &Owner) -> Canonical {
-    let Standing { is_held, switched_from, ignored } = owner.standing;
+    let Standing { is_held, switched_from, ignored, ref roles, ref warnings } = owner.standing;
     let dated = |out: Canonical, it| {
         Canonical::option(out, it, |out, (version, at): (u64, UnixMillis)| out.number(version).signed(at.0))
     };
@@ -364,13 +364,24 @@ fn write_owner(out: Canonical, owner: &Owner) -> Canonical {
             out.number(it.version).signed(it.since.0).option(it.kept, Canonical::number)
         })
     });
+    let out = out.unless_default(5, &roles[..], |out, roles| out.each(roles.iter(), write_role));
+    let out = out.unless_default(6, &warnings[..], |out, all| out.each(all.iter(), |out, it| out.text(it)));
+    let out =
+        out.unless_default(7, &owner.dropped[..], |out, all| out.each(all.iter(), |out, it| out.number(*it)));
     out.number(owner.version).each(owner.sets.iter(), |out, set| {
         let out = out.unless_default(4, set.digest, |out, digest| out.option(digest, Canonical::number));
-        out.number(set.version).signed(set.declared_at.0).each(set.members.iter(), |out, member| {
-            let out = out.text(&member.name).option(member.formerly.as_deref(), Canonical::text);
-            out.bytes(&member.definition.declaration.bytes)
-        })
+        out.number(set.version).signed(set.declared_at.0).each(set.members.iter(), write_member)
     })
+}
+
+fn write_role(out: Canonical, Role { digest, handlers, removed, members }: &Role) -> Canonical {
+    let out = out.number(*digest).each(handlers.iter(), |out, (pool, handler)| out.text(pool).text(handler));
+    out.each(removed.iter(), |out, name| out.text(name)).each(members.iter(), write_member)
+}
+
+fn write_member(out: Canonical, member: &Member) -> Canonical {
+    let out = out.text(&member.name).option(member.formerly.as_deref(), Canonical::text);
+    out.bytes(&member.definition.declaration.bytes)
 }
 
 fn write_ownership(out: Canonical, ownership: &Ownership) -> Canonical {

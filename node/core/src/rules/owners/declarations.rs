@@ -12,7 +12,7 @@ use arcstr::ArcStr;
 use crate::data::command::{Outcome, Rejection};
 use crate::data::ids::{Revision, ScheduleId, ScheduleKey};
 use crate::data::object::{Object, ObjectKind, ObjectName};
-use crate::data::owner::{Declare, Origin, Owner, Ownership, Put, Standing};
+use crate::data::owner::{Declare, Origin, Owner, Ownership, Put, Standing, is_off};
 use crate::data::schedule::Schedule;
 use crate::rules::items::regroups;
 use crate::rules::state::Sign;
@@ -25,6 +25,10 @@ impl Step<'_> {
         self.are_links_checked = true;
         let stand_ins: Vec<_> =
             declare.stored().filter_map(|(id, _)| Some((id, self.state.stand_in(declare, id)?.id))).collect();
+        let goes_off = |(id, put): &(ScheduleId, &Put)| {
+            is_off(&put.definition) && !is_off(&self.state.slots[id].schedule.definition)
+        };
+        let switched_off: Vec<_> = declare.stored().filter(goes_off).map(|(id, _)| id).collect();
         declare.terms.freed.iter().for_each(|name| self.free_name(&declare.owner, name));
         // Names go first, because the new links use them.
         for (id, put) in declare.stored() {
@@ -43,11 +47,20 @@ impl Step<'_> {
         }
         declare.leaving.iter().for_each(|id| self.begin_retirement(*id));
         declare.terms.withdrawn.iter().for_each(|id| self.end_withdrawn(*id));
+        if declare.terms.origin == Origin::Switch {
+            declare
+                .leaving
+                .iter()
+                .chain(&switched_off)
+                .for_each(|id| self.end_unclaimed(*id, declare.set.declared_at));
+        }
         stand_ins.into_iter().for_each(|(id, stand_in)| self.pass_over_replaced(id, stand_in));
         // A schedule that returns is behind, and its downstream schedules could take no edit from then on.
         for (id, put) in declare.stored() {
             if self.state.slots[&id].schedule.is_retired() {
                 self.end_retirement(id, put.retime, put.calendars);
+            } else if !is_off(&put.definition) {
+                self.switch_on(id);
             }
         }
         for (id, slip) in declare.stored().filter_map(|(id, put)| Some((id, put.slip?))) {
@@ -126,6 +139,7 @@ impl Step<'_> {
     }
 
     fn store_owner(&mut self, owner: Owner) -> Outcome {
+        self.renew_claims(&owner.key, &owner.standing.roles);
         let name = ObjectName::Owner(owner.key.clone());
         Outcome::Object(Box::new(self.store_object(name, ObjectKind::Owner(Arc::new(owner)))))
     }

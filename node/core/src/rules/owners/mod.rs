@@ -2,6 +2,7 @@
 //!
 //! This folder owns [`Owners`], and in each schedule its `ownership`.
 
+mod claims;
 mod declarations;
 mod renames;
 mod retirement;

@@ -10,7 +10,7 @@ use crate::data::command::Retime;
 use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::{Owes, TimingRules};
 use crate::data::ids::{Revision, ScheduleId, UnixMillis};
-use crate::data::owner::{Declare, Ownership, RETIRED_FOR, Set};
+use crate::data::owner::{Declare, Ownership, RETIRED_FOR, Set, are_related};
 use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
 
@@ -152,11 +152,9 @@ impl State {
 
     /// Reports whether two schedules have one target, or one timing and related names such as `pay` and `payments`.
     fn resemble<'a>(&'a self, one: &'a Schedule, other: &'a Schedule) -> bool {
-        let are_related =
-            one.key.name.contains(other.key.name.as_str()) || other.key.name.contains(one.key.name.as_str());
         let timing = |it| &self.timed_by(it).definition.timing;
         one.definition.target == other.definition.target
-            || (are_related && timing(one) == timing(other))
+            || (are_related(&one.key.name, &other.key.name) && timing(one) == timing(other))
             || self.resemble_until_8(one, other)
     }
 

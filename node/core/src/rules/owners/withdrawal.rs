@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use crate::data::backfill::BackfillVerb;
 use crate::data::coverage::{PeriodKind, Window};
-use crate::data::ids::ScheduleId;
+use crate::data::feature::Feature;
+use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Reason, Run, RunEvent, RunState, Series, Trigger, Verdict};
 use crate::data::schedule::BELFRY;
 use crate::rules::{State, Step};
@@ -16,22 +17,51 @@ use crate::rules::{State, Step};
 impl Step<'_> {
     /// Ends the waiting work of a retired schedule and its items, except that which a person has asked for.
     pub(super) fn end_withdrawn(&mut self, id: ScheduleId) {
+        self.end_with_items(id, |step, id| {
+            [step.end_late_runs(id), step.end_timed_runs(id, |_| true)].concat()
+        });
+    }
+
+    /// Ends the runs that have waited for the last role of a schedule that is retired or off (OWNER-8). Those from before `since` finish.
+    pub(super) fn end_unclaimed(&mut self, id: ScheduleId, since: UnixMillis) {
+        let schedule = &self.state.slots[&id].schedule;
+        if self.state.claim(schedule, &schedule.definition).is_some() {
+            self.end_with_items(id, |step, id| step.end_timed_runs(id, |run| run.nominal_at > since));
+        }
+    }
+
+    /// Ends runs of a schedule and of each item, and keeps the periods that `end` gives.
+    fn end_with_items(&mut self, id: ScheduleId, end: impl Fn(&mut Self, ScheduleId) -> Vec<Window>) {
         let all = self.state.with_items(&self.state.slots[&id].schedule).map(|it| it.id);
         for id in all.collect::<Vec<_>>() {
-            let ended = [self.end_late_runs(id), self.end_timed_runs(id)].concat();
+            let mut ended = end(self, id);
             if let Some(mut ownership) = self.state.slots[&id].schedule.rare().ownership.clone() {
                 let withdrawn = &mut Arc::make_mut(&mut ownership).withdrawn;
                 withdrawn.extend(ended);
                 join(withdrawn);
                 self.set_ownership(id, Some(ownership));
+            } else if self.state.has(Feature::Roles) {
+                // The item of a schedule that is off has no place for them.
+                join(&mut ended);
+                self.owe_excused(id, &ended);
             }
             self.reconcile(id);
         }
     }
 
+    /// Makes the periods owed that were withdrawn when a schedule was switched off.
+    pub(super) fn switch_on(&mut self, id: ScheduleId) {
+        let ownership = self.state.slots[&id].schedule.rare().ownership.clone();
+        if let Some(mut ownership) = ownership.filter(|it| !it.withdrawn.is_empty()) {
+            self.owe_excused(id, &std::mem::take(&mut Arc::make_mut(&mut ownership).withdrawn));
+            self.set_ownership(id, Some(ownership));
+        }
+    }
+
     /// Ends the waiting runs of the timing. Gives their periods.
-    fn end_timed_runs(&mut self, id: ScheduleId) -> Vec<Window> {
-        let waits = |run: &&Run| is_due(run) && run.series() == Series::Timing && !run.is_remedy();
+    fn end_timed_runs(&mut self, id: ScheduleId, is_meant: impl Fn(&Run) -> bool) -> Vec<Window> {
+        let waits =
+            |run: &&Run| is_due(run) && run.series() == Series::Timing && !run.is_remedy() && is_meant(run);
         let own = |run: &Run| (run.id, run.attempt.0, Window::new(self.state.own_start(run), run.nominal_at));
         let waiting: Vec<_> = self.state.active_runs(id).filter(waits).map(own).collect();
         for (run, attempts, _) in &waiting {
@@ -65,8 +95,13 @@ impl Step<'_> {
 
     /// Makes the withdrawn periods of a returning schedule or item owed. Those of a paused one count with its pause.
     pub(super) fn owe_withdrawn(&mut self, id: ScheduleId) {
+        let withdrawn = self.state.slots[&id].schedule.withdrawn().to_vec();
+        self.owe_excused(id, &withdrawn);
+    }
+
+    fn owe_excused(&mut self, id: ScheduleId, withdrawn: &[Window]) {
         let schedule = &self.state.slots[&id].schedule;
-        let excused = self.state.time_of_kind(id, schedule.withdrawn(), PeriodKind::Cancelled);
+        let excused = self.state.time_of_kind(id, withdrawn, PeriodKind::Cancelled);
         if excused.is_empty() {
             return;
         }

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
+use arcstr::ArcStr;
 use belfry_core::account::Right;
-use belfry_core::owner::{Origin, Owner, RUNNING_SETS_MAX, Standing};
+use belfry_core::owner::{Origin, Owner, RUNNING_SETS_MAX, Role, Standing};
 use belfry_core::{Feature, OLDEST_FEATURE_LEVEL, ScheduleKey, UnixMillis};
 use belfry_diagnosis::now::RunningSet;
 use belfry_proto::v1 as pb;
@@ -18,7 +19,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 
-use super::presence::{Move, Presence};
+use super::presence::{Move, Presence, Sets, step_of_roles};
 use super::{Source, VersionRequest, sets};
 use crate::access::{Caller, Purpose};
 use crate::api::{Api, weight};
@@ -31,18 +32,25 @@ const PERIOD: Duration = Duration::from_millis(250);
 /// Time until a set that could not be applied is tried again.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
+/// Time for which a refused release is reported after its last process, unless another set comes.
+const REFUSAL_SHOWN_FOR: Duration = Duration::from_secs(3600);
+
 const METHOD: &str = "/belfry.v1.OwnerService/DeclareSchedules";
 
 /// The executors of one owner.
 struct Service {
     presence: Presence,
     sets: BTreeMap<u64, Running>,
+    /// The last set whose process was turned away, with the time of that.
+    refused: Option<(RunningSet, Instant)>,
 }
 
 /// A set that has executors.
 struct Running {
     /// Its declaration, which is decoded again for a switch.
     bytes: Bytes,
+    /// Its digest, and the handlers of its executors.
+    role: Role,
     since: UnixMillis,
     /// Oldest first.
     executors: Vec<ConnectedExecutor>,
@@ -56,6 +64,7 @@ struct Running {
 
 struct ConnectedExecutor {
     caller: Caller,
+    handlers: Vec<(ArcStr, ArcStr)>,
     since: Instant,
     gone: CancellationToken,
 }
@@ -95,7 +104,7 @@ impl Api {
         brought: Brought,
         wait: Duration,
     ) {
-        let Brought { bytes, caller, gone, first } = brought;
+        let Brought { bytes, handlers, caller, gone, first } = brought;
         let checked = self.identify(&caller, &bytes).and_then(|(key, digest)| {
             let others = services.get(&key).into_iter().flat_map(|it| it.sets.keys());
             if others.filter(|other| **other != digest).count() >= RUNNING_SETS_MAX {
@@ -114,15 +123,21 @@ impl Api {
             }
         };
         let (now, since) = (Instant::now(), self.0.clock.now());
-        let is_kept = self.owner(&key).is_some_and(|owner| owner.set_of_digest(digest).is_some());
-        let service = services
-            .entry(key)
-            .or_insert_with(|| Service { presence: Presence::new(wait, now), sets: BTreeMap::new() });
-        if first.is_some() && !is_kept {
+        let is_known = self.owner(&key).is_some_and(|owner| owner.rank_of(digest).is_some());
+        let service = services.entry(key).or_insert_with(|| Service {
+            presence: Presence::new(wait, now),
+            sets: BTreeMap::new(),
+            refused: None,
+        });
+        if service.sets.is_empty() && service.presence.is_over(now) {
+            service.presence = Presence::new(wait, now);
+        }
+        if first.is_some() && !is_known {
             service.presence.bring(digest);
         }
         let new = || Running {
             bytes,
+            role: Role { digest, ..Role::default() },
             since,
             executors: Vec::new(),
             waiting: Vec::new(),
@@ -130,7 +145,8 @@ impl Api {
             is_next: false,
         };
         let running = service.sets.entry(digest).or_insert_with(new);
-        running.executors.push(ConnectedExecutor { caller, since: now, gone });
+        running.role.add_handlers(handlers.iter().cloned());
+        running.executors.push(ConnectedExecutor { caller, handlers, since: now, gone });
         running.waiting.extend(first);
     }
 
@@ -153,31 +169,36 @@ impl Api {
         let owner = self.owner(key);
         let oldest =
             service.sets.iter().filter_map(|(digest, set)| Some((*digest, set.executors.first()?.since)));
-        let step = service.presence.decide(owner.as_ref(), &oldest.collect(), Instant::now());
+        let (connected, now) = (oldest.collect(), Instant::now());
+        let mut step = service.presence.decide(owner.as_ref(), &connected, now);
         if let (Some(Move::Release), Some(owner)) = (step, &owner) {
-            self.set_standing(owner, Standing { is_held: false, ..owner.standing }).await;
+            self.set_standing(owner, Standing { is_held: false, ..owner.standing.clone() }).await;
         }
-        let mut told = None;
+        let mut roles = Vec::new();
+        if self.0.replica.read(|state| state.has(Feature::Roles)) {
+            roles = service.roles(owner.as_ref(), &connected, step, now);
+            step = step.or_else(|| step_of_roles(owner.as_ref()?, &roles, &connected));
+        }
+        let mut due = None;
         for (digest, running) in &mut service.sets {
             running.is_next = step == Some(Move::Await(*digest));
-            let Some(Move::Declare(_, origin)) =
-                step.filter(|step| matches!(step, Move::Declare(own, _) if own == digest))
-            else {
-                running.refusal = None;
-                continue;
-            };
-            if running.waiting.is_empty()
-                && running.refusal.as_ref().is_some_and(|(_, at)| at.elapsed() < RETRY_AFTER)
-            {
-                continue;
+            let rests = running.waiting.is_empty()
+                && running.refusal.as_ref().is_some_and(|(_, at)| at.elapsed() < RETRY_AFTER);
+            match step {
+                Some(Move::Declare(own, origin)) if own == *digest => due = (!rests).then_some((own, origin)),
+                Some(_) | None => running.refusal = None,
             }
+        }
+        let mut told = None;
+        if let Some((digest, origin)) = due {
             // A set that breaks the planner must not end this node, and then the next leader.
-            let tried = AssertUnwindSafe(Box::pin(self.bring_into_force(key, *digest, running, origin)))
-                .catch_unwind();
-            match tried.await.unwrap_or(Err(ApiError::WrongOutcome)) {
-                Ok(declaration) => (running.refusal, told) = (None, Some((*digest, declaration))),
-                Err(error) => running.refusal = Some((refusal(&error), Instant::now())),
-            }
+            let tried =
+                AssertUnwindSafe(Box::pin(self.bring_into_force(key, service, (digest, origin), roles)));
+            let tried = tried.catch_unwind().await.unwrap_or(Err(ApiError::WrongOutcome));
+            let refusal = tried.as_ref().err().map(|error| (refusal(error), Instant::now()));
+            service.sets.entry(digest).and_modify(|running| running.refusal = refusal);
+            told = tried.ok().map(|declaration| (digest, declaration));
+            service.refused.take_if(|_| told.is_some() && origin == Origin::Executor);
         }
         let owner = self.owner(key);
         if let Some(owner) = &owner
@@ -186,13 +207,18 @@ impl Api {
                 .and_then(|digest| service.sets.get(&digest))
                 .is_some_and(|set| !set.waiting.is_empty())
         {
-            self.set_standing(owner, Standing { ignored: None, ..owner.standing }).await;
+            self.set_standing(owner, Standing { ignored: None, ..owner.standing.clone() }).await;
         }
         for (own, running) in &mut service.sets {
             let told = told.as_ref().filter(|(digest, _)| digest == own).map(|(_, told)| told);
             for first in std::mem::take(&mut running.waiting) {
+                let answer = answer(key, owner.as_ref(), (*own, running), told);
+                if answer.is_err() {
+                    let since = service.refused.as_ref().map_or(running.since, |(set, _)| set.since);
+                    service.refused = Some((RunningSet { executors: 0, since, ..running.shown() }, now));
+                }
                 // The session may have stopped waiting.
-                drop(first.send(answer(key, owner.as_ref(), (*own, running), told)));
+                drop(first.send(answer));
             }
         }
     }
@@ -201,10 +227,32 @@ impl Api {
     async fn bring_into_force(
         &self,
         key: &ScheduleKey,
-        digest: u64,
-        running: &Running,
-        origin: Origin,
+        service: &Service,
+        (digest, origin): (u64, Origin),
+        mut roles: Vec<Role>,
     ) -> Result<pb::Declaration, ApiError> {
+        let (running, mut pauses) = (&service.sets[&digest], sets::Pauses::new());
+        let owner = self.owner(key);
+        for role in &mut roles {
+            let request = service.sets.get(&role.digest).map(|it| decode(&it.bytes)).transpose()?;
+            let is_stored = owner.iter().flat_map(|it| &it.standing.roles).any(|it| it.digest == role.digest);
+            if let Some(request) = request.as_ref().filter(|_| !is_stored) {
+                let names = request.remove.iter().filter(|name| name.len() <= self.name_max());
+                role.removed = names.map(Into::into).collect();
+            }
+            match (owner.as_ref().and_then(|owner| owner.set_of_digest(role.digest)), request) {
+                _ if role.digest == digest => role.members.clear(),
+                (Some(kept), _) => role.members.clone_from(&kept.members),
+                (None, Some(it)) => {
+                    // A mistake in another set must not hold this one up.
+                    let read =
+                        self.read_members(key, &it.schedules, &it.remove, &[]).await.unwrap_or_default();
+                    role.members = read.0;
+                    pauses.extend(read.1);
+                }
+                (None, None) => {}
+            }
+        }
         let permits = running.executors.iter().rev().map(|ConnectedExecutor { caller, .. }| {
             Ok(self.0.guard.again(caller, Purpose::Call)?.may(Right::Edit, &key.namespace)?)
         });
@@ -213,7 +261,7 @@ impl Api {
         let call = VersionRequest {
             permit: permit.unwrap_or(Err(ApiError::DialAgain))?,
             owner: key.clone(),
-            source: Source::Running { schedules, remove, digest, origin },
+            source: Source::Running { schedules, remove, digest, origin, roles, pauses },
             request: None,
             validate_only: false,
             explain: origin == Origin::Executor,
@@ -230,27 +278,64 @@ impl Api {
 
     /// Shows the running sets to the judge, to readers of owners, and to declarations.
     fn publish(&self, services: &BTreeMap<ScheduleKey, Service>) {
-        let shown = |(digest, running): (&u64, &Running)| RunningSet {
-            digest: *digest,
-            executors: u32::try_from(running.executors.len()).unwrap_or(u32::MAX),
-            since: running.since,
-            is_next: running.is_next,
-            refusal: running.refusal.as_ref().map(|(status, _)| status.message().to_owned()),
+        let shown = |service: &Service| {
+            let refused = service.refused.iter().map(|(set, _)| set.clone());
+            service.sets.values().map(Running::shown).chain(refused).collect()
         };
-        let all =
-            services.iter().map(|(key, service)| (key.clone(), service.sets.iter().map(shown).collect()));
+        let all = services.iter().map(|(key, service)| (key.clone(), shown(service)));
         *self.0.leader.declarations().running() = all.collect();
     }
 }
 
+impl Running {
+    fn shown(&self) -> RunningSet {
+        RunningSet {
+            digest: self.role.digest,
+            executors: u32::try_from(self.executors.len()).unwrap_or(u32::MAX),
+            since: self.since,
+            is_next: self.is_next,
+            refusal: self.refusal.as_ref().map(|(status, _)| status.message().to_owned()),
+        }
+    }
+}
+
 impl Service {
+    /// The roles after a step, as they are stored, with the handlers that have come since.
+    fn roles(
+        &mut self,
+        owner: Option<&Owner>,
+        connected: &Sets,
+        step: Option<Move>,
+        now: Instant,
+    ) -> Vec<Role> {
+        let first = if let Some(Move::Declare(digest, _)) = step {
+            Some(digest)
+        } else {
+            owner.and_then(Owner::digest)
+        };
+        let beside =
+            owner.map(|owner| self.presence.roles_beside(owner, connected, step, now)).unwrap_or_default();
+        let role = |digest| {
+            let stored =
+                owner.and_then(|owner| owner.standing.roles.iter().find(|role| role.digest == digest));
+            let mut role = stored.cloned().unwrap_or(Role { digest, ..Role::default() });
+            role.add_handlers(self.sets.get(&digest).into_iter().flat_map(|it| it.role.handlers.clone()));
+            role
+        };
+        first.into_iter().chain(beside).map(role).collect()
+    }
+
     /// Forgets the executors that are gone. Returns false once there is nothing left to remember.
     fn drop_gone(&mut self) -> bool {
         self.sets.retain(|_, running| {
-            running.executors.retain(|executor| !executor.gone.is_cancelled());
+            if running.executors.extract_if(.., |executor| executor.gone.is_cancelled()).count() > 0 {
+                running.role.handlers.clear();
+                running.role.add_handlers(running.executors.iter().flat_map(|it| &it.handlers).cloned());
+            }
             !running.executors.is_empty()
         });
-        !self.sets.is_empty() || !self.presence.is_over(Instant::now())
+        self.refused.take_if(|(_, at)| at.elapsed() >= REFUSAL_SHOWN_FOR);
+        !self.sets.is_empty() || self.refused.is_some() || !self.presence.is_over(Instant::now())
     }
 }
 
@@ -294,6 +379,9 @@ fn answer(
     let own = owner.and_then(|owner| Some((owner, owner.set_of_digest(digest)?.version)));
     let mut declared = pb::Declared::default();
     match (own, &running.refusal) {
+        (None, None) if owner.is_some_and(|owner| owner.dropped.contains(&digest)) => {
+            declared.notes.push(format!("the declared schedules of {key} are those of an old release, so newer ones stay in force"));
+        }
         (None, Some((status, _))) if matches!(status.code(), Code::InvalidArgument | Code::PermissionDenied) => {
             return Err(status.clone());
         }
@@ -310,8 +398,9 @@ fn answer(
             status.message()
         )),
         (Some((owner, version)), _) if owner.follows_executors() => declared.notes.push(format!(
-            "the declared schedules of {key} are version {version}, and come into force once the executors of version {} are gone",
-            owner.version
+            "the declared schedules of {key} are version {version}, and come into force once the executors of version {} are gone{}",
+            owner.version,
+            if owner.standing.roles.is_empty() { "" } else { ". Those that it lacks run beside it" }
         )),
         (Some((owner, version)), _) => declared.warnings.push(format!(
             "the declared schedules of {key} are version {version}, and version {} stays in force, because a command or a declaration has named it: \

@@ -6,13 +6,16 @@ mod following;
 mod planning;
 mod presence;
 mod returns;
+mod roles;
 mod sets;
 mod views;
+
+use std::collections::BTreeMap;
 
 use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
 use belfry_core::object::ObjectName;
-use belfry_core::owner::{Declare, Origin, Owner, Set, Standing, Terms};
+use belfry_core::owner::{Declare, Origin, Owner, Role, Set, Standing, Terms};
 use belfry_core::{Action, Feature, Rejection, Revision, ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::owner_service_server::OwnerService;
@@ -62,6 +65,10 @@ enum Source {
         remove: Vec<String>,
         digest: u64,
         origin: Origin,
+        /// Its own role, and then the others with all their members. Empty below feature level 10.
+        roles: Vec<Role>,
+        /// The pauses with which the schedules of the others begin.
+        pauses: sets::Pauses,
     },
     Kept {
         version: u64,
@@ -124,7 +131,8 @@ impl Api {
         let permit = caller.may(Right::Edit, &key.namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
         self.needs(Feature::Owners, "owner delete")?;
-        if self.0.leader.declarations().running().get(&key).is_some_and(|sets| !sets.is_empty()) {
+        let running = self.0.leader.declarations().running().get(&key).cloned().unwrap_or_default();
+        if running.iter().any(|set| set.executors > 0) {
             let why = format!("executors declare {key}, and would create it again: stop them first");
             return Err(Violations::one("name", why, belfry_schedule::INVALID_FIELD).into());
         }
@@ -169,7 +177,7 @@ impl Api {
         {
             let (answer, ignored) = self.ignored(owner, *version, schedules, now).await;
             if !call.validate_only && self.has_running_sets() {
-                self.set_standing(owner, Standing { ignored, ..owner.standing }).await;
+                self.set_standing(owner, Standing { ignored, ..owner.standing.clone() }).await;
             }
             return Ok(answer);
         }
@@ -182,6 +190,10 @@ impl Api {
         }
         let now = self.0.clock.now();
         let (declare, answer) = self.plan_declaration(call, owner.as_ref(), now).await?;
+        if let Some(owner) = owner.as_ref().filter(|owner| changes_only_roles(owner, &declare)) {
+            self.set_standing(owner, Standing { roles: declare.terms.roles, ..owner.standing.clone() }).await;
+            return Ok(pb::Declaration { version: owner.version, ..Default::default() });
+        }
         // A refused set stays out of the log, because that of running executors is tried again and again.
         self.0.replica.read(|state| state.check_declare(&declare))?;
         if !call.validate_only {
@@ -212,6 +224,18 @@ impl Api {
             tracing::debug!(owner = %owner.key, %error, "the standing of an owner was not changed");
         }
     }
+}
+
+/// Reports whether a role comes or goes that defines no schedule, as at the end of most rollouts. That is no news for anybody.
+fn changes_only_roles(owner: &Owner, Declare { set, terms, .. }: &Declare) -> bool {
+    let [former, new] = [&owner.standing.roles, &terms.roles].map(|roles| {
+        roles
+            .iter()
+            .flat_map(|role| &role.members)
+            .map(|it| (&it.name, &it.definition))
+            .collect::<BTreeMap<_, _>>()
+    });
+    terms.origin == Origin::Switch && set.version == owner.version && former == new
 }
 
 /// An action that cannot succeed. It asks for the first answer to a request id, which refuses an id that is reused.

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use belfry_core::command::Retime;
-use belfry_core::owner::planner::{Names, Pair, Plan, freed_names};
-use belfry_core::owner::{Declare, Origin, Owner, Put, Set, Terms};
+use belfry_core::owner::planner::{Names, Pair, Plan, Refusal, freed_names};
+use belfry_core::owner::{
+    Declare, MEMBERS_MAX, Member, Origin, Owner, Put, Role, Set, Terms, is_off, members_with,
+};
 use belfry_core::schedule::Pause;
 use belfry_core::{Definition, Revision, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_diagnosis::items::fits_group;
@@ -14,12 +16,15 @@ use belfry_schedule::{CRON_JOB, INVALID_FIELD, Violations};
 use pb::declaration::{Action, Entry};
 
 use super::sets::Pauses;
-use super::{Source, VersionRequest};
+use super::{Source, VersionRequest, roles};
 use crate::api::Api;
 use crate::codec::definition::declared;
 use crate::errors::ApiError;
 use crate::shares::pace::breathe;
 use crate::timings::Assumed;
+
+/// Warnings of a switch that are stored. They end up in one sentence.
+const WARNINGS_MAX: usize = 5;
 
 impl Api {
     pub(super) async fn plan_declaration(
@@ -34,7 +39,11 @@ impl Api {
             Source::Given { schedules, remove, .. } | Source::Running { schedules, remove, .. } => {
                 let (mut members, mut pauses) =
                     self.read_members(&call.owner, schedules, remove, &[]).await?;
-                if self.has_running_sets() {
+                let digest =
+                    if let Source::Running { digest, .. } = call.source { Some(digest) } else { None };
+                // A former name in an old release takes the rename back.
+                let is_old = owner.zip(digest).is_some_and(|(owner, digest)| owner.dropped.contains(&digest));
+                if self.has_running_sets() && !is_old {
                     terms.freed =
                         self.0.replica.read(|state| freed_names(state, &call.owner, &members, remove));
                 }
@@ -43,29 +52,41 @@ impl Api {
                     (members, pauses) =
                         self.read_members(&call.owner, schedules, remove, &terms.freed).await?;
                 }
-                let digest =
-                    if let Source::Running { digest, .. } = call.source { Some(digest) } else { None };
                 let declared_at =
                     owner.and_then(|owner| owner.set(version)).map_or(now, |kept| kept.declared_at);
                 (Arc::new(Set { version, declared_at, members, digest }), pauses)
             }
             Source::Kept { .. } => (kept_set(&call.owner, owner, version)?, Pauses::new()),
         };
-        let plan = self
-            .0
-            .replica
-            .read(|state| Plan::of(Names { state, owner: &call.owner, freed: &terms.freed }, &set.members))?;
+        if let Source::Running { roles, pauses: of_roles, .. } = &call.source {
+            terms.roles.clone_from(roles);
+            pauses = of_roles.clone().into_iter().chain(pauses).collect();
+        }
+        let stays = terms.origin == Origin::Switch && owner.is_some_and(|it| it.version == version);
+        let plan =
+            self.0.replica.read(|state| plan_roles(state, &call.owner, &set.members, &mut terms, stays))?;
         match &call.source {
+            // A role may have only handlers. An empty set may as well be a mistake, so it retires nothing as the last one.
+            Source::Running { remove, roles, .. }
+                if plan.pairs.is_empty() && remove.is_empty() && !roles.is_empty() =>
+            {
+                if !plan.leaving.is_empty() {
+                    return Err(Refusal::Empty.into());
+                }
+            }
+            Source::Running { .. } if stays => {}
             Source::Running { origin: Origin::Switch, .. } => {
                 let executors = self.0.leader.executors();
-                let without_executor =
-                    plan.leaving.iter().filter(|it| !executors.iter().any(fits_group(it, true)));
-                terms.withdrawn = without_executor.map(|it| it.id).collect();
+                let has_executor = |it: &Schedule| {
+                    let claim = self.0.replica.read(|state| state.claim(it, &it.definition));
+                    let is_allowed =
+                        |one: &&pb::ExecutorStatus| claim.as_ref().is_none_or(|it| it.owner == one.owner);
+                    executors.iter().filter(is_allowed).any(fits_group(it, true))
+                };
+                terms.withdrawn =
+                    plan.leaving.iter().filter(|it| !has_executor(it)).map(|it| it.id).collect();
             }
-            Source::Running { remove, .. } => {
-                plan.check_removals(remove)?;
-                plan.check_handlers(remove)?;
-            }
+            Source::Running { remove, roles, .. } => check_release(&plan, &set.members, remove, roles)?,
             Source::Given { remove, .. } => plan.check_removals(remove)?,
             Source::Kept { .. } => {}
         }
@@ -103,9 +124,13 @@ impl Api {
         }));
         let leaving = plan.leaving.iter().map(|schedule| schedule.id).collect();
         let expected = owner.map(|owner| owner.revision);
-        let declare = Declare { owner: call.owner.clone(), expected, set, puts, leaving, terms };
+        let mut declare = Declare { owner: call.owner.clone(), expected, set, puts, leaving, terms };
         for pair in plan.pairs.iter().filter(|pair| pair.restores()) {
             answer.warnings.extend(self.0.replica.read(|state| gap_warning(state, &declare, &plan, pair)));
+        }
+        if declare.terms.origin == Origin::Switch && !declare.terms.roles.is_empty() {
+            let off = plan.pairs.iter().filter_map(off_warning);
+            declare.terms.warnings = off.chain(answer.warnings.iter().cloned()).take(WARNINGS_MAX).collect();
         }
         Ok((declare, answer))
     }
@@ -116,14 +141,21 @@ impl Api {
             return Terms::default();
         }
         let running = self.0.leader.declarations().running().get(&call.owner).cloned().unwrap_or_default();
-        let running =
-            running.iter().filter_map(|set| Some(owner?.set_of_digest(set.digest)?.version)).collect();
+        let roles = match (&call.source, owner) {
+            (Source::Kept { version, .. }, Some(owner)) => {
+                roles::after_command(owner, *version, &self.0.leader.executors())
+            }
+            (Source::Kept { .. } | Source::Given { .. } | Source::Running { .. }, _) => Vec::new(),
+        };
+        let of_roles = if let Source::Running { roles, .. } = &call.source { &roles[..] } else { &[] };
+        let digests = running.iter().map(|set| set.digest).chain(of_roles.iter().map(|role| role.digest));
+        let running = digests.filter_map(|digest| Some(owner?.set_of_digest(digest)?.version)).collect();
         let origin = match call.source {
             Source::Given { .. } => Origin::Version,
             Source::Running { origin, .. } => origin,
             Source::Kept { .. } => Origin::Person,
         };
-        Terms { origin, running, ..Terms::default() }
+        Terms { origin, running, roles, ..Terms::default() }
     }
 
     /// The pause of a schedule that a roll-back creates again. Any former pause has gone with the deletion.
@@ -242,6 +274,66 @@ impl Api {
         }
         Ok((Retime::From(next), calendars.revision()))
     }
+}
+
+/// Divides the schedules among the roles of `terms`, and plans them all. `stays` is true if `own` is in force already.
+fn plan_roles(
+    state: &State,
+    key: &ScheduleKey,
+    own: &[Member],
+    terms: &mut Terms,
+    stays: bool,
+) -> Result<Plan, ApiError> {
+    let (names, owner) = (Names { state, owner: key, freed: &terms.freed }, state.owner(key));
+    if terms.origin == Origin::Executor {
+        // A job that has moved to this role is no longer removed.
+        terms.roles.iter_mut().for_each(|role| role.removed.retain(|name| !roles::runs(own, name)));
+    }
+    roles::divide(names, own, &mut terms.roles);
+    let mut members: Vec<_> = members_with(own, &terms.roles).cloned().collect();
+    let mut found = Violations::default();
+    found.limit(
+        "schedules",
+        members.len(),
+        MEMBERS_MAX,
+        "schedules, with those that other processes declare",
+    );
+    found.check()?;
+    if let Some(owner) = owner {
+        if terms.origin == Origin::Switch {
+            roles::inherit_handlers(&mut terms.roles, &owner.standing.roles, &members);
+        }
+        // A schedule that a person has deleted returns only with a set that comes into force.
+        let is_deleted =
+            |it: &Member| owner.member(&it.name).is_some() && names.stored(&it.name, None).is_none();
+        members.retain(|it| !is_deleted(it) || (!stays && own.contains(it)));
+    }
+    Ok(Plan::of_roles(names, &members, own)?)
+}
+
+/// Refuses the set of a new process if it looks like a mistake. `roles` have all their members.
+fn check_release(plan: &Plan, own: &[Member], remove: &[String], roles: &[Role]) -> Result<(), ApiError> {
+    let has = |members: &[Member], pair: &Pair| members.iter().any(|it| it.name == pair.member.name);
+    let (pairs, others): (Vec<_>, Vec<_>) = plan.pairs.iter().cloned().partition(|pair| has(own, pair));
+    if pairs.is_empty() && !others.is_empty() && plan.leaving.is_empty() {
+        return Ok(());
+    }
+    let plan = Plan { pairs, leaving: plan.leaving.clone() };
+    plan.check_removals(remove)?;
+    plan.check_handlers(remove)?;
+    let former = roles::predecessors(own, roles);
+    let is_former = |pair: &Pair| former.iter().any(|role| has(&role.members, pair));
+    let mut staying: Vec<_> = others.into_iter().filter(is_former).map(|it| it.member).collect();
+    // The refusal names the likeliest former name.
+    staying.sort_by_key(|old| !own.iter().any(|new| new.resembles(old)));
+    Ok(plan.check_twins(&staying)?)
+}
+
+/// Names a schedule that a switch turns off. Its other processes may just be down.
+fn off_warning(Pair { member, current, .. }: &Pair) -> Option<String> {
+    (is_off(&member.definition) && !is_off(&current.as_ref()?.definition)).then(|| {
+        format!("{}: runs only by hand, because the processes with its timing are gone", member.name)
+    })
 }
 
 /// Tells the fate of the time of a retirement, if another schedule may have done that work.

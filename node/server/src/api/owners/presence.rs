@@ -7,10 +7,11 @@
 //! - RUNNING-3: an executor counts once it has been connected for a sixth of the wait. So a release that crashes at each start
 //!   neither keeps its set in force nor brings it back, however its processes overlap.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use belfry_core::owner::{Origin, Owner};
+use belfry_core::owner::{Origin, Owner, RUNNING_SETS_MAX, Role};
 use tokio::time::Instant;
 
 /// The part of the wait for which an executor must have been connected (RUNNING-3).
@@ -31,6 +32,8 @@ pub(super) struct Presence {
     served_at: Instant,
     /// The last round with any executor.
     seen_at: Instant,
+    /// The last round in which each role had an executor that counts.
+    counted_at: BTreeMap<u64, Instant>,
 }
 
 /// The next step for an owner.
@@ -40,13 +43,20 @@ pub(super) enum Move {
     Declare(u64, Origin),
     /// The set of a digest comes into force after the wait, unless an executor of the present one comes.
     Await(u64),
-    /// The hold of a person ends, because only the held set has executors.
+    /// The hold of a person ends, because the held set has executors, and the one that it has replaced has none.
     Release,
 }
 
 impl Presence {
     pub(super) fn new(wait: Duration, now: Instant) -> Self {
-        Self { wait, new: Vec::new(), version: None, served_at: now, seen_at: now }
+        Self {
+            wait,
+            new: Vec::new(),
+            version: None,
+            served_at: now,
+            seen_at: now,
+            counted_at: BTreeMap::new(),
+        }
     }
 
     /// Notes that a process has just started with a set that the owner lacks.
@@ -59,6 +69,45 @@ impl Presence {
     /// Reports whether no set has had executors for a while. The wait then begins anew with the next one.
     pub(super) fn is_over(&self, now: Instant) -> bool {
         now - self.seen_at >= self.wait / STEADY_PART
+    }
+
+    /// The sets that run beside the one that is in force after a step, in order of precedence. A role stays for a wait without executors.
+    pub(super) fn roles_beside(
+        &mut self,
+        owner: &Owner,
+        sets: &Sets,
+        step: Option<Move>,
+        now: Instant,
+    ) -> Vec<u64> {
+        let stored = &owner.standing.roles;
+        let steady = sets.iter().filter(|(_, since)| now - **since >= self.wait / STEADY_PART);
+        let last = |digest: u64| (digest, self.counted_at.get(&digest).copied().unwrap_or(now));
+        let mut counted_at: BTreeMap<_, _> = stored.iter().map(|role| last(role.digest)).collect();
+        counted_at.extend(steady.map(|(digest, _)| (*digest, now)));
+        self.counted_at = counted_at;
+        let (next, is_new) = match step {
+            Some(Move::Declare(digest, origin)) => (Some(digest), origin == Origin::Executor),
+            Some(Move::Await(_) | Move::Release) | None => (None, false),
+        };
+        // A role whose leaving is refused must not hold up a release.
+        let recent = self.counted_at.iter().filter(|(_, at)| is_new || now - **at < self.wait);
+        let mut roles: BTreeSet<_> = recent.map(|(digest, _)| *digest).collect();
+        if let Some(former) = owner.digest() {
+            // The only role of a service that was stopped for its deploy does not return.
+            if is_new && sets.contains_key(&former) {
+                roles.insert(former);
+            } else if !is_new || stored.len() <= 1 {
+                roles.remove(&former);
+            }
+        }
+        let mut roles: Vec<_> =
+            roles.into_iter().filter(|it| Some(*it) != next && !self.new.contains(it)).collect();
+        roles.sort_by_key(|digest| !sets.contains_key(digest));
+        roles.truncate(RUNNING_SETS_MAX);
+        // RUNNING-1: a known set that returns replaces no definition.
+        let place = |digest: u64| stored.iter().position(|role| role.digest == digest).unwrap_or(usize::MAX);
+        roles.sort_by_key(|digest| (place(*digest), Reverse(owner.rank_of(*digest).unwrap_or(u64::MAX))));
+        roles
     }
 
     /// The step that is due now.
@@ -83,13 +132,16 @@ impl Presence {
             return Some(Move::Declare(*newest, Origin::Executor));
         }
         if owner.standing.is_held {
-            return (is_served && sets.len() == 1).then_some(Move::Release);
+            // Only the bad one of several roles leaves. One that still has members shows that the command stopped none.
+            let ends_hold = |role: &Role| !sets.contains_key(&role.digest) || !role.members.is_empty();
+            let is_over = sets.len() == 1 || owner.standing.roles.iter().any(ends_hold);
+            return (is_served && is_over).then_some(Move::Release);
         }
         if !owner.follows_executors() || is_served {
             return None;
         }
         // The owner lacks a set after a restore, which makes it newer than the kept ones.
-        let version = |digest: u64| owner.set_of_digest(digest).map_or(u64::MAX, |set| set.version);
+        let version = |digest: u64| owner.rank_of(digest).unwrap_or(u64::MAX);
         let others = sets.iter().filter(|(digest, _)| Some(**digest) != owner.digest());
         let (next, since) = others.max_by_key(|(digest, since)| (is_steady(since), version(**digest)))?;
         let wait = match in_force {
@@ -104,6 +156,16 @@ impl Presence {
             (false, is_soon) => is_soon.then_some(Move::Await(*next)),
         }
     }
+}
+
+/// The step for an owner whose set stays in force, and whose roles should be these.
+pub(super) fn step_of_roles(owner: &Owner, roles: &[Role], sets: &Sets) -> Option<Move> {
+    let digest = owner.digest().filter(|digest| owner.follows_executors() && sets.contains_key(digest))?;
+    if owner.standing.roles != roles {
+        return Some(Move::Declare(digest, Origin::Switch));
+    }
+    let is_leaving = |role: &Role| !role.members.is_empty() && !sets.contains_key(&role.digest);
+    roles.iter().any(is_leaving).then_some(Move::Await(digest))
 }
 
 #[cfg(test)]
@@ -125,6 +187,7 @@ mod tests {
             version,
             sets: (1..=3).map(|version| set(version).into()).collect(),
             standing: Standing::default(),
+            dropped: Vec::new(),
         }
     }
 

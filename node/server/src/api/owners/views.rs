@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use belfry_core::ScheduleKey;
 use belfry_core::account::Right;
 use belfry_core::owner::Owner;
+use belfry_core::{ScheduleKey, State};
+use belfry_diagnosis::now::StrandedSet;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_schedule::settings::differences;
@@ -37,7 +38,7 @@ impl Api {
         let (owner, owned) = found.ok_or(ApiError::OwnerNotFound { key })?;
         let deleted = Entry { deleted: true, ..Default::default() };
         let mut entries: BTreeMap<_, _> =
-            owner.members().iter().map(|it| (it.name.clone(), deleted.clone())).collect();
+            owner.members().map(|it| (it.name.clone(), deleted.clone())).collect();
         for (name, definition, retired_at) in owned {
             let mut entry = Entry { retire_time: retired_at.map(timestamp), ..Default::default() };
             if let Some(member) = owner.member(&name)
@@ -49,7 +50,10 @@ impl Api {
         }
         let schedules =
             entries.into_iter().map(|(name, entry)| Entry { schedule_id: name.to_string(), ..entry });
-        Ok(pb::Owner { schedules: schedules.collect(), ..self.show_owner(&owner) })
+        Ok(pb::Owner {
+            schedules: schedules.collect(),
+            ..self.0.replica.read(|state| self.show_owner(state, &owner))
+        })
     }
 
     pub(super) async fn read_owners(
@@ -74,13 +78,13 @@ impl Api {
             let mut inside = state
                 .owners_from(&from)
                 .take_while(|it| namespace.is_none_or(|name| it.key.namespace == name));
-            let owners: Vec<_> = inside.by_ref().take(size).map(|it| self.show_owner(it)).collect();
+            let owners: Vec<_> = inside.by_ref().take(size).map(|it| self.show_owner(state, it)).collect();
             let next = inside.next().map(|next| pages::token(&list, &Place::Schedule(next.key.clone())));
             pb::ListOwnersResponse { owners, next_page_token: next.unwrap_or_default() }
         }))
     }
 
-    fn show_owner(&self, owner: &Owner) -> pb::Owner {
+    fn show_owner(&self, state: &State, owner: &Owner) -> pb::Owner {
         let running = self.0.leader.declarations().running().get(&owner.key).cloned().unwrap_or_default();
         let versions = owner.sets.iter().rev().map(|set| Version {
             version: set.version,
@@ -91,7 +95,9 @@ impl Api {
                 .find(|it| Some(it.digest) == set.digest)
                 .map_or(0, |it| it.executors),
         });
+        let stranded = StrandedSet::read(state, &owner.key, &running, self.0.clock.now());
         pb::Owner {
+            warning: stranded.iter().map(StrandedSet::text).collect::<Vec<_>>().join(". "),
             name: names::owner_name(&owner.key),
             version: owner.version,
             highest_version: owner.highest_version(),

@@ -33,6 +33,10 @@ pub(crate) struct Executor {
     pub(crate) namespaces: Vec<ArcStr>,
     pub(crate) knows_items: bool,
     pub(crate) has_fixed_name: bool,
+    /// The owner that it declares. Empty: none.
+    pub(crate) owner: String,
+    /// The schedules that it declares with a timing, sorted.
+    pub(crate) timed: Vec<ArcStr>,
     /// The reason why it may begin no runs. Empty if it may.
     pub(crate) refusal: String,
     pub(crate) slots: u32,
@@ -74,6 +78,8 @@ impl Executor {
             namespaces: Vec::new(),
             knows_items: false,
             has_fixed_name: false,
+            owner: String::new(),
+            timed: Vec::new(),
             refusal: String::new(),
             slots,
             credits: 0,
@@ -115,6 +121,7 @@ impl Executor {
             knows_items: self.knows_items,
             has_fixed_name: self.has_fixed_name,
             refusal: self.refusal.clone(),
+            owner: self.owner.clone(),
         }
     }
 
@@ -150,10 +157,20 @@ impl Executor {
             takes_params: self.takes_params,
             knows_items: self.knows_items,
             fixed_name: self.has_fixed_name.then_some(&self.display_name),
+            owner: &self.owner,
+            timed: Some(&self.timed),
         };
         let Need { pool, handler, extras } = need;
-        let Extras { selector: labels, has_params, taker } = &**extras;
-        abilities.fit(&Wanted { pool, handler, labels, namespace, has_params: *has_params, taker })
+        let Extras { selector: labels, has_params, taker, claim } = &**extras;
+        abilities.fit(&Wanted {
+            pool,
+            handler,
+            labels,
+            namespace,
+            has_params: *has_params,
+            taker,
+            claim: claim.as_ref(),
+        })
     }
 
     /// True if the executor can run this demand, regardless of free slots.

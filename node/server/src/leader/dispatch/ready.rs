@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use arcstr::ArcStr;
 use belfry_core::each::Taker;
+use belfry_core::owner::Claim;
 use belfry_core::{RunId, UnixMillis};
 use tokio::time::Instant;
 
@@ -31,6 +32,7 @@ pub(crate) struct Extras {
     /// True if the executor must pass parameters on.
     pub(crate) has_params: bool,
     pub(crate) taker: Taker,
+    pub(crate) claim: Option<Claim>,
 }
 
 /// Classes of runs, in the order in which they go.

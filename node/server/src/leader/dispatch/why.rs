@@ -51,7 +51,7 @@ impl Waiting {
     /// `name` names the executor of a session.
     pub(crate) fn in_words(&self, need: &Need, now: Instant, name: impl Fn(SessionId) -> String) -> String {
         let Need { pool, handler, extras } = need;
-        let Extras { selector, has_params, taker } = &**extras;
+        let Extras { selector, has_params, taker, claim } = &**extras;
         let within = |until: Instant| {
             belfry_timing::format_duration(Duration::from_secs(
                 until.saturating_duration_since(now).as_secs().max(1),
@@ -84,8 +84,12 @@ impl Waiting {
             }
             Waiting::NoExecutorWithHandler => {
                 let params = if *has_params { belfry_diagnosis::words::TAKES_PARAMS } else { "" };
+                let of = claim
+                    .as_ref()
+                    .map(|it| format!(" that declares it for {}", it.owner))
+                    .unwrap_or_default();
                 format!(
-                    "waits for an executor of pool {pool} with handler {handler}{params}: none is connected"
+                    "waits for an executor of pool {pool} with handler {handler}{params}{of}: none is connected"
                 )
             }
             Waiting::NoExecutorWithLabels { others } => {
