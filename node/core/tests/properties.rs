@@ -24,7 +24,7 @@ use belfry_core::definition::{
 use belfry_core::each::{Each, RosterChange};
 use belfry_core::object::{Calendar, Declared, Namespace, ObjectName, Pool};
 use belfry_core::owner::planner::{Names, Plan, freed_names};
-use belfry_core::owner::{Declare, Member, Origin, Put, Set, Terms};
+use belfry_core::owner::{Declare, Member, Origin, Put, Role, Set, Terms};
 use belfry_core::params::Param;
 use belfry_core::repair;
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, RunState, Series};
@@ -388,7 +388,14 @@ fn planned(state: &State, mut declare: Box<Declare>, now: UnixMillis) -> Action 
     };
     declare.expected = state.owner(&declare.owner).map(|owner| owner.revision);
     declare.leaving = plan.leaving.iter().map(|it| it.id).collect();
-    if declare.terms.origin == Origin::Switch {
+    let has_role = state.has(Feature::Roles) && declare.set.version > 3;
+    if has_role {
+        let mut role = Role { digest: declare.set.version, ..Role::default() };
+        let definitions = declare.set.members.iter().map(|it| &it.definition);
+        role.add_handlers(definitions.map(|it| (it.pool.as_str().into(), it.target.handler.as_str().into())));
+        declare.terms.roles = vec![role];
+    }
+    if declare.terms.origin == Origin::Switch && !has_role {
         declare.terms.withdrawn = declare.leaving.clone();
     }
     for pair in plan.pairs {

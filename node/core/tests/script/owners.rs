@@ -2,12 +2,13 @@
 //!
 //! A member has the options of `update`, and `formerly`. No edit survives. A version that the owner keeps is a roll-back.
 //! With `origin=executor` or `origin=switch` executors declare the set, and none can run a schedule that a switch retires.
+//! With `beside=a`, a second role declares the member `a`, and the roles offer all handlers. With `beside=` that role has gone.
 
 use std::sync::Arc;
 
 use belfry_core::command::Retime;
 use belfry_core::owner::planner::{Names, Plan, Refusal, freed_names};
-use belfry_core::owner::{Declare, Member, Origin, Put, Set, Terms};
+use belfry_core::owner::{Declare, Member, Origin, Put, Role, Set, Terms};
 use belfry_core::{Action, Feature, Revision};
 
 use super::World;
@@ -25,7 +26,7 @@ impl World {
         let owner = key(words.words[2]);
         let version = words.words[3].parse().unwrap();
         let parts: Vec<_> = words.parts.iter().map(|part| Words::of(part)).collect();
-        let members: Vec<_> = parts.iter().map(member).collect();
+        let mut members: Vec<_> = parts.iter().map(member).collect();
         let remove: Vec<_> = listed(words, "remove").map(String::from).collect();
         let stored = self.state.owner(&owner);
         let kept = stored.and_then(|owner| owner.set(version));
@@ -43,6 +44,16 @@ impl World {
             }
         }
         let plan = Plan::of(Names { state: &self.state, owner: &owner, freed: &terms.freed }, &members)?;
+        if words.options.contains_key("beside") {
+            let mut role = Role::default();
+            let definitions = members.iter().map(|it| &it.definition);
+            role.add_handlers(
+                definitions.map(|it| (it.pool.as_str().into(), it.target.handler.as_str().into())),
+            );
+            role.members =
+                members.extract_if(.., |it| listed(words, "beside").any(|name| it.name == name)).collect();
+            terms.roles = vec![Role::default(), role];
+        }
         let set = if let Some(kept) = kept {
             kept.clone()
         } else {
@@ -72,7 +83,7 @@ impl World {
             });
         }
         let leaving: Vec<_> = plan.leaving.iter().map(|it| it.id).collect();
-        if terms.origin == Origin::Switch {
+        if terms.origin == Origin::Switch && terms.roles.is_empty() {
             terms.withdrawn.clone_from(&leaving);
         }
         let expected = stored.map(|owner| owner.revision);

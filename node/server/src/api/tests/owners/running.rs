@@ -1,5 +1,7 @@
 //! Sets that executors declare, and the ways in which a roll-back stops the bad version.
 
+mod roles;
+
 use std::time::Duration;
 
 use pb::concern::Cause;
@@ -315,8 +317,9 @@ async fn a_mistake_ends_only_a_new_process_and_an_obstacle_none() {
     let mut with_items = paying("pay", "");
     with_items.schedule.as_mut().unwrap().each = each("pay", &["a"]).schedule.unwrap().each;
     let _new = service.process("new", &[with_items]).await;
-    let concern = until(async || service.stranded().await).await;
-    assert!(concern.can_wait && concern.text.contains("are not in force: "), "{concern:?}");
+    let concern =
+        until(async || service.stranded().await.filter(|it| it.text.contains("are not in force: "))).await;
+    assert!(concern.can_wait, "{concern:?}");
     let leases = old.begin(&grants).await;
     old.succeed(&leases).await;
     until(async || (service.owner().await.version == 2 && service.stranded().await.is_none()).then_some(()))
