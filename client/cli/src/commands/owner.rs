@@ -1,10 +1,12 @@
 //! `belfry owner`: the services that declare schedules, and their versions.
 
-use belfry_sdk::pb;
+use belfry_core::owner::OWNER_LABEL;
+use belfry_sdk::{Client, pb};
 use clap::{Args, Subcommand};
 
-use super::common::{CheckArgs, RequestArgs};
+use super::common::{CheckArgs, RequestArgs, schedules};
 use super::documents::{self, PAGE_SIZE};
+use super::schedule::verbs::delete_listed;
 use super::{Context, converse};
 use crate::exit::Failure;
 use crate::names::{self, Noun};
@@ -23,7 +25,7 @@ pub(crate) enum OwnerCommand {
     },
     /// Put a kept version in force, as after a roll-back.
     Use(UseArgs),
-    /// Forget an owner and its versions. Its schedules keep running, and any owner may declare them.
+    /// Forget an owner and its versions. By default its schedules keep running.
     Delete(DeleteArgs),
 }
 
@@ -31,6 +33,12 @@ pub(crate) enum OwnerCommand {
 pub(crate) struct DeleteArgs {
     /// The owner.
     name: String,
+    /// Also delete its schedules and their waiting work, as after a return to another timer. Reminders stay.
+    #[arg(long, conflicts_with = "request_id")]
+    with_schedules: bool,
+    /// Do not ask for confirmation.
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     check: CheckArgs,
     #[command(flatten)]
@@ -106,11 +114,35 @@ async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), Failure> {
     let name = context.named(Noun::Owner, &args.name)?;
     let validate_only = args.check.dry_run;
     let request = pb::DeleteOwnerRequest { name: name.clone(), request_id: args.request.id(), validate_only };
-    context.client()?.delete_owner(request).await?;
+    let client = context.client()?;
+    if args.with_schedules {
+        // The node refuses this while the service runs. The owner goes last, so that the command can be repeated.
+        client.delete_owner(pb::DeleteOwnerRequest { validate_only: true, ..request.clone() }).await?;
+        delete_listed(&client, schedules_of(&client, &name).await?, args.yes, validate_only).await?;
+    }
+    client.delete_owner(request).await?;
     let verb = if validate_only { "would delete" } else { "deleted" };
-    prose(&format!("{verb} {name}; its schedules stay"));
+    let rest = if args.with_schedules { "its next deploy starts afresh" } else { "its schedules stay" };
+    prose(&format!("{verb} {name}; {rest}"));
     args.check.remark("deleted");
     Ok(())
+}
+
+/// The schedules that an owner has declared, and the recurring ones that its processes have set.
+async fn schedules_of(client: &Client, owner: &str) -> Result<Vec<String>, Failure> {
+    let (parent, owner) = owner.rsplit_once("/owners/").unwrap_or_default();
+    let is_its = |it: &pb::Schedule| match it.status.as_ref().and_then(|status| status.ownership.as_ref()) {
+        Some(ownership) => ownership.owner == owner,
+        None => {
+            it.labels.get(OWNER_LABEL).is_some_and(|label| label == owner)
+                && !it.timing.as_ref().is_some_and(belfry_schedule::is_one_off)
+        }
+    };
+    let (mut names, mut pages) = (Vec::new(), schedules(client, parent));
+    while let Some(page) = pages.next().await? {
+        names.extend(page.into_iter().filter(is_its).map(|it| it.name));
+    }
+    Ok(names)
 }
 
 /// Prints the result of a declaration, or its plan.

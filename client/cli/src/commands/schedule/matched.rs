@@ -46,6 +46,20 @@ pub(super) struct Matched {
 }
 
 impl Matched {
+    /// Schedules that the person has not named, with the confirmation that `verb` needs (MATCH-1).
+    pub(super) fn selection(
+        names: Vec<String>,
+        verb: &str,
+        yes: bool,
+        dry_run: bool,
+    ) -> Result<Self, Failure> {
+        let mut consent = Consent::new(yes, dry_run);
+        if !names.is_empty() && !yes && !dry_run {
+            consent = consent.asking(question_about(verb, &names)?);
+        }
+        Ok(Self { names, is_selection: true, consent })
+    }
+
     /// Returns true for a single schedule given by name. Its result is shown by itself and not as a list.
     pub(super) fn is_one(&self) -> bool {
         !self.is_selection && self.names.len() == 1
@@ -71,8 +85,8 @@ impl MatchArgs {
         asks: Asks,
         dry_run: bool,
     ) -> Result<Matched, Failure> {
-        let mut consent = Consent::new(self.yes, dry_run);
         let Some(selector) = &self.selector else {
+            let mut consent = Consent::new(self.yes, dry_run);
             let mut names = Vec::with_capacity(self.names.len());
             for name in &self.names {
                 let name = context.schedule(name)?;
@@ -91,10 +105,8 @@ impl MatchArgs {
         let names = selected(client, &context.parent(), selector).await?;
         if names.is_empty() {
             prose(&format!("no schedules with these labels in {}", context.parent()));
-        } else if !self.yes && !dry_run {
-            consent = consent.asking(question_about(verb, &names)?);
         }
-        Ok(Matched { names, is_selection: true, consent })
+        Matched::selection(names, verb, self.yes, dry_run)
     }
 }
 

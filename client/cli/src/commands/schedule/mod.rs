@@ -16,7 +16,7 @@ mod moved;
 mod next;
 mod offline;
 mod upstream;
-mod verbs;
+pub(super) mod verbs;
 
 use belfry_sdk::pb;
 use clap::{Args, Subcommand};

@@ -157,7 +157,6 @@ pub(crate) async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), F
     args.schedules.check(&args.etag, &args.request)?;
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let matched = args.schedules.resolve(context, &client, "delete", Asks::Always, dry_run).await?;
-    let order = Order::read(&client, &matched.names).await;
     let like = pb::DeleteScheduleRequest {
         etag: args.etag.clone(),
         request_id: args.request.id(),
@@ -165,7 +164,27 @@ pub(crate) async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), F
         dismiss: args.dismiss,
         ..Default::default()
     };
-    matched.consent.agree_to(&order.consequences(&client, &like, |_| false).await)?;
+    delete_matched(&client, &matched, &like).await
+}
+
+/// Deletes schedules with their owed work, after listing them (MATCH-1).
+pub(crate) async fn delete_listed(
+    client: &Client,
+    names: Vec<String>,
+    yes: bool,
+    dry_run: bool,
+) -> Result<(), Failure> {
+    let like = pb::DeleteScheduleRequest { validate_only: dry_run, dismiss: true, ..Default::default() };
+    delete_matched(client, &Matched::selection(names, "delete", yes, dry_run)?, &like).await
+}
+
+async fn delete_matched(
+    client: &Client,
+    matched: &Matched,
+    like: &pb::DeleteScheduleRequest,
+) -> Result<(), Failure> {
+    let (order, dry_run) = (Order::read(client, &matched.names).await, like.validate_only);
+    matched.consent.agree_to(&order.consequences(client, like, |_| false).await)?;
     let request = |name: &String| pb::DeleteScheduleRequest {
         name: name.clone(),
         assumed_schedules: order.assumed(name, dry_run, |_| false),
