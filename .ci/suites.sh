@@ -57,7 +57,7 @@ with program tools part guest 'tests/sdks/guest/check.sh' \
 with program part rust-examples '.ci/suite long examples' "$api client/sdk tests/long/upgrades/examples.rs tests/harness/rust/examples.rs"
 with program wheel npm-package part clients 'tests/run tests/sdks/clients' \
     "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/sdks/clients $harness
-    client/go client/java/pom.xml client/java/sdk"
+    client/typescript/tests/serve.mts client/go client/java/pom.xml client/java/sdk"
 with program wheel part customers 'tests/run tests/sdks/http/test_customers.py' \
     "$api $rust_sdk client/executor/src/signed client/python/belfry client/python/src tests/sdks/http docs/customers.md docs/receivers $harness"
 

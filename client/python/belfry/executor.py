@@ -136,8 +136,8 @@ class Executor:
         """Makes these the schedules of an owner, usually the service, for as long as this code runs.
 
         Call it once, before the start. It needs no cluster, and raises :class:`belfry.InvalidArgument` for a mistake
-        that it can find without one. A new set comes into force when its first executor connects, and the owner's other
-        schedules are retired. After a roll-back the former set returns by itself.
+        that it can find without one. A new set comes into force when its first executor connects, and a schedule is
+        retired once no process declares it. After a roll-back the former set returns by itself.
 
         ``remove`` confirms that schedules go: it is needed if the set is empty, or if a new schedule may be the
         renamed form of one that goes.

@@ -162,6 +162,26 @@ def test_a_service_starts_while_the_cluster_is_down(
         executor.join()
 
 
+@pytest.mark.usefixtures("patient", "client")
+def test_a_refusal_after_a_start_without_a_cluster_ends_nothing(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    in_a_block(release(PAY), lambda: None)
+    monkeypatch.setattr("belfry.executor._ANSWER_WAIT", 0.1)
+    executor = release(belfry.schedule("payments", cron="@yearly", handler="pay"))
+    cluster.kill(cluster.nodes)
+    try:
+        executor.start()
+        until("the log names the way out", lambda: "start `belfry dev`" in caplog.text)
+    finally:
+        cluster.nodes[0].start()
+    try:
+        until("the log has the refusal", lambda: "formerly" in caplog.text)
+    finally:
+        executor.stop()
+        executor.join()
+
+
 @pytest.mark.usefixtures("patient")
 def test_a_cancelled_start_leaves_no_executor(cluster: Cluster, client: belfry.Client) -> None:
     executor = release(PAY)

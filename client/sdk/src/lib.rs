@@ -62,6 +62,7 @@ mod error;
 pub mod executor;
 mod lookout;
 pub mod names;
+mod process_owner;
 pub mod random;
 mod run;
 mod schedule;
@@ -84,6 +85,7 @@ pub use client::{
 pub use credentials::{Credentials, CredentialsError};
 pub use error::{ClientError, FieldViolation, Refusal};
 pub use executor::{Executor, NonRetryable, Outcome, RunContext};
+pub use process_owner::note_owner;
 pub use run::{Run, RunReason, RunState};
 pub use schedule::{Misfire, OnHoliday, OnUnknown, Overlap, Owes, Rule, Schedule, Window};
 pub use signals::Signals;

@@ -30,7 +30,9 @@ impl DeclaredSet {
     ) -> PyResult<Self> {
         let schedules = schedules.into_iter().map(Declared::read).collect::<PyResult<_>>()?;
         let set = Self { owner, schedules, remove };
-        set.check(&namespace_or_default(namespace)).map_err(|error| errors::of_client(py, &error))?;
+        let namespace = namespace_or_default(namespace);
+        set.check(&namespace).map_err(|error| errors::of_client(py, &error))?;
+        belfry_sdk::note_owner(&namespace, &set.owner);
         Ok(set)
     }
 }

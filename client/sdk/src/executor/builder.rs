@@ -219,7 +219,8 @@ impl<Results> ExecutorBuilder<Results> {
     ///
     /// A new set comes into force when its first executor connects. After a roll-back the former set returns by itself, a
     /// minute after the last executor of the new one. The executor takes the runs of its [own namespace](Self::own_namespace),
-    /// and [accepts late successes](Self::accept_late_success). [`Executor::run`] fails if the cluster refuses the set.
+    /// and [accepts late successes](Self::accept_late_success). [`Executor::run`] fails if the cluster refuses the set at the start.
+    /// Reminders that this process sets after [`Self::build`] go only to the executors of this owner.
     ///
     /// ```
     /// # use belfry_sdk::{Executor, RunContext, Schedule};

@@ -10,7 +10,7 @@ use super::error::ExecutorError;
 use crate::pb;
 use crate::schedule::Schedule;
 
-const TOO_OLD: &str =
+pub(super) const TOO_OLD: &str =
     "the cluster is too old to take schedules from an executor: upgrade it, or declare them with a version";
 
 /// The calls of a builder that concern its declaration.
@@ -55,6 +55,7 @@ impl Declaration {
             remove: self.removed,
             ..Default::default()
         };
+        crate::note_owner(&namespace, &owner);
         Ok(request.encode_to_vec().into())
     }
 }

@@ -218,6 +218,14 @@ impl Link {
         }
     }
 
+    /// Reports whether a refusal comes after a start without a cluster. The service is up by then, and an error would end all its
+    /// replicas at once.
+    pub(super) fn is_late_refusal(&self, lost: &Lost) -> bool {
+        self.answer.is_some()
+            && lost.cause() != super::declaration::TOO_OLD
+            && self.outage.as_ref().is_some_and(|outage| outage.since.elapsed() >= UNHEARD_MAX)
+    }
+
     /// Logs that the cluster refuses this executor, at most once in [`WARN_AGAIN`].
     pub(super) fn tell_refusal(&mut self, cause: &str) {
         if self.refused_at.is_none_or(|at| at.elapsed() >= WARN_AGAIN) {
@@ -257,7 +265,7 @@ impl Link {
                 nodes,
                 ?lasted,
                 cause,
-                "no node accepts this executor: it begins no runs; it keeps trying"
+                "the executor has no leader, so its jobs do not run. It keeps trying. In development, start `belfry dev`"
             );
         }
         let connection = lost.detour.as_ref().map(|detour| detour.connection.clone());

@@ -391,7 +391,7 @@ impl Runtime {
         if lost.is_final() {
             self.link.tell_refusal(lost.cause());
         }
-        if lost.is_final() && self.summary.sessions == 0 {
+        if lost.is_final() && self.summary.sessions == 0 && !self.link.is_late_refusal(&lost) {
             let status = Box::new(lost.into_status());
             return Err(ExecutorError::Refused { message: status.message().to_owned(), status });
         }

@@ -216,6 +216,7 @@ impl Schedule {
             allow_missing: true,
             allow_past,
             again,
+            caller_owner: crate::process_owner::owner_in(namespace),
             ..Default::default()
         })
     }
