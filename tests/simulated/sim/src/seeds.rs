@@ -1,7 +1,7 @@
 //! The workload of a seed, and the seeds that the gate always runs: together they see every kind of fault.
 
 /// The fixed seeds of the gate. A seed that has failed at night joins them with its fix.
-pub const FIXED: &[u64] = &[1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 32, 5010];
+pub const FIXED: &[u64] = &[1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 32, 2944, 5010];
 
 /// The people who use the cluster in a simulation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]

@@ -1,6 +1,8 @@
 //! A service whose executors declare its schedules. It is rolled out and back, and some releases crash. Nobody gives a command.
 //!
 //! - Checks RUNNING-2: no switch replaces a set whose executor has been connected all the time.
+//! - Checks RUNNING-4, OWNER-7 and OWNER-8: a web role and another service have the handler `tick`, too. They neither stop the
+//!   workers' schedules nor get their runs.
 //! - Checks OWNER-5 and OWNER-6: in the end the last release is in force, and each period is worked by one run, or reported.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,7 +27,8 @@ use crate::record::{Phase, Record};
 pub const ROLL_BACK_AFTER: Duration = Duration::from_secs(2);
 
 /// Everything that the service must have seen in a set of seeds.
-pub const DEEDS: [&str; 4] = ["rollout", "crash_loop", "set_switched", "service_worked_once"];
+pub const DEEDS: [&str; 6] =
+    ["web_role", "other_service", "rollout", "crash_loop", "set_switched", "service_worked_once"];
 
 /// Releases. The odd ones have `extra`, and from 2 on `pay` is called `payments` and has another timing.
 const RELEASES: u64 = 6;
@@ -39,18 +42,19 @@ const DOUBT: Duration = Duration::from_secs(6);
 /// Longest time in which the last release comes into force and catches up after the faults.
 const SETTLED_WITHIN: Duration = Duration::from_secs(120);
 
-fn schedules(release: u64) -> Vec<Schedule> {
+fn every(seconds: u32, name: &str, release: u64) -> Schedule {
     let second = Duration::from_secs(1);
-    let every = |seconds: u32, name: &str| {
-        let schedule =
-            Schedule::every(second * seconds).handler(name, &release).pool("shop").owes(Owes::Each);
-        schedule
-            .retries(99)
-            .retry_backoff(second / 5)
-            .retry_max_backoff(second)
-            .lease(second * 5)
-            .on_unknown(OnUnknown::Retry)
-    };
+    let schedule = Schedule::every(second * seconds).handler(name, &release).pool("shop").owes(Owes::Each);
+    schedule
+        .retries(99)
+        .retry_backoff(second / 5)
+        .retry_max_backoff(second)
+        .lease(second * 5)
+        .on_unknown(OnUnknown::Retry)
+}
+
+fn schedules(release: u64) -> Vec<Schedule> {
+    let every = |seconds, name| every(seconds, name, release);
     let pay = if release < 2 { every(2, "pay") } else { every(3, "payments").formerly("pay") };
     // Under `each`, a roll-back to the faster timing would need a person (SLIP-1).
     let pay = pay.owes(Owes::Latest).overlap(Overlap::BufferAll).misfire(Misfire::FireAll);
@@ -86,7 +90,13 @@ struct Service {
     nodes: u64,
     record: Record,
     processes: Vec<Process>,
+    /// The only process of the web role, once it has started.
+    web: Option<JoinHandle<()>>,
     works: Works,
+    /// The runs of `tick` that other processes have got, with the rule that each breaks.
+    strays: Arc<Mutex<Vec<(&'static str, String)>>>,
+    /// `tick` was once retired. Its open runs may then finish in any process of the owner.
+    was_retired: bool,
     /// The release in force at the last look.
     in_force: Option<u64>,
     /// The switches that are not judged yet: the replaced release, and the time.
@@ -95,15 +105,36 @@ struct Service {
 
 /// Deploys until all faults have ended, and judges the work.
 pub(super) async fn deploy(chance: Chance, nodes: u64, client: Client, record: Record) {
-    let (processes, works, switches) = Default::default();
-    let mut service = Service { chance, nodes, record, processes, works, in_force: None, switches };
+    let (processes, works, strays, switches) = Default::default();
+    let mut service = Service {
+        chance,
+        nodes,
+        record,
+        processes,
+        web: None,
+        works,
+        strays,
+        was_retired: false,
+        in_force: None,
+        switches,
+    };
     // Only the release with `formerly` tells that `pay` and `payments` are one schedule, and only once `pay` exists.
     service.roll_out(0).await;
     while service.in_force.is_none() {
         service.watch(Duration::from_millis(100)).await;
     }
+    if service.chance.one_in(2) {
+        service.record.count("other_service");
+        drop(service.start_beside("store", "stock", "OWNER-7"));
+    }
+    let has_web = service.chance.one_in(2);
     while service.record.lock().phase == Phase::Safety {
+        if has_web && service.chance.one_in(3) {
+            service.restart_web();
+        }
         let release = service.chance.within(0..RELEASES);
+        // The web role takes the place of one release. Otherwise no kept set might have `pay`, and release 1 would be refused.
+        let release = if has_web && release == 2 { 0 } else { release };
         match service.chance.within(0..5) {
             0 => service.crash_loop(release).await,
             1 => service.restart_one(),
@@ -155,6 +186,37 @@ impl Service {
         self.processes.push(Process { release, task, terminate, link });
     }
 
+    /// Starts a process that declares one schedule of its own. A run of the workers' `tick` in it breaks `rule`.
+    fn start_beside(&self, owner: &str, name: &'static str, rule: &'static str) -> JoinHandle<()> {
+        let (works, record, strays) = (self.works.clone(), self.record.clone(), self.strays.clone());
+        let executor =
+            Executor::builder().endpoints((1..=self.nodes).map(api)).pool("shop").namespace("shop");
+        let executor = executor
+            .handler(name, move |run| std::future::ready(work(name, &run, &works, &record)))
+            .handler("tick", move |run: RunContext| {
+                lock(&strays).push((rule, format!("the process with {name} has got {}", run.run)));
+                std::future::ready(Outcome::failed("the job is off here"))
+            });
+        let executor = executor.slots(8).dialer(net::sdk_dialer()).declare(owner, [every(5, name, 0)]);
+        let (executor, record) = (executor.build().expect("its settings are valid"), self.record.clone());
+        record.trace(format!("the process with {name} starts"));
+        tokio::spawn(async move {
+            // A leader that sees no worker takes the first web process for their renamed release. A later start succeeds.
+            if let Err(error) = executor.run(std::future::pending()).await
+                && !error.to_string().contains("goes with its handler")
+            {
+                record.violation("RUNNING-4", format!("the process with {name} has ended: {error}"));
+            }
+        })
+    }
+
+    fn restart_web(&mut self) {
+        self.record.count("web_role");
+        if let Some(former) = self.web.replace(self.start_beside("shop", "warm", "OWNER-8")) {
+            former.abort();
+        }
+    }
+
     fn stop(&mut self, place: usize, is_killed: bool) {
         let process = self.processes.remove(place);
         self.record.trace(format!("a process of release {} ends", process.release));
@@ -202,7 +264,14 @@ impl Service {
         let until = Instant::now() + time;
         while Instant::now() < until {
             sleep(Duration::from_millis(50).min(until - Instant::now())).await;
-            let Some((release, is_switched)) = self.read_in_force() else { continue };
+            let Some(in_force) = self.read_in_force() else { continue };
+            self.was_retired |= in_force.is_none();
+            for (rule, text) in lock(&self.strays).drain(..) {
+                if rule != "OWNER-8" || !self.was_retired {
+                    self.record.violation(rule, text);
+                }
+            }
+            let Some((release, is_switched)) = in_force else { continue };
             if let Some(former) = self.in_force.replace(release).filter(|former| *former != release) {
                 self.record.trace(format!("release {release} is in force"));
                 if is_switched {
@@ -222,17 +291,15 @@ impl Service {
         }
     }
 
-    /// The release in force by the newest state, and whether a switch has put it there.
-    fn read_in_force(&self) -> Option<(u64, bool)> {
+    /// The release in force by the newest state, and whether a switch has put it there. It has none while `tick` is retired.
+    fn read_in_force(&self) -> Option<Option<(u64, bool)>> {
         let record = self.record.lock();
         let newest =
             record.replicas.values().find(|it| it.read_at(|at, _| at.index == record.newest_index))?;
         newest.read(|state| {
             let owner = state.owner(&ScheduleKey::new("shop", "shop"))?;
-            Some((
-                release_in(&owner.member("tick")?.definition.target.payload),
-                owner.standing.switched_from.is_some(),
-            ))
+            let is_switched = owner.standing.switched_from.is_some();
+            Some(owner.member("tick").map(|it| (release_in(&it.definition.target.payload), is_switched)))
         })
     }
 
@@ -241,7 +308,8 @@ impl Service {
         if self.in_force != Some(last) {
             return Some(format!("release {:?} is in force, and only {last} runs", self.in_force));
         }
-        for name in ["tick", "pay", "extra"] {
+        let has_web = self.web.as_ref().is_some_and(|web| !web.is_finished());
+        for name in ["tick", "pay", "extra"].into_iter().chain(has_web.then_some("warm")) {
             let stored = if name == "pay" && last >= 2 { "payments" } else { name };
             let parent = format!("namespaces/shop/schedules/{stored}");
             let schedule = client.get_schedule(pb::GetScheduleRequest { name: parent.clone() }).await;
