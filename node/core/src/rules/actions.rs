@@ -4,6 +4,7 @@ use crate::data::backfill::BackfillVerb;
 use crate::data::command::{Action, Outcome, Rejection};
 use crate::data::coverage::Window;
 use crate::data::feature::Feature;
+use crate::data::object::ObjectName;
 use crate::data::run::Verdict;
 use crate::data::schedule::Hold;
 use crate::rules::Step;
@@ -70,6 +71,9 @@ impl Step<'_> {
             Action::NoteSnapshot => Ok(self.note_snapshot()),
             Action::NoteAlive => Ok(self.note_alive()),
             Action::PutObject { declared, expected } => self.put_object(declared, expected),
+            Action::DeleteObject { name: ObjectName::Owner(key), expected } => {
+                self.delete_owner(&key, expected)
+            }
             Action::DeleteObject { name, expected } => self.delete_object(name, expected),
             Action::AmendChannels(amendments) => self.state.amend_channels(amendments),
             Action::ChangeRoster(change) => Ok(self.change_roster(change)),

@@ -97,9 +97,6 @@ impl Step<'_> {
             tokens.iter().for_each(|token| self.remove_object(token));
             self.end_sessions_by(account);
         }
-        if let ObjectName::Owner(owner) = &name {
-            self.renew_claims(owner, &[]);
-        }
         self.remove_object(&name);
         if matches!(name, ObjectName::Account(_) | ObjectName::Token(..)) {
             self.drop_ended_sessions();

@@ -13,7 +13,7 @@ use crate::rules::{State, Step};
 
 impl Step<'_> {
     /// Tells the leader of the ready runs of an owner again, before it gets these roles.
-    pub(crate) fn renew_claims(&mut self, owner: &ScheduleKey, roles: &[Role]) {
+    pub(super) fn renew_claims(&mut self, owner: &ScheduleKey, roles: &[Role]) {
         let state = &*self.state;
         if roles.is_empty() && state.owner(owner).is_none_or(|it| it.standing.roles.is_empty()) {
             return;

@@ -88,6 +88,18 @@ impl Step<'_> {
         }
     }
 
+    /// Deletes an owner. Any executor with the handler may then take its runs.
+    pub(crate) fn delete_owner(
+        &mut self,
+        key: &ScheduleKey,
+        expected: Option<Revision>,
+    ) -> Result<Outcome, Rejection> {
+        let name = ObjectName::Owner(key.clone());
+        self.state.deletable(&name, expected)?;
+        self.renew_claims(key, &[]);
+        self.delete_object(name, expected)
+    }
+
     /// Lets the open runs of a schedule follow the definition that it is about to get (OWNER-6).
     fn mark_redefined(&mut self, id: ScheduleId, put: &Put) {
         let schedule = &self.state.slots[&id].schedule;

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use crate::data::backfill::BackfillVerb;
 use crate::data::coverage::{PeriodKind, Window};
-use crate::data::feature::Feature;
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Reason, Run, RunEvent, RunState, Series, Trigger, Verdict};
 use crate::data::schedule::BELFRY;
@@ -40,7 +39,7 @@ impl Step<'_> {
                 withdrawn.extend(ended);
                 join(withdrawn);
                 self.set_ownership(id, Some(ownership));
-            } else if self.state.has(Feature::Roles) {
+            } else {
                 // The item of a schedule that is off has no place for them.
                 join(&mut ended);
                 self.owe_excused(id, &ended);
