@@ -139,9 +139,13 @@ impl Shapes {
         let mut counts = Vec::new();
         while !rest.is_empty() {
             let (number, content) = next_field(&mut rest).ok_or(RefusalReason::Malformed)?;
+            let place = fields.iter().position(|field| field.number == number);
             // Every field counts, so that a number that is given a million times ends, too.
-            *left = left.checked_sub(FIELD_BYTES).ok_or(RefusalReason::Weight)?;
-            let Some(place) = fields.iter().position(|field| field.number == number) else { continue };
+            *left = left.checked_sub(FIELD_BYTES).ok_or_else(|| Refusal {
+                within: place.map(|place| fields[place].name.as_str()).into_iter().collect(),
+                why: RefusalReason::Weight,
+            })?;
+            let Some(place) = place else { continue };
             let field = &fields[place];
             let mut weigh_field = || {
                 if let Some(item_bytes) = field.item_bytes {
