@@ -90,6 +90,11 @@ fn a_life_in_which_an_item_returns_at_an_instant_that_then_moves() {
 }
 
 #[test]
+fn a_life_in_which_a_deleted_item_reports_after_its_repair() {
+    check_drawn(draw::ordinary_acts, 355_055_752..355_055_753);
+}
+
+#[test]
 fn a_life_that_stops_a_repair_of_two_branches() {
     check(56_210_742..56_210_743);
 }

@@ -124,6 +124,18 @@ impl Life {
         now::attention(&self.facts(&|_| true))
     }
 
+    /// The causes with those about deleted schedules. The node reports their doubled work for a day, and no step ends that.
+    pub(super) fn concerns_with_deleted(&self) -> Vec<pb::Concern> {
+        let (state, mut facts) = (self.state(), self.facts(&|_| true));
+        for schedule in state.stale_schedules().map(|id| self.schedule(id)).filter(|it| it.is_deleted()) {
+            if now::is_suspect(state, schedule, facts.now) {
+                let chains = &mut ChainSearch::for_many();
+                facts.suspects.push(Suspect::of(state, schedule, (facts.now, Freeze::Open), chains, &mut 0));
+            }
+        }
+        now::attention(&facts).concerns
+    }
+
     /// The facts about some schedules, and about those that hold them up.
     pub(super) fn facts(&self, is_about: &dyn Fn(&Schedule) -> bool) -> Facts {
         let state = self.state();

@@ -173,7 +173,7 @@ impl Life {
     }
 
     fn reports_doubled_work(&self) -> bool {
-        self.attention().concerns.iter().any(|concern| concern.text.contains("twice") && !concern.can_wait)
+        self.concerns_with_deleted().iter().any(|concern| concern.text.contains("twice") && !concern.can_wait)
     }
 
     pub(super) fn is_any_stalled(&self) -> bool {
