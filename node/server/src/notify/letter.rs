@@ -216,6 +216,10 @@ impl Letter<'_> {
         if whole.chars().count() <= TITLE_CHARS_MAX {
             return whole;
         }
+        // A backfill can repeat work, so it must not stand without the condition before it.
+        if let Some((before, _)) = whole.split_once("`belfry backfill ") {
+            return format!("{before:.*}…", TITLE_CHARS_MAX - 1);
+        }
         let half = TITLE_CHARS_MAX / 2;
         format!("{whole:.half$}…{}", end(&whole, half - 1))
     }
@@ -439,6 +443,14 @@ mod tests {
         let mail = letter(&notice, "").mail(&[]);
         assert!(mail.body.starts_with(&notice.text));
         assert!(mail.subject.contains('…') && mail.subject.ends_with("; ops/b is late"));
+    }
+
+    #[test]
+    fn a_long_sentence_shows_no_backfill_without_its_condition() {
+        let (reason, range) = ("é".repeat(250), "x".repeat(160));
+        let notice =
+            failing(&format!("{reason}. Unless it is done, give this: `belfry backfill create {range}`"));
+        assert_eq!(letter(&notice, "").title(), format!("{reason}. Unless it is done, give this: …"));
     }
 
     #[test]
