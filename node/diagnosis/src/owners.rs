@@ -57,5 +57,9 @@ pub fn switch(state: &State, owner: &Owner) -> Option<(UnixMillis, String)> {
         text +=
             &format!(". The waiting runs of {names} have no handler, and run only if the schedule returns");
     }
+    // Their cause may continue an open incident, which sends no message.
+    if !owner.standing.warnings.is_empty() {
+        text += &format!(". {}", owner.standing.warnings.join("; "));
+    }
     Some((at, text))
 }

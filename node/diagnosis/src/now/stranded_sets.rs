@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use belfry_core::owner::{Ignored, Member, Owner};
+use belfry_core::owner::{Ignored, Member, Owner, is_off};
 use belfry_core::{ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
@@ -79,10 +79,9 @@ impl StrandedSet {
         // The schedules of one retirement need one decision.
         let (mut gone, mut overruled) = (BTreeMap::<_, Vec<_>>::new(), None);
         for (since, schedule) in state.owned_by(&owner.key).filter_map(|it| Some((it.retired_at()?, it))) {
+            let wants = |it: &Member| schedule.is_called(&it.name) && !is_off(&it.definition);
             let declares = |set: &&RunningSet| {
-                owner
-                    .set_of_digest(set.digest)
-                    .is_some_and(|it| it.members.iter().any(|it| schedule.is_called(&it.name)))
+                owner.set_of_digest(set.digest).is_some_and(|it| it.members.iter().any(wants))
             };
             let is_meant = owner.standing.is_held
                 || owner.standing.roles.iter().any(|it| it.removed.contains(&schedule.key.name))
@@ -215,7 +214,7 @@ impl StrandedSet {
             }
             SetTrouble::Warned(_) => vec![look],
             SetTrouble::Gone(ref names) => vec![steps::advice(
-                "Start its processes if they are down. Only if the job is removed, or back on its old timer, delete it",
+                "Start its processes if they are down. Only if the job is removed, or runs elsewhere now, delete it, so that no old process catches up on this time",
                 format!("belfry schedule delete {} --dismiss", names.join(" ")),
             )],
             SetTrouble::Overruled(_) => vec![

@@ -9,6 +9,7 @@ mod returns;
 mod roles;
 mod sets;
 mod views;
+mod warnings;
 
 use std::collections::BTreeMap;
 

@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use belfry_core::command::Retime;
 use belfry_core::owner::planner::{Names, Pair, Plan, Refusal, freed_names};
-use belfry_core::owner::{
-    Declare, MEMBERS_MAX, Member, Origin, Owner, Put, Role, Set, Terms, is_off, members_with,
-};
+use belfry_core::owner::{Declare, MEMBERS_MAX, Member, Origin, Owner, Put, Role, Set, Terms, members_with};
 use belfry_core::schedule::Pause;
 use belfry_core::{Definition, Revision, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_diagnosis::items::fits_group;
@@ -16,6 +14,7 @@ use belfry_schedule::{CRON_JOB, INVALID_FIELD, Violations};
 use pb::declaration::{Action, Entry};
 
 use super::sets::Pauses;
+use super::warnings::{gap_warning, off_warning, revival_warning};
 use super::{Source, VersionRequest, roles};
 use crate::api::Api;
 use crate::codec::definition::declared;
@@ -130,7 +129,10 @@ impl Api {
         }
         if declare.terms.origin == Origin::Switch && !declare.terms.roles.is_empty() {
             let off = plan.pairs.iter().filter_map(off_warning);
-            declare.terms.warnings = off.chain(answer.warnings.iter().cloned()).take(WARNINGS_MAX).collect();
+            let revived =
+                plan.pairs.iter().filter_map(|it| revival_warning(owner?, &declare.terms.roles, it, now));
+            declare.terms.warnings =
+                off.chain(revived).chain(answer.warnings.iter().cloned()).take(WARNINGS_MAX).collect();
         }
         Ok((declare, answer))
     }
@@ -327,30 +329,6 @@ fn check_release(plan: &Plan, own: &[Member], remove: &[String], roles: &[Role])
     // The refusal names the likeliest former name.
     staying.sort_by_key(|old| !own.iter().any(|new| new.resembles(old)));
     Ok(plan.check_twins(&staying)?)
-}
-
-/// Names a schedule that a switch turns off. Its other processes may just be down.
-fn off_warning(Pair { member, current, .. }: &Pair) -> Option<String> {
-    (is_off(&member.definition) && !is_off(&current.as_ref()?.definition)).then(|| {
-        format!("{}: runs only by hand, because the processes with its timing are gone", member.name)
-    })
-}
-
-/// Tells the fate of the time of a retirement, if another schedule may have done that work.
-fn gap_warning(state: &State, declare: &Declare, plan: &Plan, pair: &Pair) -> Option<String> {
-    let name = &pair.member.name;
-    let current = pair.current.as_ref()?;
-    if let Some(stand_in) = state.stand_in(declare, current.id) {
-        let other = &stand_in.key.name;
-        return Some(format!(
-            "{name}: does not catch up on the time in which {other} has replaced it: \
-             see `belfry schedule coverage {}/{name}`, then dismiss or backfill that time",
-            declare.owner.namespace
-        ));
-    }
-    let retired_at = current.retired_at()?;
-    let other = &plan.leaving.iter().find(|it| it.handed_until > retired_at)?.key.name;
-    Some(format!("{name}: catches up on the time since its retirement, even if {other} has done that work"))
 }
 
 fn kept_set(key: &ScheduleKey, owner: Option<&Owner>, version: u64) -> Result<Arc<Set>, ApiError> {

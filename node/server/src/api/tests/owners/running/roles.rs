@@ -153,6 +153,22 @@ async fn a_process_with_a_job_off_does_not_undo_its_removal() {
 }
 
 #[belfry_limit::test(paused)]
+async fn a_process_with_a_removed_job_off_is_no_cause() {
+    let service = Service::empty().await;
+    let mut off = pb::DeclaredSchedule { by_hand: true, ..paying("pay", "") };
+    off.schedule.as_mut().unwrap().timing = None;
+    let _web = service.process("web", &[off]).await;
+    let new = [yearly("charge")];
+    let request = pb::DeclareSchedulesRequest { remove: vec!["pay".into()], ..set(0, &new) };
+    let _new =
+        service.dial(pb::Hello { declaration: request.encode_to_vec().into(), ..hello("new", &new) }).await;
+    sleep(2 * MINUTE).await;
+    service.site.at(0, 1, 0).await;
+    assert_eq!((service.is_retired("pay").await, service.stranded().await), (true, None));
+    service.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn owner_7_runs_wait_for_their_own_service_unless_it_declares_for_others() {
     let service = Service::empty().await;
     let handlers = vec!["mail".into(), "scan".into()];
@@ -299,5 +315,52 @@ async fn the_time_in_which_only_a_process_with_the_job_off_ran_is_owed() {
     let _worker = service.process("again", &on).await;
     sleep(STEADY).await;
     assert!(service.get("pay").await.status.unwrap().owed_count > 0);
+    service.stop().await;
+}
+
+/// A service whose last rollout has dropped `pay` two days ago, with its process, and the former set.
+async fn without_pay() -> (Service, Hand, [pb::DeclaredSchedule; 2]) {
+    let service = Service::empty().await;
+    let mut former = [yearly("warm"), paying("pay", "")];
+    former[1].schedule.as_mut().unwrap().liveness.as_mut().unwrap().set_owes(pb::Owes::Each);
+    let old = service.process("old", &former).await;
+    let new = service.process("new", &former[..1]).await;
+    service.site.at(0, 1, 0).await;
+    drop(old);
+    sleep(2 * MINUTE).await;
+    service.site.at(2, 12, 0).await;
+    (service, new, former)
+}
+
+#[belfry_limit::test(paused)]
+async fn a_job_that_an_old_process_brings_back_catches_up_and_is_a_cause_until_the_roll_back_ends() {
+    let (service, new, former) = without_pay().await;
+    let mut old = service.process("again", &former).await;
+    sleep(STEADY).await;
+    work(&mut old).await;
+    assert!(service.stranded().await.unwrap().text.contains("pay: runs again"));
+    let to_channels = service.site.alone.replica().read(|state| {
+        belfry_diagnosis::owners::switch(
+            state,
+            state.owner(&belfry_core::ScheduleKey::new("team", "billing"))?,
+        )
+    });
+    assert!(to_channels.unwrap().1.ends_with("stop that process"));
+    drop(new);
+    sleep(2 * MINUTE).await;
+    assert_eq!(service.stranded().await, None);
+    service.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn an_old_process_catches_up_on_nothing_after_the_advised_deletion() {
+    let (service, _new, former) = without_pay().await;
+    service.await_advice("`belfry schedule delete team/pay --dismiss`").await;
+    let request = pb::DeleteScheduleRequest { name: name("pay"), dismiss: true, ..Default::default() };
+    service.site.alone.schedules().delete_schedule(request).await.unwrap();
+    let mut old = service.process("stray", &former).await;
+    sleep(MINUTE).await;
+    assert!(gets_nothing(&mut old).await);
+    assert!(service.stranded().await.unwrap().text.contains("pay: is created again"));
     service.stop().await;
 }
