@@ -171,6 +171,7 @@ def go_back_and_return(deployment: Deployment, store: Sequence[Process]) -> None
     deployment.works(PAY)
     advice = re.compile(r"belfry ((?:-N \S+ )?owner delete \S*store --with-schedules)")
     found = until("the report to name the way back", lambda: advice.search(cluster.call("report").stdout), pause=1)
+    assert "1 schedule(s) from `ensure` go too" in cluster.call(found[1], "--dry-run").stderr
     cluster.run(found[1], "--yes")
     cluster.run("schedule get store-renewal")
     deployment.works(PAY)

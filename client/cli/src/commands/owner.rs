@@ -118,31 +118,46 @@ async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), Failure> {
     if args.with_schedules {
         // The node refuses this while the service runs. The owner goes last, so that the command can be repeated.
         client.delete_owner(pb::DeleteOwnerRequest { validate_only: true, ..request.clone() }).await?;
-        delete_listed(&client, schedules_of(&client, &name).await?, args.yes, validate_only).await?;
+        let (declared, ensured) = schedules_of(&client, &name).await?;
+        if let Some(first) = ensured.first() {
+            warning(&format!(
+                "{} schedule(s) from `ensure` go too, such as {}. No deploy brings them back, unless its code sets each of them again",
+                ensured.len(),
+                names::shown(first)
+            ));
+        }
+        delete_listed(&client, [declared, ensured].concat(), args.yes, validate_only).await?;
     }
     client.delete_owner(request).await?;
     let verb = if validate_only { "would delete" } else { "deleted" };
-    let rest = if args.with_schedules { "its next deploy starts afresh" } else { "its schedules stay" };
+    let rest = if args.with_schedules {
+        "its next deploy creates the schedules that it declares"
+    } else {
+        "its schedules stay"
+    };
     prose(&format!("{verb} {name}; {rest}"));
     args.check.remark("deleted");
     Ok(())
 }
 
 /// The schedules that an owner has declared, and the recurring ones that its processes have set.
-async fn schedules_of(client: &Client, owner: &str) -> Result<Vec<String>, Failure> {
+async fn schedules_of(client: &Client, owner: &str) -> Result<(Vec<String>, Vec<String>), Failure> {
     let (parent, owner) = owner.rsplit_once("/owners/").unwrap_or_default();
-    let is_its = |it: &pb::Schedule| match it.status.as_ref().and_then(|status| status.ownership.as_ref()) {
-        Some(ownership) => ownership.owner == owner,
-        None => {
-            it.labels.get(OWNER_LABEL).is_some_and(|label| label == owner)
-                && !it.timing.as_ref().is_some_and(belfry_schedule::is_one_off)
-        }
+    let is_ensured = |it: &pb::Schedule| {
+        it.labels.get(OWNER_LABEL).is_some_and(|label| label == owner)
+            && !it.timing.as_ref().is_some_and(belfry_schedule::is_one_off)
     };
-    let (mut names, mut pages) = (Vec::new(), schedules(client, parent));
+    let (mut declared, mut ensured, mut pages) = (Vec::new(), Vec::new(), schedules(client, parent));
     while let Some(page) = pages.next().await? {
-        names.extend(page.into_iter().filter(is_its).map(|it| it.name));
+        for schedule in page {
+            match schedule.status.as_ref().and_then(|status| status.ownership.as_ref()) {
+                Some(ownership) if ownership.owner == owner => declared.push(schedule.name),
+                None if is_ensured(&schedule) => ensured.push(schedule.name),
+                Some(_) | None => {}
+            }
+        }
     }
-    Ok(names)
+    Ok((declared, ensured))
 }
 
 /// Prints the result of a declaration, or its plan.
