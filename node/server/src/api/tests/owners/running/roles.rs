@@ -334,7 +334,7 @@ async fn without_pay() -> (Service, Hand, [pb::DeclaredSchedule; 2]) {
 
 #[belfry_limit::test(paused)]
 async fn a_job_that_an_old_process_brings_back_catches_up_and_is_a_cause_until_the_roll_back_ends() {
-    let (service, new, former) = without_pay().await;
+    let (service, new, former) = Box::pin(without_pay()).await;
     let mut old = service.process("again", &former).await;
     sleep(STEADY).await;
     work(&mut old).await;
@@ -354,7 +354,7 @@ async fn a_job_that_an_old_process_brings_back_catches_up_and_is_a_cause_until_t
 
 #[belfry_limit::test(paused)]
 async fn an_old_process_catches_up_on_nothing_after_the_advised_deletion() {
-    let (service, _new, former) = without_pay().await;
+    let (service, _new, former) = Box::pin(without_pay()).await;
     service.await_advice("`belfry schedule delete team/pay --dismiss`").await;
     let request = pb::DeleteScheduleRequest { name: name("pay"), dismiss: true, ..Default::default() };
     service.site.alone.schedules().delete_schedule(request).await.unwrap();
