@@ -123,6 +123,8 @@ struct Choice<'a> {
     /// Schedules that are only read, such as the upstream ones of new definitions.
     linked: Vec<ScheduleId>,
     has_unknown_reach: bool,
+    /// A new definition owes each period.
+    will_owe_each: bool,
     schedules: BTreeSet<ScheduleId>,
     runs: BTreeSet<RunId>,
     objects: BTreeSet<ObjectId>,
@@ -139,6 +141,7 @@ impl<'a> Choice<'a> {
             named: BTreeMap::new(),
             linked: Vec::new(),
             has_unknown_reach: false,
+            will_owe_each: false,
             schedules: BTreeSet::new(),
             runs: BTreeSet::new(),
             objects: BTreeSet::new(),
@@ -239,6 +242,7 @@ impl<'a> Choice<'a> {
     /// Notes the objects and the upstream schedules of a new definition.
     fn name_inputs(&mut self, key: &ScheduleKey, definition: &Definition) {
         self.add_objects(key, definition);
+        self.will_owe_each |= definition.liveness.owes == Owes::Each;
         let upstream = definition.links().iter().filter_map(|link| self.state.beside(key, &link.schedule));
         self.linked.extend(upstream.map(|it| it.id));
     }
@@ -379,7 +383,7 @@ impl<'a> Choice<'a> {
                 // A repair has one row for each period, even if a trigger has taken that row back.
                 let is_repaired = state.open_repair(id).is_some();
                 // A trigger takes a waiting row back if an older instant was merged into it.
-                let owes_each = schedule.definition.liveness.owes == Owes::Each;
+                let owes_each = self.will_owe_each || schedule.definition.liveness.owes == Owes::Each;
                 let read = rows.filter(|((_, series), run)| {
                     matches!(series, Series::Manual | Series::Repeat(_))
                         || (owes_each

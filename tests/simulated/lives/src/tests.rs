@@ -113,6 +113,25 @@ fn lives_with_rare_crossings_of_chains_and_remedies() {
 }
 
 #[test]
+fn lives_with_rare_crossings_of_edits_and_waiting_runs() {
+    let link_to_items_without_instants = 500_000_406;
+    let dismissed_merge_becomes_stale = 500_015_098;
+    let forecast_of_owes_each = 500_015_221;
+    let return_before_a_chore = 500_040_519;
+    let input_at_second_instant = 402_577_523;
+    for seed in [
+        link_to_items_without_instants,
+        dismissed_merge_becomes_stale,
+        forecast_of_owes_each,
+        return_before_a_chore,
+        input_at_second_instant,
+    ] {
+        check(seed..seed + 1);
+        check_drawn(draw::ordinary_acts, seed..seed + 1);
+    }
+}
+
+#[test]
 fn a_life_whose_trigger_passes_a_row_before_an_edit_is_undone() {
     check_drawn(draw::ordinary_acts, 70_057_335..70_057_336);
 }

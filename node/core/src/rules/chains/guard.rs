@@ -152,6 +152,7 @@ impl Guard<'_> {
         // No run will ever cover an instant that has no item.
         let is_asked_for =
             run.is_forced() || (matches!(run.trigger, Trigger::Backfill(_)) && !self.state.is_repair(run));
+        let newest = if self.state.counts_idle_items() { newest } else { own_input.end };
         let is_awaited = newest > group.created_at.max(self.state.own_start(run)) && !is_asked_for;
         let is_excused = is_awaited && !self.has_begun(run);
         decided.unwrap_or(own.and(if is_excused { Err(Reason::AfterExcused) } else { Ok(None) }))

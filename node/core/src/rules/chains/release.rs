@@ -212,9 +212,15 @@ impl Step<'_> {
             let next = state.next_instant(other);
             let oldest = OnceCell::new();
             for run in rows.iter().map(|run| &state.runs[run]).filter(|run| run.is_guarded()) {
-                let is_noted = schedule.awaited(run.id, other.id).is_some();
+                let noted = schedule.awaited(run.id, other.id);
+                let is_noted = noted.is_some();
                 let is_behind = next.is_some_and(|next| next <= run.nominal_at);
-                if !is_noted && !is_behind {
+                // A retired schedule may have returned and caught up while this judgement waited as a chore.
+                let has_caught_up = noted < Some(other.handed_until)
+                    && other.handed_until <= run.nominal_at
+                    && other.rare().ownership.is_some()
+                    && !state.overlooks_hidden_instants();
+                if (!is_noted || has_caught_up) && !is_behind {
                     notes.push(((run.id, other.id), state.newest_instant(other, run.nominal_at, &oldest)));
                 } else if is_noted && is_behind && !state.overlooks_hidden_instants() {
                     // A retired schedule has returned, and catches up (OWNER-3).

@@ -176,11 +176,16 @@ impl Life {
                 .active_runs(schedule.id)
                 .any(|run| state.is_stranded(run) && schedule.has_open_doubt(run.window()))
         };
-        // A merged run is marked stale as a whole, also if some of its periods have had a run of their own since.
+        // A merged run is marked stale as a whole, also if some of its periods have had a run of their own since, or were dismissed.
         let is_stale_as_one = |schedule: &Schedule| {
             let mut doubts = schedule.coverage().into_iter().flat_map(|it| it.doubts.values());
+            let is_dismissed = |run: &Run| {
+                let periods = state.periods_alone(schedule.id);
+                run.merged_count > 0 && periods.spans(run.window()).any(|it| it.kind == PeriodKind::Dismissed)
+            };
             schedule.definition.chain.is_some()
-                && doubts.any(|it| it.is_open && matches!(it.sign, WorkSign::Merged(_)))
+                && (doubts.any(|it| it.is_open && matches!(it.sign, WorkSign::Merged(_)))
+                    || state.rows(schedule.id).any(is_dismissed))
         };
         // A repair has one row for each period. If a trigger has taken that back, only the next repair runs the period.
         let has_lost_row = |schedule: &Schedule| {

@@ -81,6 +81,8 @@ struct Period {
     effects: Vec<Effect>,
     /// The place of the last attempt that had its effect, or found by its key that it was done.
     last_order: u32,
+    /// The same for a second instant, which an edit has moved into the period.
+    second_order: u32,
     is_due: bool,
     /// It is an instant that a whole list has had. Only the items have its work.
     is_of_group: bool,
@@ -274,6 +276,10 @@ impl Effects {
         for at in &instants {
             self.period(name, *at).last_order = self.count;
         }
+        // The window of a second instant has no whole period. It reads the input of that instant, which may be the period's only one.
+        if is_moved(run.window()) {
+            self.period(name, second(run.nominal_at) / PERIOD * PERIOD).second_order = self.count;
+        }
         if has_key && !self.keys.insert((name.clone(), key.to_owned())) {
             return Ok(());
         }
@@ -353,9 +359,11 @@ impl Effects {
                 return breach(kind, format!("period {at} of {name}"));
             }
             for (upstream, input) in self.inputs(name, *at) {
-                if own.job == Job::Window
-                    && input.effects.first().is_some_and(|first| first.order > period.last_order)
-                {
+                let is_late = |first: &Effect| {
+                    let was_read = self.moved.contains_key(&first.run) && first.order < period.second_order;
+                    first.order > period.last_order && !was_read
+                };
+                if own.job == Job::Window && input.effects.first().is_some_and(is_late) {
                     return breach(
                         "EFFECT-5: a period has passed a link before its input",
                         format!("period {at} of {name}, after {upstream}"),
