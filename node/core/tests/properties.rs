@@ -393,6 +393,9 @@ fn planned(state: &State, mut declare: Box<Declare>, now: UnixMillis) -> Action 
         let mut role = Role { digest: declare.set.version, ..Role::default() };
         let definitions = declare.set.members.iter().map(|it| &it.definition);
         role.add_handlers(definitions.map(|it| (it.pool.as_str().into(), it.target.handler.as_str().into())));
+        if declare.set.version.is_multiple_of(2) {
+            role.members.clone_from(&declare.set.members);
+        }
         declare.terms.roles = vec![role];
     }
     if declare.terms.origin == Origin::Switch && !has_role {

@@ -78,6 +78,12 @@ fn in_words(state: &State, schedule: &Schedule, sign: WorkSign) -> String {
     match sign {
         WorkSign::Unanswered => "its attempt left no sure result".to_owned(),
         WorkSign::Killed => "its attempt was killed".to_owned(),
+        WorkSign::Retired(at) => {
+            format!(
+                "no process declared it until {}, so a release may have moved its work elsewhere. It runs unasked once a version with it comes into force",
+                time(at)
+            )
+        }
         WorkSign::Merged(at) => {
             format!("the run of {} covered it, which counts only if the job reads its window", time(at))
         }

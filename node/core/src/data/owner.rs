@@ -40,6 +40,9 @@ pub const FORMER_NAMES_MAX: usize = 32;
 /// Time for which a retired schedule or item is kept at least, so that a roll-back finds it.
 pub const RETIRED_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 
+/// Time that a rollout takes at most. A careful one takes hours.
+pub const ROLLOUT_MAX: Duration = Duration::from_secs(24 * 3600);
+
 /// A service that declares schedules.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Owner {
@@ -327,6 +330,11 @@ impl Declare {
     /// The key of a member from now on.
     pub(crate) fn key_of(&self, put: &Put) -> ScheduleKey {
         ScheduleKey::new(self.owner.namespace.clone(), put.name.clone())
+    }
+
+    /// Reports whether a role adds a member to the set.
+    pub(crate) fn is_of_role(&self, put: &Put) -> bool {
+        self.terms.roles.iter().flat_map(|role| &role.members).any(|member| member.name == put.name)
     }
 
     /// The members that have a stored schedule.

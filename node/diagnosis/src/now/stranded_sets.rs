@@ -3,14 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use belfry_core::owner::{Ignored, Member, Owner, is_off};
+use belfry_core::owner::{Ignored, Member, Owner, ROLLOUT_MAX, is_off};
 use belfry_core::{ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
 use crate::{names, steps};
-
-/// Time for which the executors of two sets may run side by side. A careful rollout takes hours.
-const MIXED_FOR: Duration = Duration::from_secs(24 * 3600);
 
 /// Time for which executors may declare another set than the one that a command has put in force. A deploy should follow soon.
 const HELD_FOR: Duration = Duration::from_secs(10 * 60);
@@ -147,7 +144,7 @@ impl StrandedSet {
         match in_force.first() {
             Some(own) => {
                 let since = own.since.max(other.since);
-                (now.since(since) >= MIXED_FOR).then(|| stranded(SetTrouble::Mixed, since, kept))
+                (now.since(since) >= ROLLOUT_MAX).then(|| stranded(SetTrouble::Mixed, since, kept))
             }
             None => (!owner.follows_executors() && now.since(other.since) >= HELD_FOR)
                 .then(|| stranded(SetTrouble::Held, other.since, kept)),
@@ -174,7 +171,7 @@ impl StrandedSet {
                 format!("The schedules of {owner} have followed its executors: {warnings}")
             }
             SetTrouble::Gone(names) => format!(
-                "No process of {owner} declares {} any more, so that work has stopped. It catches up if one does again",
+                "No process of {owner} declares {} any more, so that work has stopped. It goes on if one does again",
                 crate::items::listed(names.iter().map(String::as_str))
             ),
             SetTrouble::Overruled(key) => format!(
@@ -214,7 +211,7 @@ impl StrandedSet {
             }
             SetTrouble::Warned(_) => vec![look],
             SetTrouble::Gone(ref names) => vec![steps::advice(
-                "Start its processes if they are down. Only if the job is removed, or runs elsewhere now, delete it, so that no old process catches up on this time",
+                "Start its processes if they are down. Only if the job is removed, or runs elsewhere now, delete it, so that no roll-back catches up on this time",
                 format!("belfry schedule delete {} --dismiss", names.join(" ")),
             )],
             SetTrouble::Overruled(_) => vec![

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::dispatch::{
     Class, Dispatch, Extras, Ledger, NamespaceLimits, Need, PoolLimits, Priority, Rate, ReadyRun,
 };
+use super::first_offers::FirstOffers;
 use super::grants::Offered;
 use super::rolling::Rolling;
 use crate::freeze::Freeze;
@@ -46,6 +47,7 @@ pub fn is_recovery(run: &Run) -> bool {
 pub(super) struct Needs {
     known: HashMap<(String, String), Need>,
     no_extras: Arc<Extras>,
+    first_offers: FirstOffers,
     /// The definition that was asked for last, and its need. Schedules that are due
     /// together often share one definition.
     last: Option<(Arc<Definition>, Need)>,
@@ -241,10 +243,15 @@ pub(super) fn ready_run(state: &State, now: UnixMillis, id: RunId, needs: &mut N
         Trigger::Backfill(_) | Trigger::Resume | Trigger::Repeat => Class::Backfill,
     };
     let next_try_at = state.blocked(id).map(|blocked| blocked.next_try_at);
-    let wait = run.not_before().max(next_try_at.unwrap_or_default()).since(now);
+    let need = needs.of_run(state, run, definition, schedule);
+    let awaited_until = match need.extras.claim {
+        Some(_) => None,
+        None => needs.first_offers.awaited_until(state, schedule, definition),
+    };
+    let wait = run.not_before().max(next_try_at.max(awaited_until).unwrap_or_default()).since(now);
     Some(ReadyRun {
         id,
-        need: needs.of_run(state, run, definition, schedule),
+        need,
         namespace: schedule.key.namespace.clone(),
         class,
         priority: Priority::new(definition.priority.get()).unwrap_or_default(),

@@ -27,6 +27,7 @@ mod endings;
 mod expiry;
 #[cfg(test)]
 mod fairness;
+mod first_offers;
 mod frozen;
 mod grants;
 mod hello;

@@ -34,7 +34,7 @@ pub enum WorkSign {
     /// The result of an attempt was lost, or came from a proxy.
     #[default]
     Unanswered,
-    /// An attempt did not choose to fail. Feature level 10, like the next three.
+    /// An attempt did not choose to fail. Feature level 10, like the next four.
     Killed,
     /// The trigger with this nominal time ran while the window was owed.
     Triggered(UnixMillis),
@@ -42,6 +42,8 @@ pub enum WorkSign {
     Merged(UnixMillis),
     /// An edit has given the same day or hour a further instant, at this time.
     Moved(UnixMillis),
+    /// The schedule was retired until this time, and its work may have moved elsewhere (OWNER-9).
+    Retired(UnixMillis),
 }
 
 impl WorkSign {
@@ -49,7 +51,7 @@ impl WorkSign {
     pub fn other_run(self) -> Option<UnixMillis> {
         match self {
             Self::Unanswered | Self::Killed => None,
-            Self::Triggered(at) | Self::Merged(at) | Self::Moved(at) => Some(at),
+            Self::Triggered(at) | Self::Merged(at) | Self::Moved(at) | Self::Retired(at) => Some(at),
         }
     }
 
@@ -61,6 +63,7 @@ impl WorkSign {
             Self::Triggered(at) => (2, at.0),
             Self::Merged(at) => (3, at.0),
             Self::Moved(at) => (4, at.0),
+            Self::Retired(at) => (5, at.0),
         }
     }
 
@@ -72,6 +75,7 @@ impl WorkSign {
             Self::Triggered(UnixMillis(at)),
             Self::Merged(UnixMillis(at)),
             Self::Moved(UnixMillis(at)),
+            Self::Retired(UnixMillis(at)),
         ];
         all.into_iter().find(|sign| sign.to_numbers().0 == number)
     }
@@ -167,6 +171,12 @@ impl Coverage {
 }
 
 impl Schedule {
+    /// The windows that are in doubt because the schedule was retired (OWNER-9).
+    pub fn doubted_gaps(&self) -> impl Iterator<Item = Window> {
+        let doubts = self.coverage().into_iter().flat_map(|coverage| &coverage.doubts);
+        doubts.filter(|(_, it)| it.is_open && matches!(it.sign, WorkSign::Retired(_))).map(|(gap, _)| *gap)
+    }
+
     /// The parts of a window that have no open doubt (DOUBT-1).
     pub(crate) fn beyond_doubt(&self, window: Window) -> Vec<Window> {
         let mut parts = vec![window];

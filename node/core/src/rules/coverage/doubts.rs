@@ -62,6 +62,12 @@ impl State {
         }
     }
 
+    /// Ends the doubts of OWNER-9 about a window.
+    pub(crate) fn end_gap_doubts(&mut self, id: ScheduleId, window: Window) {
+        let is_of_gap = |doubt: &Doubt| matches!(doubt.sign, WorkSign::Retired(_));
+        self.change_coverage(id, |coverage| coverage.answer_doubts(window, is_of_gap));
+    }
+
     /// Notes that another run may have done the work of some windows.
     pub(crate) fn note_sign(&mut self, id: ScheduleId, windows: &[Window], sign: WorkSign) {
         self.change_coverage(id, |coverage| windows.iter().for_each(|it| coverage.add_sign(*it, sign)));

@@ -226,6 +226,7 @@ impl State {
         } else if schedule.pause.as_ref().is_some_and(|pause| pause.covers(nominal_at)) {
             Some(Reason::Paused)
         } else if schedule.rare().left_out_until.is_some_and(|until| nominal_at <= until)
+            || schedule.doubted_gaps().any(|gap| gap.has(nominal_at))
             || self.triggered_since(schedule, nominal_at).is_some()
         {
             // A downstream schedule gets the left-out instants as rows that wait, unless a trigger may have done them.

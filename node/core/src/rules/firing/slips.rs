@@ -131,7 +131,7 @@ impl Step<'_> {
         self.restart_timing(id, None, Schedule::UNTIMED);
     }
 
-    /// Upholds SLIP-2 and SIGN-2 for an instant that has just got its row, and forgets a slip that is over.
+    /// Upholds SLIP-2, SIGN-2 and OWNER-9 for an instant that has just got its row, and forgets a slip that is over.
     pub(super) fn follow_slip(&mut self, id: ScheduleId, window: Window) {
         let schedule = &self.state.slots[&id].schedule;
         if !counts_runs(schedule) && !schedule.has_rare() {
@@ -143,6 +143,7 @@ impl Step<'_> {
             self.state.note_sign(id, &[window], WorkSign::Triggered(at));
         }
         self.weigh_newly_owed(id, window.end);
+        self.leave_gap(id, window);
         let schedule = &self.state.slots[&id].schedule;
         let rare = schedule.rare();
         if rare.doubles_next {
@@ -155,6 +156,16 @@ impl Step<'_> {
             .is_some_and(|until| schedule.next_fire_at.is_none_or(|next| next > until))
         {
             self.forget_slip(id);
+        }
+    }
+
+    /// Takes the period of the first instant after a return out of the doubt, because no other scheduler has had that instant.
+    fn leave_gap(&mut self, id: ScheduleId, period: Window) {
+        let schedule = &self.state.slots[&id].schedule;
+        if schedule.doubted_gaps().any(|gap| period.start < gap.end && gap.end < period.end)
+            && !schedule.doubted_gaps().any(|gap| gap.has(period.end))
+        {
+            self.state.end_gap_doubts(id, period);
         }
     }
 

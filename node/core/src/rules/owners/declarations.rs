@@ -57,6 +57,7 @@ impl Step<'_> {
         stand_ins.into_iter().for_each(|(id, stand_in)| self.pass_over_replaced(id, stand_in));
         // A schedule that returns is behind, and its downstream schedules could take no edit from then on.
         for (id, put) in declare.stored() {
+            self.weigh_gap(declare, id, put);
             if self.state.slots[&id].schedule.is_retired() {
                 self.end_retirement(id, put.retime, put.calendars);
             } else if !is_off(&put.definition) {

@@ -4,6 +4,7 @@
 
 mod claims;
 mod declarations;
+mod gaps;
 mod renames;
 mod retirement;
 mod set_checks;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::definition::MisfirePolicy;
 use belfry_core::owner::Declare;
-use belfry_core::repair::{Plan, Request, Windows};
+use belfry_core::repair::{Plan, Request, Windows, joined};
 use belfry_core::{Action, ScheduleId, ScheduleKey, State, UnixMillis};
 
 use super::VersionRequest;
@@ -23,7 +23,9 @@ pub(super) fn withdrawn(state: &State, declare: &Declare) -> Withdrawn {
     });
     let stored = may_run_late.filter_map(|put| state.schedule(put.current?.0));
     let all = stored.flat_map(|it| state.items_under(it).chain([it]));
-    all.filter(|it| !it.withdrawn().is_empty()).map(|it| (it.id, it.withdrawn().to_vec())).collect()
+    // The repair leaves out a gap that stays in doubt (OWNER-9).
+    let time = all.map(|it| (it.id, joined(it.withdrawn().iter().copied().chain(it.doubted_gaps()))));
+    time.filter(|(_, windows)| !windows.is_empty()).collect()
 }
 
 impl Api {

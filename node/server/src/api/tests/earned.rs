@@ -281,7 +281,7 @@ async fn a_timing_that_returns_owes_the_instants_in_between() {
     pass(&desk.alone, 3 * MINUTE).await;
     let notes = desk.edit(|it| it.timing = every(MINUTE, Duration::ZERO)).await;
     assert_has(&notes, "That work is owed until you repair or dismiss it");
-    assert_has(&desk.attention().await.concerns[0].text, "an edit had left its instant out");
+    assert_has(&desk.attention().await.concerns[0].text, "a release had left its instant out");
     assert_eq!(desk.repair(pb::RepairRequest::default()).await.summary, "Plan: 3 owed periods, 3 runs.");
     for _ in 0..3 {
         desk.succeed().await;

@@ -1,4 +1,4 @@
-//! A service whose executors declare its schedules. It is rolled out and back, and some releases crash. Nobody gives a command.
+//! A service whose executors declare its schedules. It is rolled out and back, and some releases crash. A person only answers the doubts of OWNER-9.
 //!
 //! - Checks RUNNING-2: no switch replaces a set whose executor has been connected all the time.
 //! - Checks RUNNING-4, OWNER-7 and OWNER-8: a web role and another service have the handler `tick`, too. They neither stop the
@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use belfry_core::coverage::Window;
-use belfry_core::{ScheduleKey, UnixMillis};
+use belfry_core::{ScheduleKey, State, UnixMillis};
 use belfry_sdk::executor::{Event, Executor, Observer, Outcome, RunContext};
 use belfry_sdk::{Client, Misfire, OnUnknown, Overlap, Owes, Schedule, pb};
 use tokio::task::JoinHandle;
@@ -151,6 +151,7 @@ pub(super) async fn deploy(chance: Chance, nodes: u64, client: Client, record: R
         if Instant::now() > give_up_at {
             return service.record.violation("OWNER-6", open);
         }
+        service.repair_gaps(&client).await;
         service.watch(Duration::from_secs(1)).await;
     }
     service.check_once();
@@ -291,12 +292,34 @@ impl Service {
         }
     }
 
+    fn read_newest<T>(&self, read: impl FnOnce(&State) -> Option<T>) -> Option<T> {
+        let record = self.record.lock();
+        record.replicas.values().find(|it| it.read_at(|at, _| at.index == record.newest_index))?.read(read)
+    }
+
+    /// Runs the periods that were left out while a role was away. No work has moved elsewhere.
+    async fn repair_gaps(&self, client: &Client) {
+        let with_gaps = self.read_newest(|state| {
+            let owned = state.owned_by(&ScheduleKey::new("shop", "shop"));
+            let doubted = owned.filter(|it| it.doubted_gaps().next().is_some());
+            Some(doubted.map(|it| it.key.name.to_string()).collect::<Vec<_>>())
+        });
+        let Some(schedules) = with_gaps.filter(|names| !names.is_empty()) else { return };
+        let request = pb::RepairRequest {
+            parent: "namespaces/shop".to_owned(),
+            schedules,
+            possibly_done: true,
+            reason: "the role was down".to_owned(),
+            ..Default::default()
+        };
+        if client.repair(request).await.is_ok_and(|it| it.has_work) {
+            self.record.count("gap_repaired");
+        }
+    }
+
     /// The release in force by the newest state, and whether a switch has put it there. It has none while `tick` is retired.
     fn read_in_force(&self) -> Option<Option<(u64, bool)>> {
-        let record = self.record.lock();
-        let newest =
-            record.replicas.values().find(|it| it.read_at(|at, _| at.index == record.newest_index))?;
-        newest.read(|state| {
+        self.read_newest(|state| {
             let owner = state.owner(&ScheduleKey::new("shop", "shop"))?;
             let is_switched = owner.standing.switched_from.is_some();
             Some(owner.member("tick").map(|it| (release_in(&it.definition.target.payload), is_switched)))

@@ -65,11 +65,14 @@ async fn owner_8_a_job_behind_a_flag_waits_for_its_role_and_returns_with_it() {
     let service = Service::empty().await;
     let mut on = [yearly("warm"), paying("pay", "")];
     on[1].schedule.as_mut().unwrap().liveness.as_mut().unwrap().set_owes(pb::Owes::Each);
-    let worker = service.process("on", &on).await;
+    let mut worker = service.process("on", &on).await;
     let mut off = service.dial(pb::Hello { handlers: vec!["pay".into()], ..hello("off", &on[..1]) }).await;
     sleep(STEADY).await;
-    drop(worker);
     service.site.at(0, 2, 0).await;
+    work(&mut worker).await;
+    // The last release is over a day old, so this is an outage (OWNER-9).
+    drop(worker);
+    service.site.at(1, 2, 0).await;
     assert!(gets_nothing(&mut off).await && !service.is_retired("pay").await);
     sleep(MINUTE).await;
     assert!(gets_nothing(&mut off).await && service.is_retired("pay").await);
@@ -185,6 +188,38 @@ async fn owner_7_runs_wait_for_their_own_service_unless_it_declares_for_others()
     let concern = until(async || service.concerns().await.pop()).await;
     assert!(concern.text.contains("for an executor of team/billing with mail"), "{concern:?}");
     assert_eq!(work(&mut service.dial(mailer()).await).await, "own");
+    service.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn owner_7_a_first_reminder_waits_for_its_process_to_connect() {
+    let service = Service::empty().await;
+    let handlers = vec!["mail".into(), "scan".into()];
+    let mut store =
+        service.dial(pb::Hello { handlers, declaration: Default::default(), ..hello("store", &[]) }).await;
+    let remind = async |id: &'static str, handler: &str| {
+        let rule = pb::rule::Rule::AtTime(belfry_schedule::timestamp(1000));
+        let mut schedule = pb::Schedule { name: name(id), ..paying(handler, id).schedule.unwrap() };
+        schedule.timing.as_mut().unwrap().include = vec![pb::Rule { rule: Some(rule) }];
+        let request = pb::UpdateScheduleRequest {
+            schedule: Some(schedule),
+            allow_missing: true,
+            allow_past: true,
+            caller_owner: "billing".into(),
+            ..Default::default()
+        };
+        service.site.alone.schedules().update_schedule(request).await.unwrap();
+    };
+    remind("own", "mail").await;
+    remind("for-others", "scan").await;
+    assert!(gets_nothing(&mut store).await);
+    let mut mailer = service.dial(pb::Hello { handlers: vec!["mail".into()], ..hello("mailer", &[]) }).await;
+    assert_eq!(work(&mut mailer).await, "own");
+    assert_eq!(work(&mut store).await, "for-others");
+
+    service.site.at(0, 1, 0).await;
+    remind("next", "scan").await;
+    assert!(!gets_nothing(&mut store).await);
     service.stop().await;
 }
 
@@ -333,10 +368,13 @@ async fn without_pay() -> (Service, Hand, [pb::DeclaredSchedule; 2]) {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_job_that_an_old_process_brings_back_catches_up_and_is_a_cause_until_the_roll_back_ends() {
+async fn owner_9_a_job_that_an_old_process_brings_back_catches_up_only_once_the_roll_back_ends() {
     let (service, new, former) = Box::pin(without_pay()).await;
     let mut old = service.process("again", &former).await;
     sleep(STEADY).await;
+    assert!(gets_nothing(&mut old).await);
+    assert_eq!(service.get("pay").await.status.unwrap().owed_count, 3);
+    service.site.at(3, 2, 0).await;
     work(&mut old).await;
     assert!(service.stranded().await.unwrap().text.contains("pay: runs again"));
     let to_channels = service.site.alone.replica().read(|state| {
@@ -347,7 +385,12 @@ async fn a_job_that_an_old_process_brings_back_catches_up_and_is_a_cause_until_t
     });
     assert!(to_channels.unwrap().1.ends_with("stop that process"));
     drop(new);
-    sleep(2 * MINUTE).await;
+    sleep(MINUTE).await;
+    for _day in 0..3 {
+        work(&mut old).await;
+    }
+    assert!(gets_nothing(&mut old).await);
+    assert_eq!(service.get("pay").await.status.unwrap().owed_count, 0);
     assert_eq!(service.stranded().await, None);
     service.stop().await;
 }
