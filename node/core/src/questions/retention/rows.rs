@@ -168,6 +168,17 @@ fn may_go(state: &State, run: &Run) -> bool {
         && !state.awaits_verdict(run)
         && !state.is_answer(Subject::Run(run.id))
         && !makes_up_for_last_failure(state, run)
+        && !keeps_awaited_item(state, run)
+}
+
+/// Reports whether a run is the newest of a deleted item whose work a downstream run needs. An item goes with its last row.
+fn keeps_awaited_item(state: &State, run: &Run) -> bool {
+    state.schedule(run.schedule).is_some_and(|item| {
+        item.is_deleted()
+            && item.item().is_some()
+            && is_among_newest(state, run, 1)
+            && state.is_awaited_after_deletion(item)
+    })
 }
 
 /// Reports whether a run has done the work of a trigger, and another run for that trigger is the last failure.

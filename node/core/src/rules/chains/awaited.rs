@@ -11,7 +11,9 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::data::chain::When;
 use crate::data::coverage::{Stretch, Window};
+use crate::data::definition::Owes;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
+use crate::data::repair::{joined, touches};
 use crate::data::run::{Reason, Run, RunState, Trigger};
 use crate::data::schedule::Schedule;
 use crate::rules::State;
@@ -35,6 +37,8 @@ struct Needs {
     owed_instants: BTreeSet<UnixMillis>,
     /// The runs that a guard holds, in the schedules that take their instants from this one.
     held: BTreeSet<RunId>,
+    /// The time that those with `Owes::Each` may still run. It is read only for a schedule with deleted items.
+    unfinished: Vec<Window>,
 }
 
 /// The needs that readers have asked for since the last command, by upstream schedule.
@@ -67,10 +71,7 @@ impl State {
         if !self.is_named(named) {
             return BTreeSet::new();
         }
-        let Needs { mut awaited, owed_instants, held } = match &self.chains.needs {
-            Some(cache) => cache.get_or_read(named, || self.needs_after(named)),
-            None => self.needs_after(named),
-        };
+        let Needs { mut awaited, owed_instants, held, .. } = self.cached_needs(named);
         let held =
             held.into_iter().map(|run| &self.runs[&run]).filter(|run| lacks_doubted_input(run, upstream));
         awaited.extend(held.map(|run| Window::new(just_before(run.nominal_at), run.nominal_at)));
@@ -81,6 +82,36 @@ impl State {
             awaited.insert(Window::new(just_before(newest), newest));
         }
         awaited
+    }
+
+    /// Reports whether a guard may still ask what a deleted item has done. Without that item, the guard would excuse the period.
+    pub(crate) fn is_awaited_after_deletion(&self, item: &Schedule) -> bool {
+        let group = self.id_named(&item.key.declared());
+        let life = Window::new(item.created_at, item.handed_until);
+        group.is_some_and(|id| self.is_named(id) && touches(&self.cached_needs(id).unfinished, life))
+    }
+
+    fn cached_needs(&self, named: ScheduleId) -> Needs {
+        match &self.chains.needs {
+            Some(cache) => cache.get_or_read(named, || self.needs_after(named)),
+            None => self.needs_after(named),
+        }
+    }
+
+    fn unfinished_after(&self, named: ScheduleId) -> Vec<Window> {
+        if self.removed_items_of(&self.slots[&named].schedule.key).next().is_none() {
+            return Vec::new();
+        }
+        let strict = self.needing_work_of(named).filter(|it| it.definition.liveness.owes == Owes::Each);
+        joined(strict.flat_map(|it| self.with_items(it)).flat_map(|schedule| {
+            let may_run = |it: &&Stretch| {
+                let is_in_pause = schedule.pause.as_ref().is_some_and(|pause| pause.covers(it.end));
+                it.kind.is_owed() || is_in_pause
+            };
+            let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
+            let open = self.active_runs(schedule.id).chain(self.unknown_runs(schedule.id));
+            stored.filter(may_run).map(Stretch::window).chain(open.map(Run::window))
+        }))
     }
 
     fn needs_after(&self, named: ScheduleId) -> Needs {
@@ -128,7 +159,7 @@ impl State {
         let is_held = |run: &&Run| matches!(run.state, RunState::Due { held: Some(Reason::After), .. });
         let held =
             runs.filter(is_held).filter(|run| run.is_guarded()).map(|run| run.id).take(HELD_MAX).collect();
-        Needs { awaited, owed_instants, held }
+        Needs { awaited, owed_instants, held, unfinished: self.unfinished_after(named) }
     }
 
     /// Lets readers cache their answers, until the next command.
