@@ -493,7 +493,9 @@ impl Look<'_> {
 
     fn add_triggers(&self, entry: &mut Entry, doubted: &mut Vec<Tally>) {
         let settled = self.state.unknown_runs(self.schedule.id).filter(|run| self.is_called_undone(run));
-        for run in settled.chain(self.state.failed_trigger_after(self.schedule, &self.request.verdicts)) {
+        let failed = self.state.failed_trigger_after(self.schedule, &self.request.verdicts);
+        let failed = failed.map(|run| self.state.last_try(run)).filter(|run| !run.state.is_unknown());
+        for run in settled.chain(failed) {
             if !run.window().is_empty() || !self.concerns(run.window()) || self.state.is_trial(run) {
                 continue;
             }

@@ -43,7 +43,10 @@ impl Step<'_> {
     /// Adds the listed items, as if each had been there from the start.
     fn split_into_items(&mut self, id: ScheduleId) {
         let group = self.state.slots[&id].schedule.clone();
-        let Some(each) = group.definition.each.as_ref().filter(|each| !each.items.is_empty()) else { return };
+        let Some(each) = &group.definition.each else { return };
+        if each.items.is_empty() && self.state.counts_idle_items() {
+            return;
+        }
         let inherited = group.coverage().cloned().unwrap_or_default();
         for name in &each.items {
             self.add_item(id, name);
@@ -51,7 +54,9 @@ impl Step<'_> {
             self.state.set_coverage(item, inherited.clone());
             self.state.backdate(item, &group);
         }
-        self.state.set_coverage(id, Coverage::default());
+        if !each.items.is_empty() {
+            self.state.set_coverage(id, Coverage::default());
+        }
         self.schedule_mut(id);
         self.state.clear_failures(id);
     }

@@ -533,13 +533,18 @@ impl State {
 
     /// Reports whether a trigger has ended without success, and no repeat has taken its work up since.
     fn is_unanswered(&self, run: &Run) -> bool {
-        let has_failed_since =
-            |other: &Run| other.id > run.id && failed_at(other).is_some() && other.window().is_empty();
         run.window().is_empty()
             && self.state_of_window(run).is_none()
-            && !self.repeats_at(run.schedule, run.nominal_at).any(has_failed_since)
+            && self.last_try(run).id == run.id
             && self.undoing(run.schedule, run.window()).is_none()
             && self.waiting_triggers(run.schedule) < MANUAL_WAITING_MAX
+    }
+
+    /// The newest repeat of a trigger that has failed, or else that trigger. A lost one may report its failure after its repeat.
+    pub(crate) fn last_try<'a>(&'a self, run: &'a Run) -> &'a Run {
+        let has_failed_since =
+            |other: &&Run| other.id > run.id && failed_at(other).is_some() && other.window().is_empty();
+        self.repeats_at(run.schedule, run.nominal_at).rfind(has_failed_since).unwrap_or(run)
     }
 
     // ---- readers
