@@ -6,7 +6,7 @@ use std::cell::Cell;
 
 use crate::data::backfill::Backfill;
 use crate::data::chain::{Judgement, Obstacle, Ruling, Wait, When};
-use crate::data::coverage::{Coverage, PeriodKind, Periods, Window};
+use crate::data::coverage::{Coverage, PeriodKind, Periods, Window, WorkSign};
 use crate::data::feature::Feature;
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Reason, Run, RunState, Trigger};
@@ -250,6 +250,9 @@ impl Guard<'_> {
             {
                 wait(newest, Obstacle::Owed { is_lenient, presses: true })
             }
+            Ruling::Go if named.when == When::Failed && !run.is_forced() && may_be_made_up(named, input) => {
+                wait(newest, Obstacle::Owed { is_lenient, presses: true })
+            }
             Ruling::Go => Ok(None),
             Ruling::Excused if self.has_begun(run) => Ok(None),
             Ruling::NotNeeded if self.has_begun(run) && is_dismissed() => Ok(None),
@@ -289,6 +292,18 @@ pub(super) fn lacks_doubted_input(run: &Run, upstream: &Schedule) -> bool {
     let at = run.nominal_at;
     let is_owed = |it: &Coverage| it.stretch_at(at).is_some_and(|stretch| stretch.kind.is_failed_or_missed());
     !run.is_remedy() && upstream.coverage().is_some_and(|it| it.doubts_at(at) && is_owed(it))
+}
+
+/// Reports whether another run may have done the work of each failure in some time.
+///
+/// `load` fails at 02:00, and a person triggers it at 02:05 while `undo` still waits. That run would take the trigger's work back.
+fn may_be_made_up(named: &Named<'_>, input: Window) -> bool {
+    let mut failures = named.periods.spans(input).filter(|span| span.kind == PeriodKind::Failed).peekable();
+    let is_doubted = |failed: Window| match named.schedule.doubted_parts(failed)[..] {
+        [(part, WorkSign::Triggered(_) | WorkSign::Merged(_))] => part == failed,
+        _ => false,
+    };
+    failures.peek().is_some() && failures.all(|span| is_doubted(span.window()))
 }
 
 impl State {
