@@ -119,16 +119,55 @@ fn lives_with_rare_crossings_of_edits_and_waiting_runs() {
     let forecast_of_owes_each = 500_015_221;
     let return_before_a_chore = 500_040_519;
     let input_at_second_instant = 402_577_523;
-    for seed in [
+    check_both(&[
         link_to_items_without_instants,
         dismissed_merge_becomes_stale,
         forecast_of_owes_each,
         return_before_a_chore,
         input_at_second_instant,
-    ] {
-        check(seed..seed + 1);
-        check_drawn(draw::ordinary_acts, seed..seed + 1);
+    ]);
+}
+
+fn check_both(seeds: &[u64]) {
+    for seed in seeds {
+        check(*seed..seed + 1);
+        check_drawn(draw::ordinary_acts, *seed..seed + 1);
     }
+}
+
+#[test]
+fn a_life_that_prunes_a_deleted_item_before_the_repair_downstream() {
+    check_both(&[500_451_234]);
+}
+
+#[test]
+fn lives_whose_lost_trigger_fails_after_its_repeat() {
+    check_both(&[500_085_489, 500_092_945, 500_481_688]);
+}
+
+#[test]
+fn a_life_whose_failed_trigger_meets_an_empty_list() {
+    check_both(&[500_115_199]);
+}
+
+#[test]
+fn a_life_whose_clean_up_waits_while_a_trigger_does_the_work() {
+    check_both(&[500_286_914]);
+}
+
+#[test]
+fn lives_whose_stale_plan_has_upstream_work_that_a_link_refuses() {
+    check_both(&[500_291_450, 500_391_397]);
+}
+
+#[test]
+fn lives_in_which_a_paused_item_returns() {
+    check_both(&[500_260_843, 500_400_815, 500_262_833]);
+}
+
+#[test]
+fn a_life_whose_input_is_the_work_of_a_deleted_namesake() {
+    check_both(&[500_470_315]);
 }
 
 #[test]

@@ -64,13 +64,15 @@ impl Life {
         let is_wanted =
             |it: &&belfry_core::Schedule| !it.is_group() && item.is_none_or(|item| it.item() == Some(item));
         let all = self.state().items_under(declared).chain([declared]).filter(is_wanted);
-        for name in all.map(|it| it.key.name.clone()).collect::<Vec<_>>() {
+        for (name, pause) in all.map(|it| (it.key.name.clone(), it.pause.clone())).collect::<Vec<_>>() {
             for at in instants_in(gap) {
                 // A mistake upstream may have taken the instant from the whole list.
                 if let Some(is_paused) =
                     item.map_or(Some(false), |_| self.effects().pause_of_group(&group, at))
                 {
-                    self.effects().instant(&name, at, is_paused);
+                    let has_own_pause =
+                        pause.as_ref().is_some_and(|it| it.covers(UnixMillis(at as i64 * 1000)));
+                    self.effects().instant(&name, at, is_paused || (item.is_some() && has_own_pause));
                 }
             }
         }

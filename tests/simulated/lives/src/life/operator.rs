@@ -96,7 +96,14 @@ impl Life {
                 }
             }
         }
-        lines.iter().try_for_each(|line| self.say(line).map(drop))
+        for line in &lines {
+            // A host that has just returned lacks its rows, and the refusal says to try again.
+            if !self.say(line)? && self.state().outdated().next().is_some() {
+                self.lead();
+                self.say(line)?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn is_calm(&self, dawn: u64) -> bool {

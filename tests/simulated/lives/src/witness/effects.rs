@@ -81,7 +81,7 @@ struct Period {
     effects: Vec<Effect>,
     /// The place of the last attempt that had its effect, or found by its key that it was done.
     last_order: u32,
-    /// The same for a second instant, which an edit has moved into the period.
+    /// The place of that attempt for a second instant, which an edit has moved into the period.
     second_order: u32,
     is_due: bool,
     /// It is an instant that a whole list has had. Only the items have its work.

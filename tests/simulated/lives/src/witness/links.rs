@@ -132,6 +132,7 @@ impl Witness {
                     && !has_begun
                     && !may_lack_items
                     && !reruns_trigger
+                    && self.namesakes.get(&link.schedule).is_none_or(|last| *last < whole.start)
                     && seconds()
                         .all(|it| it.done.is_none() && !it.is_partly_done && !(it.was_lost && it.is_waived))
                 {
@@ -239,6 +240,13 @@ impl Witness {
         let book = &self.books[name];
         (book.at(at).may_refresh || book.at(at).may_redo || self.is_relinked(name))
             && self.is_needless(name, book.period_at(at))
+    }
+
+    /// Reports whether a link excuses some work up to a second, which the plan of a repair has had as owed.
+    pub(super) fn refuses_planned_work(&self, name: &str, until: u64) -> bool {
+        let book = &self.books[name];
+        let mut planned = (0..=until).filter(|at| book.at(*at).is_planned && book.at(*at).done.is_none());
+        planned.any(|at| self.is_needless(name, book.period_at(at)))
     }
 
     /// If `close` began at 18:05 and Lyon's 18:00 was first done at 21:00, `close` must have run again or be dismissed.

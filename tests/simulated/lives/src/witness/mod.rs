@@ -61,6 +61,8 @@ pub(crate) struct Witness {
     schedules: BTreeMap<String, Declared>,
     /// A book for each schedule and item. That of a schedule with items has only its holds.
     books: BTreeMap<String, Book>,
+    /// The last second that a deleted schedule of each name has worked on.
+    namesakes: BTreeMap<String, u64>,
     /// The attempts that run, or whose result is in doubt.
     attempts: BTreeMap<RunId, Attempt>,
     /// The repeats that a person has asked for by name, whether or not the work was done.

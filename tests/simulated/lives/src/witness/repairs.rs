@@ -82,11 +82,20 @@ impl Witness {
         // A plan has the runs downstream of its work, even if the guard then refuses that work, or a person gives it up.
         let is_rerun = |second: &super::Second| second.may_refresh || (second.is_planned && second.is_waived);
         let follows_rerun = inputs().any(|input| input.seconds.iter().any(is_rerun));
+        let follows_refusal = || {
+            let mut books = links.iter().flat_map(|link| self.books_of(&link.schedule));
+            books.any(|(other, _)| self.refuses_planned_work(other, super::second(run.nominal_at)))
+        };
         for second in seconds_of(run.window()).map(|at| book.at(at)) {
             match second.done {
                 _ if second.is_skipped => return breach("REPAIR-1: excused work runs", details),
                 Some(_) if second.is_broken || second.was_lost => {}
-                Some((begun, _)) if newest_input < Some(begun) && book.linked < begun && !follows_rerun => {
+                Some((begun, _))
+                    if newest_input < Some(begun)
+                        && book.linked < begun
+                        && !follows_rerun
+                        && !follows_refusal() =>
+                {
                     return breach("REPAIR-1: fresh work runs again", details);
                 }
                 None if !second.is_planned && !second.may_refresh => {

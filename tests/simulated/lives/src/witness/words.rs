@@ -201,6 +201,11 @@ impl Witness {
     }
 
     fn forget(&mut self, name: &str) {
+        let done =
+            self.books_of(name).filter_map(|(_, book)| book.seconds.iter().rposition(|it| it.done.is_some()));
+        let open = self.attempts.values().filter(|it| is_within(&it.offer.name, name));
+        let last = done.map(|at| at as u64).chain(open.map(|it| second(it.offer.run.nominal_at))).max();
+        self.namesakes.extend(last.map(|at| (name.to_owned(), at)));
         self.schedules.remove(name);
         self.books.retain(|own, _| !is_within(own, name));
         self.attempts.retain(|_, attempt| !is_within(&attempt.offer.name, name));
