@@ -246,6 +246,8 @@ pub struct Ownership {
     pub redefined_at: Option<UnixMillis>,
     /// The time whose runs its retirement has ended, in ascending order (OWNER-5). Feature level 9.
     pub withdrawn: Vec<Window>,
+    /// A release may have dropped it, and no set in force has had it since (OWNER-9). Feature level 10.
+    pub was_dropped: bool,
 }
 
 impl Schedule {

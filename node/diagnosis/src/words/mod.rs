@@ -86,7 +86,7 @@ pub fn reason_in_words(reason: i32) -> Option<&'static str> {
         Reason::AfterExcused => "the work that it runs after was left out at the time",
         Reason::NotNeeded => "it runs only after a failure, and there was none or it was repaired",
         Reason::PoolFull => "its pool had no free slot",
-        Reason::Withdrawn => "a roll-back took the code of its schedule away",
+        Reason::Withdrawn => "the last process with the code of its schedule had ended",
         Reason::LeftOut => "an edit or a release had left its instant out",
         Reason::ClusterPaused => "the cluster was paused after its restore",
         Reason::PoolPaused => "its pool was paused",

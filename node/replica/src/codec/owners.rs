@@ -119,6 +119,7 @@ pub(super) fn encode_ownership(ownership: &Ownership) -> pb::Ownership {
         owner: ownership.owner.to_string(),
         retired_unix_ms: ownership.retired_at.map(|at| at.0),
         former_names: ownership.former_names.iter().map(ToString::to_string).collect(),
+        was_dropped: ownership.was_dropped,
         redefined_unix_ms: ownership.redefined_at.map(|at| at.0),
         withdrawn_unix_ms: ownership
             .withdrawn
@@ -133,6 +134,7 @@ pub(super) fn decode_ownership(ownership: pb::Ownership) -> Arc<Ownership> {
         owner: ownership.owner.into(),
         retired_at: ownership.retired_unix_ms.map(UnixMillis),
         former_names: ownership.former_names.into_iter().map(Into::into).collect(),
+        was_dropped: ownership.was_dropped,
         redefined_at: ownership.redefined_unix_ms.map(UnixMillis),
         withdrawn: ownership
             .withdrawn_unix_ms

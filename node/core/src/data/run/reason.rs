@@ -55,7 +55,7 @@ pub enum Reason {
     NotNeeded = 42,
     /// The cluster was restored as paused. Feature level 9.
     ClusterPaused = 90,
-    /// A roll-back took the code of its schedule away. Feature level 9.
+    /// The last process with the code of its schedule has ended. Feature level 9.
     Withdrawn = 91,
     /// An edit had left its instant out. Feature level 10.
     LeftOut = 102,

@@ -385,11 +385,12 @@ fn write_member(out: Canonical, member: &Member) -> Canonical {
 }
 
 fn write_ownership(out: Canonical, ownership: &Ownership) -> Canonical {
-    let Ownership { owner, retired_at, former_names, redefined_at, withdrawn } = ownership;
+    let Ownership { owner, retired_at, former_names, redefined_at, withdrawn, was_dropped } = ownership;
     let time = |out: Canonical, at: Option<UnixMillis>| out.option(at, |out, at| out.signed(at.0));
     let out = out.unless_default(1, *redefined_at, time).unless_default(2, &withdrawn[..], |out, windows| {
         out.each(windows.iter(), |out, window| out.signed(window.start.0).signed(window.end.0))
     });
+    let out = out.unless_default(3, u64::from(*was_dropped), Canonical::number);
     let out = out.text(owner).option(*retired_at, |out, at| out.signed(at.0));
     out.each(former_names.iter(), |out, name| out.text(name))
 }

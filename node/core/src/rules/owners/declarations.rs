@@ -29,6 +29,7 @@ impl Step<'_> {
             is_off(&put.definition) && !is_off(&self.state.slots[id].schedule.definition)
         };
         let switched_off: Vec<_> = declare.stored().filter(goes_off).map(|(id, _)| id).collect();
+        let dropped = self.state.returning_after_drop(declare);
         declare.terms.freed.iter().for_each(|name| self.free_name(&declare.owner, name));
         // Names go first, because the new links use them.
         for (id, put) in declare.stored() {
@@ -57,7 +58,11 @@ impl Step<'_> {
         stand_ins.into_iter().for_each(|(id, stand_in)| self.pass_over_replaced(id, stand_in));
         // A schedule that returns is behind, and its downstream schedules could take no edit from then on.
         for (id, put) in declare.stored() {
-            self.weigh_gap(declare, id, put);
+            if dropped.contains(&id) {
+                self.doubt_gaps(id);
+            } else if !is_off(&put.definition) && !declare.is_of_role(put) {
+                self.trust_gaps(id);
+            }
             if self.state.slots[&id].schedule.is_retired() {
                 self.end_retirement(id, put.retime, put.calendars);
             } else if !is_off(&put.definition) {

@@ -1,35 +1,62 @@
-//! The time that a retired schedule has missed, if only a process beside the set in force brings it back.
+//! The time that a schedule has missed while it was retired or off, if only a process beside the set in force brings it back.
 //!
 //! - OWNER-9: under `Owes::Each`, that time is in doubt if a release may have dropped the schedule. Monday's release moves `pay` to
 //!   another service, and an old process starts on Thursday. `pay` goes on, but the days between get SKIPPED rows, and a repair asks.
 //!   The doubt ends when a set with the schedule comes into force, as it does at the end of a roll-back.
 
+use std::sync::Arc;
+
 use crate::data::coverage::{Window, WorkSign};
 use crate::data::definition::Owes;
-use crate::data::ids::ScheduleId;
-use crate::data::owner::{Declare, Put, ROLLOUT_MAX, is_off};
-use crate::rules::Step;
+use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::data::owner::{Declare, Ownership, Put, ROLLOUT_MAX, is_off};
+use crate::data::schedule::Schedule;
+use crate::rules::{State, Step};
+
+impl State {
+    /// The schedules that a role brings back, although a release may have dropped them. Without a new set, their processes were only down.
+    pub(super) fn returning_after_drop(&self, declare: &Declare) -> Vec<ScheduleId> {
+        let kept = self.owner(&declare.owner).into_iter().flat_map(|owner| &owner.sets);
+        let released_at = kept.fold(declare.set.declared_at, |newest, set| newest.max(set.declared_at));
+        let returns = |(id, put): &(ScheduleId, &Put)| {
+            let schedule = &self.slots[id].schedule;
+            let stopped_at =
+                schedule.retired_at().or(is_off(&schedule.definition).then_some(schedule.updated_at));
+            let was_dropped = self.ownership(schedule).is_some_and(|it| it.was_dropped);
+            stopped_at.is_some_and(|at| was_dropped || at.since(released_at) < ROLLOUT_MAX)
+                && put.definition.liveness.owes == Owes::Each
+                && !is_off(&put.definition)
+                && declare.is_of_role(put)
+        };
+        declare.stored().filter(returns).map(|(id, _)| id).collect()
+    }
+
+    fn listed_with(&self, id: ScheduleId) -> impl Iterator<Item = &Schedule> {
+        self.with_items(&self.slots[&id].schedule).filter(|it| !it.is_removed())
+    }
+}
 
 impl Step<'_> {
-    /// Upholds OWNER-9 for a member of a declaration and its items, before a retirement ends.
-    pub(super) fn weigh_gap(&mut self, declare: &Declare, id: ScheduleId, put: &Put) {
-        if is_off(&put.definition) {
-            return;
+    /// Puts the missed time of a schedule and its items in doubt, before its retirement ends.
+    pub(super) fn doubt_gaps(&mut self, id: ScheduleId) {
+        self.note_drop(id, true);
+        let all: Vec<_> = self.state.listed_with(id).filter(|it| !it.is_group()).map(|it| it.id).collect();
+        all.into_iter().for_each(|id| self.doubt_gap(id));
+    }
+
+    /// Ends those doubts, because the set in force has the schedule.
+    pub(super) fn trust_gaps(&mut self, id: ScheduleId) {
+        self.note_drop(id, false);
+        let doubted = self.state.listed_with(id).filter(|it| it.doubted_gaps().next().is_some());
+        for id in doubted.map(|it| it.id).collect::<Vec<_>>() {
+            self.state.end_gap_doubts(id, Window::ALL);
         }
-        let schedule = &self.state.slots[&id].schedule;
-        let listed = self.state.with_items(schedule).filter(|it| !it.is_removed());
-        if !declare.is_of_role(put) {
-            let doubted: Vec<_> =
-                listed.filter(|it| it.doubted_gaps().next().is_some()).map(|it| it.id).collect();
-            return doubted.into_iter().for_each(|id| self.state.end_gap_doubts(id, Window::ALL));
-        }
-        // Without a new set, its processes were only down.
-        let kept = self.state.owner(&declare.owner).into_iter().flat_map(|owner| &owner.sets);
-        let released_at = kept.fold(declare.set.declared_at, |newest, set| newest.max(set.declared_at));
-        let may_be_dropped = schedule.retired_at().is_some_and(|at| at.since(released_at) < ROLLOUT_MAX);
-        if may_be_dropped && put.definition.liveness.owes == Owes::Each {
-            let all: Vec<_> = listed.filter(|it| !it.is_group()).map(|it| it.id).collect();
-            all.into_iter().for_each(|id| self.doubt_gap(id));
+    }
+
+    fn note_drop(&mut self, id: ScheduleId, was_dropped: bool) {
+        let ownership = self.state.ownership(&self.state.slots[&id].schedule);
+        if let Some(former) = ownership.filter(|it| it.was_dropped != was_dropped) {
+            self.set_ownership(id, Some(Arc::new(Ownership { was_dropped, ..former.clone() })));
         }
     }
 
@@ -39,14 +66,22 @@ impl Step<'_> {
         let mut windows: Vec<_> =
             schedule.withdrawn().iter().flat_map(|it| schedule.beyond_doubt(*it)).collect();
         windows.extend(Some(Window::new(schedule.handed_until, self.now)).filter(|it| !it.is_empty()));
-        // The instants that its upstream schedule has had will not come again, and its next window must not cover them.
-        let passed = self.state.timed_by(schedule).handed_until;
-        if schedule.definition.timing_upstream().is_some() && schedule.pause.is_none() {
+        if let Some(passed) = self.without_instants_until(schedule).filter(|_| schedule.pause.is_none()) {
             self.hand_out_triggered(id);
             let window = Window::new(self.state.hand_out(id, passed), passed);
             self.owe_gap(id, window);
             self.pass_over(id, passed);
         }
         self.state.note_sign(id, &windows, WorkSign::Retired(self.now));
+    }
+
+    /// The end of the missed time that will get no rows, so that the next window would cover it.
+    fn without_instants_until(&self, schedule: &Schedule) -> Option<UnixMillis> {
+        if schedule.definition.timing_upstream().is_some() {
+            return Some(self.state.timed_by(schedule).handed_until);
+        }
+        let first_missed = schedule.handed_until.plus(schedule.definition.timing.fixed_delay?);
+        let end = schedule.next_fire_at.map_or(self.now, |next| self.now.min(UnixMillis(next.0 - 1)));
+        (first_missed <= end).then_some(end)
     }
 }
