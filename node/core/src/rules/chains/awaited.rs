@@ -11,7 +11,6 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::data::chain::When;
 use crate::data::coverage::{Stretch, Window};
-use crate::data::definition::Owes;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::{joined, touches};
 use crate::data::run::{Reason, Run, RunState, Trigger};
@@ -37,7 +36,7 @@ struct Needs {
     owed_instants: BTreeSet<UnixMillis>,
     /// The runs that a guard holds, in the schedules that take their instants from this one.
     held: BTreeSet<RunId>,
-    /// The time that those with `Owes::Each` may still run. It is read only for a schedule with deleted items.
+    /// The time that they may still run. It is read only for a schedule with deleted items.
     unfinished: Vec<Window>,
 }
 
@@ -102,8 +101,7 @@ impl State {
         if self.removed_items_of(&self.slots[&named].schedule.key).next().is_none() {
             return Vec::new();
         }
-        let strict = self.needing_work_of(named).filter(|it| it.definition.liveness.owes == Owes::Each);
-        joined(strict.flat_map(|it| self.with_items(it)).flat_map(|schedule| {
+        joined(self.needing_work_of(named).flat_map(|it| self.with_items(it)).flat_map(|schedule| {
             let may_run = |it: &&Stretch| {
                 let is_in_pause = schedule.pause.as_ref().is_some_and(|pause| pause.covers(it.end));
                 it.kind.is_owed() || is_in_pause

@@ -7,6 +7,7 @@ use std::cell::Cell;
 use crate::data::backfill::Backfill;
 use crate::data::chain::{Judgement, Obstacle, Ruling, Wait, When};
 use crate::data::coverage::{Coverage, PeriodKind, Periods, Window, WorkSign};
+use crate::data::definition::Owes;
 use crate::data::feature::Feature;
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Reason, Run, RunState, Trigger};
@@ -180,6 +181,14 @@ impl Guard<'_> {
             && self.state.backfills_of(named.schedule.id).any(|it| Some(command(it)) == asked)
     }
 
+    /// A trigger that is not over, and may do the work of an earlier instant (SIGN-2).
+    fn open_try(&self, upstream: &Schedule, instant: UnixMillis) -> Option<&Run> {
+        if upstream.definition.liveness.owes != Owes::Each || self.state.overlooks_signs() {
+            return None;
+        }
+        self.state.active_runs(upstream.id).find(|run| run.window().is_empty() && run.created_at >= instant)
+    }
+
     /// The wait of a run for one schedule, or the reason to skip it.
     fn by_link(&self, named: &Named<'_>, run: &Run) -> Result<Option<Wait>, Reason> {
         let other = named.schedule;
@@ -250,8 +259,14 @@ impl Guard<'_> {
             {
                 wait(newest, Obstacle::Owed { is_lenient, presses: true })
             }
-            Ruling::Go if named.when == When::Failed && !run.is_forced() && may_be_made_up(named, input) => {
-                wait(newest, Obstacle::Owed { is_lenient, presses: true })
+            Ruling::Go if named.when == When::Failed && !run.is_forced() => {
+                match self.open_try(other, newest) {
+                    Some(trigger) => wait(newest, Obstacle::Open(trigger.id)),
+                    None if may_be_made_up(named, input) => {
+                        wait(newest, Obstacle::Owed { is_lenient, presses: true })
+                    }
+                    None => Ok(None),
+                }
             }
             Ruling::Go => Ok(None),
             Ruling::Excused if self.has_begun(run) => Ok(None),
@@ -362,6 +377,10 @@ impl State {
                 if items.is_empty() { absent } else { items }.into_iter().map(rule).collect();
             if rulings.is_empty() {
                 rulings.push(rule(other));
+            }
+            let mut leaving = self.removed_items_of(&other.key).flat_map(|item| self.active_runs(item.id));
+            if !self.counts_idle_items() && leaving.any(|run| run.window().shares_work(window)) {
+                return false;
             }
             rulings.contains(&Ruling::Go) && !rulings.iter().any(|it| matches!(it, Ruling::Wait(_)))
         })

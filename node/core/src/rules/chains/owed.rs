@@ -60,6 +60,22 @@ impl Step<'_> {
             self.rebook(id, &skipped, |_| Some(PeriodKind::Missed));
             self.owe_downstream(id, &skipped);
         }
+        self.owe_skipped_before_restore(id, made_up);
+    }
+
+    /// A restore has made all skipped time possibly done, whatever its excuse was. So a person must decide about it.
+    fn owe_skipped_before_restore(&mut self, id: ScheduleId, made_up: &[Window]) {
+        let Some(until) = self.state.totals.restored_until.filter(|_| !self.state.overlooks_gaps()) else {
+            return;
+        };
+        let periods = self.state.periods_alone(id);
+        let before = made_up.iter().map(|it| it.within(Window::new(Window::ALL.start, until)));
+        let skipped =
+            joined(before.flat_map(|it| periods.parts(it, |kind| kind == PeriodKind::PossiblyDone)));
+        if !skipped.is_empty() {
+            self.rebook(id, &skipped, |_| Some(PeriodKind::PossiblyDoneAndOwed));
+            self.owe_downstream(id, &skipped);
+        }
     }
 
     /// Passes on that excused time of a schedule has become owed.
