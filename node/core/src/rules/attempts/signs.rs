@@ -129,7 +129,7 @@ impl Step<'_> {
         if !has_succeeded && !run.has_own_values() && (!owed.is_empty() || (is_made_up && !may_have_worked)) {
             self.excuse_triggers_until(schedule, at);
         }
-        let tried = [owed, skipped].concat();
+        let tried = [&owed, &skipped, self.state.slots[&schedule].schedule.withdrawn()].concat();
         if may_have_worked && !tried.is_empty() {
             self.state.note_sign(schedule, &tried, WorkSign::Triggered(at));
             self.drop_doubted_runs(schedule, newest);

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use crate::data::coverage::{Window, WorkSign};
+use crate::data::coverage::{PeriodKind, Window, WorkSign};
 use crate::data::definition::Owes;
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::owner::{Declare, Ownership, Put, ROLLOUT_MAX, is_off};
@@ -20,10 +20,9 @@ impl State {
         let released_at = kept.fold(declare.set.declared_at, |newest, set| newest.max(set.declared_at));
         let returns = |(id, put): &(ScheduleId, &Put)| {
             let schedule = &self.slots[id].schedule;
-            let stopped_at =
-                schedule.retired_at().or(is_off(&schedule.definition).then_some(schedule.updated_at));
             let was_dropped = self.ownership(schedule).is_some_and(|it| it.was_dropped);
-            stopped_at.is_some_and(|at| was_dropped || at.since(released_at) < ROLLOUT_MAX)
+            let follows_release = |at: UnixMillis| was_dropped || at.since(released_at) < ROLLOUT_MAX;
+            (is_off(&schedule.definition) || schedule.retired_at().is_some_and(follows_release))
                 && put.definition.liveness.owes == Owes::Each
                 && !is_off(&put.definition)
                 && declare.is_of_role(put)
@@ -66,10 +65,15 @@ impl Step<'_> {
         let mut windows: Vec<_> =
             schedule.withdrawn().iter().flat_map(|it| schedule.beyond_doubt(*it)).collect();
         windows.extend(Some(Window::new(schedule.handed_until, self.now)).filter(|it| !it.is_empty()));
-        if let Some(passed) = self.without_instants_until(schedule).filter(|_| schedule.pause.is_none()) {
+        if let Some(passed) = self.without_instants_until(schedule) {
+            let is_paused = schedule.pause.as_ref().is_some_and(|it| it.covers(passed) && !it.is_automatic());
             self.hand_out_triggered(id);
             let window = Window::new(self.state.hand_out(id, passed), passed);
-            self.owe_gap(id, window);
+            if is_paused && !window.is_empty() {
+                self.book(id, window, PeriodKind::Paused);
+            } else {
+                self.owe_gap(id, window);
+            }
             self.pass_over(id, passed);
         }
         self.state.note_sign(id, &windows, WorkSign::Retired(self.now));
