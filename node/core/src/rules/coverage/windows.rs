@@ -63,6 +63,15 @@ impl Step<'_> {
         }
     }
 
+    /// Lets the repeat of such a trigger hold its time, too.
+    pub(crate) fn keep_triggered_window(&mut self, id: RunId) {
+        let run = &self.state.runs[&id];
+        let (window, handed_until) = (run.window(), self.state.slots[&run.schedule].schedule.handed_until);
+        if !window.is_empty() && window.end > handed_until && !self.state.overlooks_gaps() {
+            self.set_window(id, window.start, window.start);
+        }
+    }
+
     /// Keeps the next window out of the time of a trigger that has taken an unsent period (COVER-1).
     ///
     /// A reminder of 09:00 fails, and its trigger of 09:30 covers the time up to then. An edit adds the instant 10:00

@@ -94,8 +94,10 @@ impl Step<'_> {
             // A person who asked for this remedy while the other run was under way could not see its work.
             let has_ended_since = self
                 .state
-                .run_at(id, other, Series::Timing)
-                .is_some_and(|it| it.attempt.0 > 0 && it.state.ended_at() > Some(asked_at));
+                .rows_from(id, other)
+                .take_while(|it| it.nominal_at == other)
+                .filter(|it| it.series() == Series::Timing || it.is_remedy())
+                .any(|it| it.attempt.0 > 0 && it.state.ended_at() > Some(asked_at));
             if is_remedy && (has_ended_since || matches!(kind, Some(PeriodKind::Open | PeriodKind::Unknown)))
             {
                 self.state.note_doubled(id, own.max(other));

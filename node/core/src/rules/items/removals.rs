@@ -82,7 +82,7 @@ impl Step<'_> {
         if let Some(absence) = self.state.absence_of(&self.state.slots[&group].schedule, name) {
             // A restore makes cancelled time possibly done.
             let is_given_up = |kind| matches!(kind, PeriodKind::Cancelled | PeriodKind::PossiblyDone);
-            let given_up = self.state.periods_alone(id).parts(absence, is_given_up);
+            let given_up = self.state.stored_periods(id).parts(absence, is_given_up);
             self.owe_absence(group, id, &given_up);
         }
     }

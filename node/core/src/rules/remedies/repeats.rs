@@ -52,6 +52,7 @@ impl Step<'_> {
             self.state.give_keys(id);
             self.state.enter_lane(id);
         }
+        self.keep_triggered_window(id);
         self.continue_chain(id);
         self.reconcile(schedule);
         Outcome::Run(Box::new(self.state.runs[&id].clone()))
