@@ -159,7 +159,13 @@ pub fn of_repair(state: &State, plan: &Plan) -> Option<String> {
             .filter_map(|span| state.left_owed_by(target.schedule, span.first));
         rows.any(|run| run.attempt.0 == 0)
     };
-    let key = if failed.clone().any(shares_runs) {
+    let has_other_run = |target: &Target| {
+        let mut signs = state.schedule(target.schedule).into_iter().flat_map(|it| it.signs_of_other_runs());
+        signs.any(|doubted| target.windows.owed.iter().any(|owed| !owed.within(doubted).is_empty()))
+    };
+    let key = if failed.clone().any(has_other_run) {
+        "Another run may have done the rest under another period key."
+    } else if failed.clone().any(shares_runs) {
         "Without `--owes each`, its rerun may have another period key."
     } else if failed.any(is_divided) {
         "It covered several periods, so its rerun has another period key."

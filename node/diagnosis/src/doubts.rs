@@ -98,12 +98,15 @@ fn in_words(state: &State, schedule: &Schedule, sign: WorkSign) -> String {
             let run =
                 rows.filter(|run| run.window().is_empty() && run.attempt.0 > 0).max_by_key(|run| run.id);
             let actor = run.map(|run| clipped(&run.rare.actor)).filter(|actor| !actor.is_empty());
-            let has_succeeded = run.is_some_and(|run| run.state.ending() == Some(Ending::Succeeded));
+            let result = match run.and_then(|run| run.state.ending()) {
+                Some(Ending::Succeeded) => ", and it succeeded",
+                Some(_) => ", and it broke off",
+                None => "",
+            };
             format!(
-                "{} ran the job once by hand at {}{}",
+                "{} ran the job once by hand at {}{result}",
                 actor.as_deref().unwrap_or("a person"),
                 time(run.map_or(at, |run| run.created_at)),
-                if has_succeeded { ", and it succeeded" } else { "" }
             )
         }
     }

@@ -71,6 +71,8 @@ pub(crate) struct OwedWork {
     pub(crate) stopped_a_repair: bool,
     /// The resource name of the repair that will run all these periods.
     pub(crate) repair: Option<String>,
+    /// True if a pause of the schedule holds that repair.
+    pub(crate) is_paused: bool,
     /// True if the example's stretch has periods that may have run before a restore. `belfry repair --restored` takes them.
     pub(crate) is_restored: bool,
     pub(crate) since: UnixMillis,
@@ -112,6 +114,7 @@ impl OwedWork {
             sign: None,
             stopped_a_repair: false,
             repair: None,
+            is_paused: false,
             is_restored: false,
             since: at,
         }
@@ -193,6 +196,7 @@ impl OwedWork {
             cause: if is_failing { Cause::Failing } else { Cause::NotServed },
             sign: sign_between(state, schedule, at, at),
             stopped_a_repair,
+            is_paused: schedule.pause.as_ref().is_some_and(|pause| !pause.is_automatic()),
             repair: is_under_repair.then(|| open_repair_name(state, schedule)).flatten(),
             is_restored: schedule.coverage().is_some_and(|it| it.restored_in(span.window()).next().is_some()),
             stretch: (first, last),

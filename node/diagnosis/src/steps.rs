@@ -469,7 +469,7 @@ fn for_bad_period(OwedWork { schedule, at, last, .. }: &OwedWork) -> impl Iterat
 pub(crate) fn for_owed(owed: &OwedWork) -> Vec<Step> {
     let OwedWork { schedule, kind, first, last, count, .. } = owed;
     if owed.repair.is_some() {
-        return vec![remedy(owed)];
+        return owed.is_paused.then(|| resume(schedule)).into_iter().chain([remedy(owed)]).collect();
     }
     let run = owed.run.as_ref().map(|run| run.name.as_str());
     let mut steps = if *kind == OwedKind::Failed { Vec::from_iter(run.map(see_output)) } else { Vec::new() };

@@ -61,11 +61,14 @@ fn awaited<'a>(state: &'a State, wait: &Wait) -> (Option<&'a Run>, String) {
             period.and_then(|(period, _)| state.left_owed_by(wait.schedule, period.end))
         }
     };
+    let mut signs = state.schedule(wait.schedule).into_iter().flat_map(|it| it.signs_of_other_runs());
+    let is_doubted = matches!(wait.obstacle, Obstacle::Owed { .. }) && signs.any(|it| it.has(wait.at));
+    let doubt = if is_doubted { ", but another run may have done that work" } else { "" };
     (
         run,
         run.map_or_else(
             || format!("which owes its work up to {at}"),
-            |run| format!("whose run is {}", run.state.name()),
+            |run| format!("whose run is {}{doubt}", run.state.name()),
         ),
     )
 }

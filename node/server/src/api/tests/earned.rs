@@ -168,6 +168,32 @@ async fn a_trigger_offers_the_repair_first_and_leaves_a_doubt() {
 }
 
 #[belfry_limit::test(paused)]
+async fn a_rerun_after_a_trigger_gets_no_promise_of_the_same_key() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    desk.fail_minutes(1).await;
+    desk.alone.trigger(NAME).await;
+    desk.succeed().await;
+    let note = desk.alone.replica().read(|state| {
+        let request = belfry_core::repair::Request { takes_doubtful: true, ..Default::default() };
+        let plan = state.plan_repair(&request, state.schedule_ids_from(Default::default()));
+        belfry_diagnosis::consequences::of_repair(state, &plan)
+    });
+    assert_has(&note.unwrap(), "under another period key");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn the_report_offers_to_end_the_pause_that_holds_a_repair() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    desk.fail_minutes(1).await;
+    let pause = pb::PauseScheduleRequest { name: NAME.into(), reason: "bank".into(), ..Default::default() };
+    desk.alone.schedules().pause_schedule(pause).await.unwrap();
+    desk.repair(pb::RepairRequest::default()).await;
+    assert_has(&desk.attention().await.concerns[0].remedy, "belfry schedule resume team/pay");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn a_resume_and_a_backfill_say_what_they_leave_to_a_repair() {
     let mut desk = Desk::start(MINUTE, |_| {}).await;
     let start_time = Some(belfry_schedule::timestamp(desk.alone.clock.now().0));
