@@ -136,8 +136,8 @@ fn check_both(seeds: &[u64]) {
 }
 
 #[test]
-fn a_life_that_prunes_a_deleted_item_before_the_repair_downstream() {
-    check_both(&[500_451_234]);
+fn lives_whose_downstream_run_needs_a_deleted_item() {
+    check_both(&[500_451_234, 600_036_794, 600_069_076]);
 }
 
 #[test]
@@ -156,8 +156,8 @@ fn a_life_whose_clean_up_waits_while_a_trigger_does_the_work() {
 }
 
 #[test]
-fn lives_whose_stale_plan_has_upstream_work_that_a_link_refuses() {
-    check_both(&[500_291_450, 500_391_397]);
+fn lives_whose_stale_plan_has_upstream_work_that_is_refused_or_fails() {
+    check_both(&[500_291_450, 500_391_397, 600_064_162]);
 }
 
 #[test]
@@ -166,8 +166,33 @@ fn lives_in_which_a_paused_item_returns() {
 }
 
 #[test]
-fn a_life_whose_input_is_the_work_of_a_deleted_namesake() {
-    check_both(&[500_470_315]);
+fn lives_whose_input_is_the_time_of_a_deleted_namesake() {
+    check_both(&[500_470_315, 600_200_207]);
+}
+
+#[test]
+fn lives_that_repeat_a_trigger_with_a_window() {
+    check_both(&[600_285_840, 600_332_678, 600_353_693, 600_452_749]);
+}
+
+#[test]
+fn a_life_whose_input_comes_after_a_restore() {
+    check_both(&[600_139_756]);
+}
+
+#[test]
+fn a_life_that_asks_for_a_second_instant_during_the_repair_of_the_first() {
+    check_both(&[600_384_038]);
+}
+
+#[test]
+fn a_life_whose_item_returns_while_a_repeat_holds_its_absence() {
+    check_both(&[600_427_765]);
+}
+
+#[test]
+fn lives_whose_lost_attempt_meets_a_raise_or_a_roll_back() {
+    check_both(&[600_098_727, 600_192_029, 600_431_474]);
 }
 
 #[test]

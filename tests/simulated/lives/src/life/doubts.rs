@@ -113,12 +113,19 @@ impl Life {
                 .parts(range, |kind| kind == PeriodKind::PossiblyDoneAndOwed);
             if self.ordinary.is_none() || !is_restored {
                 // An ordinary job needs no run for the second instant of a period, or for a pause.
-                let needless = parts.iter().filter(|part| {
+                let (needless, wanted): (Vec<&Window>, Vec<_>) = parts.iter().partition(|part| {
                     self.ordinary
                         .as_ref()
                         .is_none_or(|it| is_moved(**part) || it.effects.is_given_up(name, **part))
                 });
-                lines.extend(needless.map(|part| format!("dismiss {name} {}", within(*part))));
+                lines.extend(needless.into_iter().map(|part| format!("dismiss {name} {}", within(*part))));
+                // A repair knows only the periods that were owed at the restore.
+                let is_left = |part: &&Window| {
+                    let mut restored = schedule.coverage().into_iter().flat_map(|it| it.restored_in(**part));
+                    restored.next().is_none() && !self.is_done(name, **part)
+                };
+                let left = wanted.into_iter().filter(is_left);
+                lines.extend(left.map(|part| format!("backfill {name} {} mode=reprocess", within(*part))));
             } else {
                 let restored = schedule.coverage().into_iter().flat_map(|it| it.restored_in(range));
                 lines.extend(restored.flat_map(Stretch::periods).map(|period| {

@@ -148,8 +148,11 @@ impl Life {
             let Stalled { offer, key, token, succeeds, .. } = stalled;
             let id = offer.run.id;
             let is_gone = self.state().schedule(offer.run.schedule).is_none_or(|it| it.is_deleted());
-            if is_gone && !succeeds {
-                // A person has removed the item, and has called its last work done. Only its row can still tell.
+            let is_unheard = !self.state().has(Feature::Doubts) && self.first_level < self.last_level;
+            let is_called_done =
+                self.state().run(id).is_some_and(|it| it.state.ending() == Some(Ending::Succeeded));
+            if !succeeds && (is_gone || (is_unheard && is_called_done)) {
+                // A person has called the work done. Its item is removed, or level 8 ignores the report.
                 self.effects().excuse(&offer.name, offer.run.window());
             }
             if succeeds {

@@ -100,7 +100,7 @@ struct Effect {
     run: RunId,
     told: Told,
     order: u32,
-    /// The last instant of the coalescing resume that had it. Only a run for that instant has the same key.
+    /// The last instant of the coalescing resume or the lost merged run that had it. Only a run for that instant has the same key.
     resumed_until: Option<UnixMillis>,
 }
 
@@ -283,7 +283,9 @@ impl Effects {
         if has_key && !self.keys.insert((name.clone(), key.to_owned())) {
             return Ok(());
         }
-        let resumed_until = (run.trigger == Trigger::Resume).then_some(run.nominal_at);
+        let resumed_until = (run.trigger == Trigger::Resume
+            || (run.merged_count > 0 && told == Told::Nothing))
+            .then_some(run.nominal_at);
         let (effect, is_forced) =
             (Effect { run: run.id, told, order: self.count, resumed_until }, self.forced.contains(&run.id));
         let is_moved = is_moved(run.window());

@@ -242,11 +242,14 @@ impl Witness {
             && self.is_needless(name, book.period_at(at))
     }
 
-    /// Reports whether a link excuses some work up to a second, which the plan of a repair has had as owed.
-    pub(super) fn refuses_planned_work(&self, name: &str, until: u64) -> bool {
-        let book = &self.books[name];
-        let mut planned = (0..=until).filter(|at| book.at(*at).is_planned && book.at(*at).done.is_none());
-        planned.any(|at| self.is_needless(name, book.period_at(at)))
+    /// Reports whether a link excuses some input of a window, which the plan of a repair has had as owed.
+    pub(super) fn refuses_planned_work(&self, link: &Link, window: Range<u64>) -> bool {
+        let input = self.input(link, window.clone()).start..window.end;
+        self.books_of(&link.schedule).any(|(name, book)| {
+            let mut planned =
+                input.clone().filter(|at| book.at(*at).is_planned && book.at(*at).done.is_none());
+            planned.any(|at| self.is_needless(name, book.period_at(at)))
+        })
     }
 
     /// If `close` began at 18:05 and Lyon's 18:00 was first done at 21:00, `close` must have run again or be dismissed.
@@ -307,8 +310,7 @@ impl Witness {
             && (offer.run.trigger == Trigger::Manual
                 || offer.run.window().is_empty()
                 || (offer.run.rare.repeats.as_ref().is_some_and(|it| it.series != Series::Timing)
-                    && chain.head == offer.name
-                    && offer.definition.policies.window == WindowPolicy::SinceSuccess))
+                    && chain.head == offer.name))
         {
             chain.succeeded.insert(offer.name.clone());
             chain.has_forced |= self.forced.contains(&offer.run.id);

@@ -61,12 +61,14 @@ pub(crate) struct Witness {
     schedules: BTreeMap<String, Declared>,
     /// A book for each schedule and item. That of a schedule with items has only its holds.
     books: BTreeMap<String, Book>,
-    /// The last second that a deleted schedule of each name has worked on.
+    /// The end of the last window of each deleted schedule. A new one of that name takes this time for possibly done.
     namesakes: BTreeMap<String, u64>,
     /// The attempts that run, or whose result is in doubt.
     attempts: BTreeMap<RunId, Attempt>,
     /// The repeats that a person has asked for by name, whether or not the work was done.
     forced: BTreeSet<RunId>,
+    /// The runs that have begun with a window that may have grown.
+    widened: BTreeSet<RunId>,
     /// The triggers that went downstream, by nominal time.
     by_hand: BTreeMap<UnixMillis, links::ByHand>,
     /// Number of instants, begins and ends so far. It orders the events of one second.
@@ -231,6 +233,7 @@ impl Witness {
             self.book_mut(&offer.name).begun += 1;
             self.apply_max_runs(&offer.name);
         }
+        self.widened.extend(offer.may_be_widened().then_some(offer.run.id));
         let begun = self.next_event();
         self.attempts.insert(offer.run.id, Attempt { offer, begun, is_lost: false, is_cancelled: false });
     }
@@ -260,8 +263,8 @@ impl Witness {
             if !other.is_lost {
                 return breach("COVER-1: two runs work on one period", details);
             }
-            // WINDOW-1 lets a window grow over UNKNOWN time.
-            if !is_asked_for(at) && !offer.may_be_widened() {
+            // WINDOW-1 lets a window grow over UNKNOWN time. A retry keeps that window, whatever its definition is by then.
+            if !is_asked_for(at) && !offer.may_be_widened() && !self.widened.contains(&run.id) {
                 return breach("REPAIR-1: UNKNOWN work runs again", details);
             }
         }
@@ -287,6 +290,11 @@ impl Witness {
         let is_early = offer.run.trigger == Trigger::Manual && offer.definition.max_runs.is_some();
         let owes_each = offer.definition.liveness.owes == Owes::Each
             || self.schedules.get(declared_name(&offer.name)).is_some_and(Declared::owes_each);
+        // An item that has returned owes instants that its book lacks.
+        let mut instants =
+            self.schedules.get(declared_name(&offer.name)).into_iter().flat_map(|it| &it.instants);
+        let has_inner_instant =
+            instants.any(|at| second(offer.run.window_start_at) < *at && *at < second(offer.run.nominal_at));
         let book = self.book_mut(&offer.name);
         if is_done {
             book.succeeded = event;
@@ -298,7 +306,8 @@ impl Witness {
             part.is_partly_done |= is_done;
             part.has_partly_failed = !is_done;
         }
-        let has_several = book.borders.iter().filter(|at| seconds_of(window).contains(at)).count() > 1;
+        let has_several = book.borders.iter().filter(|at| seconds_of(window).contains(at)).count() > 1
+            || (book.was_removed && has_inner_instant);
         let is_merged = offer.run.merged_count > 0 || (offer.run.trigger == Trigger::Repeat && has_several);
         for second in book.within(seconds_of(offer.run.window())) {
             if is_done {

@@ -79,13 +79,13 @@ impl Witness {
         let links = self.declared(name).definition.links();
         let inputs = || links.iter().flat_map(|link| self.books_of(&link.schedule)).map(|(_, book)| book);
         let newest_input = inputs().map(|input| input.succeeded).max();
-        // A plan has the runs downstream of its work, even if the guard then refuses that work, or a person gives it up.
-        let is_rerun = |second: &super::Second| second.may_refresh || (second.is_planned && second.is_waived);
-        let follows_rerun = inputs().any(|input| input.seconds.iter().any(is_rerun));
-        let follows_refusal = || {
-            let mut books = links.iter().flat_map(|link| self.books_of(&link.schedule));
-            books.any(|(other, _)| self.refuses_planned_work(other, super::second(run.nominal_at)))
+        // A plan has the runs downstream of its work, even if that work then breaks off, is refused or is given up.
+        let is_rerun = |second: &super::Second| {
+            second.may_refresh || second.is_broken || (second.is_planned && second.is_waived)
         };
+        let follows_rerun = inputs().any(|input| input.seconds.iter().any(is_rerun));
+        let follows_refusal =
+            || links.iter().any(|link| self.refuses_planned_work(link, seconds_of(run.window())));
         for second in seconds_of(run.window()).map(|at| book.at(at)) {
             match second.done {
                 _ if second.is_skipped => return breach("REPAIR-1: excused work runs", details),

@@ -201,10 +201,7 @@ impl Witness {
     }
 
     fn forget(&mut self, name: &str) {
-        let done =
-            self.books_of(name).filter_map(|(_, book)| book.seconds.iter().rposition(|it| it.done.is_some()));
-        let open = self.attempts.values().filter(|it| is_within(&it.offer.name, name));
-        let last = done.map(|at| at as u64).chain(open.map(|it| second(it.offer.run.nominal_at))).max();
+        let last = self.books_of(name).filter_map(|(_, book)| book.borders.last().copied()).max();
         self.namesakes.extend(last.map(|at| (name.to_owned(), at)));
         self.schedules.remove(name);
         self.books.retain(|own, _| !is_within(own, name));
