@@ -66,7 +66,11 @@ impl Step<'_> {
             schedule.withdrawn().iter().flat_map(|it| schedule.beyond_doubt(*it)).collect();
         windows.extend(Some(Window::new(schedule.handed_until, self.now)).filter(|it| !it.is_empty()));
         if let Some(passed) = self.without_instants_until(schedule) {
-            let is_paused = schedule.pause.as_ref().is_some_and(|it| it.covers(passed) && !it.is_automatic());
+            let since = schedule.retired_at().unwrap_or(schedule.handed_until);
+            let is_paused = schedule
+                .pause
+                .as_ref()
+                .is_some_and(|it| it.covers(since) && it.covers(passed) && !it.is_automatic());
             self.hand_out_triggered(id);
             let window = Window::new(self.state.hand_out(id, passed), passed);
             if is_paused && !window.is_empty() {

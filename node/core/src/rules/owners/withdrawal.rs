@@ -92,7 +92,7 @@ impl Step<'_> {
         unbegun
     }
 
-    /// Makes the withdrawn periods of a returning schedule or item owed. Those of a paused one count with its pause.
+    /// Makes the withdrawn periods of a returning schedule or item owed. They are older than its pause, so no resume finds them.
     pub(super) fn owe_withdrawn(&mut self, id: ScheduleId) {
         let withdrawn = self.state.slots[&id].schedule.withdrawn().to_vec();
         self.owe_excused(id, &withdrawn);
@@ -104,7 +104,7 @@ impl Step<'_> {
         if excused.is_empty() {
             return;
         }
-        if schedule.pause.is_some() {
+        if schedule.pause.is_some() && self.state.overlooks_gaps() {
             self.rebook(id, &excused, |_| Some(PeriodKind::Paused));
         } else {
             self.rebook(id, &excused, |_| Some(PeriodKind::Missed));
