@@ -276,6 +276,26 @@ fn deleted_schedules_make_room_in_a_crowded_namespace() {
 }
 
 #[test]
+fn a_full_quota_takes_no_deleted_item_that_a_downstream_period_needs() {
+    let mut world = crate::script::World::default();
+    for line in
+        ["0 create scan roster=yes next=10", "0 roster scan join=p", "0 create sum after=scan owes-each=yes"]
+    {
+        world.step(line);
+    }
+    world.fire_due(10, 20);
+    for result in ["succeeded", "failed"] {
+        world.execute(11, world.queue("")[0], result);
+    }
+    world.step("12 roster scan leave=p");
+    let full = Retention { quota: Quota { namespace_bytes_max: 1, ..Quota::NONE }, ..keep() };
+    let dropped = |state: &State| select(state, &full, UnixMillis(7_200_000), Cursor::default()).0.runs.len();
+    assert_eq!(dropped(&world.state), 1, "only the row that says why the host has left");
+    world.step("13 dismiss sum from=0 until=11");
+    assert_eq!(dropped(&world.state), 2);
+}
+
+#[test]
 fn a_row_that_is_an_answer_is_not_chosen() {
     let mut world = World::new();
     world.create(1);

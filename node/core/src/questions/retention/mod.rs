@@ -1,4 +1,4 @@
-//! The records that retention lets go of. No scheduling decision depends on them.
+//! The records that retention lets go of. It keeps those that a scheduling decision still depends on.
 //!
 //! - FAIR-1: a limit of the cluster takes from the namespaces that keep most. A namespace loses nothing to it while it
 //!   keeps no more than its [`share`].

@@ -70,7 +70,7 @@ pub(super) fn select_by_age(
             let spared = if schedule.is_deleted() { 0 } else { keep.rows_per_schedule_min.min(depth) };
             !is_among_newest(state, run, spared)
         };
-        if (is_old || is_heavy || is_surplus()) && may_go(state, keep, run) {
+        if (is_old || is_heavy || is_surplus()) && may_go(state, run) {
             *selected.entry(namespace).or_default() += 1;
             prune.runs.push(run.id);
         }
@@ -138,7 +138,7 @@ pub(super) fn select_by_schedule(
         let rows = state.rows(id).take(ROWS_PER_PASS).inspect(|_| looked_at += 1).enumerate();
         let rows =
             rows.take_while(|(place, run)| *place < surplus || old.is_some_and(|old| run.created_at < old));
-        let rows = rows.map(|(_, run)| run).filter(|run| may_go(state, keep, run));
+        let rows = rows.map(|(_, run)| run).filter(|run| may_go(state, run));
         // The rows behind one that waits are newer, and wait too as a rule.
         let rows = rows.take_while(|run| !(waits && state.is_row_awaited(run)));
         prune.runs.extend(rows.map(|run| run.id).take(room));
@@ -156,8 +156,8 @@ fn limit_of(state: &State, keep: &Retention, schedule: &Schedule) -> (u64, bool)
 }
 
 /// Reports whether a row may be dropped: it has ended, is neither the last success nor the last failure of a
-/// schedule that exists, waits for no verdict, and answers no request that may be repeated.
-fn may_go(state: &State, keep: &Retention, run: &Run) -> bool {
+/// schedule that exists, waits for no verdict, answers no request that may be repeated, and no rule needs it.
+fn may_go(state: &State, run: &Run) -> bool {
     let last = state.schedule(run.schedule).is_some_and(|schedule| {
         let counters = &schedule.counters;
         let is_this = |last: LastRun| last.get().is_some_and(|(id, _)| id == run.id);
@@ -168,17 +168,16 @@ fn may_go(state: &State, keep: &Retention, run: &Run) -> bool {
         && !state.awaits_verdict(run)
         && !state.is_answer(Subject::Run(run.id))
         && !makes_up_for_last_failure(state, run)
-        && !keeps_awaited_item(state, keep, run)
+        && !keeps_awaited_item(state, run)
 }
 
 /// Reports whether a run is the newest of a deleted item whose work a downstream run needs. An item goes with its last row.
 ///
-/// The quota of its namespace goes first, because a downstream schedule may stay paused while hosts come and go.
-fn keeps_awaited_item(state: &State, keep: &Retention, run: &Run) -> bool {
+/// A quota that fills up refuses new work aloud. A dropped item would excuse that downstream period under a clean report.
+fn keeps_awaited_item(state: &State, run: &Run) -> bool {
     state.schedule(run.schedule).is_some_and(|item| {
         item.is_deleted()
             && item.item().is_some()
-            && !keep.quota.is_nearly_full(state, &item.key.namespace)
             && is_among_newest(state, run, 1)
             && state.is_awaited_after_deletion(item)
     })
