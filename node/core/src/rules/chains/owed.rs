@@ -5,12 +5,13 @@ use std::iter::empty;
 
 use crate::data::chain::{Link, Ruling, When};
 use crate::data::chores::Duty;
-use crate::data::coverage::{PeriodKind, Periods, Stretch, Window};
-use crate::data::ids::ScheduleId;
+use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, cut_out};
+use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::repair::joined;
+use crate::data::run::{Reason, Run};
 use crate::data::schedule::Schedule;
 use crate::rules::chains::chores::READS_PER_ROW;
-use crate::rules::chains::guard::input_of;
+use crate::rules::chains::guard::{NEAR_MAX, input_of};
 use crate::rules::{State, Step};
 
 /// Number of upstream coverages that one chore reads for excuses. Further periods become owed, and the guard skips their runs.
@@ -65,13 +66,16 @@ impl Step<'_> {
 
     /// A restore has made all skipped time possibly done, whatever its excuse was. So a person must decide about it.
     fn owe_skipped_before_restore(&mut self, id: ScheduleId, made_up: &[Window]) {
-        let Some(until) = self.state.totals.restored_until.filter(|_| !self.state.overlooks_gaps()) else {
+        let Some(until) = self.state.totals.restored_until else { return };
+        if self.state.overlooks_gaps() {
             return;
-        };
+        }
         let periods = self.state.periods_alone(id);
         let before = made_up.iter().map(|it| it.within(Window::new(Window::ALL.start, until)));
-        let skipped =
-            joined(before.flat_map(|it| periods.parts(it, |kind| kind == PeriodKind::PossiblyDone)));
+        let skipped = before.flat_map(|it| periods.parts(it, |kind| kind == PeriodKind::PossiblyDone));
+        let mut reads = 0;
+        let skipped = self.state.without_restored_excuses(id, joined(skipped), &mut reads);
+        self.spend(reads / READS_PER_ROW);
         if !skipped.is_empty() {
             self.rebook(id, &skipped, |_| Some(PeriodKind::PossiblyDoneAndOwed));
             self.owe_downstream(id, &skipped);
@@ -148,12 +152,57 @@ impl State {
         joined(owed)
     }
 
+    /// The parts of some time that no link has excused before a restore. Only the rows know its periods, and a period without one is owed.
+    ///
+    /// The pause of `rates` is possibly done now, which would release a backfill of `close` without that input.
+    fn without_restored_excuses(
+        &self,
+        id: ScheduleId,
+        mut time: Vec<Window>,
+        reads: &mut usize,
+    ) -> Vec<Window> {
+        let schedule = &self.slots[&id].schedule;
+        let (Some(first), Some(last)) = (time.first(), time.last()) else { return time };
+        let all = Window::new(first.start, last.end);
+        let rows =
+            self.rows_from(id, all.start.next()).take(NEAR_MAX).take_while(|it| it.nominal_at <= all.end);
+        for period in rows.filter(|run| run.reason() == Some(Reason::AfterExcused)).map(Run::window) {
+            let was_excused = |it: &Schedule, newest| {
+                let periods = self.periods_alone(it.id);
+                let mut kinds = periods.spans(input_of(period, newest)).map(|span| span.kind);
+                period.has(newest)
+                    && periods.state_at(newest) == Some(PeriodKind::PossiblyDone)
+                    && kinds.all(|kind| kind == PeriodKind::PossiblyDone || kind.is_excused())
+            };
+            let mut inputs = self.named_by(schedule).filter(|(_, when)| *when != When::Failed);
+            if *reads < EXCUSES_READ_MAX
+                && !period.is_empty()
+                && inputs.any(|(upstream, _)| self.lacks_all_work(upstream, period, reads, was_excused))
+            {
+                cut_out(&mut time, period);
+            }
+        }
+        time
+    }
+
     /// Reports whether a link skips a period because all upstream work for it is excused.
     fn excuses(&self, upstream: &Schedule, when: When, period: Window, reads: &mut usize) -> bool {
+        self.lacks_all_work(upstream, period, reads, |it, newest| {
+            when.rule(&self.periods_alone(it.id), period, newest, false) == Ruling::Excused
+        })
+    }
+
+    /// Reports whether an upstream schedule, or each of its items, lacks its work for a period. `lacks` gets its newest instant, too.
+    fn lacks_all_work(
+        &self,
+        upstream: &Schedule,
+        period: Window,
+        reads: &mut usize,
+        lacks: impl Fn(&Schedule, UnixMillis) -> bool,
+    ) -> bool {
         *reads += 1 + self.item_count_of(upstream) + self.removed_items_of(&upstream.key).count();
         let newest = self.newest_instant(upstream, period.end, &OnceCell::new());
-        let is_excused =
-            |it: &Schedule| when.rule(&self.periods_alone(it.id), period, newest, false) == Ruling::Excused;
+        let is_excused = |it: &Schedule| lacks(it, newest);
         let mut items = self
             .items_for(upstream, input_of(period, newest))
             .filter(|item| item.created_at < newest)
