@@ -11,8 +11,9 @@ impl Step<'_> {
     /// Dismisses the owed periods and stale marks whose nominal times lie in a window, at a person's request.
     pub(crate) fn dismiss(&mut self, key: &ScheduleKey, within: Window) -> Result<Outcome, Rejection> {
         let id = self.state.find(key)?;
+        let whole = self.state.with_whole_restored_periods(id, within);
         let owed: Vec<_> =
-            self.state.periods_alone(id).ending_in(within).filter(|span| span.kind.is_owed()).collect();
+            self.state.periods_alone(id).ending_in(whole).filter(|span| span.kind.is_owed()).collect();
         let windows: Vec<_> = owed.iter().map(|span| span.window()).collect();
         self.rebook(id, &windows, PeriodKind::dismissed);
         self.state.end_doubts(id, &windows);

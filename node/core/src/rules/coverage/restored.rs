@@ -58,6 +58,21 @@ impl State {
         Periods::of(schedule, (&coverage, schedule.handed_until), self.active_runs(schedule.id), unknown)
     }
 
+    /// A range of nominal times, with its ends moved back to the borders of the restored periods that they lie in.
+    ///
+    /// An hourly payout is dismissed from 10:30 on. A cut there would leave a period that ends at 10:30, and a repair would pay it.
+    pub(super) fn with_whole_restored_periods(&self, id: ScheduleId, range: Window) -> Window {
+        let Some(coverage) = self.slots[&id].schedule.coverage() else { return range };
+        if self.overlooks_gaps() {
+            return range;
+        }
+        let border = |at: UnixMillis| {
+            let next = coverage.restored_in(Window::new(at, Window::ALL.end)).next();
+            next.map_or(at, |periods| periods.start.min(at))
+        };
+        Window::new(border(range.start), border(range.end))
+    }
+
     fn has_restored(&self, id: ScheduleId) -> bool {
         self.slots[&id].schedule.coverage().is_some_and(|coverage| !coverage.restored.is_empty())
     }
