@@ -196,6 +196,16 @@ fn lives_whose_lost_attempt_meets_a_raise_or_a_roll_back() {
 }
 
 #[test]
+fn a_life_that_dismisses_between_two_restored_instants() {
+    check_both(&[710_002_844]);
+}
+
+#[test]
+fn a_life_whose_input_has_only_the_row_of_a_failed_repair() {
+    check_both(&[710_003_596]);
+}
+
+#[test]
 fn a_life_whose_trigger_passes_a_row_before_an_edit_is_undone() {
     check_drawn(draw::ordinary_acts, 70_057_335..70_057_336);
 }

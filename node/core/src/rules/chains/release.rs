@@ -333,10 +333,11 @@ impl State {
         let hides_instants = |older: &Run, newer: &Run| {
             let between = Window::new(older.nominal_at, until);
             let not_done = schedule.coverage().and_then(|coverage| coverage.stretch_at(between.start.next()));
-            // A failed repair joins its periods, so owed time in a widened window may have had any instants.
+            // A failed repair joins its periods, so owed time in its window, or in a widened one, may have had any instants.
+            let is_joined =
+                self.covers_since_success(newer) || (newer.is_remedy() && !self.overlooks_hidden_instants());
             let is_widened = not_done.is_some_and(|stretch| {
-                between.has(stretch.first)
-                    || (stretch.kind == PeriodKind::Failed && self.covers_since_success(newer))
+                between.has(stretch.first) || (stretch.kind == PeriodKind::Failed && is_joined)
             });
             // A merged or widened window may reach back beyond a row that a repair has made since.
             let adjoins = newer.window_start_at == older.nominal_at;
