@@ -77,7 +77,8 @@ pub struct Rare {
     pub is_removed: bool,
     /// The items that have left a group lately, each with the end of its last window (EACH-8, EACH-9).
     pub departed: BTreeMap<ArcStr, UnixMillis>,
-    /// The periods of a group since the first of those items left, in order (EACH-9). Feature level 10.
+    /// The periods of a group since the first of those items left (EACH-9), or those that a retired schedule has missed (OWNER-10).
+    /// Feature level 10.
     pub absences: Vec<Stretch>,
     /// Its owner. An item has this only while it is retired.
     pub ownership: Option<Arc<Ownership>>,

@@ -5,29 +5,35 @@
 use crate::data::chores::{Chore, Duty};
 use crate::data::command::{Fire, FireTally};
 use crate::data::coverage::Window;
-use crate::data::ids::ScheduleId;
+use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::tables::Slot;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
     /// Makes the row of a downstream schedule for an upstream instant (AFTER-3). Returns false if it takes no such row.
     pub(super) fn fire_downstream(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
-        let is_backfilled = self.state.open_backfill(id).is_some();
         let Some(Slot { schedule, .. }) = self.state.slots.get(&id) else { return false };
         if window.end <= schedule.watermark || schedule.is_exhausted() || schedule.is_deleted() {
             return false;
         }
         if schedule.is_retired() {
+            self.miss_instant(id, window);
             return false;
         }
         let fire = Fire::new(id, schedule.generation, None);
-        // The first window is that of the upstream schedule, too.
-        if schedule.handed_until == schedule.created_at && schedule.coverage().is_none() && !is_backfilled {
-            // A schedule from 09:00 has had no instant when it is put behind an hourly one at 11:30. It still covers 09:00 to 11:00.
-            self.state.start_first_window(id, window.start.min(schedule.created_at));
-        }
+        self.align_first_window(id, window.start);
         self.fire_one(window.end, fire, tally);
         true
+    }
+
+    /// Lets the first window of a downstream schedule begin with that of its upstream schedule.
+    pub(super) fn align_first_window(&mut self, id: ScheduleId, start: UnixMillis) {
+        let schedule = &self.state.slots[&id].schedule;
+        let is_first = schedule.handed_until == schedule.created_at && schedule.coverage().is_none();
+        if is_first && self.state.open_backfill(id).is_none() {
+            // A schedule from 09:00 has had no instant when it is put behind an hourly one at 11:30. It still covers 09:00 to 11:00.
+            self.state.start_first_window(id, start.min(schedule.created_at));
+        }
     }
 
     /// Passes an instant on to the schedules that `head` times (AFTER-3). They get their rows now if the batch has room, so

@@ -9,6 +9,7 @@ mod guard;
 mod instants;
 mod lineage;
 mod links;
+mod missed_instants;
 mod owed;
 mod release;
 mod undoing;

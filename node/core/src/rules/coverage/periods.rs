@@ -2,7 +2,7 @@
 
 use std::iter::empty;
 
-use crate::data::coverage::{Coverage, PeriodKind, Periods};
+use crate::data::coverage::{Coverage, PeriodKind, Periods, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::ScheduleId;
 use crate::data::run::{Ending, Run};
@@ -93,6 +93,18 @@ impl State {
         let rows = self.rows_from(run.schedule, at).take(LOOKED_AT_MAX);
         rows.take_while(move |other| !is_trigger || other.nominal_at == at)
             .filter(move |other| if is_trigger { other.window().is_empty() } else { other.window().has(at) })
+    }
+
+    /// The parts of some ascending windows that have a kind in the coverage of a schedule.
+    pub fn time_of_kind(&self, id: ScheduleId, windows: &[Window], kind: PeriodKind) -> Vec<Window> {
+        if windows.is_empty() {
+            return Vec::new();
+        }
+        let periods = self.periods_alone(id);
+        let parts = windows.iter().flat_map(|window| {
+            periods.spans(*window).filter(|span| span.kind == kind).map(|span| span.window().within(*window))
+        });
+        parts.filter(|part| !part.is_empty()).collect()
     }
 
     /// The time of a schedule as it is booked, whatever runs hold it or are UNKNOWN.

@@ -198,7 +198,7 @@ fn counts_runs(schedule: &Schedule) -> bool {
 
 impl State {
     /// A schedule, and all schedules and items that take their instants from it.
-    fn timed_alike(&self, id: ScheduleId) -> Vec<ScheduleId> {
+    pub(crate) fn timed_alike(&self, id: ScheduleId) -> Vec<ScheduleId> {
         let (mut all, mut next) = (Vec::new(), vec![id]);
         while let Some(id) = next.pop() {
             all.push(id);

@@ -14,6 +14,9 @@ use crate::data::run::Reason;
 use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
 
+/// Number of stretches that a retired schedule or item keeps: a month of office hours, and 25 MB for 10 000 items.
+const RETIRED_STRETCHES_MAX: usize = 64;
+
 impl Step<'_> {
     /// Keeps a period of a group for its departed items. `skipped` is the reason for which the group's items skip it.
     pub(crate) fn note_absence(&mut self, id: ScheduleId, window: Window, skipped: Option<Reason>) {
@@ -77,7 +80,14 @@ impl Step<'_> {
             kept.iter().flat_map(|stretch| windows.iter().flat_map(|it| stretch.cut(*it))).collect();
         // This remains only where the group has dropped periods at its limit.
         windows.iter().for_each(|window| self.book(id, *window, PeriodKind::PossiblyDoneAndOwed));
-        self.book_periods(id, &periods);
+        self.book_absences(id, &periods);
+        let owed = self.state.time_of_kind(id, windows, PeriodKind::Missed);
+        self.owe_downstream(id, &owed);
+    }
+
+    /// Books the periods of an absence, inside time that is stored as not done.
+    pub(crate) fn book_absences(&mut self, id: ScheduleId, periods: &[Stretch]) {
+        self.book_periods(id, periods);
         if let Some(until) = self.state.totals.restored_until {
             // RESTORE-1: the name may have returned in the former cluster, too.
             let before = Window::new(Window::ALL.start, until);
@@ -85,8 +95,28 @@ impl Step<'_> {
                 periods.iter().filter_map(|it| Some(it.ending_in(before)?.window())).collect();
             self.book_as_restored(id, &restored, PeriodKind::is_failed_or_missed);
         }
-        let owed = self.state.time_of_kind(id, windows, PeriodKind::Missed);
-        self.owe_downstream(id, &owed);
+    }
+
+    /// Keeps some periods for a retired schedule or item (OWNER-10). At the limit, the oldest ones become one possibly done stretch.
+    pub(crate) fn keep_absences(&mut self, id: ScheduleId, periods: &[Stretch]) {
+        self.change_departed(id, |rare| {
+            let kept = &mut rare.absences;
+            periods.iter().for_each(|it| replace_stretches(kept, it.window(), |_| vec![*it]));
+            if kept.len() > RETIRED_STRETCHES_MAX {
+                let oldest = Window::new(kept[0].start, kept[kept.len() - RETIRED_STRETCHES_MAX].end);
+                let folded = Stretch::one(oldest, PeriodKind::PossiblyDoneAndOwed, UnixMillis::default());
+                replace_stretches(kept, oldest, |_| vec![folded]);
+            }
+        });
+    }
+
+    /// Takes the kept periods from a schedule or item that has returned.
+    pub(crate) fn take_absences(&mut self, id: ScheduleId) -> Vec<Stretch> {
+        let mut periods = Vec::new();
+        if !self.state.slots[&id].schedule.rare().absences.is_empty() {
+            self.change_departed(id, |rare| periods = std::mem::take(&mut rare.absences));
+        }
+        periods
     }
 }
 

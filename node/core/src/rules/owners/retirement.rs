@@ -2,7 +2,7 @@
 //!
 //! - OWNER-3: a retired schedule or item gets no instant, and time does not move its watermark. If a daily one is retired on Monday noon
 //!   and returns on Thursday noon, it has missed Tuesday to Thursday, as in an outage. One that takes its instants from an
-//!   upstream schedule covers those days by its next window.
+//!   upstream schedule covers those days by its next window, or owes them (OWNER-10).
 
 use std::sync::Arc;
 
@@ -43,6 +43,7 @@ impl Step<'_> {
         let watermark = schedule.watermark;
         self.owe_withdrawn(id);
         self.set_ownership(id, ownership.map(Arc::new));
+        self.owe_missed_instants(id);
         match retime {
             Retime::From(next) if next.is_none_or(|next| next > watermark) => {
                 self.restart_timing(id, next, if moves { Schedule::UNTIMED } else { calendars })
@@ -90,12 +91,14 @@ impl Step<'_> {
         }
         let Schedule { next_fire_at, timed_with, watermark, .. } = *group;
         let is_level = item.watermark >= watermark && next_fire_at.is_none_or(|next| next > item.watermark);
-        if item.definition.timing_upstream().is_some() {
+        let is_timed_upstream = item.definition.timing_upstream().is_some();
+        self.owe_withdrawn(id);
+        self.set_ownership(id, None);
+        self.owe_missed_instants(id);
+        if is_timed_upstream {
             // The instants that its group has had will not come again, so no downstream run may wait for their rows.
             self.pass_over(id, watermark);
         }
-        self.owe_withdrawn(id);
-        self.set_ownership(id, None);
         if is_level {
             self.restart_timing(id, next_fire_at, timed_with);
         } else {

@@ -11,7 +11,7 @@ use crate::data::coverage::{PeriodKind, Window};
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::run::{Reason, Run, RunEvent, RunState, Series, Trigger, Verdict};
 use crate::data::schedule::BELFRY;
-use crate::rules::{State, Step};
+use crate::rules::Step;
 
 impl Step<'_> {
     /// Ends the waiting work of a retired schedule and its items, except that which a person has asked for.
@@ -110,20 +110,6 @@ impl Step<'_> {
             self.rebook(id, &excused, |_| Some(PeriodKind::Missed));
             self.owe_downstream(id, &excused);
         }
-    }
-}
-
-impl State {
-    /// The parts of some ascending windows that have a kind in the coverage of a schedule.
-    pub fn time_of_kind(&self, id: ScheduleId, windows: &[Window], kind: PeriodKind) -> Vec<Window> {
-        if windows.is_empty() {
-            return Vec::new();
-        }
-        let periods = self.periods_alone(id);
-        let parts = windows.iter().flat_map(|window| {
-            periods.spans(*window).filter(|span| span.kind == kind).map(|span| span.window().within(*window))
-        });
-        parts.filter(|part| !part.is_empty()).collect()
     }
 }
 

@@ -1,12 +1,12 @@
-//! Runs the withdrawn periods of schedules that return. Upholds OWNER-5: after a failure here they stay owed.
+//! Runs the withdrawn periods of schedules that return. Upholds OWNER-5 and OWNER-10: after a failure here they stay owed.
 
 use std::collections::BTreeMap;
 
-use belfry_core::coverage::{PeriodKind, Window};
+use belfry_core::coverage::{PeriodKind, Stretch, Window};
 use belfry_core::definition::MisfirePolicy;
 use belfry_core::owner::Declare;
 use belfry_core::repair::{Plan, Request, Windows, joined};
-use belfry_core::{Action, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_core::{Action, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 
 use super::VersionRequest;
 use crate::api::Api;
@@ -24,8 +24,14 @@ pub(super) fn withdrawn(state: &State, declare: &Declare) -> Withdrawn {
     let stored = may_run_late.filter_map(|put| state.schedule(put.current?.0));
     let all = stored.flat_map(|it| state.items_under(it).chain([it]));
     // The repair leaves out a gap that stays in doubt (OWNER-9).
-    let time = all.map(|it| (it.id, joined(it.withdrawn().iter().copied().chain(it.doubted_gaps()))));
-    time.filter(|(_, windows)| !windows.is_empty()).collect()
+    all.map(|it| (it.id, time_of(it))).filter(|(_, windows)| !windows.is_empty()).collect()
+}
+
+/// The time in which a schedule or item has had no runs because of a retirement, and that no timing catches up on.
+fn time_of(schedule: &Schedule) -> Vec<Window> {
+    let missed = if schedule.is_retired() { &schedule.rare().absences[..] } else { &[] };
+    let missed = missed.iter().map(Stretch::window);
+    joined(schedule.withdrawn().iter().copied().chain(schedule.doubted_gaps()).chain(missed))
 }
 
 impl Api {

@@ -1,0 +1,71 @@
+//! The upstream instants that a retired schedule or item misses. It has no timing that could find them again.
+//!
+//! - OWNER-10: under `Owes::Each`, each of them is owed as its own period after the return. `mail` runs after the daily `load`,
+//!   is retired on Monday noon and returns on Thursday noon. It owes three periods, and so do the schedules that it times.
+//!
+//! The first retired schedule of a lineage keeps the periods, and hands them down when it returns.
+
+use crate::data::coverage::{PeriodKind, Stretch, Window};
+use crate::data::definition::Owes;
+use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::rules::Step;
+
+impl Step<'_> {
+    /// Keeps the period of an upstream instant for a retired schedule or item.
+    pub(super) fn miss_instant(&mut self, id: ScheduleId, window: Window) {
+        if !self.state.overlooks_gaps() {
+            self.keep_absences(id, &[Stretch::one(window, PeriodKind::Missed, UnixMillis::default())]);
+        }
+    }
+
+    /// Makes the kept periods of a returned schedule or item owed. If no schedule owes each of them, the next windows cover them.
+    pub(crate) fn owe_missed_instants(&mut self, id: ScheduleId) {
+        let periods = self.take_absences(id);
+        let state = &*self.state;
+        let owes_each = |id: &ScheduleId| state.slots[id].schedule.definition.liveness.owes == Owes::Each;
+        if periods.is_empty()
+            || state.slots[&id].schedule.definition.timing_upstream().is_none()
+            || !state.timed_alike(id).iter().any(owes_each)
+        {
+            return;
+        }
+        let mut next = vec![id];
+        while let Some(id) = next.pop() {
+            let schedule = &self.state.slots[&id].schedule;
+            if schedule.is_retired() {
+                self.keep_absences(id, &periods);
+            } else if !schedule.is_exhausted() && !schedule.is_deleted() {
+                self.take_periods(id, &periods);
+                next.extend(self.state.fired_after(id));
+            }
+        }
+    }
+
+    /// Hands out those of some periods to a schedule that it has had no instant for.
+    fn take_periods(&mut self, id: ScheduleId, periods: &[Stretch]) {
+        self.hand_out_triggered(id);
+        let schedule = &self.state.slots[&id].schedule;
+        let later = Window::new(schedule.watermark.max(schedule.handed_until), Window::ALL.end);
+        let mut periods: Vec<_> = periods.iter().filter_map(|it| it.ending_in(later)).collect();
+        let Some(until) = periods.last().map(|last| last.end) else { return };
+        let has_runs = !schedule.is_group() && !schedule.is_removed();
+        let pause = schedule.pause.as_ref().and_then(|pause| pause.without_automatic_holds());
+        self.align_first_window(id, periods[0].start);
+        self.pass_over(id, until);
+        periods[0].start = self.state.hand_out(id, until);
+        if !has_runs {
+            return;
+        }
+        let gap = Window::new(periods[0].start, until);
+        self.book(id, gap, PeriodKind::Missed);
+        self.book_absences(id, &periods);
+        if let Some(pause) = pause {
+            let inside = Window::of_range(pause.paused_at.next(), pause.until.unwrap_or(Window::ALL.end));
+            let paused: Vec<_> =
+                periods.iter().filter_map(|it| Some(it.ending_in(inside)?.window())).collect();
+            self.rebook(id, &paused, |kind| (kind == PeriodKind::Missed).then_some(PeriodKind::Paused));
+        }
+        let owed = self.state.time_of_kind(id, &[gap], PeriodKind::Missed);
+        self.owe_downstream(id, &owed);
+    }
+}
