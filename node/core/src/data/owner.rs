@@ -246,7 +246,7 @@ pub struct Ownership {
     pub redefined_at: Option<UnixMillis>,
     /// The time whose runs its retirement has ended, in ascending order (OWNER-5). Feature level 9.
     pub withdrawn: Vec<Window>,
-    /// A release may have dropped it, and no set in force has had it since (OWNER-9). Feature level 10.
+    /// A release may have dropped it, and no new set or person has asked for it since (OWNER-9). Feature level 10.
     pub was_dropped: bool,
 }
 
@@ -334,9 +334,14 @@ impl Declare {
         ScheduleKey::new(self.owner.namespace.clone(), put.name.clone())
     }
 
-    /// Reports whether a role adds a member to the set.
-    pub(crate) fn is_of_role(&self, put: &Put) -> bool {
-        self.terms.roles.iter().flat_map(|role| &role.members).any(|member| member.name == put.name)
+    /// The role that adds a member to the set.
+    pub(crate) fn role_with(&self, put: &Put) -> Option<&Role> {
+        self.terms.roles.iter().find(|role| role.members.iter().any(|member| member.name == put.name))
+    }
+
+    /// Reports whether a new set or a person has chosen a member, and not the processes that happen to run.
+    pub(crate) fn asks_for(&self, put: &Put) -> bool {
+        self.terms.origin != Origin::Switch && self.role_with(put).is_none()
     }
 
     /// The members that have a stored schedule.

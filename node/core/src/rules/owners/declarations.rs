@@ -29,7 +29,8 @@ impl Step<'_> {
             is_off(&put.definition) && !is_off(&self.state.slots[id].schedule.definition)
         };
         let switched_off: Vec<_> = declare.stored().filter(goes_off).map(|(id, _)| id).collect();
-        let dropped = self.state.returning_after_drop(declare);
+        let dropped = declare.stored().filter(|(_, put)| self.state.returns_after_drop(declare, put));
+        let dropped: Vec<_> = dropped.map(|(id, _)| id).collect();
         declare.terms.freed.iter().for_each(|name| self.free_name(&declare.owner, name));
         // Names go first, because the new links use them.
         for (id, put) in declare.stored() {
@@ -60,7 +61,7 @@ impl Step<'_> {
         for (id, put) in declare.stored() {
             if dropped.contains(&id) {
                 self.doubt_gaps(id);
-            } else if !is_off(&put.definition) && !declare.is_of_role(put) {
+            } else if !is_off(&put.definition) && declare.asks_for(put) {
                 self.trust_gaps(id);
             }
             if self.state.slots[&id].schedule.is_retired() {

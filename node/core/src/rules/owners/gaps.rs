@@ -1,33 +1,41 @@
-//! The time that a schedule has missed while it was retired or off, if only a process beside the set in force brings it back.
+//! The time that a schedule has missed while it was retired or off, if the processes of an older set bring it back.
 //!
 //! - OWNER-9: under `Owes::Each`, that time is in doubt if a release may have dropped the schedule. Monday's release moves `pay` to
 //!   another service, and an old process starts on Thursday. `pay` goes on, but the days between get SKIPPED rows, and a repair asks.
-//!   The doubt ends when a set with the schedule comes into force, as it does at the end of a roll-back.
+//!   A roll-back is no answer: it looks like an outage of the new release. A new set with the schedule, or `owner use`, ends the doubt.
 
 use std::sync::Arc;
 
 use crate::data::coverage::{PeriodKind, Window, WorkSign};
 use crate::data::definition::Owes;
 use crate::data::ids::{ScheduleId, UnixMillis};
-use crate::data::owner::{Declare, Ownership, Put, ROLLOUT_MAX, is_off};
+use crate::data::owner::{Declare, Origin, Ownership, Put, ROLLOUT_MAX, is_off};
 use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
 
 impl State {
-    /// The schedules that a role brings back, although a release may have dropped them. Without a new set, their processes were only down.
-    pub(super) fn returning_after_drop(&self, declare: &Declare) -> Vec<ScheduleId> {
-        let kept = self.owner(&declare.owner).into_iter().flat_map(|owner| &owner.sets);
-        let released_at = kept.fold(declare.set.declared_at, |newest, set| newest.max(set.declared_at));
-        let returns = |(id, put): &(ScheduleId, &Put)| {
-            let schedule = &self.slots[id].schedule;
-            let was_dropped = self.ownership(schedule).is_some_and(|it| it.was_dropped);
-            let follows_release = |at: UnixMillis| was_dropped || at.since(released_at) < ROLLOUT_MAX;
-            (is_off(&schedule.definition) || schedule.retired_at().is_some_and(follows_release))
-                && put.definition.liveness.owes == Owes::Each
-                && !is_off(&put.definition)
-                && declare.is_of_role(put)
+    /// Reports whether a declaration brings a schedule back that a later release may have dropped.
+    pub fn returns_after_drop(&self, declare: &Declare, put: &Put) -> bool {
+        let stored = put.current.and_then(|(id, _)| self.schedule(id));
+        let (Some(schedule), Some(owner)) = (stored, self.owner(&declare.owner)) else { return false };
+        if put.definition.liveness.owes != Owes::Each || is_off(&put.definition) || self.overlooks_gaps() {
+            return false;
+        }
+        let version = match declare.role_with(put) {
+            Some(_) if is_off(&schedule.definition) => return true,
+            Some(role) => owner.rank_of(role.digest).unwrap_or(0),
+            None if declare.terms.origin == Origin::Switch => {
+                declare.set.digest.and_then(|digest| owner.rank_of(digest)).unwrap_or(declare.set.version)
+            }
+            None => return false,
         };
-        declare.stored().filter(returns).map(|(id, _)| id).collect()
+        // Without a later set, its processes were only down. The same holds if they have outlasted the rollout of that set.
+        let later = owner.sets.iter().chain([&declare.set]).filter(|set| set.version > version);
+        let released_at = later.map(|set| set.declared_at).max();
+        let was_dropped = self.ownership(schedule).is_some_and(|it| it.was_dropped);
+        let follows =
+            |(retired_at, released_at): (UnixMillis, _)| retired_at.since(released_at) < ROLLOUT_MAX;
+        schedule.retired_at().zip(released_at).is_some_and(|times| was_dropped || follows(times))
     }
 
     fn listed_with(&self, id: ScheduleId) -> impl Iterator<Item = &Schedule> {
@@ -43,7 +51,7 @@ impl Step<'_> {
         all.into_iter().for_each(|id| self.doubt_gap(id));
     }
 
-    /// Ends those doubts, because the set in force has the schedule.
+    /// Ends those doubts, because a new set or a person has asked for the schedule.
     pub(super) fn trust_gaps(&mut self, id: ScheduleId) {
         self.note_drop(id, false);
         let doubted = self.state.listed_with(id).filter(|it| it.doubted_gaps().next().is_some());
@@ -86,7 +94,8 @@ impl Step<'_> {
     /// The end of the missed time that will get no rows, so that the next window would cover it.
     fn without_instants_until(&self, schedule: &Schedule) -> Option<UnixMillis> {
         if schedule.definition.timing_upstream().is_some() {
-            return Some(self.state.timed_by(schedule).handed_until);
+            // A retired schedule has kept its periods (OWNER-10).
+            return (!schedule.is_retired()).then(|| self.state.timed_by(schedule).handed_until);
         }
         let first_missed = schedule.handed_until.plus(schedule.definition.timing.fixed_delay?);
         let end = schedule.next_fire_at.map_or(self.now, |next| self.now.min(UnixMillis(next.0 - 1)));

@@ -48,6 +48,9 @@ pub(super) fn gap_warning(state: &State, declare: &Declare, plan: &Plan, pair: &
         ));
     }
     let retired_at = current.retired_at()?;
+    if declare.puts.iter().any(|put| put.name == *name && state.returns_after_drop(declare, put)) {
+        return None;
+    }
     let other = &plan.leaving.iter().find(|it| it.handed_until > retired_at)?.key.name;
     Some(format!("{name}: catches up on the time since its retirement, even if {other} has done that work"))
 }

@@ -368,7 +368,7 @@ async fn without_pay() -> (Service, Hand, [pb::DeclaredSchedule; 2]) {
 }
 
 #[belfry_limit::test(paused)]
-async fn owner_9_a_job_that_an_old_process_brings_back_catches_up_only_once_the_roll_back_ends() {
+async fn owner_9_a_job_that_an_old_process_brings_back_catches_up_only_if_a_person_says_so() {
     let (service, new, former) = Box::pin(without_pay()).await;
     let mut old = service.process("again", &former).await;
     sleep(STEADY).await;
@@ -386,12 +386,53 @@ async fn owner_9_a_job_that_an_old_process_brings_back_catches_up_only_once_the_
     assert!(to_channels.unwrap().1.ends_with("stop that process"));
     drop(new);
     sleep(MINUTE).await;
+    assert!(gets_nothing(&mut old).await);
+    let parent = "namespaces/team".to_owned();
+    let reason = "it ran nowhere else".to_owned();
+    let answer = pb::RepairRequest { parent, reason, possibly_done: true, ..Default::default() };
+    pb::repair_service_client::RepairServiceClient::new(service.site.alone.channel.clone())
+        .repair(answer)
+        .await
+        .unwrap();
     for _day in 0..3 {
         work(&mut old).await;
     }
     assert!(gets_nothing(&mut old).await);
     assert_eq!(service.get("pay").await.status.unwrap().owed_count, 0);
     assert_eq!(service.stranded().await, None);
+    service.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn owner_10_a_downstream_job_whose_role_was_down_runs_each_day_late() {
+    let service = Service::empty().await;
+    let mut mail = after("mail", "load");
+    let stored = mail.schedule.as_mut().unwrap();
+    stored.target = paying("mail", "").schedule.unwrap().target;
+    stored.liveness.as_mut().unwrap().set_owes(pb::Owes::Each);
+    let both = [paying("load", ""), mail];
+    let mut loader = service.process("loader", &both[..1]).await;
+    let mailer = || service.dial(pb::Hello { handlers: vec!["mail".into()], ..hello("mailer", &both) });
+    drop(mailer().await);
+    sleep(2 * MINUTE).await;
+    for day in 0..3 {
+        service.site.at(day, 2, 0).await;
+        work(&mut loader).await;
+    }
+    assert!(service.is_retired("mail").await);
+
+    let mut mailer = mailer().await;
+    sleep(STEADY).await;
+    let mut days = Vec::new();
+    for _day in 0..3 {
+        let grants = mailer.take(1).await;
+        let leases = mailer.begin(&grants).await;
+        mailer.succeed(&leases).await;
+        days.push(grants[0].nominal_unix_ms / 86_400_000);
+    }
+    assert_eq!(days, [days[0], days[0] + 1, days[0] + 2]);
+    assert!(gets_nothing(&mut mailer).await);
+    assert_eq!(service.get("mail").await.status.unwrap().owed_count, 0);
     service.stop().await;
 }
 
