@@ -201,8 +201,13 @@ fn a_life_that_dismisses_between_two_restored_instants() {
 }
 
 #[test]
-fn a_life_whose_input_has_only_the_row_of_a_failed_repair() {
-    check_both(&[710_003_596]);
+fn lives_whose_input_has_no_row_of_its_own() {
+    check_both(&[710_003_596, 720_005_674]);
+}
+
+#[test]
+fn a_life_whose_clean_up_meets_the_repair_of_an_earlier_period() {
+    check_both(&[720_019_706]);
 }
 
 #[test]

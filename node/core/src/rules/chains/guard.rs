@@ -189,6 +189,16 @@ impl Guard<'_> {
         self.state.active_runs(upstream.id).find(|run| run.window().is_empty() && run.created_at >= instant)
     }
 
+    /// A remedy for some time that is not over. A lenient link reads only the newest moment, but its clean-up covers all of that time.
+    fn open_remedy(&self, upstream: &Schedule, input: Window) -> Option<&Run> {
+        if self.state.overlooks_hidden_instants() {
+            return None;
+        }
+        self.state
+            .active_runs(upstream.id)
+            .find(|run| run.is_remedy() && !run.window().within(input).is_empty())
+    }
+
     /// The wait of a run for one schedule, or the reason to skip it.
     fn by_link(&self, named: &Named<'_>, run: &Run) -> Result<Option<Wait>, Reason> {
         let other = named.schedule;
@@ -260,8 +270,8 @@ impl Guard<'_> {
                 wait(newest, Obstacle::Owed { is_lenient, presses: true })
             }
             Ruling::Go if named.when == When::Failed && !run.is_forced() => {
-                match self.open_try(other, newest) {
-                    Some(trigger) => wait(newest, Obstacle::Open(trigger.id)),
+                match self.open_try(other, newest).or_else(|| self.open_remedy(other, input)) {
+                    Some(rerun) => wait(newest, Obstacle::Open(rerun.id)),
                     None if may_be_made_up(named, input) => {
                         wait(newest, Obstacle::Owed { is_lenient, presses: true })
                     }

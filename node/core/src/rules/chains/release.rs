@@ -341,7 +341,9 @@ impl State {
             });
             // A merged or widened window may reach back beyond a row that a repair has made since.
             let adjoins = newer.window_start_at == older.nominal_at;
-            let is_inside = older.is_remedy() && !self.overlooks_hidden_instants();
+            // It may also have taken in more rows than the older one and its predecessors.
+            let has_further = older.is_remedy() || newer.merged_count > older.merged_count.saturating_add(1);
+            let is_inside = has_further && !self.overlooks_hidden_instants();
             (newer.merged_count > 0 && (adjoins || is_inside))
                 || (is_widened && (adjoins || !self.overlooks_hidden_instants()))
                 || self.has_passed_instant(schedule, between)
