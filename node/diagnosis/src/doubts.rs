@@ -80,7 +80,7 @@ fn in_words(state: &State, schedule: &Schedule, sign: WorkSign) -> String {
         WorkSign::Killed => "its attempt was killed".to_owned(),
         WorkSign::Retired(at) => {
             format!(
-                "no process declared it until {}, so a release may have moved its work elsewhere. It runs unasked once a version with it comes into force",
+                "no process declared it until {}, so a release may have moved its work elsewhere",
                 time(at)
             )
         }

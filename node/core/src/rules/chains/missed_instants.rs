@@ -18,6 +18,18 @@ impl Step<'_> {
         }
     }
 
+    /// Keeps the time of a retired schedule that has just got its upstream schedule. It has not seen those instants, so a person decides.
+    pub(crate) fn miss_unknown_instants(&mut self, id: ScheduleId) {
+        let schedule = &self.state.slots[&id].schedule;
+        let Some((upstream, _)) = self.state.named_by(schedule).next() else { return };
+        let window = Window::new(schedule.handed_until, upstream.handed_until);
+        let has_missed = schedule.retired_at().is_some_and(|at| at.max(window.start) < window.end);
+        if has_missed && !self.state.overlooks_gaps() {
+            let unknown = Stretch::one(window, PeriodKind::PossiblyDoneAndOwed, UnixMillis::default());
+            self.keep_absences(id, &[unknown]);
+        }
+    }
+
     /// Makes the kept periods of a returned schedule or item owed. If no schedule owes each of them, the next windows cover them.
     pub(crate) fn owe_missed_instants(&mut self, id: ScheduleId) {
         let periods = self.take_absences(id);

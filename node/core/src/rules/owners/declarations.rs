@@ -29,8 +29,15 @@ impl Step<'_> {
             is_off(&put.definition) && !is_off(&self.state.slots[id].schedule.definition)
         };
         let switched_off: Vec<_> = declare.stored().filter(goes_off).map(|(id, _)| id).collect();
-        let dropped = declare.stored().filter(|(_, put)| self.state.returns_after_drop(declare, put));
-        let dropped: Vec<_> = dropped.map(|(id, _)| id).collect();
+        let is_dropped = |(id, put): &(ScheduleId, &Put)| {
+            self.state.returns_after_drop(declare, put, &self.state.slots[id].schedule)
+        };
+        let dropped: Vec<_> = declare.stored().filter(is_dropped).map(|(id, _)| id).collect();
+        let gets_upstream = |(id, put): &(ScheduleId, &Put)| {
+            let former = &self.state.slots[id].schedule.definition;
+            former.timing_upstream().is_none() && put.definition.timing_upstream().is_some()
+        };
+        let relinked: Vec<_> = declare.stored().filter(gets_upstream).map(|(id, _)| id).collect();
         declare.terms.freed.iter().for_each(|name| self.free_name(&declare.owner, name));
         // Names go first, because the new links use them.
         for (id, put) in declare.stored() {
@@ -41,6 +48,7 @@ impl Step<'_> {
             if declare.terms.origin != Origin::Version {
                 self.mark_redefined(id, put);
             }
+            self.doubt_item_gaps(declare, put, id);
         }
         for put in &declare.puts {
             if self.put(declare, put).is_err() {
@@ -57,12 +65,13 @@ impl Step<'_> {
                 .for_each(|id| self.end_unclaimed(*id, declare.set.declared_at));
         }
         stand_ins.into_iter().for_each(|(id, stand_in)| self.pass_over_replaced(id, stand_in));
+        relinked.into_iter().for_each(|id| self.miss_unknown_instants(id));
         // A schedule that returns is behind, and its downstream schedules could take no edit from then on.
         for (id, put) in declare.stored() {
             if dropped.contains(&id) {
                 self.doubt_gaps(id);
             } else if !is_off(&put.definition) && declare.asks_for(put) {
-                self.trust_gaps(id);
+                self.note_drop(id, false);
             }
             if self.state.slots[&id].schedule.is_retired() {
                 self.end_retirement(id, put.retime, put.calendars);

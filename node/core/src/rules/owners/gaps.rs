@@ -1,8 +1,8 @@
-//! The time that a schedule has missed while it was retired or off, if the processes of an older set bring it back.
+//! The time that a schedule or an item has missed while it was retired or off, if the processes of an older set bring it back.
 //!
 //! - OWNER-9: under `Owes::Each`, that time is in doubt if a release may have dropped the schedule. Monday's release moves `pay` to
 //!   another service, and an old process starts on Thursday. `pay` goes on, but the days between get SKIPPED rows, and a repair asks.
-//!   A roll-back is no answer: it looks like an outage of the new release. A new set with the schedule, or `owner use`, ends the doubt.
+//!   Only a person ends that doubt. A roll-back looks like an outage of the new release, and a later fix of it says nothing of `pay`.
 
 use std::sync::Arc;
 
@@ -14,10 +14,9 @@ use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
 
 impl State {
-    /// Reports whether a declaration brings a schedule back that a later release may have dropped.
-    pub fn returns_after_drop(&self, declare: &Declare, put: &Put) -> bool {
-        let stored = put.current.and_then(|(id, _)| self.schedule(id));
-        let (Some(schedule), Some(owner)) = (stored, self.owner(&declare.owner)) else { return false };
+    /// Reports whether a declaration brings a schedule or an item of a member back that a later release may have dropped.
+    pub fn returns_after_drop(&self, declare: &Declare, put: &Put, schedule: &Schedule) -> bool {
+        let Some(owner) = self.owner(&declare.owner) else { return false };
         if put.definition.liveness.owes != Owes::Each || is_off(&put.definition) || self.overlooks_gaps() {
             return false;
         }
@@ -37,30 +36,33 @@ impl State {
             |(retired_at, released_at): (UnixMillis, _)| retired_at.since(released_at) < ROLLOUT_MAX;
         schedule.retired_at().zip(released_at).is_some_and(|times| was_dropped || follows(times))
     }
-
-    fn listed_with(&self, id: ScheduleId) -> impl Iterator<Item = &Schedule> {
-        self.with_items(&self.slots[&id].schedule).filter(|it| !it.is_removed())
-    }
 }
 
 impl Step<'_> {
-    /// Puts the missed time of a schedule and its items in doubt, before its retirement ends.
-    pub(super) fn doubt_gaps(&mut self, id: ScheduleId) {
-        self.note_drop(id, true);
-        let all: Vec<_> = self.state.listed_with(id).filter(|it| !it.is_group()).map(|it| it.id).collect();
-        all.into_iter().for_each(|id| self.doubt_gap(id));
-    }
-
-    /// Ends those doubts, because a new set or a person has asked for the schedule.
-    pub(super) fn trust_gaps(&mut self, id: ScheduleId) {
-        self.note_drop(id, false);
-        let doubted = self.state.listed_with(id).filter(|it| it.doubted_gaps().next().is_some());
-        for id in doubted.map(|it| it.id).collect::<Vec<_>>() {
-            self.state.end_gap_doubts(id, Window::ALL);
+    /// Puts the missed time of the dropped items in doubt that a member lists again. Its edit ends their retirement.
+    pub(super) fn doubt_item_gaps(&mut self, declare: &Declare, put: &Put, group: ScheduleId) {
+        let state = &*self.state;
+        let group = &state.slots[&group].schedule;
+        if !group.is_group() || declare.asks_for(put) {
+            return;
+        }
+        let returning = state.item_changes(&group.key, &put.definition).returning;
+        let is_dropped = |id: &ScheduleId| state.returns_after_drop(declare, put, &state.slots[id].schedule);
+        for id in returning.into_iter().filter(is_dropped).collect::<Vec<_>>() {
+            self.doubt_gap(id);
         }
     }
 
-    fn note_drop(&mut self, id: ScheduleId, was_dropped: bool) {
+    /// Puts the missed time of a schedule and its items in doubt, before its retirement ends.
+    pub(super) fn doubt_gaps(&mut self, id: ScheduleId) {
+        self.note_drop(id, true);
+        let all = self.state.with_items(&self.state.slots[&id].schedule);
+        let listed: Vec<_> = all.filter(|it| !it.is_removed() && !it.is_group()).map(|it| it.id).collect();
+        listed.into_iter().for_each(|id| self.doubt_gap(id));
+    }
+
+    /// Notes whether each further return of a schedule needs a doubt.
+    pub(super) fn note_drop(&mut self, id: ScheduleId, was_dropped: bool) {
         let ownership = self.state.ownership(&self.state.slots[&id].schedule);
         if let Some(former) = ownership.filter(|it| it.was_dropped != was_dropped) {
             self.set_ownership(id, Some(Arc::new(Ownership { was_dropped, ..former.clone() })));

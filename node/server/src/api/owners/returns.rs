@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belfry_core::coverage::{PeriodKind, Stretch, Window};
-use belfry_core::definition::MisfirePolicy;
+use belfry_core::definition::{Definition, MisfirePolicy};
 use belfry_core::owner::Declare;
 use belfry_core::repair::{Plan, Request, Windows, joined};
 use belfry_core::{Action, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
@@ -17,21 +17,23 @@ pub(super) type Withdrawn = BTreeMap<ScheduleId, Vec<Window>>;
 
 /// The withdrawn time that a declaration makes owed, and whose policies allow a late run.
 pub(super) fn withdrawn(state: &State, declare: &Declare) -> Withdrawn {
-    let may_run_late = declare.puts.iter().filter(|put| {
-        let policies = &put.definition.policies;
-        policies.start_deadline.is_none() && !matches!(policies.misfire, MisfirePolicy::Skip { .. })
-    });
-    let stored = may_run_late.filter_map(|put| state.schedule(put.current?.0));
+    let puts = declare.puts.iter().filter(|put| may_run_late(&put.definition));
+    let stored = puts.filter_map(|put| state.schedule(put.current?.0));
     let all = stored.flat_map(|it| state.items_under(it).chain([it]));
     // The repair leaves out a gap that stays in doubt (OWNER-9).
     all.map(|it| (it.id, time_of(it))).filter(|(_, windows)| !windows.is_empty()).collect()
+}
+
+fn may_run_late(definition: &Definition) -> bool {
+    let policies = &definition.policies;
+    policies.start_deadline.is_none() && !matches!(policies.misfire, MisfirePolicy::Skip { .. })
 }
 
 /// The time in which a schedule or item has had no runs because of a retirement, and that no timing catches up on.
 fn time_of(schedule: &Schedule) -> Vec<Window> {
     let missed = if schedule.is_retired() { &schedule.rare().absences[..] } else { &[] };
     let missed = missed.iter().map(Stretch::window);
-    joined(schedule.withdrawn().iter().copied().chain(schedule.doubted_gaps()).chain(missed))
+    joined(schedule.withdrawn().iter().copied().chain(missed))
 }
 
 impl Api {
@@ -62,7 +64,7 @@ fn repair(owner: &ScheduleKey, plan: Plan) -> Action {
         namespace: owner.namespace.clone(),
         plan: Box::new(plan),
         actor: belfry_core::schedule::BELFRY.into(),
-        reason: "the schedule has returned after a roll-back".into(),
+        reason: "the schedule has returned from its retirement".into(),
     }
 }
 
@@ -73,9 +75,10 @@ fn plan(state: &State, withdrawn: &Withdrawn) -> Option<Plan> {
     let heads = withdrawn.keys().map(|id| state.declared(*id)).collect::<std::collections::BTreeSet<_>>();
     let mut plan = state.plan_repair(&Request { range: Some(range), ..Request::default() }, heads);
     for target in &mut plan.targets {
-        let is_downstream = state.schedule(target.schedule).is_some_and(|it| it.definition.chain.is_some());
+        let definition = state.schedule(target.schedule).map(|it| &it.definition);
+        let follows = definition.is_some_and(|it| it.chain.is_some() && may_run_late(it));
         let own = withdrawn.get(&target.schedule).map_or(&[][..], Vec::as_slice);
-        let allowed = if is_downstream { &target.windows.owed } else { own };
+        let allowed = if follows { &target.windows.owed } else { own };
         let planned =
             |window: &Window| target.windows.owed.iter().map(|owed| owed.within(*window)).collect::<Vec<_>>();
         let owed: Vec<_> = allowed.iter().flat_map(planned).filter(|window| !window.is_empty()).collect();

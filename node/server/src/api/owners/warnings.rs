@@ -48,7 +48,7 @@ pub(super) fn gap_warning(state: &State, declare: &Declare, plan: &Plan, pair: &
         ));
     }
     let retired_at = current.retired_at()?;
-    if declare.puts.iter().any(|put| put.name == *name && state.returns_after_drop(declare, put)) {
+    if declare.puts.iter().any(|put| put.name == *name && state.returns_after_drop(declare, put, current)) {
         return None;
     }
     let other = &plan.leaving.iter().find(|it| it.handed_until > retired_at)?.key.name;

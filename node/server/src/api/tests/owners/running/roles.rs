@@ -410,9 +410,14 @@ async fn owner_10_a_downstream_job_whose_role_was_down_runs_each_day_late() {
     let stored = mail.schedule.as_mut().unwrap();
     stored.target = paying("mail", "").schedule.unwrap().target;
     stored.liveness.as_mut().unwrap().set_owes(pb::Owes::Each);
-    let both = [paying("load", ""), mail];
-    let mut loader = service.process("loader", &both[..1]).await;
-    let mailer = || service.dial(pb::Hello { handlers: vec!["mail".into()], ..hello("mailer", &both) });
+    let mut ping = after("ping", "mail");
+    let stored = ping.schedule.as_mut().unwrap();
+    stored.target = paying("ping", "").schedule.unwrap().target;
+    stored.policies.get_or_insert_default().set_misfire_policy(pb::MisfirePolicy::Skip);
+    let all = [paying("load", ""), mail, ping];
+    let mut loader = service.process("loader", &all[..1]).await;
+    let handlers = || vec!["mail".into(), "ping".into()];
+    let mailer = || service.dial(pb::Hello { handlers: handlers(), ..hello("mailer", &all) });
     drop(mailer().await);
     sleep(2 * MINUTE).await;
     for day in 0..3 {
@@ -431,7 +436,7 @@ async fn owner_10_a_downstream_job_whose_role_was_down_runs_each_day_late() {
         days.push(grants[0].nominal_unix_ms / 86_400_000);
     }
     assert_eq!(days, [days[0], days[0] + 1, days[0] + 2]);
-    assert!(gets_nothing(&mut mailer).await);
+    assert!(gets_nothing(&mut mailer).await, "ping skips what it has missed");
     assert_eq!(service.get("mail").await.status.unwrap().owed_count, 0);
     service.stop().await;
 }
