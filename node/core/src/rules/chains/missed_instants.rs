@@ -6,8 +6,9 @@
 //! The first retired schedule of a lineage keeps the periods, and hands them down when it returns.
 
 use crate::data::coverage::{PeriodKind, Stretch, Window};
-use crate::data::definition::Owes;
+use crate::data::definition::{Definition, Owes};
 use crate::data::ids::{ScheduleId, UnixMillis};
+use crate::data::schedule::Schedule;
 use crate::rules::Step;
 
 impl Step<'_> {
@@ -18,13 +19,18 @@ impl Step<'_> {
         }
     }
 
-    /// Keeps the time of a retired schedule that has just got its upstream schedule. It has not seen those instants, so a person decides.
-    pub(crate) fn miss_unknown_instants(&mut self, id: ScheduleId) {
+    /// Keeps the time of a retired schedule, or of its retired items, before a definition replaces its timing by upstream instants.
+    /// It has not seen those, so a person decides about that time.
+    pub(crate) fn miss_unknown_instants(&mut self, id: ScheduleId, definition: &Definition) {
         let schedule = &self.state.slots[&id].schedule;
-        let Some((upstream, _)) = self.state.named_by(schedule).next() else { return };
-        let window = Window::new(schedule.handed_until, upstream.handed_until);
-        let has_missed = schedule.retired_at().is_some_and(|at| at.max(window.start) < window.end);
-        if has_missed && !self.state.overlooks_gaps() {
+        if schedule.definition.timing_upstream().is_some() || self.state.overlooks_gaps() {
+            return;
+        }
+        let upstream = definition.timing_upstream().and_then(|name| self.state.beside(&schedule.key, name));
+        let Some(until) = upstream.map(|it| it.handed_until) else { return };
+        let has_missed = |it: &&Schedule| it.retired_at().is_some_and(|at| at.max(it.handed_until) < until);
+        let all = self.state.with_items(schedule).filter(has_missed);
+        for (id, window) in all.map(|it| (it.id, Window::new(it.handed_until, until))).collect::<Vec<_>>() {
             let unknown = Stretch::one(window, PeriodKind::PossiblyDoneAndOwed, UnixMillis::default());
             self.keep_absences(id, &[unknown]);
         }

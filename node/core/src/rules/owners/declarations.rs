@@ -33,11 +33,6 @@ impl Step<'_> {
             self.state.returns_after_drop(declare, put, &self.state.slots[id].schedule)
         };
         let dropped: Vec<_> = declare.stored().filter(is_dropped).map(|(id, _)| id).collect();
-        let gets_upstream = |(id, put): &(ScheduleId, &Put)| {
-            let former = &self.state.slots[id].schedule.definition;
-            former.timing_upstream().is_none() && put.definition.timing_upstream().is_some()
-        };
-        let relinked: Vec<_> = declare.stored().filter(gets_upstream).map(|(id, _)| id).collect();
         declare.terms.freed.iter().for_each(|name| self.free_name(&declare.owner, name));
         // Names go first, because the new links use them.
         for (id, put) in declare.stored() {
@@ -50,6 +45,7 @@ impl Step<'_> {
             }
             self.doubt_item_gaps(declare, put, id);
         }
+        declare.stored().for_each(|(id, put)| self.miss_unknown_instants(id, &put.definition));
         for put in &declare.puts {
             if self.put(declare, put).is_err() {
                 self.leave_out(declare.key_of(put));
@@ -65,7 +61,6 @@ impl Step<'_> {
                 .for_each(|id| self.end_unclaimed(*id, declare.set.declared_at));
         }
         stand_ins.into_iter().for_each(|(id, stand_in)| self.pass_over_replaced(id, stand_in));
-        relinked.into_iter().for_each(|id| self.miss_unknown_instants(id));
         // A schedule that returns is behind, and its downstream schedules could take no edit from then on.
         for (id, put) in declare.stored() {
             if dropped.contains(&id) {

@@ -42,13 +42,14 @@ impl Step<'_> {
     /// Puts the missed time of the dropped items in doubt that a member lists again. Its edit ends their retirement.
     pub(super) fn doubt_item_gaps(&mut self, declare: &Declare, put: &Put, group: ScheduleId) {
         let state = &*self.state;
-        let group = &state.slots[&group].schedule;
-        if !group.is_group() || declare.asks_for(put) {
+        let schedule = &state.slots[&group].schedule;
+        if !schedule.is_group() || declare.asks_for(put) {
             return;
         }
-        let returning = state.item_changes(&group.key, &put.definition).returning;
+        let returning = state.item_changes(&schedule.key, &put.definition).returning;
         let is_dropped = |id: &ScheduleId| state.returns_after_drop(declare, put, &state.slots[id].schedule);
         for id in returning.into_iter().filter(is_dropped).collect::<Vec<_>>() {
+            self.note_drop(group, true);
             self.doubt_gap(id);
         }
     }
