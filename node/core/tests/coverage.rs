@@ -333,7 +333,10 @@ impl Life {
     fn dismiss(&mut self, within: Window) {
         let periods = self.periods();
         let owed = periods.ending_in(within).filter(|span| span.kind.is_owed());
-        self.excused.extend(owed.flat_map(|span| seconds(span.window())));
+        // A restored period goes whole, as any other does.
+        let coverage = self.state.schedule(ID).unwrap().coverage();
+        let restored = coverage.into_iter().flat_map(|it| it.restored_in(within));
+        self.excused.extend(owed.chain(restored).flat_map(|span| seconds(span.window())));
         self.apply(Action::Dismiss { key: key(), within, actor: "ops".into(), reason: "why".into() });
     }
 
