@@ -211,6 +211,16 @@ fn a_life_whose_clean_up_meets_the_repair_of_an_earlier_period() {
 }
 
 #[test]
+fn lives_whose_retired_job_misses_an_instant_that_has_no_work() {
+    check_both(&[600_064_511, 600_165_647]);
+}
+
+#[test]
+fn lives_whose_stale_run_is_longer_than_its_new_input() {
+    check_both(&[600_135_048, 600_139_792]);
+}
+
+#[test]
 fn a_life_whose_trigger_passes_a_row_before_an_edit_is_undone() {
     check_drawn(draw::ordinary_acts, 70_057_335..70_057_336);
 }

@@ -149,11 +149,6 @@ impl Witness {
         own.start.min(newest)..newest + 1
     }
 
-    /// That input with the rest of the own seconds. A backfill or a trigger may have done upstream work beyond the instants.
-    pub(super) fn input_until_end(&self, link: &Link, own: Range<u64>) -> Range<u64> {
-        self.input(link, own.clone()).start..own.end
-    }
-
     /// The first second whose work is due, and neither done nor excused.
     pub(super) fn first_gap(&self, name: &str, mut range: Range<u64>) -> Option<u64> {
         let book = &self.books[name];
@@ -249,7 +244,7 @@ impl Witness {
 
     /// Reports whether a link excuses some input of a window, which the plan of a repair has had as owed.
     pub(super) fn refuses_planned_work(&self, link: &Link, window: Range<u64>) -> bool {
-        let input = self.input_until_end(link, window);
+        let input = self.input(link, window.clone()).start..window.end;
         self.books_of(&link.schedule).any(|(name, book)| {
             let mut planned =
                 input.clone().filter(|at| book.at(*at).is_planned && book.at(*at).done.is_none());

@@ -202,6 +202,7 @@ impl Witness {
         let downstream =
             self.schedules.iter().filter(|(_, it)| it.definition.timing_upstream() == Some(name));
         for name in downstream.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.excuse_retired(&name, former + 1..at + 1);
             self.instant(&name, at, is_frozen);
         }
     }

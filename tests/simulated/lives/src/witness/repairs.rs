@@ -80,13 +80,10 @@ impl Witness {
         let inputs = || links.iter().flat_map(|link| self.books_of(&link.schedule)).map(|(_, book)| book);
         let newest_input = inputs().map(|input| input.succeeded).max();
         // A plan has the runs downstream of its work, even if that work then breaks off, is refused or is given up.
-        let is_rerun = |second: super::Second| {
+        let is_rerun = |second: &super::Second| {
             second.may_refresh || second.is_broken || (second.is_planned && second.is_waived)
         };
-        let follows_rerun = links.iter().any(|link| {
-            let input = self.input_until_end(link, seconds_of(run.window()));
-            self.books_of(&link.schedule).any(|(_, book)| input.clone().any(|at| is_rerun(book.at(at))))
-        });
+        let follows_rerun = inputs().any(|input| input.seconds.iter().any(is_rerun));
         let follows_refusal =
             || links.iter().any(|link| self.refuses_planned_work(link, seconds_of(run.window())));
         for second in seconds_of(run.window()).map(|at| book.at(at)) {

@@ -5,6 +5,7 @@
 //! `m` and its other name `m2` share one book, and a retired schedule keeps its book. So COVER-3 and EXCUSE-1 show
 //! that no rename, removal or return doubles or loses a period.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use belfry_core::Definition;
@@ -82,6 +83,24 @@ impl Witness {
         let book = self.book_mut(name);
         book.is_retired = true;
         book.behind_since.get_or_insert(last);
+    }
+
+    /// Lets a pause or an empty list excuse an upstream period that a retired schedule or item misses (OWNER-10). No instant tells its book of that.
+    pub(super) fn excuse_retired(&mut self, name: &str, period: Range<u64>) {
+        let is_retired = self.declared(name).retired_at.is_some();
+        let is_empty = self.declared(name).definition.each.as_ref().is_some_and(|it| it.items.is_empty());
+        for book in self.books_mut(name).filter(|it| is_retired || it.is_retired) {
+            if book.is_held(period.end - 1) || (is_empty && book.since.is_none()) {
+                book.within(period.clone()).iter_mut().for_each(|second| second.is_waived = true);
+            }
+        }
+        if is_retired {
+            let downstream =
+                self.schedules.iter().filter(|(_, it)| it.definition.timing_upstream() == Some(name));
+            for name in downstream.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+                self.excuse_retired(&name, period.clone());
+            }
+        }
     }
 
     /// Notes an instant with which an item that has returned catches up.
