@@ -1,7 +1,7 @@
 //! Checks LEDGER-1: every instant up to the watermark has its row, and the watermark never goes back. The check
 //! counts the instants in its own way: all timings of the workload are multiples of some seconds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belfry_core::definition::{Owes, Timing};
 use belfry_core::run::Series;
@@ -57,9 +57,9 @@ impl Beat {
     }
 }
 
-/// The timings of generations that were seen.
+/// The timings of generations that were seen, and the schedules whose waiting rows a repair has redefined.
 #[derive(Default)]
-pub(super) struct Instants(BTreeMap<(ScheduleId, Generation), Option<Beat>>);
+pub(super) struct Instants(BTreeMap<(ScheduleId, Generation), Option<Beat>>, BTreeSet<ScheduleId>);
 
 impl Invariant for Instants {
     fn look(&mut self, look: &mut Look<'_>, say: &mut Say<'_>) {
@@ -73,7 +73,9 @@ impl Invariant for Instants {
             self.0.entry((id, schedule.generation)).or_insert_with(|| Beat::of(&schedule.definition.timing));
             // A repair gives waiting rows a newer generation, and an edit under `each` makes rows for the past (SLIP-1). The witness
             // judges such schedules once their timing has changed.
-            let has_repair = look.state.backfills_of(id).any(|it| it.repair.is_some());
+            self.1.extend(schedule.rare().redefined_at.map(|_| id));
+            let has_repair =
+                self.1.contains(&id) || look.state.backfills_of(id).any(|it| it.repair.is_some());
             let current = self.0[&(id, schedule.generation)];
             let is_retimed =
                 (1..schedule.generation.0).any(|it| self.0.get(&(id, Generation(it))) != Some(&current));
