@@ -1,13 +1,15 @@
 //! Periods that were [merged by accident](crate::Definition::merges_by_accident).
 //!
 //! - MERGED-1: such a period is owed from its merge on. Once the run that stands for it has worked, it is in doubt. The payouts of 01:00 and
-//!   02:00 merge into that of 03:00. Only a person knows whether the job has read its window, or its nominal time alone.
+//!   02:00 merge into that of 03:00. Only a person knows whether the job has read its window, or its nominal time alone. If it has, the
+//!   work is as old as that run, so the record of it makes no run stale.
 
 use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::{Owes, WindowPolicy};
 use crate::data::ids::{RunId, UnixMillis};
 use crate::data::repair::joined;
-use crate::data::run::{Run, Series, Trigger};
+use crate::data::run::{Ending, Run, Series, Trigger};
+use crate::rules::chains::NEAR_MAX;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
@@ -32,6 +34,20 @@ impl State {
             && definition.policies.window != WindowPolicy::SinceSuccess
             && (run.series() == Series::Timing || is_rerun)
             && !self.overlooks_gaps()
+    }
+
+    /// Reports whether a row is a person's record that a merged run has done some periods. The row is not booked yet.
+    pub(super) fn confirms_merged_run(&self, row: &Run) -> bool {
+        let window = row.window();
+        let has_covered = |run: &Run| {
+            run.state.ending() == Some(Ending::Succeeded)
+                && run.window().within(window) == window
+                && self.answers_for_one_period(run)
+        };
+        // After a failed repair, the work that a person records is new.
+        row.attempt.0 == 0
+            && self.stored_periods(row.schedule).spans(window).all(|span| span.kind == PeriodKind::Missed)
+            && self.rows_from(row.schedule, window.end.next()).take(NEAR_MAX).any(has_covered)
     }
 
     /// The time of a merged run before a moment that no booking has set apart. It shares the fate of that run.

@@ -224,7 +224,7 @@ impl State {
         let window = run.window();
         let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
         let made_up = stored.find_map(|stretch| stretch.cut(window).next()).map(|stretch| stretch.first);
-        if window.is_empty() || (!run.is_remedy() && made_up.is_none()) {
+        if window.is_empty() || (!run.is_remedy() && made_up.is_none()) || self.confirms_merged_run(run) {
             return None;
         }
         let work = self.work_of(schedule, window, made_up);

@@ -57,7 +57,7 @@ impl Witness {
     pub(crate) fn record_done(&mut self, made: Vec<Offer>) -> Checked {
         for offer in made.into_iter().filter(|it| it.run.state.ending() == Some(Ending::Succeeded)) {
             let run = offer.run.id;
-            // The record confirms the work of a merged run. Runs downstream cannot know that it is not new.
+            // The record confirms the work of a merged run, which keeps the event of its first success.
             let seconds = self.book_mut(&offer.name).within(seconds_of(offer.run.window()));
             seconds.iter_mut().filter(|second| second.is_merged).for_each(|second| second.done = None);
             self.check_once(&offer)?;
