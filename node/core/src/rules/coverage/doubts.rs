@@ -1,6 +1,6 @@
 //! Doubts and doubled work are written into the coverage here. The invariants are those of `data/coverage/doubts.rs`.
 
-use crate::data::coverage::{Doubt, PeriodKind, Window, WorkSign};
+use crate::data::coverage::{Doubt, Window, WorkSign};
 use crate::data::definition::UnknownOutcomePolicy;
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
@@ -34,22 +34,6 @@ impl State {
             self.change_coverage(id, |coverage| {
                 windows.into_iter().for_each(|it| coverage.answer_doubts(it, |_| true))
             });
-        }
-    }
-
-    /// Opens the doubts again that a record of done work has answered, as far as their time is not done.
-    ///
-    /// The periods may have changed since the plan, so the record can leave some out. Nobody has agreed to run those.
-    pub(crate) fn keep_unrecorded_doubts(&mut self, id: ScheduleId, doubted: Vec<(Window, WorkSign)>) {
-        if self.overlooks_signs() {
-            return;
-        }
-        for (window, sign) in doubted {
-            let left =
-                self.periods_alone(id).parts(window, |kind| kind != PeriodKind::Done && !kind.is_excused());
-            if !left.is_empty() {
-                self.note_sign(id, &left, sign);
-            }
         }
     }
 

@@ -4,12 +4,11 @@
 //!   02:00 merge into that of 03:00. Only a person knows whether the job has read its window, or its nominal time alone. If it has, the
 //!   work is as old as that run, so the record of it makes no run stale.
 
-use crate::data::coverage::{PeriodKind, Window};
+use crate::data::coverage::{PeriodKind, Window, WorkSign, cut_out};
 use crate::data::definition::{Owes, WindowPolicy};
-use crate::data::ids::{RunId, UnixMillis};
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::joined;
 use crate::data::run::{Ending, Run, Series, Trigger};
-use crate::rules::chains::NEAR_MAX;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
@@ -36,18 +35,32 @@ impl State {
             && !self.overlooks_gaps()
     }
 
-    /// Reports whether a row is a person's record that a merged run has done some periods. The row is not booked yet.
-    pub(super) fn confirms_merged_run(&self, row: &Run) -> bool {
-        let window = row.window();
-        let has_covered = |run: &Run| {
-            run.state.ending() == Some(Ending::Succeeded)
-                && run.window().within(window) == window
-                && self.answers_for_one_period(run)
-        };
-        // After a failed repair, the work that a person records is new.
-        row.attempt.0 == 0
-            && self.stored_periods(row.schedule).spans(window).all(|span| span.kind == PeriodKind::Missed)
-            && self.rows_from(row.schedule, window.end.next()).take(NEAR_MAX).any(has_covered)
+    /// Reports whether a row is a person's record that merged runs have done its window. The row is not booked yet.
+    pub(super) fn confirms_merged_runs(&self, row: &Run) -> bool {
+        let Some(coverage) = self.slots[&row.schedule].schedule.coverage() else { return false };
+        let mut rest = vec![row.window()];
+        for (doubted, doubt) in &coverage.doubts {
+            if let WorkSign::Merged(at) = doubt.sign
+                && doubt.is_open
+                && doubted.shares_work(row.window())
+                && self.has_succeeded_for(row.schedule, at, *doubted)
+            {
+                cut_out(&mut rest, *doubted);
+            }
+        }
+        row.attempt.0 == 0 && rest.is_empty()
+    }
+
+    /// Reports whether the merged run of a nominal time has succeeded for a window. Without its row, its own period tells.
+    fn has_succeeded_for(&self, id: ScheduleId, at: UnixMillis, window: Window) -> bool {
+        let rows = self.rows_from(id, at).take_while(|run| run.nominal_at == at);
+        match rows
+            .filter(|run| run.attempt.0 > 0 && run.window().shares_work(window))
+            .max_by_key(|run| run.id)
+        {
+            Some(run) => run.state.ending() == Some(Ending::Succeeded),
+            None => self.stored_periods(id).state_at(at) == Some(PeriodKind::Done),
+        }
     }
 
     /// The time of a merged run before a moment that no booking has set apart. It shares the fate of that run.

@@ -224,7 +224,7 @@ impl State {
         let window = run.window();
         let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
         let made_up = stored.find_map(|stretch| stretch.cut(window).next()).map(|stretch| stretch.first);
-        if window.is_empty() || (!run.is_remedy() && made_up.is_none()) || self.confirms_merged_run(run) {
+        if window.is_empty() || (!run.is_remedy() && made_up.is_none()) || self.confirms_merged_runs(run) {
             return None;
         }
         let work = self.work_of(schedule, window, made_up);
@@ -232,7 +232,8 @@ impl State {
             return Some(work);
         }
         // A settled run that has grown over earlier periods did those late, but no later than its attempt.
-        let has_grown = made_up < Some(window.end) && run.merged_count == 0 && !self.overlooks_gaps();
+        let is_by_policy = run.merged_count > 0 && self.split_off_merged(run).0.is_empty();
+        let has_grown = made_up < Some(window.end) && !is_by_policy && !self.overlooks_gaps();
         if has_grown { Some(LateWork { token: run.state.lease()?.token, ..work }) } else { None }
     }
 

@@ -65,26 +65,17 @@ impl Step<'_> {
             if plan.request.takes_restored {
                 self.state.owe_restored(target.schedule, &target.windows.owed);
             }
-            let id = target.schedule;
-            let schedule = &self.state.slots[&id].schedule;
-            let doubted: Vec<_> =
-                target.windows.owed.iter().flat_map(|it| schedule.doubted_parts(*it)).collect();
-            if plan.request.takes_doubtful || plan.request.mode == Mode::Done {
-                let is_settled = |run: &&Run| {
-                    plan.request.mode != Mode::Done
-                        || self.state.overlooks_signs()
-                        || self.state.is_unanswered(run)
-                };
-                let triggers = target.triggers.iter().filter_map(|run| self.state.run(*run));
-                let triggers = triggers.filter(is_settled).map(Run::window);
+            let answers_all = match plan.request.mode {
+                Mode::Done => self.state.overlooks_signs(),
+                Mode::Run | Mode::Stale => plan.request.takes_doubtful,
+            };
+            if answers_all {
+                let triggers = target.triggers.iter().filter_map(|run| self.state.run(*run)).map(Run::window);
                 let agreed: Vec<_> = target.windows.owed.iter().copied().chain(triggers).collect();
                 self.state.answer_doubts(target.schedule, agreed);
             }
             match plan.request.mode {
-                Mode::Done => {
-                    self.record_done(target, asked);
-                    self.state.keep_unrecorded_doubts(id, doubted);
-                }
+                Mode::Done => self.record_done(target, asked),
                 Mode::Run | Mode::Stale => self.start_repair(target, until, asked),
             }
         }
@@ -231,15 +222,19 @@ impl Step<'_> {
     }
 
     /// Adds a SUCCEEDED row without an attempt for each stretch and each failed trigger.
+    ///
+    /// The periods may have changed since the plan. So only the doubts about these rows are answered.
     fn record_done(&mut self, target: Target, asked: &Verdict) {
         let id = target.schedule;
         let schedule = &self.state.slots[&id].schedule;
         if schedule.is_group() {
             return;
         }
-        let planned = target.windows.owed.len();
-        let mut owed = self.state.still_needed(schedule, target.windows, None).owed;
-        owed.truncate(planned);
+        let periods = self.state.periods_alone(id);
+        let planned = joined(target.windows.owed.iter().map(|window| window.within(Window::ALL)));
+        let owed =
+            planned.into_iter().flat_map(|window| periods.parts(window, PeriodKind::is_failed_or_missed));
+        let mut owed: Vec<_> = owed.take(target.windows.owed.len().min(WINDOWS_MAX)).collect();
         owed.retain(|window| self.state.undoing(id, *window).is_none());
         let row_of =
             |window: Window| repeat(schedule, self.state.left_owed_by(id, window.end), window, asked, true);
@@ -250,15 +245,16 @@ impl Step<'_> {
             }
         }
         for mut row in rows {
-            let run = self.state.next_run_id();
+            let (run, window) = (self.state.next_run_id(), row.window());
             row.rare.change(|rare| rare.resolution = Some(Box::new(asked.clone())));
             self.add_row(Run { id: run, generation: target.generation, ..row });
-            self.take_up_periods(id, [self.state.runs[&run].window()]);
+            self.take_up_periods(id, [window]);
             self.take_up_run(run, None);
             self.doubt_other_instants(run);
             self.state.enter_lane(run);
             self.continue_chain(run);
             self.end_waiting(run, &RunEvent::Resolve(Resolution::Succeeded));
+            self.state.answer_doubts(id, [window]);
         }
         self.reconcile(id);
     }
