@@ -26,8 +26,9 @@ impl Step<'_> {
         if schedule.definition.timing_upstream().is_some() || self.state.overlooks_gaps() {
             return;
         }
-        let upstream = definition.timing_upstream().and_then(|name| self.state.beside(&schedule.key, name));
-        let Some(until) = upstream.map(|it| it.handed_until) else { return };
+        let Some(name) = definition.timing_upstream() else { return };
+        // An upstream schedule that comes with the same set begins now.
+        let until = self.state.beside(&schedule.key, name).map_or(self.now, |it| it.handed_until);
         let has_missed = |it: &&Schedule| it.retired_at().is_some_and(|at| at.max(it.handed_until) < until);
         let all = self.state.with_items(schedule).filter(has_missed);
         for (id, window) in all.map(|it| (it.id, Window::new(it.handed_until, until))).collect::<Vec<_>>() {
