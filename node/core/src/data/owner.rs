@@ -339,9 +339,9 @@ impl Declare {
         self.terms.roles.iter().find(|role| role.members.iter().any(|member| member.name == put.name))
     }
 
-    /// Reports whether a new set or a person has chosen a member, and not the processes that happen to run.
+    /// Reports whether a new set has a member, and not a kept set that returns.
     pub(crate) fn asks_for(&self, put: &Put) -> bool {
-        self.terms.origin != Origin::Switch && self.role_with(put).is_none()
+        matches!(self.terms.origin, Origin::Version | Origin::Executor) && self.role_with(put).is_none()
     }
 
     /// The members that have a stored schedule.

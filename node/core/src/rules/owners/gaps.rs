@@ -1,4 +1,4 @@
-//! The time that a schedule or an item has missed while it was retired or off, if the processes of an older set bring it back.
+//! The time that a schedule or an item has missed while it was retired or off, if an older set brings it back.
 //!
 //! - OWNER-9: under `Owes::Each`, that time is in doubt if a release may have dropped the schedule. Monday's release moves `pay` to
 //!   another service, and an old process starts on Thursday. `pay` goes on, but the days between get SKIPPED rows, and a repair asks.
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::data::coverage::{PeriodKind, Window, WorkSign};
 use crate::data::definition::Owes;
 use crate::data::ids::{ScheduleId, UnixMillis};
-use crate::data::owner::{Declare, Origin, Ownership, Put, ROLLOUT_MAX, is_off};
+use crate::data::owner::{Declare, Ownership, Put, ROLLOUT_MAX, is_off};
 use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
 
@@ -23,10 +23,10 @@ impl State {
         let version = match declare.role_with(put) {
             Some(_) if is_off(&schedule.definition) => return true,
             Some(role) => owner.rank_of(role.digest).unwrap_or(0),
-            None if declare.terms.origin == Origin::Switch => {
+            None if declare.asks_for(put) => return false,
+            None => {
                 declare.set.digest.and_then(|digest| owner.rank_of(digest)).unwrap_or(declare.set.version)
             }
-            None => return false,
         };
         // Without a later set, its processes were only down. The same holds if they have outlasted the rollout of that set.
         let later = owner.sets.iter().chain([&declare.set]).filter(|set| set.version > version);
