@@ -212,7 +212,7 @@ fn a_life_whose_clean_up_meets_the_repair_of_an_earlier_period() {
 
 #[test]
 fn lives_whose_retired_job_misses_an_instant_that_has_no_work() {
-    check_both(&[600_064_511, 600_165_647]);
+    check_both(&[600_064_511, 600_165_647, 600_383_775]);
 }
 
 #[test]

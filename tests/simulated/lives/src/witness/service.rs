@@ -92,6 +92,7 @@ impl Witness {
         for book in self.books_mut(name).filter(|it| is_retired || it.is_retired) {
             if book.is_held(period.end - 1) || (is_empty && book.since.is_none()) {
                 book.within(period.clone()).iter_mut().for_each(|second| second.is_waived = true);
+                book.borders.insert(period.end - 1);
             }
         }
         if is_retired {
