@@ -2,6 +2,7 @@
 //! by the order in which executors start their runs.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use belfry_core::command::{Begin, BeginGroup, BeginResult, Completion, Fire, FireGroup, Retryable};
@@ -304,20 +305,39 @@ proptest! {
         lasts in 1..5u32,
         restarts in prop::collection::btree_set(0..100u32, 0..20),
     ) {
-        let (mut world, names) = overload.set_up();
-        for second in 0..100 {
-            if restarts.contains(&second) {
-                world.restart();
-            }
-            world.pass(1, lasts);
-            prop_assert!(world.rolling.borrow().parked_count() <= 4 * names.len(), "replaced runs pile up");
-        }
-        prop_assert!(!world.starts.is_empty());
-        let places = if overload.overlap == pb::OverlapPolicy::Allow { OVERLAP_LIMIT as usize } else { 1 };
-        for rounds in world.starts.windows(2 * places * names.len()) {
-            prop_assert!(names.iter().all(|name| rounds.contains(name)), "{:?} in {:?}", rounds, world.starts);
-        }
+        check_rounds(&overload, lasts, &restarts);
     }
+}
+
+/// Runs an overload for 100 seconds, with a new leader in some of them.
+fn check_rounds(overload: &Overload, lasts: u32, restarts: &BTreeSet<u32>) {
+    let (mut world, names) = overload.set_up();
+    for second in 0..100 {
+        if restarts.contains(&second) {
+            world.restart();
+        }
+        world.pass(1, lasts);
+        assert!(world.rolling.borrow().parked_count() <= 4 * names.len(), "replaced runs pile up");
+    }
+    assert!(!world.starts.is_empty());
+    let places = if overload.overlap == pb::OverlapPolicy::Allow { OVERLAP_LIMIT as usize } else { 1 };
+    for rounds in world.starts.windows(2 * places * names.len()) {
+        assert!(names.iter().all(|name| rounds.contains(name)), "{rounds:?} in {:?}", world.starts);
+    }
+}
+
+#[test]
+fn due_2_a_namespace_whose_runs_expire_keeps_its_turn() {
+    let overload = Overload {
+        limit: Limit::SharedPool,
+        slots: 2,
+        count: 7,
+        every: 4,
+        overlap: pb::OverlapPolicy::HoldOne,
+        deadline: Some(2),
+        are_downstream: false,
+    };
+    check_rounds(&overload, 3, &[1].into());
 }
 
 #[test]

@@ -390,7 +390,10 @@ impl Dispatch {
         self.lanes.namespaces[namespace].under_way.offered += taken;
         self.waiting -= given + dropped;
         round.left -= given;
-        self.lanes.served(lane_id, given, alone);
+        // Dropping runs uses no turn. The namespace would otherwise fall in with those that were served after it.
+        if given > 0 {
+            self.lanes.served(lane_id, given, alone);
+        }
         self.lanes.popped(lane_id, given + dropped);
         for (id, known) in demoted {
             self.learn(known.as_ready(id, self.lanes.lanes.key(lane_id)), known.returns, None);
