@@ -27,8 +27,9 @@ impl Step<'_> {
             return;
         }
         let Some(name) = definition.timing_upstream() else { return };
-        // An upstream schedule that comes with the same set begins now.
-        let until = self.state.beside(&schedule.key, name).map_or(self.now, |it| it.handed_until);
+        // An upstream schedule that comes or returns with the same set has had no instant in that time.
+        let upstream = self.state.beside(&schedule.key, name).filter(|it| !it.is_retired());
+        let until = upstream.map_or(self.now, |it| it.handed_until);
         let has_missed = |it: &&Schedule| it.retired_at().is_some_and(|at| at.max(it.handed_until) < until);
         let all = self.state.with_items(schedule).filter(has_missed);
         for (id, window) in all.map(|it| (it.id, Window::new(it.handed_until, until))).collect::<Vec<_>>() {
