@@ -9,11 +9,12 @@
 //! dies of SIGTERM at once, while the program that it started still tidies up.
 //!
 //! Background processes may go on after the run. Their output is read and dropped, because writing to a pipe
-//! without a reader would end them (SIGPIPE). At most [`LEFT_PIPES_MAX`] pipes are read this way at a time.
+//! without a reader would end them (SIGPIPE). A `cat` does that, so they also outlive the executor. At most
+//! [`LEFT_PIPES_MAX`] pipes are read this way at a time.
 
 use std::future::pending;
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::pin::pin;
 use std::process::{Command, ExitStatus, Stdio};
@@ -22,12 +23,13 @@ use std::time::Duration;
 use belfry_sdk::executor::{Cancellation, Outcome, OutputTail, RunContext};
 use bytes::Bytes;
 use nix::sys::signal::Signal;
+use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::pipe::{Receiver, Sender};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::child::Child;
+use super::child::{Child, Watch};
 use super::group::Group;
 use super::identity::Identity;
 use super::start::start;
@@ -201,6 +203,9 @@ fn leave(output: Receiver) {
 
 /// Reads and drops the output until no process holds the pipe.
 async fn drain(output: Receiver, _permit: SemaphorePermit<'static>) {
+    if let Err(error) = drain_by_cat(&output).await {
+        tracing::debug!(%error, "the executor itself reads the output of a process in the background");
+    }
     while output.readable().await.is_ok() {
         match output.try_read(&mut [0; READ_BYTES]) {
             Ok(0) => return,
@@ -211,6 +216,19 @@ async fn drain(output: Receiver, _permit: SemaphorePermit<'static>) {
             }
         }
     }
+}
+
+async fn drain_by_cat(output: &Receiver) -> io::Result<()> {
+    let mut cat = Command::new("/bin/cat");
+    cat.env_clear().current_dir("/").process_group(0).stdout(Stdio::null()).stderr(Stdio::null());
+    cat.stdin(output.as_fd().try_clone_to_owned()?);
+    let watch = Watch::new()?;
+    let flags = fcntl_getfl(output)?;
+    // `cat` shares this flag, and would take an empty pipe for an error.
+    fcntl_setfl(output, flags - OFlags::NONBLOCK)?;
+    let ended = async { watch.start(cat)?.wait().await }.await;
+    fcntl_setfl(output, flags)?;
+    ended.map(drop)
 }
 
 /// The outcome for an exit status. A process that was told to end has not succeeded, even with exit code 0:
