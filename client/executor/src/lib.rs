@@ -42,7 +42,7 @@ mod status;
 use belfry_kube::innermost;
 use belfry_sdk::executor::ExecutorBuilder;
 
-pub use command::CommandHandler;
+pub use command::{CommandHandler, Prepare, TAKEN_FROM, TakenOver};
 pub use container::{Allowance, AllowedVolume, ContainerError, ContainerHandler};
 pub use cronjob::{CronJobHandler, Translate};
 pub use http::HttpHandler;

@@ -1,5 +1,6 @@
 //! The user that a command runs as.
 
+use std::ffi::OsStr;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -39,8 +40,11 @@ pub(super) enum IdentityError {
 impl Identity {
     /// Looks a user up. `None` if the executor runs as that user already.
     pub(super) fn of(user: &str) -> Result<Option<Self>, IdentityError> {
-        let lookup = |cause| IdentityError::Lookup { user: user.to_owned(), cause };
-        let found = find(user)?;
+        Self::of_found(find(user)?)
+    }
+
+    pub(super) fn of_found(found: User) -> Result<Option<Self>, IdentityError> {
+        let lookup = |cause| IdentityError::Lookup { user: found.name.clone(), cause };
         if found.uid == Uid::effective() {
             return Ok(None);
         }
@@ -57,10 +61,16 @@ impl Identity {
 
     /// Makes the command run as this user. [`super::start::start`] adds the supplementary groups.
     pub(super) fn assume(&self, command: &mut Command) {
-        command.uid(self.uid).gid(self.gid);
-        command.env("HOME", &self.home).env("SHELL", &self.shell);
-        command.env("USER", &self.name).env("LOGNAME", &self.name);
+        command.uid(self.uid).gid(self.gid).envs(login_variables(&self.name, &self.home, &self.shell));
     }
+}
+
+pub(super) fn login_variables<'a>(
+    name: &'a str,
+    home: &'a Path,
+    shell: &'a Path,
+) -> [(&'static str, &'a OsStr); 4] {
+    [("HOME", home.as_ref()), ("SHELL", shell.as_ref()), ("USER", name.as_ref()), ("LOGNAME", name.as_ref())]
 }
 
 /// Looks a user up by name, or else by number.

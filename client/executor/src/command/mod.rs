@@ -3,7 +3,7 @@
 //! The payload is an encoded `CommandTarget`. The process gets
 //!
 //! - the environment of the executor without its own `BELFRY_*` settings, then that of the target, then the
-//!   run's `BELFRY_*` variables;
+//!   run's `BELFRY_*` variables. A command that was [taken over](taken_over) gets that of its former scheduler in place of the first;
 //! - a process group of its own, so that a cancelled run ends with its children and grandchildren (STOCK-1);
 //! - one pipe for both of its outputs, so that the tail shows them in the order in which they were written.
 //!
@@ -24,6 +24,7 @@ mod group;
 mod identity;
 mod process;
 mod start;
+mod taken_over;
 mod users;
 
 use std::collections::BTreeMap;
@@ -35,13 +36,15 @@ use belfry_sdk::executor::{Handler, Outcome, RunContext};
 use belfry_sdk::pb;
 use bytes::Bytes;
 use nix::errno::Errno;
+use nix::unistd::User;
 use prost::Message as _;
 
 pub(crate) use check::check;
 pub(crate) use error::is_without_room;
 use error::{CommandError, look_closer};
-use identity::{Identity, IdentityError, in_home};
+use identity::{Identity, IdentityError, in_home, login_variables};
 use start::{on_a_thread, with_rights_of};
+pub use taken_over::{Prepare, TAKEN_FROM, TakenOver};
 pub(crate) use users::{UserNotAllowed, Users};
 
 use crate::secrets::{self, Secrets};
@@ -88,6 +91,7 @@ pub(crate) async fn supervise_as(
 #[derive(Clone, Copy, Debug)]
 pub struct CommandHandler {
     kill_after: Duration,
+    prepare: Option<Prepare>,
 }
 
 /// The limits and the secrets that the executor's host sets for commands.
@@ -112,13 +116,19 @@ impl CommandHandler {
     /// A handler that gives a process 5 s between SIGTERM and SIGKILL. A cancel sets its own time.
     #[must_use]
     pub fn new() -> Self {
-        Self { kill_after: KILL_AFTER }
+        Self { kill_after: KILL_AFTER, prepare: None }
     }
 
     /// Sets the time between SIGTERM and SIGKILL.
     #[must_use]
     pub fn kill_after(self, kill_after: Duration) -> Self {
-        Self { kill_after }
+        Self { kill_after, ..self }
+    }
+
+    /// Sets the function that prepares the commands which were taken over from cron or systemd.
+    #[must_use]
+    pub fn taken_over(self, prepare: Prepare) -> Self {
+        Self { prepare: Some(prepare), ..self }
     }
 
     async fn try_run(&self, of_host: &OfHost, run: &RunContext) -> Result<Outcome, CommandError> {
@@ -127,6 +137,20 @@ impl CommandHandler {
         let secrets = std::mem::take(&mut invocation.secrets);
         invocation.environment.extend(secrets::values(of_host.secrets.as_ref(), secrets, run)?);
         let identity = invocation.look_up_user().await?;
+        if let Some((prepare, asked)) = self.prepare.zip(invocation.as_taken_over(run)) {
+            match on_a_thread(move || prepare(&asked))
+                .await
+                .map_err(|cause| invocation.cannot_start(&cause))?
+            {
+                Ok(variables) => invocation.inherited = Some(variables),
+                Err(why) => {
+                    // The former scheduler may do this work.
+                    run.doubt_failure();
+                    run.output.line(&why);
+                    return Ok(Outcome::failed(why).non_retryable());
+                }
+            }
+        }
         let stdin = invocation.stdin.clone();
         let command = invocation.command(identity.as_ref(), run);
         match process::supervise(command, identity.as_ref(), stdin, run, self.kill_after).await {
@@ -174,8 +198,12 @@ struct Invocation {
     program: String,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
+    /// The variables that take the place of the executor's and the user's.
+    inherited: Option<BTreeMap<String, String>>,
     folder: Option<PathBuf>,
     user: Option<String>,
+    /// The entry of that user, once it is looked up.
+    login: Option<User>,
     stdin: Bytes,
     /// Variables with the names of their secrets.
     secrets: BTreeMap<String, String>,
@@ -207,8 +235,10 @@ impl Invocation {
             program,
             arguments,
             environment: target.environment.into_iter().collect(),
+            inherited: None,
             folder: Some(target.working_directory).filter(|folder| !folder.is_empty()).map(PathBuf::from),
             user: Some(target.user).filter(|user| !user.is_empty()),
+            login: None,
             stdin: target.stdin,
             secrets: target.secrets,
         })
@@ -222,15 +252,25 @@ impl Invocation {
             return Ok(None);
         }
         let look_up = move || {
-            let identity = user.map(|user| Identity::of(&user)).transpose()?.flatten();
+            let user = user.map(|user| identity::find(&user)).transpose()?;
+            let identity = user.clone().map(Identity::of_found).transpose()?.flatten();
             let folder = folder.map(|folder| in_home(folder, identity.as_ref())).transpose()?;
-            Ok::<_, IdentityError>((identity, folder))
+            Ok::<_, IdentityError>((identity, folder, user))
         };
         // The lookup may ask a server.
         let found = on_a_thread(look_up).await.map_err(|cause| self.cannot_start(&cause))?;
         let identity;
-        (identity, self.folder) = found?;
+        (identity, self.folder, self.login) = found?;
         Ok(identity)
+    }
+
+    fn as_taken_over(&self, run: &RunContext) -> Option<TakenOver> {
+        self.environment.iter().any(|(name, _)| name == TAKEN_FROM).then(|| TakenOver {
+            namespace: run.run.namespace().to_owned(),
+            nominal_at: run.nominal_time.0,
+            user: self.user.clone(),
+            variables: self.environment.iter().cloned().collect(),
+        })
     }
 
     fn command(&self, identity: Option<&Identity>, run: &RunContext) -> Command {
@@ -239,6 +279,13 @@ impl Invocation {
         clean_environment(&mut command);
         if let Some(identity) = identity {
             identity.assume(&mut command);
+        }
+        // The executor's own user needs them, too: systemd gives root no HOME.
+        if let Some(user) = &self.login {
+            command.envs(login_variables(&user.name, &user.dir, &user.shell));
+        }
+        if let Some(inherited) = &self.inherited {
+            command.env_clear().envs(inherited);
         }
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         command.envs(run.variables());
