@@ -48,7 +48,7 @@ use clap::Args;
 pub use self::apply::Outcome;
 pub use self::compare::Difference;
 pub use self::error::ImportError;
-pub use self::hand_over::{GiveBack, HandOverArgs, Sources, TakeOver};
+pub use self::hand_over::{GiveBack, HandOverArgs, Sources, TakeOver, machine_label, prepare_run};
 pub use self::kubernetes::adopted::translate as translate_adopted;
 pub use self::mailto::{Fate, Mailto};
 pub use self::plan::{Change, Instant, Plan, Rejected, Remarks};

@@ -60,11 +60,7 @@ pub(super) fn plan(
     all: &mut Mailtos,
     remarks: &mut Remarks,
 ) -> Option<String> {
-    let named: BTreeSet<&str> =
-        entry.environment.get("MAILTO")?.split([',', ' ', '\t']).filter(|to| !to.is_empty()).collect();
-    let (mut to, mut others): (Vec<&str>, Vec<&str>) =
-        named.into_iter().partition(|to| is_mail_address(to) && !to.ends_with("@localhost"));
-    others.extend(to.split_off(to.len().min(MAIL_ADDRESSES_MAX)));
+    let (to, others) = recipients(entry.environment.get("MAILTO")?);
     if !others.is_empty() {
         remarks.note(format!(
             "MAILTO: no mail is sent to {}: a channel takes up to {MAIL_ADDRESSES_MAX} addresses such as ops@example.org, and no users of cron's machine",
@@ -84,6 +80,47 @@ pub(super) fn plan(
         (format!("namespaces/{namespace}/channels/{id}"), to.into_iter().map(str::to_owned).collect());
     all.entry(id.clone()).or_insert(Mailto { name, to, result: None, reason: String::new(), runs });
     Some(id)
+}
+
+/// The recipients of a MAILTO that a channel takes, and the others.
+pub(super) fn recipients(mailto: &str) -> (Vec<&str>, Vec<&str>) {
+    let named: BTreeSet<&str> = mailto.split([',', ' ', '\t']).filter(|to| !to.is_empty()).collect();
+    let (mut to, mut others): (Vec<&str>, Vec<&str>) =
+        named.into_iter().partition(|to| is_mail_address(to) && !to.ends_with("@localhost"));
+    others.extend(to.split_off(to.len().min(MAIL_ADDRESSES_MAX)));
+    (to, others)
+}
+
+/// Reports whether each plan has a channel that the cluster takes.
+pub(super) fn reach_all(plans: &[Plan]) -> bool {
+    let is_refused = |plan: &Plan| plan.remarks.changes.iter().any(|change| change.field == "MAILTO");
+    plans.iter().all(|plan| plan.definition.labels.contains_key(LABEL) && !is_refused(plan))
+}
+
+/// The channels that stored schedules lack, and that the cluster takes by now (MAILTO-2). Adds a sentence for each that is missing.
+pub(super) async fn missing(
+    client: &Client,
+    all: &Mailtos,
+    stored: impl Iterator<Item = &pb::Schedule>,
+    sentences: &mut Vec<String>,
+) -> Result<Vec<Mailto>, ImportError> {
+    let in_use = |schedule: &pb::Schedule| {
+        let (id, mailto) = all.get_key_value(schedule.labels.get(LABEL)?)?;
+        (names::namespace_of(&mailto.name) == names::namespace_of(&schedule.name)).then_some((id, mailto))
+    };
+    let mut missing = Vec::new();
+    for (id, mailto) in stored.filter_map(in_use).collect::<BTreeMap<_, _>>() {
+        let to = mailto.to.join(", ");
+        match mailto.try_to_create(client, true).await? {
+            (Fate::Created, _) => {
+                sentences.push(format!("The channel {id} is created, so that {to} gets mail."));
+                missing.push(mailto.clone());
+            }
+            (Fate::Refused, why) => sentences.push(format!("No mail is sent to {to}: {why}.")),
+            (Fate::Exists | Fate::LeftOut, _) => {}
+        }
+    }
+    Ok(missing)
 }
 
 /// The channels that these plans use.
@@ -117,8 +154,7 @@ pub(super) async fn apply(
     Ok(())
 }
 
-/// Counts it as a change of their plans if the cluster would refuse channels. A hand-over is not repeated, so nothing would
-/// create them later.
+/// Counts it as a change of their plans if the cluster would refuse channels.
 pub(super) async fn check(
     client: &Client,
     mailtos: &[Mailto],
@@ -155,7 +191,7 @@ impl Mailto {
     }
 
     /// Creates the channel. One that exists is only checked, because the nodes may have lost their mail server.
-    async fn create(&self, client: &Client, is_check: bool) -> Result<Fate, ClientError> {
+    pub(super) async fn create(&self, client: &Client, is_check: bool) -> Result<Fate, ClientError> {
         let (channel, fate) =
             match client.get_channel(pb::GetChannelRequest { name: self.name.clone() }).await {
                 Err(ClientError::NotFound(_)) => (self.channel(), Fate::Created),

@@ -254,6 +254,8 @@ belfry schedule trigger "$imported"
 await has "$imported" failed
 belfry schedule resume "$imported" --missed-since 2024-01-01T00:01:30Z
 echo '0 9 1 1 * root true' >/etc/cron.d/shop
+# A take-over needs a process of this name. The real daemon would run this machine's jobs.
+cp /bin/sleep cron && { ./cron 600 & }
 belfry import crontab /etc/cron.d/shop -N dawn --pool dawn --cron debian --accept-changes --take-over --yes
 
 stop $dawn_1

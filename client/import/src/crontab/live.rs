@@ -4,27 +4,33 @@
 //! from the next one.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use belfry_sdk::pb;
 use belfry_timing::crontab::{self, Cron, CrontabEntry};
 use belfry_timing::format_time;
 use nix::unistd::User;
 
-use super::installed::{self, Installed};
+use super::installed::{self, Installed, Named};
 use super::marks::{self, Mark};
-use super::{CrontabArgs, ORIGIN, Reader, files};
+use super::{CrontabArgs, ORIGIN, Reader, files, pam};
 use crate::apply::hash;
 use crate::hand_over::host::{self, Host};
-use crate::hand_over::{Entry, NotMoved, Side, Source, Sources, Taken, Wait, is_clear, now};
-use crate::plan::{Rejected, Remarks};
-use crate::{Found, ImportArgs, ImportError, zone};
+use crate::hand_over::{
+    Entry, LATE_MAX, NotMoved, Side, Source, Sources, Taken, Wait, binding, is_clear, now,
+};
+use crate::plan::{Draft, Rejected, Remarks};
+use crate::{Found, ImportArgs, ImportError, mailto, zone};
 
 const MINUTE: i64 = 60_000;
 /// The milliseconds after and before a full minute in which no file is edited. cron wakes about a second late, and an
 /// edit waits for the disk.
 const MARGINS: (i64, i64) = (5000, 8000);
-/// Words by which programs sign the crontabs that they write.
-const MANAGERS: [&str; 6] = ["ansible", "puppet", "chef", "salt", "whenever", "do not edit"];
+/// A run starts at least this long before the next instant of its line. A line that reads the clock sees its own minute.
+const BEFORE_NEXT: Duration = Duration::from_secs(5);
+/// The instants among which the shortest gap of a line is sought: more than an hour has minutes.
+const GAPS_MAX: usize = 100;
+const STOPPED: &str = "cron is not running on this host, so it runs no line until you start it";
 
 /// Reads the crontabs of this host that the options name.
 pub fn sources(namespace: &str, args: &CrontabArgs) -> Result<Sources, ImportError> {
@@ -33,15 +39,27 @@ pub fn sources(namespace: &str, args: &CrontabArgs) -> Result<Sources, ImportErr
     let machine_zone = zone(Some(&args.tz.clone().map_or_else(host::zone, Ok)?))?;
     let import =
         ImportArgs { prefix: format!("{}{}", host.prefix(), args.import.prefix), ..args.import.clone() };
-    let (named, command) = installed::named(args, cron)?;
-    host.warnings.extend(installed::warning());
+    let Named { files, command, is_folder } = installed::named(args, cron)?;
+    let is_stopped = installed::is_stopped();
+    host.warnings.extend(is_stopped.then(|| format!("{STOPPED}.")));
     let mut found = Found::default();
     let (mut all, mut read) = (Vec::<Box<dyn Source>>::new(), Vec::new());
-    let is_one = named.len() == 1;
-    for file in named {
+    let is_one = files.len() == 1;
+    for file in files {
+        let is_unnamed = is_folder && args.hand_over.take_over && args.import.only.is_empty();
+        if is_unnamed && file.is_packaged() && file.read().is_ok_and(|bytes| marks::read(&bytes).is_empty()) {
+            found.remarks.push(format!(
+                "{}: left alone, because it belongs to a package: name the file to take it",
+                file.place()
+            ));
+            continue;
+        }
         host.lock(&file.place())?;
         match LiveCrontab::read(file.clone(), &host, cron, args.hand_over.take_over) {
             Ok((live, file)) => {
+                for entry in lines_of(&live.file, &live.bytes, cron).unwrap_or_default() {
+                    mailto::plan(&entry, namespace, &mut found.mailtos, &mut Remarks::default());
+                }
                 all.push(Box::new(live));
                 read.push(file);
             }
@@ -56,15 +74,13 @@ pub fn sources(namespace: &str, args: &CrontabArgs) -> Result<Sources, ImportErr
         .read(&read, &mut found);
     let variables = installed::variables(cron);
     for draft in &mut found.drafts {
-        if let Some(pb::Target { target: Some(pb::target::Target::Command(command)) }) =
-            &mut draft.schedule.target
-        {
-            for (name, value) in &variables {
-                command.environment.entry((*name).to_owned()).or_insert_with(|| (*value).to_owned());
-            }
+        for (name, value) in &variables {
+            let own = binding::variables_mut(&mut draft.schedule);
+            own.map(|own| own.entry((*name).to_owned()).or_insert_with(|| (*value).to_owned()));
         }
+        draft.pause = if is_stopped { Some(STOPPED.to_owned()) } else { refusal_of_user(draft) };
+        behave_as_cron(draft);
     }
-    found.remarks.extend(host.warnings.clone());
     Ok(Sources {
         origin: &ORIGIN,
         owner: "cron",
@@ -77,31 +93,77 @@ pub fn sources(namespace: &str, args: &CrontabArgs) -> Result<Sources, ImportErr
     })
 }
 
-/// Refuses a line that cron starts late, and remarks on one that a program may write again.
-pub(super) fn remark(text: &str, entry: &CrontabEntry, remarks: &mut Remarks) -> Result<(), String> {
+/// Lets the runs of a line overlap, and keeps them from starting late.
+fn behave_as_cron(draft: &mut Draft) {
+    let timing = draft.when.timing(&draft.name, now()).ok();
+    let next = |after: &i64| timing.as_ref()?.next(*after);
+    let instants: Vec<_> = std::iter::successors(next(&now()), next).take(GAPS_MAX).collect();
+    let gaps = instants.windows(2).map(|two| Duration::from_millis(two[1].abs_diff(two[0])));
+    let deadline = gaps.map(|gap| gap.saturating_sub(BEFORE_NEXT)).fold(LATE_MAX, Duration::min);
+    let policies = draft.schedule.policies.get_or_insert_default();
+    policies.overlap_policy = pb::OverlapPolicy::Allow.into();
+    policies.start_deadline = Some(belfry_schedule::duration(deadline));
+}
+
+/// The reason why cron runs no line of a draft's user.
+fn refusal_of_user(draft: &Draft) -> Option<String> {
+    let Some(pb::target::Target::Command(command)) = &draft.schedule.target.as_ref()?.target else {
+        return None;
+    };
+    let user = &command.user;
+    pam::has_expired(user, now()).then(|| {
+        format!("cron does not run it, because the account or the password of {user} has expired: see `chage -l {user}`")
+    })
+}
+
+/// Refuses a line that cron starts late, and remarks on all that this host gives it and Belfry does not.
+pub(super) fn remark(entry: &CrontabEntry, remarks: &mut Remarks) -> Result<(), String> {
     if entry.spread.is_some() {
         return Err(
             "cron may still owe a run after its RANDOM_DELAY: remove that setting a day before".to_owned()
         );
     }
-    if let Some(sign) = manager(text) {
-        let meaning = format!(
-            "`{sign}` says that a program writes this file. If it restores the line, the job runs twice: stop that first"
-        );
-        remarks.change("file", meaning);
+    let owner = entry.user.as_deref().unwrap_or_default();
+    if let Ok(Some(user)) = User::from_name(owner) {
+        pam::Session::of_cron().remark(&user, remarks);
+    }
+    let (_, local) = mailto::recipients(entry.environment.get("MAILTO").map_or(owner, String::as_str));
+    if !local.is_empty() && installed::sends_mail() {
+        let meaning = format!("cron mails the output to {}; here it stays with the run", local.join(", "));
+        remarks.change("local mail", meaning);
     }
     Ok(())
 }
 
-/// The first comment that names a program that manages the file.
-fn manager(text: &str) -> Option<String> {
-    let is_sign = |line: &&str| {
-        let line = line.to_lowercase();
-        let says_so = line.starts_with("#ansible:")
-            || ["managed", "generated", "edit"].iter().any(|word| line.contains(word));
-        line.starts_with('#') && says_so && MANAGERS.iter().any(|name| line.contains(name))
+/// The lines of a crontab, with the marked ones.
+fn lines_of(file: &Installed, bytes: &[u8], cron: Cron) -> Result<Vec<CrontabEntry>, String> {
+    let unmarked = files::installed(&file.place(), marks::with(bytes, &BTreeMap::new()), file.user())?;
+    Ok(crontab::read(&unmarked.text, unmarked.form, Some(cron)).entries)
+}
+
+/// The entries of a crontab, by the numbers of their lines.
+pub(super) fn entries_of(
+    file: &Installed,
+    bytes: &[u8],
+    cron: Cron,
+) -> Result<BTreeMap<usize, Entry>, String> {
+    let entry = |line, key, digest| Entry {
+        place: format!("{} line {line}", file.place()),
+        key,
+        digest,
+        side: Side::Runs,
     };
-    text.lines().find(is_sign).map(|line| belfry_schedule::text::shortened(line, 50))
+    let mut all = BTreeMap::new();
+    for CrontabEntry { line, written, user, command, stdin, .. } in lines_of(file, bytes, cron)? {
+        let key = hash([user.unwrap_or_default(), command, stdin.unwrap_or_default()].join("\0").as_bytes());
+        let digest = hash(format!("{key} {written}").as_bytes());
+        all.insert(line, entry(line, key, digest));
+    }
+    for (line, mark) in marks::read(bytes) {
+        all.entry(line).or_insert_with(|| entry(line, String::new(), String::new())).side =
+            Side::Marked(mark.schedule);
+    }
+    Ok(all)
 }
 
 struct LiveCrontab {
@@ -131,10 +193,8 @@ impl LiveCrontab {
             file.is_run(cron, &bytes)?;
         }
         let read = files::installed(&place, bytes.clone(), file.user())?;
-        let unmarked = files::installed(&place, marks::with(&bytes, &BTreeMap::new()), file.user())?;
-        let mut all = BTreeMap::new();
         let marks = marks::read(&bytes);
-        for entry in crontab::read(&unmarked.text, unmarked.form, Some(cron)).entries {
+        for entry in lines_of(&file, &bytes, cron)? {
             if let Some(user) = entry.user.as_deref()
                 && must_run
                 && cron == Cron::Debian
@@ -146,22 +206,15 @@ impl LiveCrontab {
                     entry.line
                 ));
             }
-            let words = [entry.user.unwrap_or_default(), entry.command, entry.stdin.unwrap_or_default()];
-            all.insert(entry.line, (hash(words.join("\0").as_bytes()), Side::Runs));
         }
-        for (line, mark) in marks {
-            all.entry(line).or_insert((String::new(), Side::Runs)).1 = Side::Marked(mark.schedule);
-        }
-        let lines = all.keys().copied().collect();
-        let entries =
-            all.into_iter().map(|(line, (key, side))| Entry { place: read.place(line), key, side }).collect();
+        let (lines, entries) = entries_of(&file, &bytes, cron)?.into_iter().unzip();
         Ok((Self { copies: host.file_of(&place), file, place, bytes, entries, lines, read_at: now() }, read))
     }
 
     /// Keeps a copy, and gives the file these marks.
     fn write(&mut self, marks: &BTreeMap<usize, Mark>) -> Result<String, NotMoved> {
         // cron notices an edit by the second of the file's time.
-        std::thread::sleep(std::time::Duration::from_millis(
+        std::thread::sleep(Duration::from_millis(
             (self.read_at + 1010 - now()).clamp(0, 1010).unsigned_abs(),
         ));
         let copy = format!("{}.{}", self.copies, now() / 1000);
@@ -246,24 +299,5 @@ impl Source for LiveCrontab {
         }
         say(&format!("{}: cron has the instants from {from} on. The copy is {copy}", self.place));
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_file_that_a_program_writes_is_known_by_its_comments() {
-        for (text, expected) in [
-            ("#Ansible: dump\n", true),
-            ("# HEADER: This file was autogenerated at 2026-01-01 by puppet.\n", true),
-            ("# Begin Whenever generated tasks for: shop\n", true),
-            ("# Lines below here are managed by Salt, do not edit\n", true),
-            ("# Edit this file to introduce tasks to be run by cron.\n", false),
-            ("# runs whenever the shop is closed\n@daily ansible-pull # managed\n", false),
-        ] {
-            assert_eq!(manager(text).is_some(), expected, "{text}");
-        }
     }
 }

@@ -1,22 +1,26 @@
 //! `belfry import crontab`: reads lines of crontabs as drafts.
 
+mod before_run;
 mod encoding;
 mod files;
 mod installed;
 mod live;
 mod marks;
+mod pam;
+mod pam_env;
 mod semantics;
 
 use belfry_sdk::pb;
 use belfry_timing::crontab::{self, CrontabEntry};
 use clap::{Args, ValueEnum};
 
+pub(crate) use self::before_run::{objection, variables};
 use self::files::CrontabFile;
 pub use self::live::sources;
 use super::identity::{self, Identity};
 use super::mailto::{self, Mailtos};
 use super::plan::{Draft, Rejected, Remarks, Rule, When};
-use super::{Found, HandOverArgs, ImportArgs, Origin, shell, zone};
+use super::{Found, HandOverArgs, ImportArgs, Origin, shell, unlimited, zone};
 use crate::ImportError;
 
 /// The origin of imported crontabs.
@@ -164,9 +168,12 @@ impl Reader<'_> {
         }
         if !found.drafts.is_empty() {
             let limit = belfry_timing::format_duration(self.import.attempt_timeout);
-            found.remarks.push(format!(
-                "all: cron sets no time limit and lets runs overlap; here an attempt is killed after {limit} (--attempt-timeout) and one run waits for the other"
-            ));
+            found.remarks.push(match self.is_hand_over {
+                true => format!("all: {}", unlimited(self.import.attempt_timeout)),
+                false => format!(
+                    "all: cron sets no time limit and lets runs overlap; here an attempt is killed after {limit} (--attempt-timeout) and one run waits for the other"
+                ),
+            });
         }
     }
 
@@ -183,7 +190,7 @@ impl Reader<'_> {
         let source = semantics::source(entry, self.cron, self.zone, &mut remarks);
         file.remark_on_its_end(entry, self.cron, &mut remarks);
         if self.is_hand_over {
-            live::remark(&file.text, entry, &mut remarks)?;
+            live::remark(entry, &mut remarks)?;
         } else if let Some(user) = &entry.user {
             remarks.note(format!("runs as {user}: the executor must be allowed to become that user"));
         }

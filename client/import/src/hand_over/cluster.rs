@@ -1,10 +1,11 @@
 //! The calls of a hand-over.
 
-use belfry_schedule::{by_hand, timestamp};
+use belfry_schedule::{by_hand, names, timestamp};
 use belfry_sdk::{Client, ClientError, pb};
 use tokio::time::{Instant, sleep};
 
-use super::pairs::{Pairs, Stage, held_at, other_hold, own_hold, pair};
+use super::binding;
+use super::pairs::{Home, Pairs, Stage, held_at, other_hold, own_hold, pair};
 use super::{LOOK_EVERY, Side, Source, Sources, WAIT_MAX};
 use crate::apply::hash;
 
@@ -33,7 +34,9 @@ pub(super) async fn pairs_of(client: &Client, sources: &Sources) -> Result<Vec<P
                 names.push(name.clone());
             }
         }
-        all.push(pair(source.entries(), existing(client, names).await?, &sources.host.name, &label));
+        let (host, namespace) = (&sources.host, &sources.namespace);
+        let home = Home { host: &host.name, machine: &host.machine, namespace, source: &label };
+        all.push(pair(source.entries(), existing(client, names).await?, &home));
     }
     Ok(all)
 }
@@ -100,6 +103,37 @@ pub(super) async fn claim(
 fn lifting(schedule: &pb::Schedule, actor: &str) -> Option<pb::ResumeScheduleRequest> {
     let (name, reason) = (schedule.name.clone(), own_hold(schedule)?.reason.clone());
     Some(pb::ResumeScheduleRequest { name, reason, actor: actor.to_owned(), ..Default::default() })
+}
+
+/// Lets a schedule run without its entry.
+pub(super) async fn untie(client: &Client, mut schedule: pb::Schedule) -> Result<(), ClientError> {
+    binding::untie(&mut schedule);
+    let pb::Schedule { name, etag, target, .. } = schedule;
+    let schedule = Some(pb::Schedule { name, etag, target, ..Default::default() });
+    let update_mask = Some(prost_types::FieldMask { paths: vec!["target".to_owned()] });
+    client
+        .update_schedule(pb::UpdateScheduleRequest { schedule, update_mask, ..Default::default() })
+        .await
+        .map(drop)
+}
+
+/// Reports whether the caller sees a channel for all schedules of a namespace.
+pub(super) async fn has_channel(client: &Client, namespace: &str) -> Result<bool, ClientError> {
+    let mut request = pb::ListChannelsRequest { parent: "namespaces/-".to_owned(), ..Default::default() };
+    let covers = |it: &pb::Channel| {
+        it.selector.is_empty() && (it.all_namespaces || names::namespace_of(&it.name) == namespace)
+    };
+    loop {
+        match client.list_channels(request.clone()).await {
+            Err(ClientError::PermissionDenied(_)) if request.parent.ends_with("/-") => {
+                request.parent = format!("namespaces/{namespace}");
+            }
+            Err(error) => return Err(error),
+            Ok(page) if page.channels.iter().any(covers) => return Ok(true),
+            Ok(page) if page.next_page_token.is_empty() => return Ok(false),
+            Ok(page) => request.page_token = page.next_page_token,
+        }
+    }
 }
 
 /// Reports whether a schedule has work that a deletion would drop, or whose end it would hide.

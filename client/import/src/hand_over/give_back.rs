@@ -1,13 +1,15 @@
 //! The way back to cron or systemd: its plan, and its steps.
 
-use belfry_schedule::holds;
+use std::collections::BTreeSet;
+
+use belfry_schedule::{holds, names};
 use belfry_sdk::{Client, ClientError, pb};
 use tokio::time::{Instant, sleep};
 
 use super::cluster::{self, has_open_work};
 use super::pairs::{Pairs, Stage, created_at, held_at, hold_in_the_way, other_hold, shown};
 use super::take_over::also_held;
-use super::{LOOK_EVERY, NotMoved, Side, Source, Sources, Taken, WAIT_MAX, now};
+use super::{LOOK_EVERY, NotMoved, Side, Source, Sources, Taken, WAIT_MAX, executors, now};
 use crate::ImportError;
 use crate::apply::is_untouched;
 
@@ -51,7 +53,16 @@ impl GiveBack {
             is_blind: false,
         };
         match cluster::pairs_of(client, &plan.sources).await {
-            Ok(all) => all.into_iter().enumerate().try_for_each(|(at, pairs)| plan.add(at, pairs))?,
+            Ok(all) => {
+                let paired =
+                    all.iter().flat_map(|pairs| pairs.of_entries.iter().flatten().chain(&pairs.others));
+                let namespaces: BTreeSet<_> = paired.map(|it| names::namespace_of(&it.name)).collect();
+                let named = executors::named_like_host(client, &plan.sources).await?;
+                for namespace in namespaces {
+                    executors::refuse_namesakes(&named, &plan.sources.host.name, namespace)?;
+                }
+                all.into_iter().enumerate().try_for_each(|(at, pairs)| plan.add(at, pairs))?;
+            }
             Err(error @ (ClientError::NoLeader(_) | ClientError::Unreachable { .. }))
                 if plan.sources.all.iter().any(|source| is_marked(&**source)) =>
             {
@@ -157,7 +168,7 @@ impl GiveBack {
     fn risk(&self) -> String {
         let owner = self.sources.owner;
         format!(
-            "When the cluster is back, it runs this work beside {owner}, and makes up for its outage. To prevent that, run `systemctl disable --now belfry-cron` now. Give the same command again when the cluster answers, and then start belfry-cron. Instants between the outage and now get no run"
+            "When the cluster is back, it may run this work beside {owner}, and make up for its outage. To prevent that, run `systemctl disable --now belfry-cron` now. Give the same command again when the cluster answers, and then start belfry-cron. Instants between the outage and now get no run"
         )
     }
 
@@ -226,9 +237,7 @@ impl GiveBack {
     ) -> Result<Vec<pb::Schedule>, NotMoved> {
         let Sources { all, owner, command, host, namespace, .. } = &mut self.sources;
         let source = &mut all[at];
-        let namespace = returned
-            .first()
-            .map_or(namespace.as_str(), |(_, it)| belfry_schedule::names::namespace_of(&it.name));
+        let namespace = returned.first().map_or(namespace.as_str(), |(_, it)| names::namespace_of(&it.name));
         let command = format!("{command} -N {namespace} --give-back");
         let reason = holds::of_hand_over(&format!("given back to {owner}"), &command, &host.name);
         let halfway = |error: ClientError| NotMoved::Halfway(error.to_string());

@@ -11,15 +11,18 @@ use nix::unistd::{Uid, gethostname};
 use rustix::fs::{XattrFlags, fsetxattr, getxattr};
 
 use crate::ImportError;
+use crate::apply::hash;
 
 /// The time that `crontab` and `systemctl` get.
 const PROGRAM_MAX: Duration = Duration::from_secs(60);
+const USUAL_PATH: &str = "/usr/bin:/bin";
 /// The extended attributes that decide who may read a file.
 const ATTRIBUTES: [&str; 2] = ["security.selinux", "system.posix_acl_access"];
 
 /// The host on which a hand-over runs.
 pub(crate) struct Host {
     pub(crate) name: String,
+    pub(crate) machine: String,
     /// The folder for locks and copies.
     pub(crate) folder: PathBuf,
     /// Reasons to doubt that its scheduler would run an entry.
@@ -39,7 +42,7 @@ impl Host {
         };
         let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder);
         made.map_err(|error| ImportError::usage(format!("cannot create {}: {error}", folder.display())))?;
-        Ok(Self { name, folder, warnings: Vec::new(), locks: Vec::new() })
+        Ok(Self { name, machine: machine(), folder, warnings: Vec::new(), locks: Vec::new() })
     }
 
     /// The start of the names of its schedules.
@@ -66,6 +69,12 @@ impl Host {
     }
 }
 
+/// A word for this machine. systemd asks programs not to pass its id itself on.
+pub(crate) fn machine() -> String {
+    let id = fs::read_to_string("/etc/machine-id").unwrap_or_default();
+    hash(format!("belfry {}", id.trim()).as_bytes())
+}
+
 /// The zone of this host.
 pub(crate) fn zone() -> Result<String, ImportError> {
     let linked = fs::read_link("/etc/localtime").ok();
@@ -84,6 +93,11 @@ pub(crate) fn zone() -> Result<String, ImportError> {
 pub(crate) fn run(program: &str, arguments: &[&str]) -> Result<Vec<u8>, String> {
     let called = format!("`{program} {}`", arguments.join(" "));
     let mut command = Command::new(program);
+    // An executor has the PATH of /etc/environment, which may lack these.
+    command.env(
+        "PATH",
+        std::env::var("PATH").map_or_else(|_| USUAL_PATH.to_owned(), |own| format!("{own}:{USUAL_PATH}")),
+    );
     // Times are read as UTC. The variable of Debian's `crontab` would add a header to its listing.
     command
         .args(arguments)

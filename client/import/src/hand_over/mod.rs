@@ -10,7 +10,9 @@
 //! - HANDS-3: while neither side has an entry, its schedule has a hold that nodes report.
 //! - HANDS-4: a switch keeps clear of the entry's instants, by the clocks of both the host and the cluster.
 
+pub(crate) mod binding;
 mod cluster;
+mod executors;
 mod give_back;
 pub(crate) mod host;
 mod pairs;
@@ -20,14 +22,15 @@ use std::time::Duration;
 
 use clap::Args;
 
+pub use self::binding::{machine_label, prepare_run};
 pub(crate) use self::cluster::SOURCE_LABEL;
 pub use self::give_back::GiveBack;
 use self::host::Host;
 pub use self::take_over::TakeOver;
 use crate::{Found, ImportArgs, ImportError, Origin};
 
-/// The label of an executor that runs the entries of one host, and of the schedules that are bound to it.
-pub(crate) const HOST_LABEL: &str = "cron-host";
+/// The latest start of a run whose scheduler makes up for nothing. It outlasts a restart of a node or an executor.
+pub(crate) const LATE_MAX: Duration = Duration::from_secs(600);
 /// The longest wait for a moment to switch. A timer may be a minute late, and a clock some seconds off.
 const WAIT_MAX: Duration = Duration::from_secs(75);
 /// The time between two looks for such a moment.
@@ -91,6 +94,8 @@ pub(crate) struct Entry {
     pub(crate) place: String,
     /// Its identity within its source.
     pub(crate) key: String,
+    /// The digest of its key and its times.
+    pub(crate) digest: String,
     pub(crate) side: Side,
 }
 

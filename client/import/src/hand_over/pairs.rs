@@ -4,7 +4,8 @@ use belfry_schedule::words::timing;
 use belfry_schedule::{holds, instant, is_by_hand, names};
 use belfry_sdk::pb;
 
-use super::{Entry, HOST_LABEL, SOURCE_LABEL, Side};
+use super::binding::{HOST_LABEL, MACHINE_LABEL};
+use super::{Entry, SOURCE_LABEL, Side};
 use crate::identity;
 
 /// The state of a schedule that an entry has become.
@@ -76,8 +77,17 @@ pub(super) struct Pairs {
     pub(super) doubtful: Vec<String>,
 }
 
-/// Pairs entries by their marks, and else by their keys. `source` is the value of their label.
-pub(super) fn pair(entries: &[Entry], stored: Vec<pb::Schedule>, host: &str, source: &str) -> Pairs {
+/// The facts by which a source knows its schedules.
+pub(super) struct Home<'a> {
+    pub(super) host: &'a str,
+    pub(super) machine: &'a str,
+    pub(super) namespace: &'a str,
+    /// The value of the label of its source.
+    pub(super) source: &'a str,
+}
+
+/// Pairs entries by their marks, and else by their keys.
+pub(super) fn pair(entries: &[Entry], stored: Vec<pb::Schedule>, home: &Home<'_>) -> Pairs {
     let has_key =
         |schedule: &pb::Schedule, entry: &Entry| schedule.labels.get(identity::LABEL) == Some(&entry.key);
     let is_named_by = |schedule: &pb::Schedule, entry: &Entry| matches!(&entry.side, Side::Marked(name) if *name == schedule.name);
@@ -86,8 +96,15 @@ pub(super) fn pair(entries: &[Entry], stored: Vec<pb::Schedule>, host: &str, sou
     };
     let (mut stored, foreign): (Vec<_>, Vec<_>) = stored.into_iter().partition(|schedule| {
         // A user may have replaced its labels.
-        let is_bound_here = || schedule.executor_labels.get(HOST_LABEL).is_some_and(|bound| bound == host);
-        schedule.labels.get(SOURCE_LABEL).map_or_else(is_bound_here, |label| label == source)
+        let is_bound_here =
+            || schedule.executor_labels.get(HOST_LABEL).is_some_and(|bound| bound == home.host);
+        // Another team may have a host of this name (HANDS-5).
+        let is_near = || {
+            names::namespace_of(&schedule.name) == home.namespace
+                || entries.iter().any(|entry| is_named_by(schedule, entry))
+        };
+        schedule.labels.get(SOURCE_LABEL).map_or_else(is_bound_here, |label| label == home.source)
+            && schedule.executor_labels.get(MACHINE_LABEL).map_or_else(is_near, |it| it == home.machine)
     });
     let is_doubtful =
         |schedule: &pb::Schedule| has_its_mark(schedule) || !schedule.labels.contains_key(SOURCE_LABEL);
@@ -135,6 +152,8 @@ pub(super) fn shown(name: &str) -> String {
 mod tests {
     use super::*;
 
+    const HOME: Home<'_> = Home { host: "web-1", machine: "one", namespace: "n", source: "shop" };
+
     fn schedule(name: &str, key: &str, host: &str, source: &str) -> pb::Schedule {
         let labels = [(identity::LABEL, key), (SOURCE_LABEL, source)];
         pb::Schedule {
@@ -147,7 +166,7 @@ mod tests {
 
     fn entry(key: &str, mark: Option<&str>) -> Entry {
         let side = mark.map_or(Side::Runs, |name| Side::Marked(name.to_owned()));
-        Entry { place: String::new(), key: key.to_owned(), side }
+        Entry { place: String::new(), key: key.to_owned(), digest: String::new(), side }
     }
 
     #[test]
@@ -160,7 +179,11 @@ mod tests {
             schedule("cloned", "dump", "web-2", "shop-of-web-2"),
             schedule("reused", "tidy", "web-1", "other-file"),
         ];
-        let pairs = pair(&marks.map(|mark| entry("dump", mark)), stored, "web-1", "shop");
+        let pairs = pair(
+            &marks.map(|mark| entry("dump", mark)),
+            stored,
+            &Home { namespace: names::namespace_of("b"), ..HOME },
+        );
         let names: Vec<_> =
             pairs.of_entries.iter().map(|it| it.as_ref().map(|it| it.name.as_str())).collect();
         assert_eq!(names, [Some("b"), None, Some("a"), None, None, None]);
@@ -170,12 +193,32 @@ mod tests {
         );
     }
 
+    /// HANDS-5
+    #[test]
+    fn a_host_of_the_same_name_has_its_own_schedules() {
+        for (namespace, machine, is_marked, is_own) in [
+            ("n", Some("one"), false, true),
+            ("other", Some("one"), false, true),
+            ("n", Some("two"), false, false),
+            ("n", Some("two"), true, false),
+            ("n", None, false, true),
+            ("other", None, false, false),
+            ("other", None, true, true),
+        ] {
+            let name = format!("namespaces/{namespace}/schedules/a");
+            let mut stored = schedule(&name, "dump", "web-1", "shop");
+            stored.executor_labels.extend(machine.map(|it| (MACHINE_LABEL.to_owned(), it.to_owned())));
+            let pairs = pair(&[entry("dump", is_marked.then_some(&name))], vec![stored], &HOME);
+            assert_eq!(pairs.of_entries[0].is_some(), is_own, "{namespace} {machine:?} {is_marked}");
+            assert_eq!((pairs.others.len(), pairs.doubtful.len()), (0, usize::from(is_marked && !is_own)));
+        }
+    }
+
     #[test]
     fn a_line_that_comes_back_beside_its_mark_or_with_other_text_is_a_twin() {
         let stored = || vec![schedule("namespaces/n/schedules/a", "dump", "web-1", "shop")];
-        let twin = |entries: &[Entry]| {
-            pair(entries, stored(), "web-1", "shop").twin_of(&entries[0], &Default::default())
-        };
+        let twin =
+            |entries: &[Entry]| pair(entries, stored(), &HOME).twin_of(&entries[0], &Default::default());
         let marked = entry("dump", Some("namespaces/n/schedules/a"));
         assert!(twin(&[entry("dump", None), marked.clone()]).unwrap().contains("repeats the line of n/a"));
         assert!(twin(&[entry("dump quietly", None)]).unwrap().contains("n/a has lost its line"));

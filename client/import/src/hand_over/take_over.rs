@@ -1,24 +1,24 @@
 //! The way to Belfry: its plan, and its steps.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use belfry_schedule::holds;
+use belfry_schedule::{holds, names};
 use belfry_sdk::{Client, ClientError, pb};
-use pb::check_schedule_response::Result as CheckResult;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
+use super::binding::{awaited_digest, bind};
 use super::cluster::{self, SOURCE_LABEL};
-use super::pairs::{Stage, created_at, hold_in_the_way, other_hold, shown};
-use super::{Entry, HOST_LABEL, LOOK_EVERY, NotMoved, Side, Sources, Taken, WAIT_MAX, Wait, now};
+use super::pairs::{Pairs, Stage, created_at, hold_in_the_way, other_hold, shown};
+use super::{Entry, LOOK_EVERY, NotMoved, Side, Source, Sources, Taken, WAIT_MAX, Wait, executors, now};
 use crate::apply::{FINGERPRINT_LABEL, creation, fingerprint, labelled};
-use crate::plan::{Draft, Plan, Rejected};
-use crate::{Import, ImportError, Outcome, identity, mailto};
+use crate::mailto::{self, Mailto};
+use crate::plan::{Draft, Rejected};
+use crate::{Import, ImportError, Outcome, identity};
 
 /// The feature level from which a resume takes the time of a hand-over.
 const LEVEL: u32 = 9;
-/// The time that an executor has to connect after its start, or after an election.
-const CONNECTS_WITHIN: Duration = Duration::from_secs(10);
+const NO_KEY: &str = "the cluster asks for no token, so every user of this host could run commands as the users of these jobs. \
+    If its node is the package's and alone, run /usr/lib/belfry/secure there. Otherwise follow \"Secure a running cluster\" in the manual";
 
 /// A planned take-over.
 pub struct TakeOver {
@@ -31,6 +31,8 @@ pub struct TakeOver {
     sources: Sources,
     /// For each source.
     steps: Vec<Steps>,
+    /// The channels that lines of an earlier take-over lack.
+    late_channels: Vec<Mailto>,
 }
 
 /// The work on one source.
@@ -40,6 +42,8 @@ struct Steps {
     retired: Vec<pb::Schedule>,
     /// Entries whose schedules exist: the hand-over is open, or the entry has come back.
     finished: Vec<(usize, pb::Schedule)>,
+    /// Schedules that go on without their entries.
+    untied: Vec<pb::Schedule>,
     /// Entries that become schedules, each with its index in the plans.
     new: Vec<(usize, usize)>,
 }
@@ -63,7 +67,7 @@ impl Words {
     /// Decides about an entry, and notes what a person should know of it.
     fn step_for<'a>(
         &mut self,
-        sources: &Sources,
+        (sources, source): (&Sources, &dyn Source),
         entry: &Entry,
         schedule: Option<&'a pb::Schedule>,
         draft: Option<&Draft>,
@@ -75,19 +79,27 @@ impl Words {
                     format!(
                         "{place} has come back, and {name} is paused, so only {owner} runs it: give it back, and take it over again"
                     )
-                } else if draft.is_some_and(|draft| is_as_imported(draft, schedule, sources)) {
+                } else if draft.is_some_and(|draft| is_as_imported(draft, schedule, sources, (source, entry)))
+                {
                     self.sentences.push(format!(
-                        "{place} has come back, so {owner} runs it beside {name}. It is taken out again."
+                        "{place} has come back, so {owner} runs it. It is taken out again, for {name}."
                     ));
                     return Ok(Step::Finish(schedule));
                 } else {
                     format!(
-                        "{place} has come back with changes, so {owner} runs it beside {name}: give it back, and take it over again"
+                        "{place} has come back with changes, so {owner} runs it, and it differs from {name}: give it back, and take it over again"
                     )
                 }
             }
             (Side::Runs, _) => return Ok(Step::Create(schedule)),
-            (Side::Marked(_), Some((Stage::Active, ..))) => return Ok(Step::None),
+            (Side::Marked(_), Some((Stage::Active, schedule, name))) => {
+                if awaited_digest(schedule).is_none_or(|digest| digest == entry.digest) {
+                    return Ok(Step::None);
+                }
+                format!(
+                    "{place} was edited, so {name} does not run: undo the edit, or give the file back and take it over again"
+                )
+            }
             (_, Some((Stage::Coming | Stage::Active | Stage::Leaving, schedule, name))) => {
                 if let Some(hold) = hold_in_the_way(schedule) {
                     return Err(also_held(schedule, hold));
@@ -108,28 +120,67 @@ impl Words {
         self.troubles.push(trouble);
         Ok(Step::None)
     }
+
+    /// Decides about the schedules whose runs look for a line that is gone. Gives those that go on without it.
+    fn untied(&mut self, sources: &Sources, source: &dyn Source, pairs: &Pairs) -> Vec<pb::Schedule> {
+        let mut all = Vec::new();
+        for schedule in
+            pairs.others.iter().filter(|it| Stage::of(it) == Stage::Active && awaited_digest(it).is_some())
+        {
+            let (name, place) = (shown(&schedule.name), source.place());
+            if sources.args.accept_changes
+                && sources.args.only.iter().any(|only| crate::is_called(only, &schedule.name))
+            {
+                self.sentences.push(format!("{name} will run without a line in {place}."));
+                all.push(schedule.clone());
+            } else {
+                self.troubles.push(format!(
+                    "{name} does not run, because its line in {place} is gone. If the job has ended, or has another line now, run `belfry schedule delete {name} --dismiss`. To run it without a line, add --only {} --accept-changes",
+                    names::last(&schedule.name)
+                ));
+            }
+        }
+        all
+    }
 }
 
 impl TakeOver {
     /// Plans the take-over, and has the executor check each entry. Changes nothing.
     pub async fn plan(client: &Client, mut sources: Sources) -> Result<Self, ImportError> {
-        let pool = pool_of_host(client, &sources).await?;
+        let status = client.get_cluster_status(pb::GetClusterStatusRequest {}).await?;
+        if status.feature_level < LEVEL {
+            return Err(ImportError::usage(format!(
+                "--take-over needs feature level {LEVEL}, and the cluster has {}: upgrade it",
+                status.feature_level
+            )));
+        }
+        let pool = executors::pool_of_host(client, &sources).await?;
         let pairs = cluster::pairs_of(client, &sources).await?;
         let mut found = std::mem::take(&mut sources.found);
         let (mut steps, mut words, mut drafts) = (Vec::new(), Words::default(), Vec::new());
         let mut twins = Vec::new();
+        let existing = || pairs.iter().flat_map(|it| it.of_entries.iter().flatten().chain(&it.others));
+        let late_channels = mailto::missing(client, &found.mailtos, existing(), &mut words.sentences).await?;
+        let mut taken = sources.marked();
+        taken.extend(existing().filter(|it| Stage::of(it) == Stage::Active).map(|it| it.name.clone()));
         for (source, pairs) in sources.all.iter().zip(pairs) {
             let retired =
                 pairs.others.iter().filter(|it| matches!(Stage::of(it), Stage::Coming | Stage::Left));
-            let mut own = Steps { retired: retired.cloned().collect(), ..Steps::default() };
+            let untied = words.untied(&sources, &**source, &pairs);
+            let mut own = Steps { retired: retired.cloned().collect(), untied, ..Steps::default() };
             for (index, (entry, schedule)) in source.entries().iter().zip(&pairs.of_entries).enumerate() {
                 let draft = found.drafts.extract_if(.., |draft| draft.place == entry.place).next();
-                match words.step_for(&sources, entry, schedule.as_ref(), draft.as_ref())? {
+                match words.step_for((&sources, &**source), entry, schedule.as_ref(), draft.as_ref())? {
                     Step::None => {}
                     Step::Finish(schedule) => own.finished.push((index, schedule.clone())),
                     Step::Create(former) => {
                         own.retired.extend(former.cloned());
                         let Some(mut draft) = draft else { continue };
+                        if let Some(reason) = draft.pause {
+                            let text = names::last(&draft.name).to_owned();
+                            found.rejected.push(Rejected { place: draft.place, text, reason });
+                            continue;
+                        }
                         if let Some(twin) = pairs.twin_of(entry, &planned(&draft)) {
                             // `--accept-changes` alone may be meant for something else.
                             if sources.args.only.is_empty() {
@@ -140,7 +191,7 @@ impl TakeOver {
                         }
                         let new = &mut draft.schedule;
                         new.pool.clone_from(&pool);
-                        new.executor_labels.insert(HOST_LABEL.to_owned(), sources.host.name.clone());
+                        bind(new, &sources.host, source.place(), entry);
                         new.labels.insert(identity::LABEL.to_owned(), entry.key.clone());
                         new.labels
                             .insert(SOURCE_LABEL.to_owned(), cluster::source_label(&sources, &**source));
@@ -150,8 +201,7 @@ impl TakeOver {
             }
             steps.push(own);
         }
-        let marked = sources.marked();
-        give_free_names(client, &mut drafts, &steps, marked.iter().cloned().collect()).await?;
+        give_free_names(client, &mut drafts, &steps, taken.iter().cloned().collect()).await?;
         identity::remark_on_twins(
             &mut drafts,
             &identity::imported(client, &sources.namespace, sources.origin).await?,
@@ -159,19 +209,19 @@ impl TakeOver {
         found.drafts = drafts;
         // `--only` can name entries that have been taken already.
         let mut args = sources.args.clone();
-        args.only.retain(|only| !marked.iter().any(|name| crate::is_called(only, name)));
+        args.only.retain(|only| !taken.iter().any(|name| crate::is_called(only, name)));
         if args.only.is_empty() && !sources.args.only.is_empty() {
             (found.drafts, found.rejected) = (Vec::new(), Vec::new());
         }
         let mut import = found.plan(sources.origin, &args, now())?;
         for (place, twin) in twins {
             let Some(plan) = import.plans.extract_if(.., |plan| plan.place == place).next() else { continue };
-            let name = belfry_schedule::names::last(&plan.name);
+            let name = names::last(&plan.name);
             let reason = format!("{twin}. If it is another job, take it with --only {name} --accept-changes");
             import.rejected.push(Rejected { place, text: plan.command, reason });
         }
         mailto::check(client, &import.channels, &mut import.plans).await?;
-        check(client, &mut import, args.accept_changes).await?;
+        executors::check(client, &mut import, args.accept_changes).await?;
         for (source, own) in sources.all.iter().zip(&mut steps) {
             let plan_of = |entry: &Entry| {
                 import.plans.iter().position(|it| it.place == entry.place && it.result.is_none())
@@ -182,21 +232,31 @@ impl TakeOver {
         let (Words { mut sentences, troubles }, owner) = (words, sources.owner);
         let count: usize = steps.iter().map(|own| own.new.len()).sum();
         if count > 0 {
+            if status.security.is_none_or(|it| it.mode() != pb::security::Mode::On) {
+                return Err(ImportError::HandOver(NO_KEY.to_owned()));
+            }
             let host = &sources.host.name;
             sentences.push(format!(
                 "{count} schedule(s) will run on {host}. Checked: users, folders, shells and programs. No job was started."
             ));
             sentences.push(format!("{owner} has the instants up to the switch, and Belfry all later ones."));
+            let namespace = &sources.namespace;
+            if !mailto::reach_all(&import.plans) && !cluster::has_channel(client, namespace).await? {
+                sentences.push(format!(
+                    "Nobody may hear of a failure, because you have no channel for all of {namespace}: run `belfry channel set team -N {namespace} --slack @hook.url`."
+                ));
+            }
         }
-        Ok(Self { import, sentences, troubles, sources, steps })
+        Ok(Self { import, sentences, troubles, sources, steps, late_channels })
     }
 
     /// Reports whether the plan changes anything.
     pub fn has_work(&self) -> bool {
         let is_over = |it: &pb::Schedule| Stage::of(it) == Stage::Left && it.pause.is_none();
-        self.steps
-            .iter()
-            .any(|own| !own.new.is_empty() || !own.finished.is_empty() || !own.retired.iter().all(is_over))
+        let has_work = |Steps { retired, finished, untied, new }: &Steps| {
+            new.len() + finished.len() + untied.len() > 0 || !retired.iter().all(is_over)
+        };
+        self.steps.iter().any(has_work) || !self.late_channels.is_empty()
     }
 
     /// Moves one source after the other. `say` gets lines of progress.
@@ -206,6 +266,9 @@ impl TakeOver {
         actor: &str,
         say: fn(&str),
     ) -> Result<(), ImportError> {
+        for channel in &self.late_channels {
+            channel.create(client, false).await?;
+        }
         for (source, steps) in std::mem::take(&mut self.steps).into_iter().enumerate() {
             Box::pin(self.take(client, source, steps, actor, say)).await?;
         }
@@ -222,7 +285,10 @@ impl TakeOver {
     ) -> Result<(), ImportError> {
         let Self { sources, import, .. } = self;
         let place = sources.all[at].place().to_owned();
-        let Steps { retired, finished, new } = steps;
+        let Steps { retired, finished, untied, new } = steps;
+        for schedule in untied {
+            cluster::untie(client, schedule).await?;
+        }
         for schedule in &retired {
             cluster::retire(client, schedule, actor).await?;
         }
@@ -256,7 +322,6 @@ impl TakeOver {
         let marked = match failure {
             Some(why) => Err(NotMoved::Untouched(why)),
             None => {
-                // The channels come first, because no later command would create them.
                 new.iter().for_each(|(_, plan)| import.plans[*plan].result = Some(Outcome::Created));
                 mailto::apply(client, &mut import.channels, &import.plans).await?;
                 let_go(sources, at, &all, say).await
@@ -317,45 +382,6 @@ async fn let_go(
     source.let_go(&taken, say)
 }
 
-/// The pool of the executor that runs the entries of this host.
-async fn pool_of_host(client: &Client, sources: &Sources) -> Result<String, ImportError> {
-    let (host, namespace) = (&sources.host.name, &sources.namespace);
-    let level = client.get_cluster_status(pb::GetClusterStatusRequest {}).await?.feature_level;
-    if level < LEVEL {
-        return Err(ImportError::usage(format!(
-            "--take-over needs feature level {LEVEL}, and the cluster has {level}: upgrade it"
-        )));
-    }
-    let request = pb::ListExecutorsRequest { pool: sources.args.pool.clone() };
-    let end = Instant::now() + CONNECTS_WITHIN;
-    let own = loop {
-        let mut own = client.list_executors(request.clone()).await?.executors;
-        own.retain(|executor| executor.labels.get(HOST_LABEL) == Some(host) && !executor.draining);
-        if !own.is_empty() || Instant::now() >= end {
-            break own;
-        }
-        sleep(LOOK_EVERY).await;
-    };
-    let takes = |executor: &&pb::ExecutorStatus| {
-        executor.namespaces.is_empty() || executor.namespaces.contains(namespace)
-    };
-    let pools: BTreeSet<_> = own.iter().filter(takes).map(|executor| executor.pool.as_str()).collect();
-    Err(ImportError::HandOver(match (Vec::from_iter(pools).as_slice(), own.first()) {
-        ([pool], _) => return Ok((*pool).to_owned()),
-        ([], Some(other)) => {
-            let namespaces = other.namespaces.join(" or -N ");
-            format!("the executor of {host} does not take the namespace {namespace}: add -N {namespaces}")
-        }
-        ([], None) => format!(
-            "no executor that you may use has the label {HOST_LABEL}={host}{}: name the users of the jobs in /etc/belfry/cron.env, as in BELFRY_CRON_USERS=shop,backup, and run `systemctl enable --now belfry-cron`",
-            if sources.args.pool.is_empty() { "" } else { " in that pool" }
-        ),
-        (pools, _) => {
-            format!("{host} has executors in the pools {}: choose one with --pool", pools.join(" and "))
-        }
-    }))
-}
-
 /// Renames the drafts whose names are taken, or among those `given` by marks. A schedule that never ran frees its name.
 async fn give_free_names(
     client: &Client,
@@ -380,60 +406,25 @@ async fn give_free_names(
     Ok(())
 }
 
-/// Leaves out the plans with another meaning, and rejects those that the executor could not start.
-async fn check(client: &Client, import: &mut Import, accept_changes: bool) -> Result<(), ImportError> {
-    for mut plan in std::mem::take(&mut import.plans) {
-        if !plan.is_same() && !accept_changes {
-            plan.result = Some(Outcome::LeftOut);
-        }
-        match obstacle(client, &plan).await? {
-            Some(reason) => import.rejected.push(Rejected { place: plan.place, text: plan.command, reason }),
-            None => import.plans.push(plan),
-        }
-    }
-    Ok(())
-}
-
-async fn obstacle(client: &Client, plan: &Plan) -> Result<Option<String>, ImportError> {
-    let request =
-        pb::CheckScheduleRequest { name: plan.name.clone(), schedule: Some((*plan.definition).clone()) };
-    let end = Instant::now() + CONNECTS_WITHIN;
-    let answers = loop {
-        let checked = client.check_schedule(request.clone()).await;
-        let answers = checked.map_err(|error| ImportError::Call(plan.place.clone(), error.into()))?.answers;
-        let is_answered =
-            !answers.is_empty() && answers.iter().all(|it| it.result() != CheckResult::NotChecked);
-        if is_answered {
-            break answers;
-        }
-        if Instant::now() >= end {
-            let why = answers.iter().find(|it| it.result() == CheckResult::NotChecked);
-            let why = why.map_or("it takes no commands, or has left", |answer| &answer.message);
-            return Err(ImportError::HandOver(format!(
-                "{}: the executor of this host has not checked it: {why}",
-                plan.place
-            )));
-        }
-        sleep(LOOK_EVERY).await;
-    };
-    let refused = answers.into_iter().find(|answer| answer.result() != CheckResult::CanStart);
-    Ok(refused.map(|answer| match answer.message.split_once(" (--allow-user)") {
-        Some((refusal, _)) => format!(
-            "{refusal}: add the user to BELFRY_CRON_USERS in /etc/belfry/cron.env, and restart belfry-cron"
-        ),
-        None => answer.message,
-    }))
-}
-
 fn planned(draft: &Draft) -> pb::Schedule {
     pb::Schedule { timing: Some(draft.when.proto(false)), ..(*draft.schedule).clone() }
 }
 
 /// Reports whether a draft says what the entry of a schedule said when it was taken over. Its comment may differ.
-fn is_as_imported(draft: &Draft, schedule: &pb::Schedule, sources: &Sources) -> bool {
+fn is_as_imported(
+    draft: &Draft,
+    schedule: &pb::Schedule,
+    sources: &Sources,
+    (source, entry): (&dyn Source, &Entry),
+) -> bool {
     [&draft.schedule.description, &schedule.description].into_iter().any(|description| {
-        let planned = pb::Schedule { description: description.clone(), ..planned(draft) };
-        schedule.labels.get(FINGERPRINT_LABEL) == Some(&fingerprint(&planned, sources.origin))
+        let is_same = |it: &pb::Schedule| {
+            schedule.labels.get(FINGERPRINT_LABEL) == Some(&fingerprint(it, sources.origin))
+        };
+        let mut planned = pb::Schedule { description: description.clone(), ..planned(draft) };
+        let is_of_level_9 = is_same(&planned);
+        bind(&mut planned, &sources.host, source.place(), entry);
+        is_of_level_9 || is_same(&planned)
     })
 }
 

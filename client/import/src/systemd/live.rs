@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use belfry_schedule::text::quoted;
+use belfry_sdk::pb;
 use belfry_timing::{Timing, format_time};
 use nix::unistd::Uid;
 
@@ -17,7 +18,7 @@ use super::units::Units;
 use super::{ORIGIN, Reader, SystemdArgs};
 use crate::apply::hash;
 use crate::hand_over::host::{self, Host};
-use crate::hand_over::{Entry, NotMoved, Side, Source, Sources, Taken, Wait, is_clear, now};
+use crate::hand_over::{Entry, LATE_MAX, NotMoved, Side, Source, Sources, Taken, Wait, is_clear, now};
 use crate::{Found, ImportArgs, ImportError, zone};
 
 /// The milliseconds after and before an instant in which no timer is started.
@@ -48,6 +49,12 @@ pub fn sources(namespace: &str, args: &SystemdArgs) -> Result<Sources, ImportErr
             LiveTimer::read(given, &mut host).map_err(|why| ImportError::usage(format!("{given}: {why}")))?;
         let units = timer.units().map_err(ImportError::usage)?;
         let mut own = reader.read(units);
+        for policies in own.drafts.iter_mut().filter_map(|draft| draft.schedule.policies.as_mut()) {
+            // The misfire policy does not cover a host that is off.
+            if policies.misfire_policy() == pb::MisfirePolicy::Skip {
+                policies.start_deadline = Some(belfry_schedule::duration(LATE_MAX));
+            }
+        }
         let calendar = own.drafts.first().filter(|draft| draft.when.source.is_some());
         timer.timing = calendar.and_then(|draft| draft.when.timing(&draft.name, now()).ok());
         if timer.entry[0].side == Side::Runs {
@@ -69,15 +76,15 @@ pub fn sources(namespace: &str, args: &SystemdArgs) -> Result<Sources, ImportErr
     })
 }
 
-fn systemctl(arguments: &[&str]) -> Result<String, String> {
+pub(super) fn systemctl(arguments: &[&str]) -> Result<String, String> {
     Ok(String::from_utf8_lossy(&host::run("systemctl", arguments)?).into_owned())
 }
 
 /// The properties of a unit.
-struct Shown(BTreeMap<String, String>);
+pub(super) struct Shown(BTreeMap<String, String>);
 
 impl Shown {
-    fn of(unit: &str) -> Result<Self, String> {
+    pub(super) fn of(unit: &str) -> Result<Self, String> {
         let lines = systemctl(&["show", "--", unit])?;
         Ok(Self(
             lines
@@ -88,12 +95,12 @@ impl Shown {
         ))
     }
 
-    fn text(&self, name: &str) -> &str {
+    pub(super) fn text(&self, name: &str) -> &str {
         self.0.get(name).map_or("", String::as_str)
     }
 
     /// A time, which is written as `Wed 2026-12-30 08:20:01 UTC`.
-    fn time(&self, name: &str) -> Option<i64> {
+    pub(super) fn time(&self, name: &str) -> Option<i64> {
         let civil = self.text(name).split_once(' ')?.1.strip_suffix(" UTC")?;
         Some(format!("{civil}Z").parse::<jiff::Timestamp>().ok()?.as_millisecond())
     }
@@ -129,7 +136,8 @@ impl LiveTimer {
         }
         let name = shown.text("Id").to_owned();
         host.lock(&name).map_err(|error| error.to_string())?;
-        let entry = Entry { place: name.clone(), key: hash(name.as_bytes()), side: Side::Stopped };
+        let key = hash(name.as_bytes());
+        let entry = Entry { place: name.clone(), digest: key.clone(), key, side: Side::Stopped };
         let memory = format!("{}.last", host.file_of(&name)).into();
         let mut this =
             Self { name, service: shown.text("Unit").to_owned(), entry: [entry], memory, timing: None };

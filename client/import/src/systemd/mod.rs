@@ -1,5 +1,6 @@
 //! `belfry import systemd`: reads timers with their services as drafts.
 
+mod before_run;
 mod listing;
 mod live;
 mod service;
@@ -15,6 +16,7 @@ use belfry_sdk::pb;
 use belfry_timing::TimeZone;
 use clap::Args;
 
+pub(crate) use self::before_run::{is_timer, objection, variables};
 pub use self::live::sources;
 use self::service::Unit;
 use self::units::{Manager, Settings, Units};

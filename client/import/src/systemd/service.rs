@@ -148,7 +148,7 @@ impl Unit<'_> {
 
 /// Splits a line at blanks outside of quotes, and replaces escapes. An unknown escape stays.
 /// Each word comes with its raw text up to the first blank, because only a bare `;` separates commands.
-fn words(line: &str) -> Result<Vec<(&str, String)>, String> {
+pub(super) fn words(line: &str) -> Result<Vec<(&str, String)>, String> {
     let (mut words, mut word, mut quote) = (Vec::new(), None::<(&str, String)>, None);
     let mut signs = line.chars();
     while let Some(sign) = signs.next() {

@@ -264,7 +264,7 @@ fn offer(
         Secrets::new(folder).map_err(refuse)
     });
     let offer = Offer {
-        commands: has(Stock::Command).then(CommandHandler::new),
+        commands: has(Stock::Command).then(|| CommandHandler::new().taken_over(belfry_import::prepare_run)),
         http: has(Stock::Http).then(HttpHandler::new),
         signed: signed_handler(args)?,
         containers,
@@ -325,7 +325,10 @@ fn describe(builder: ExecutorBuilder, args: &ServeArgs) -> ExecutorBuilder {
         Some(name) => builder.display_name(name),
         None => builder,
     };
-    args.label.iter().fold(builder, |builder, (key, value)| builder.label(key, value))
+    let builder = args.label.iter().fold(builder, |builder, (key, value)| builder.label(key, value));
+    belfry_import::machine_label(&args.label)
+        .into_iter()
+        .fold(builder, |builder, (key, value)| builder.label(key, value))
 }
 
 fn job_handler(args: &ServeArgs) -> Result<JobHandler, Failure> {

@@ -1,0 +1,85 @@
+//! The ties between a schedule and the entry that it was made from, and the look at that entry before each run.
+//!
+//! - HANDS-5: a run starts only on the machine of its entry. A name is no proof, because clones share it.
+//! - HANDS-6: a run fails unstarted, and in doubt, if its entry has lost its mark or runs again. The other scheduler may do that
+//!   work. An entry that has changed after a run's instant says nothing about it, so runs from before a give-back still start.
+//!
+//! The schedules of feature level 9 have only the name of their host.
+
+use std::collections::BTreeMap;
+
+use belfry_executor::{TAKEN_FROM, TakenOver};
+use belfry_sdk::pb;
+use nix::unistd::{Uid, User};
+
+use super::{Entry, host};
+use crate::{crontab, systemd};
+
+/// The label of an executor that runs the entries of one host, and of the schedules that are bound to it.
+pub(crate) const HOST_LABEL: &str = "cron-host";
+/// The label that tells hosts of one name apart.
+pub(super) const MACHINE_LABEL: &str = "cron-machine";
+/// The variable with the machine of an entry, and the digest of its text: `MACHINE:DIGEST`.
+const TAKEN_AS: &str = "BELFRY_TAKEN_AS";
+
+/// The label that an executor with these labels gets in addition.
+pub fn machine_label(labels: &[(String, String)]) -> Option<(&'static str, String)> {
+    let has = |wanted| labels.iter().any(|(key, _)| key == wanted);
+    (has(HOST_LABEL) && !has(MACHINE_LABEL)).then(|| (MACHINE_LABEL, host::machine()))
+}
+
+/// Ties a new schedule to an entry of a crontab or timer on this host.
+pub(super) fn bind(schedule: &mut pb::Schedule, host: &host::Host, source: &str, entry: &Entry) {
+    schedule.executor_labels.insert(HOST_LABEL.to_owned(), host.name.clone());
+    schedule.executor_labels.insert(MACHINE_LABEL.to_owned(), host.machine.clone());
+    if let Some(variables) = variables_mut(schedule) {
+        variables.insert(TAKEN_FROM.to_owned(), source.to_owned());
+        variables.insert(TAKEN_AS.to_owned(), format!("{}:{}", host.machine, entry.digest));
+    }
+}
+
+/// Lets a schedule run without its entry.
+pub(super) fn untie(schedule: &mut pb::Schedule) {
+    variables_mut(schedule).map(|variables| variables.remove(TAKEN_AS));
+}
+
+/// The digest of the entry that the runs of a schedule look for.
+pub(super) fn awaited_digest(schedule: &pb::Schedule) -> Option<&str> {
+    let Some(pb::target::Target::Command(command)) = &schedule.target.as_ref()?.target else { return None };
+    Some(command.environment.get(TAKEN_AS)?.split_once(':')?.1)
+}
+
+pub(crate) fn variables_mut(schedule: &mut pb::Schedule) -> Option<&mut BTreeMap<String, String>> {
+    match &mut schedule.target.as_mut()?.target {
+        Some(pb::target::Target::Command(command)) => Some(&mut command.environment),
+        Some(_) | None => None,
+    }
+}
+
+/// Looks at the entry of a run (HANDS-6), and gives the variables that its scheduler would give it.
+pub fn prepare_run(run: &TakenOver) -> Result<BTreeMap<String, String>, String> {
+    let source = run.variables.get(TAKEN_FROM).map_or("", String::as_str);
+    let taken_as = run.variables.get(TAKEN_AS).and_then(|value| value.split_once(':'));
+    // Another machine gets the run only if a person has bound the schedule anew.
+    let digest = taken_as.filter(|(machine, _)| *machine == host::machine()).map(|(_, digest)| digest);
+    let user = user_of(run.user.as_deref())?;
+    let (objection, variables) = if systemd::is_timer(source) {
+        (digest.and_then(|_| systemd::objection(source, run.nominal_at)), systemd::variables(source, &user)?)
+    } else {
+        let objection = digest.and_then(|digest| crontab::objection(source, digest, run.nominal_at));
+        (objection, crontab::variables(&user))
+    };
+    match objection {
+        Some((why, command)) => {
+            Err(format!("not started: {why}. On its host, run `{command} -N {} --take-over`", run.namespace))
+        }
+        None => Ok(variables),
+    }
+}
+
+fn user_of(name: Option<&str>) -> Result<User, String> {
+    let uid = name.map_or(Some(Uid::effective()), |name| name.parse().ok().map(Uid::from_raw));
+    let by_name = name.and_then(|name| User::from_name(name).ok()?);
+    let found = by_name.or_else(|| User::from_uid(uid?).ok()?);
+    found.ok_or_else(|| "not started: its user does not exist on this host".to_owned())
+}

@@ -1,0 +1,48 @@
+//! The answers about a timer that an executor needs before it runs the command of its service.
+
+use std::collections::BTreeMap;
+
+use belfry_schedule::text::quoted;
+use nix::unistd::User;
+
+use super::live::{Shown, systemctl};
+use super::service::words;
+
+pub(crate) fn is_timer(place: &str) -> bool {
+    !place.contains(['/', ' ']) && place.ends_with(".timer")
+}
+
+/// The reason why the run of an instant must not start (HANDS-6), and the command that names the timer.
+pub(crate) fn objection(timer: &str, at: i64) -> Option<(String, String)> {
+    let shown = Shown::of(timer).ok()?;
+    (shown.text("ActiveState") == "active" && shown.time("ActiveEnterTimestamp")? < at).then(|| {
+        (
+            format!("{timer} is active again, so systemd runs it"),
+            format!("belfry import systemd {}", quoted(timer)),
+        )
+    })
+}
+
+/// The variables that systemd gives the service of a timer. Those of its `Environment=` come on top.
+///
+/// It leaves out those that describe one start of a unit, such as `JOURNAL_STREAM`: a program would log to a journal that it lacks.
+pub(crate) fn variables(timer: &str, user: &User) -> Result<BTreeMap<String, String>, String> {
+    let manager = systemctl(&["show", "--value", "--property=Environment"])?;
+    // `systemctl` quotes for a shell.
+    let manager = manager.trim_end().replace(r"\$", "$").replace(r"\`", "`");
+    let settings =
+        words(&manager).map_err(|_| "not started: `systemctl show-environment` has a control character")?;
+    let mut all: BTreeMap<_, _> = settings
+        .iter()
+        .filter_map(|(_, word)| word.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned())))
+        .collect();
+    // A service without `User=` runs as root, and gets no HOME.
+    if !user.uid.is_root()
+        || !Shown::of(Shown::of(timer)?.text("Unit")).is_ok_and(|it| it.text("User").is_empty())
+    {
+        let (home, shell) = (user.dir.to_string_lossy(), user.shell.to_string_lossy());
+        let login = [("HOME", &*home), ("SHELL", &*shell), ("LOGNAME", &user.name), ("USER", &user.name)];
+        all.extend(login.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    }
+    Ok(all)
+}
