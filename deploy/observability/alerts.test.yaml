@@ -254,7 +254,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: belfry, schedule_namespace: cron, severity: critical}
             exp_annotations:
-              summary: "A move from cron or back has stopped halfway, so its jobs may not run. `belfry report` names the command that finishes it."
+              summary: "A move from cron or back has stopped halfway, or its host is not safe. `belfry report` has the steps."
               runbook: docs/runbooks.md#belfryhandoveropen
       - alertname: BelfryWentBack
         eval_time: 1m

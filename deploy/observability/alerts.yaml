@@ -229,7 +229,7 @@ groups:
         expr: max by (job, namespace, schedule_namespace) (max_over_time(belfry_attention{cause="OPEN_HAND_OVER"}[3m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: "A move from cron or back has stopped halfway, so its jobs may not run. `belfry report` names the command that finishes it."
+          summary: "A move from cron or back has stopped halfway, or its host is not safe. `belfry report` has the steps."
           runbook: docs/runbooks.md#belfryhandoveropen
       - alert: BelfryBackupsStopped
         expr: max by (job, namespace) (max_over_time(belfry_attention{cause="BACKUPS_STOPPED"}[3m])) > 0

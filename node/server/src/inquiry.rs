@@ -59,6 +59,8 @@ pub struct Inquiry {
     pub(crate) guarded: Arc<GuardedClock>,
     pub(crate) retention: Retention,
     pub(crate) snapshot_age_max: std::time::Duration,
+    /// True if callers need no token.
+    pub(crate) is_open: bool,
 }
 
 /// The schedules that a question is about.
@@ -247,6 +249,11 @@ impl Inquiry {
             let judge = |key| StrandedSet::read(state, key, running.get(key).map_or(&[], Vec::as_slice), now);
             keys.into_iter().filter(|key| sees(&key.namespace)).flat_map(judge).collect()
         })
+    }
+
+    /// The hosts of take-overs that are not safe, in the namespaces that `sees` accepts.
+    pub(crate) fn unsafe_hosts(&self, facts: &Facts, sees: impl Fn(&str) -> bool) -> Vec<now::UnsafeHosts> {
+        now::UnsafeHosts::among(facts.executors.as_deref().unwrap_or_default(), self.is_open, sees)
     }
 
     /// The calendars in use that have an end, in the namespaces that `sees` accepts.

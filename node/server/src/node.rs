@@ -376,6 +376,7 @@ impl Node {
             guarded: clock.clone(),
             retention: config.retention(),
             snapshot_age_max: config.cluster.snapshot_age_max.0,
+            is_open: keyring.as_ref().is_none_or(Keyring::takes_plain),
         };
         let notifier = Notifier::new(config, inquiry.clone(), clock.clone(), keyring.clone());
         let parts = api::ApiParts {

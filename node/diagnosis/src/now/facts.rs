@@ -78,6 +78,8 @@ pub struct Facts {
     pub archives: Vec<LateArchive>,
     /// The declared sets that are not in force.
     pub sets: Vec<super::StrandedSet>,
+    /// The hosts of take-overs that are not safe.
+    pub hosts: Vec<super::UnsafeHosts>,
     /// The calendars in use that have an end.
     pub calendars: Vec<EndingCalendar>,
     /// The token of each account that expires last. Empty unless the caller may see accounts.

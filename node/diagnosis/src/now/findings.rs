@@ -174,6 +174,7 @@ impl Finding {
                 "skipped"
             }
             Problem::RosterFull { .. } => "roster",
+            Problem::UnsafeHosts(hosts) => hosts.state(),
             Problem::NodeAway { node, .. }
             | Problem::ClockOff { node, .. }
             | Problem::DiskLow { node, .. }

@@ -137,6 +137,8 @@ pub(super) enum Problem {
     TokenExpiring { account: String, at: UnixMillis, has_expired: bool },
     /// An import from another scheduler has not finished. `command` names the import and its host.
     OpenHandOver { command: String },
+    /// The hosts of take-overs are not safe.
+    UnsafeHosts(super::UnsafeHosts),
     /// A pause without an end has lasted for longer than [`LONG_PAUSE`].
     LongPause { actor: String, reason: String },
 }
@@ -326,7 +328,7 @@ impl Problem {
             Problem::SettingsDropped(_) => Cause::SettingsDropped,
             Problem::CalendarEnding { .. } => Cause::CalendarEnding,
             Problem::TokenExpiring { .. } => Cause::TokenExpiring,
-            Problem::OpenHandOver { .. } => Cause::OpenHandOver,
+            Problem::OpenHandOver { .. } | Problem::UnsafeHosts(_) => Cause::OpenHandOver,
             Problem::LongPause { .. } => Cause::LongPause,
         }
     }
@@ -393,6 +395,7 @@ impl Problem {
             Problem::Cluster(cluster) => cluster.node().map(|node| node.to_string()).unwrap_or_default(),
             Problem::ChannelFailing { channel, .. } => channel.clone(),
             Problem::SetNotInForce(set) => set.name(),
+            Problem::UnsafeHosts(hosts) => hosts.subject(),
             Problem::ArchiveBehind(archive) => archive.name.clone(),
             Problem::SettingsDropped(dropped) => dropped.resource.clone(),
             Problem::CalendarEnding { calendar, .. } => calendar.clone(),
@@ -470,6 +473,9 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Problem, Affected<'_>)> {
     }
     for set in &facts.sets {
         all.entry(Problem::SetNotInForce(set.clone())).or_default().since = Some(set.since);
+    }
+    for hosts in &facts.hosts {
+        all.entry(Problem::UnsafeHosts(hosts.clone())).or_default();
     }
     for archive in &facts.archives {
         all.entry(Problem::ArchiveBehind(archive.clone())).or_default().since = archive.since;

@@ -174,6 +174,7 @@ pub(super) fn text(problem: &Problem, affected: &Affected<'_>) -> String {
         Problem::Cluster(cluster) => cluster.text(),
         Problem::SettingsDiffer(differences) => differences.text(),
         Problem::SetNotInForce(set) => set.text(),
+        Problem::UnsafeHosts(hosts) => hosts.text(),
         Problem::ArchiveBehind(archive) => archive.text(),
         Problem::SettingsDropped(dropped) => dropped.text(),
         Problem::DoneTwice { .. } => {
@@ -422,6 +423,7 @@ pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::S
             "belfry node --config FILE --print-config",
         )],
         Problem::SetNotInForce(set) => set.steps(),
+        Problem::UnsafeHosts(hosts) => hosts.steps(),
         Problem::ArchiveBehind(archive) => archive.steps(),
         Problem::SettingsDropped(dropped) => vec![dropped.remedy()],
         Problem::CalendarEnding { calendar, .. } => vec![

@@ -60,6 +60,7 @@ async fn count(inquiry: &Inquiry) -> BTreeMap<CauseLabels, u64> {
     facts.dropped = inquiry.dropped(&question, |_| true);
     facts.channels = inquiry.failing_channels(None, |_| true);
     facts.sets = inquiry.stranded_sets(facts.now, |_| true);
+    facts.hosts = inquiry.unsafe_hosts(&facts, |_| true);
     facts.archives = inquiry.late_archives(facts.now, |_| true);
     facts.calendars = inquiry.ending_calendars(|_| true);
     facts.tokens = inquiry.last_tokens();

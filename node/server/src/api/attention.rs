@@ -62,6 +62,7 @@ impl Api {
                 let is_asked = |it: &str| namespace.is_none_or(|asked| asked == it) && caller.sees(it);
                 facts.calendars = inquiry.ending_calendars(is_asked);
                 facts.sets = inquiry.stranded_sets(facts.now, is_asked);
+                facts.hosts = inquiry.unsafe_hosts(&facts, is_asked);
             }
             if caller.administers().is_ok() {
                 facts.tokens = inquiry.last_tokens();

@@ -82,6 +82,7 @@ impl Notifier {
         if selector.is_empty() {
             facts.calendars = inquiry.ending_calendars(covers);
             facts.sets = inquiry.stranded_sets(facts.now, covers);
+            facts.hosts = inquiry.unsafe_hosts(&facts, covers);
             if !shown.urgent_only {
                 inquiry
                     .replica
