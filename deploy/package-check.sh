@@ -136,7 +136,7 @@ key_file = "$work/cluster key"
 tls_dir = "$work"
 TOML
 
-sed -i "s|^ExecStart=belfry |ExecStart=$installed |; s|^ExecStart=/usr/lib/|ExecStart=$work/tree/usr/lib/|" "$work"/tree/usr/lib/systemd/system/*.service
+sed -i "s|^ExecStart=belfry |ExecStart=$installed |; /^Exec/s|\([=+]\)/usr/lib/|\1$work/tree/usr/lib/|" "$work"/tree/usr/lib/systemd/system/*.service
 systemd-analyze verify --man=no "$work"/tree/usr/lib/systemd/system/*
 lintian --allow-root --fail-on error,warning "$work"/*.deb || fail "fix these findings, or explain them in package/lintian-overrides"
 echo "packages: $(files "$work/tree" | wc -l) files, units and configuration are sound"

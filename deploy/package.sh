@@ -74,6 +74,7 @@ put 644 "$here/package/executor.env" etc/belfry/executor.env
 put 644 "$here/package/archive.env" etc/belfry/archive.env
 put 644 "$here/package/needrestart.conf" etc/needrestart/conf.d/belfry.conf
 put 755 "$here/package/backup.sh" usr/lib/belfry/backup
+put 755 "$here/package/secure.sh" usr/lib/belfry/secure
 put 755 "$here/package/subordinate-ids.sh" usr/lib/belfry/subordinate-ids
 
 # The manual, for hosts that reach no other, and the licences of everything in the program.
