@@ -110,8 +110,8 @@ class Company:
         self.cluster.settings += ["raft.heartbeat_ms=500", "raft.election_min_ms=4000", "raft.election_max_ms=6000"]
         self.hosts: list[Host] = []
 
-    def add_host(self, name: str) -> Host:
-        self.hosts.append(Host(self.cluster, name))
+    def add_host(self, name: str, machine: str = "") -> Host:
+        self.hosts.append(Host(self.cluster, name, machine or name))
         return self.hosts[-1]
 
     def found(self) -> None:

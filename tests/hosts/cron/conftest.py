@@ -13,6 +13,9 @@ from hosts.cron.company import Company
 def company(tmp_path: Path) -> Iterator[Company]:
     company = Company(tmp_path)
     yield company
-    company.close()
     # pytest shows this only for a test that has failed.
+    for host in company.hosts:
+        if host.init:
+            print(host.call("journalctl --lines=40 --unit='belfry-*'").stdout, file=sys.stderr)
+    company.close()
     print(company.cluster.last_words(), file=sys.stderr)

@@ -8,6 +8,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import uuid
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -30,6 +31,8 @@ REMOVED = (
     "etc/cron.d/*",
     "var/spool/cron/crontabs/*",
     "etc/fstab",
+    "etc/security/limits.*",
+    "usr/sbin/sendmail",
     "etc/belfry",
     "etc/systemd/system/*",
     "usr/lib/systemd/system/*.wants",
@@ -75,10 +78,10 @@ def mount(*words: str | Path) -> None:
 
 
 class Host:
-    def __init__(self, cluster: Cluster, name: str) -> None:
+    def __init__(self, cluster: Cluster, name: str, machine: str) -> None:
         assert os.environ.get("HAND_OVER_GROUP"), "use tests/hosts/cron/run: it makes the namespaces for these mounts"
         self.cluster, self.name = cluster, name
-        self.root, upper, work = (cluster.folder / name / part for part in ("root", "upper", "work"))
+        self.root, upper, work = (cluster.folder / machine / part for part in ("root", "upper", "work"))
         for folder in (self.root, upper, work):
             folder.mkdir(parents=True)
         mount("-t", "overlay", "-o", f"lowerdir=/,upperdir={upper},workdir={work}", "overlay", self.root)
@@ -86,11 +89,13 @@ class Host:
             for path in list(self.root.glob(pattern)):
                 shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()
 
+        self.write("/etc/security/limits.conf", "")
         mount("--bind", "-o", "ro", cluster.program, self.write("/usr/bin/belfry", ""))
         self.write("/usr/local/bin/witness", (HERE / "witness.sh").read_text(), 0o755)
         for file in ("starts", "ends"):
             self.write(f"/var/lib/witness/{file}", "", 0o666)
         self.write("/etc/hostname", f"{name}\n")
+        self.write("/etc/machine-id", f"{uuid.uuid5(uuid.NAMESPACE_DNS, machine).hex}\n")
         self.write("/etc/hosts", f"127.0.0.1 localhost {name}\n")
         self.write("/etc/timezone", f"{ZONE}\n")
         self.path("/etc/localtime").unlink(missing_ok=True)
@@ -127,10 +132,11 @@ class Host:
         self.boot("/lib/systemd/systemd", "--unit=multi-user.target")
         until("systemd to start", lambda: self.call("systemctl is-active multi-user.target").returncode == 0)
 
-    def reboot_systemd(self) -> None:
+    def reboot_systemd(self, meanwhile: Callable[[], object] = lambda: None) -> None:
         assert self.namespaces
         # This signal means `systemctl poweroff`. In a namespace, that ends process 1.
         os.kill(self.init, signal.SIGRTMIN + 4)
+        meanwhile()
         self.namespaces.wait(PATIENCE)
         self.boot_systemd()
 

@@ -1,13 +1,15 @@
-"""A hand-over that cannot be made safely changes nothing. No cron runs here, and no test waits for a minute."""
+"""A hand-over that cannot be made safely changes nothing. No test waits for a minute."""
 
 from hosts.cron.company import GIVE, TAKE, Company, Job
 from hosts.cron.crontabs import Crontab
 from hosts.cron.hosts import Host
 
 
-def start(company: Company) -> Host:
+def start(company: Company, with_cron: bool = True) -> Host:
     host = company.add_host("web-1")
     host.boot()
+    if with_cron:
+        host.spawn("cron", "cron -f", {})
     host.add_users("shop", "anna")
     company.found()
     return host
@@ -78,6 +80,48 @@ def test_lines_that_could_not_start_stay_with_cron(company: Company) -> None:
     assert "/usr/local/bin/witness" in host.run(check, 1)
 
 
+def test_dormant_and_packaged_lines_stay(company: Company) -> None:
+    host = start(company, with_cron=False)
+    start_executor(company, host)
+    crontab = Crontab(company, host, "shop", "/etc/cron.d/shop")
+    command = f"belfry import crontab /etc/cron.d -N cron {TAKE} --yes --accept-changes"
+    assert "cron is not running" in host.run(command, 1)
+    assert not crontab.marks()
+
+    host.spawn("cron", "cron -f", {})
+    # A package owns this name.
+    host.write("/etc/cron.d/e2scrub_all", "0 0 1 1 * shop /usr/local/bin/witness packaged\n")
+    said = host.run(f"chage --expiredate 1 anna && {command}", 1)
+    assert "of anna has expired" in said
+    assert "e2scrub_all: left alone" in said
+    assert (crontab.marks(), len(company.schedules())) == (1, 1)
+    host.run(command.replace("cron.d", "cron.d/e2scrub_all"))
+    assert company.schedules("packaged")
+
+
+def test_the_plan_names_what_a_line_would_lose(company: Company) -> None:
+    host = start(company)
+    start_executor(company, host)
+    host.write("/etc/security/limits.d/shop.conf", "shop soft nofile 8192\n")
+    host.write("/usr/sbin/sendmail", "#!/bin/sh\n", 0o755)
+    lines = "0 0 1 1 * shop true a\nMAILTO=ops@example.org\n0 0 1 1 * anna true b\n"
+    host.write("/etc/cron.d/shop", lines)
+    command = f"belfry import crontab /etc/cron.d/shop -N cron {TAKE} --yes --timeout 60s"
+    said = host.run(command, 1)
+    for change in ("line 1: changed: limits", "line 1: changed: local mail", "line 3: changed: MAILTO"):
+        assert change in said
+    assert not company.schedules()
+
+    assert "fix that, and import again" in host.run(f"{command} --accept-changes")
+    cluster = company.cluster
+    cluster.kill(cluster.nodes)
+    cluster.settings += ["mail.server=127.0.0.1:1", "mail.from=belfry@example.org"]
+    cluster.start(cluster.nodes)
+    assert "ops@example.org gets mail" in host.run(command)
+    assert "mailto-ops" in cluster.run("channel list -N cron")
+    assert "nothing to take over" in host.run(command)
+
+
 def test_give_back_without_the_cluster(company: Company) -> None:
     host = start(company)
     start_executor(company, host)
@@ -87,7 +131,7 @@ def test_give_back_without_the_cluster(company: Company) -> None:
     company.cluster.kill(company.cluster.nodes)
     done = host.call(crontab.command(GIVE).replace("60s", "3s"))
     assert done.returncode != 0, done
-    assert "runs this work beside cron" in done.stderr, done
+    assert "may run this work beside cron" in done.stderr, done
     crontab.check_restored()
 
     company.cluster.start(company.cluster.nodes)

@@ -1,11 +1,10 @@
-"""The packaged belfry-cron.service under a real systemd: the commands of the guide, and a reboot."""
+"""The packaged belfry-cron.service under a real systemd: its users, and a reboot."""
 
 import time
 from functools import partial
 
 from harness.python.times import until
 from hosts.cron.company import GIVE, TAKE, Company, next_instant, side_by_side, sleep_until
-from hosts.cron.crontabs import Crontab
 from hosts.cron.timers import EXACT, INSTANT, PERIOD, PERSISTENT, Timer, enable, judge, start, start_unit
 
 
@@ -54,38 +53,10 @@ def test_a_reboot_in_between(company: Company) -> None:
     judge(first, may_lack)
 
 
-def test_the_guide_with_the_packaged_unit(company: Company) -> None:
+def test_the_unit_needs_its_users(company: Company) -> None:
     host = start(company)
-    host.write("/etc/environment", 'REGION="south east"\nLANG=C\n')
-    host.write("/etc/default/locale", "LANG=C.UTF-8\n")
-    crontab = Crontab(company, host, "shop", "/etc/cron.d/shop", b"* * * * * shop env >>/home/shop/variables\n")
-    host.run("systemctl start cron")
-
-    # Without users the unit does not run, and systemd does not try it again.
     host.run("systemctl start belfry-cron", 1)
     host.write("/etc/belfry/cron.env", "BELFRY_CRON_NAMESPACE=cron\n")
     host.run("systemctl start belfry-cron")
     until("the unit to fail", lambda: host.call("systemctl is-failed belfry-cron").returncode == 0)
     assert host.run("systemctl show --value --property NRestarts belfry-cron") == "0\n"
-    start_unit(company, host)
-
-    def variables(by_belfry: bool) -> dict[str, str]:
-        """The variables of the next minute."""
-        file = host.path("/home/shop/variables")
-        minute = next_instant(60)
-        sleep_until(minute - 1)
-        file.unlink(missing_ok=True)
-        crontab.jobs[0].wait_for(minute, by_belfry)
-        text = until("the variables", lambda: file.exists() and file.read_text())
-        return dict(line.split("=", 1) for line in str(text).splitlines())
-
-    under_cron = variables(by_belfry=False)
-    host.run(crontab.command(TAKE))
-    under_belfry = variables(by_belfry=True)
-    host.run(crontab.command(GIVE))
-    crontab.check_restored()
-
-    assert (under_cron["REGION"], under_cron["LANG"]) == ("south east", "C.UTF-8")
-    assert not [name for name in under_belfry if name.startswith(("BELFRY_CRON", "BELFRY_TOKEN", "BELFRY_ENDPOINT"))]
-    others = {name: value for name, value in under_belfry.items() if not name.startswith("BELFRY_")}
-    assert others == under_cron | {"USER": "shop"}

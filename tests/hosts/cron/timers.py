@@ -107,21 +107,25 @@ class Timer:
 
 
 def start(company: Company) -> Host:
-    """Boots a host with the packaged unit, and with the settings of an executor."""
+    """Boots a host with the packaged unit."""
     host = company.add_host("web-1")
-    host.write(f"/usr/lib/systemd/system/{UNIT.name}", UNIT.read_text())
     host.boot_systemd()
     host.add_users("shop", "anna")
     company.found()
-    settings = "".join(f"{name}={value}\n" for name, value in host.executor_settings().items())
-    host.write("/etc/belfry/executor.env", settings, 0o600)
+    write_unit(host)
     return host
 
 
-def start_unit(company: Company, host: Host) -> None:
-    host.run("echo BELFRY_CRON_USERS=shop,anna | tee /etc/belfry/cron.env")
+def write_unit(host: Host) -> None:
+    host.write(f"/usr/lib/systemd/system/{UNIT.name}", UNIT.read_text())
+    settings = "".join(f"{name}={value}\n" for name, value in host.executor_settings().items())
+    host.write("/etc/belfry/executor.env", settings, 0o600)
+
+
+def start_unit(company: Company, host: Host, users: str = "shop,anna", count: int = 1) -> None:
+    host.run(f"echo BELFRY_CRON_USERS={users} | tee /etc/belfry/cron.env")
     host.run("systemctl enable --now belfry-cron")
-    company.wait_for_executors(1)
+    company.wait_for_executors(count)
 
 
 def enable(host: Host, timers: Sequence[Timer]) -> dict[Timer, int]:
