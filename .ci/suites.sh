@@ -74,7 +74,7 @@ with program part security '.ci/suite long securing strangers' \
     'proto/trust node/server/src/access node/server/src/transport tests/long/upgrades/securing.rs tests/long/floods/strangers.rs tests/harness/rust/securing.rs'
 with program host-tools part timers '.ci/suite hosts timers' 'client/import/src/systemd node/timing/src tests/hosts/timers.rs'
 with program host-tools python-tools part cron 'tests/hosts/cron/run' \
-    "client/import $cli/import $executor node/core/src/rules/schedules/hand_overs.rs deploy/systemd tests/hosts/cron
+    "client/import $cli/import $executor node/core/src/rules/schedules/hand_overs.rs node/diagnosis/src/now/cron_hosts.rs deploy/systemd deploy/package* docs/cron.md tests/hosts/cron
     $harness"
 with program tools python-tools part archive 'tests/cluster/archives/install.sh && tests/run tests/cluster/archives' \
     "$api $cli/archive tests/cluster/archives docs/history.md $harness"
@@ -112,6 +112,7 @@ for release in 5:c368758 6:6776d48 7:6f31d2e9 8:54c701cc 9:16220c35; do
     with program python-tools "release-$level" nightly "cli-$level" \
         "BELFRY_RELEASED=\$(tests/harness/releases/program.sh $commit) tests/run tests/long/upgrades/test_released.py"
 done
+with program host-tools python-tools release-9 nightly cron-upgrade 'tests/hosts/cron/run --from 16220c35'
 with program release-5 nightly first-key \
     '"$(tests/harness/program.sh rolling)" --from "$(tests/harness/releases/program.sh c368758)" --secure --schedules 200'
 with program tools release-8 nightly held-level 'tests/run tests/long/upgrades/held_level.py "$(tests/harness/releases/program.sh 54c701cc)"'
@@ -151,7 +152,7 @@ group downgrades held-level
 group helm chart
 group guides kubernetes-guides
 group cronjobs many-cronjobs
-group hand-overs cron-crashes
+group hand-overs cron-crashes cron-upgrade
 group years three-years power-cuts
 group floods small-floods overload-{flood,backlog,teams,repair}
 group limits overload-limits

@@ -59,7 +59,7 @@ by_a_person() {
         fail 'this node has a key, other members or security.insecure: follow "Secure a running cluster" in the manual'
     fi
     # The executors end first, because the node would refuse their last results.
-    running=$(for unit in belfry-executor belfry-cron; do ! systemctl --quiet is-active $unit || echo $unit; done)
+    running=$(for one in belfry-executor belfry-cron; do ! systemctl --quiet is-active $one || echo $one; done)
     trap 'rm -f "$asked"; for unit in $running; do systemctl start "$unit"; done' EXIT
     for unit in $running; do systemctl stop "$unit"; done
     touch "$asked"

@@ -149,7 +149,9 @@ def test_a_night_without_the_host(company: Company) -> None:
     cluster = company.cluster
     cluster.set_clock(int(time.time()))
     host = start(company)
-    host.write("/etc/cron.d/night", "".join(f"0 {hour} * * * shop /usr/local/bin/witness at-{hour}\n" for hour in (1, 4)))
+    host.write(
+        "/etc/cron.d/night", "".join(f"0 {hour} * * * shop /usr/local/bin/witness at-{hour}\n" for hour in (1, 4))
+    )
     timers = [Timer(company, host, "skips", EXACT), Timer(company, host, "makes-up", "Persistent=true")]
     for timer in timers:
         host.run(f"sed -i 's/^OnCalendar=.*/OnCalendar=02:00/' /etc/systemd/system/{timer.name}.timer")
