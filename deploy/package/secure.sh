@@ -5,7 +5,7 @@
 #   /usr/lib/belfry/secure        secures a node that has run without a key, and restarts it and the host's executors
 set -eu
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-key=/etc/belfry/cluster.key local=/etc/belfry/local asked=/run/belfry-secure
+key=/etc/belfry/cluster.key local=/etc/belfry/local
 umask 077
 
 fail() { echo "secure: $*" >&2 && exit 1; }
@@ -22,15 +22,12 @@ read_config() {
 # The two steps run with the variables and in the folder of the node.
 before_start() {
     read_config || return 0
-    if [ ! -e "$asked" ]; then
-        [ -z "$(ls -A "$(value data)" 2>/dev/null)" ] || return 0
-        # The tokens of an emptied node are void.
-        rm -f "$local/executor.env"
-    fi
+    # The tokens of an emptied node are void. A node with data gets a key only if that folder asks for it.
+    [ -n "$(ls -A "$(value data)" 2>/dev/null)" ] || { mkdir -p "$local" && rm -f "$local/executor.env"; }
+    [ -d "$local" ] || return 0
     [ -z "$(value key_file)" ] || return 0
     [ -e "$key" ] || belfry key new "$key"
     chown belfry "$key"
-    mkdir -p "$local"
     echo "BELFRY_SECURITY__KEY_FILE=$key" | write node.env
 }
 
@@ -60,9 +57,9 @@ by_a_person() {
     fi
     # The executors end first, because the node would refuse their last results.
     running=$(for one in belfry-executor belfry-cron; do ! systemctl --quiet is-active $one || echo $one; done)
-    trap 'rm -f "$asked"; for unit in $running; do systemctl start "$unit"; done' EXIT
+    trap 'for unit in $running; do systemctl start "$unit"; done' EXIT
     for unit in $running; do systemctl stop "$unit"; done
-    touch "$asked"
+    mkdir -p "$local"
     systemctl restart belfry-node
     [ -e "$local/executor.env" ] || fail "the node has made no tokens: see journalctl -u belfry-node"
     echo "The node has the key $key, and root is logged in. For other users: belfry account set --help"

@@ -254,6 +254,13 @@ pub(crate) fn start_executor(
     labels: &BTreeMap<String, String>,
     namespace: Option<&str>,
 ) -> Step {
+    if let Some(host) = labels.get(crate::now::HOST_LABEL) {
+        let text = format!(
+            "Start belfry-cron on {}. If that host has a new name or machine id, give its jobs back there, and take them over again",
+            crate::words::clipped(host)
+        );
+        return act(Action::StartExecutor, pool, text, "systemctl start belfry-cron".to_owned());
+    }
     let flags = match handler {
         "command" | "http" => "",
         "command+secrets" | "http+secrets" => " --secrets DIR",

@@ -132,11 +132,10 @@ class Host:
         self.boot("/lib/systemd/systemd", "--unit=multi-user.target")
         until("systemd to start", lambda: self.call("systemctl is-active multi-user.target").returncode == 0)
 
-    def reboot_systemd(self, meanwhile: Callable[[], object] = lambda: None) -> None:
+    def reboot_systemd(self) -> None:
         assert self.namespaces
         # This signal means `systemctl poweroff`. In a namespace, that ends process 1.
         os.kill(self.init, signal.SIGRTMIN + 4)
-        meanwhile()
         self.namespaces.wait(PATIENCE)
         self.boot_systemd()
 

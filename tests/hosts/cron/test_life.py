@@ -1,4 +1,4 @@
-"""Life after a take-over, beside a real cron and a real systemd: what jobs see, outages, lines that come back, and clones."""
+"""Life after a take-over, beside a real cron and systemd: what jobs see, outages, restored lines and clones."""
 
 import time
 
@@ -70,12 +70,14 @@ def test_jobs_see_the_same(company: Company) -> None:
 
 def test_lines_that_come_back_or_change(company: Company) -> None:
     host = start(company)
-    names = ("restored", "copied", "edited", "deleted", "slow")
-    restored, copied, edited, deleted, slow = (Crontab(company, host, it, f"/etc/cron.d/{it}") for it in names)
-    timer = Timer(company, host, "timer", EXACT)
+    names = ("restored", "copied", "edited", "set", "deleted", "slow")
+    restored, copied, edited, set_anew, deleted, slow = (
+        Crontab(company, host, it, f"/etc/cron.d/{it}") for it in names
+    )
+    timer, removed = Timer(company, host, "timer", EXACT), Timer(company, host, "removed", EXACT)
     host.run("systemctl start cron")
     start_unit(company, host)
-    enable(host, [timer])
+    enable(host, [timer, removed])
 
     def passes(job: Job) -> tuple[int, int]:
         """Lets a minute pass that Belfry must leave out. Returns it, and the number of its starts."""
@@ -108,7 +110,10 @@ def test_lines_that_come_back_or_change(company: Company) -> None:
 
     def is_copied() -> None:
         change(copied, "s/^#belfry [^#]*# (.*-a)$/&\\n\\1/")
-        assert passes(copied.jobs[0])[1] == 1
+        host.write("/etc/cron.d/other", copied.original.splitlines(keepends=True)[-1])
+        instant, count = passes(copied.jobs[0])
+        assert (count, copied.jobs[1].instants().count(instant)) == (1, 1)
+        assert "is active in /etc/cron.d/other" in str(row_at(copied.jobs[1], instant))
         assert "repeats the line" in host.run(copied.command(TAKE), 1)
 
     def is_edited() -> None:
@@ -118,12 +123,18 @@ def test_lines_that_come_back_or_change(company: Company) -> None:
         host.run(f"{edited.command(GIVE)} && {edited.command(TAKE)}")
         Job(host, "edited-c", "shop").wait_for(next_instant(60), by_belfry=True)
 
+    def has_a_new_variable() -> None:
+        change(set_anew, "s/good day/good night/")
+        assert passes(set_anew.jobs[0])[1] == 0
+        assert "a variable above it was edited" in host.run(set_anew.command(TAKE), 1)
+
     def is_deleted() -> None:
-        change(deleted, "/^#belfry.*deleted-a/d")
+        deleted.move(TAKE)
+        host.path(deleted.path).unlink()
         assert passes(deleted.jobs[0])[1] == 0
         flags = "--only web-1-witness-deleted-a --accept-changes"
         assert flags in host.run(deleted.command(TAKE), 1)
-        host.run(f"{deleted.command(TAKE)} {flags}")
+        assert "deleted-b does not run" in host.run(f"{deleted.command(TAKE)} {flags}", 1)
         deleted.jobs[0].wait_for(next_instant(60), by_belfry=True)
 
     def overlaps() -> None:
@@ -141,7 +152,34 @@ def test_lines_that_come_back_or_change(company: Company) -> None:
         time.sleep(1)
         assert passes(timer.job)[1] == 1
 
-    side_by_side({it.__name__: it for it in (comes_back, is_copied, is_edited, is_deleted, overlaps, starts_again)})
+    def is_removed() -> None:
+        removed.tell([TAKE])
+        host.run("systemctl disable removed.timer && rm /etc/systemd/system/removed.timer && systemctl daemon-reload")
+        assert passes(removed.job)[1] == 0
+        assert "belfry schedule delete cron/web-1-removed" in host.run(removed.command(TAKE), 1)
+
+    lines = (comes_back, is_copied, is_edited, has_a_new_variable, is_deleted, overlaps)
+    side_by_side({it.__name__: it for it in (*lines, starts_again, is_removed)})
+
+
+def test_late_runs_look_at_their_lines(company: Company) -> None:
+    """The executor is away at the full minute. One line is back by then, and the other is given back afterwards."""
+    host = start(company)
+    back, given = (Crontab(company, host, it, f"/etc/cron.d/{it}") for it in ("back", "given"))
+    host.run("systemctl start cron")
+    start_unit(company, host)
+    back.move(TAKE)
+    given.move(TAKE)
+    sleep_until(next_instant(60) + 5)
+    host.run("systemctl stop belfry-cron")
+    host.path(back.path).write_bytes(back.original)
+    minute = next_instant(60)
+    back.jobs[0].wait_for(minute, by_belfry=False)
+    assert "Start belfry-cron on web-1" in str(company.cluster.wait_for_cause("NO_EXECUTOR"))
+    host.run(f"{given.command(GIVE)} && touch {back.path} && systemctl start belfry-cron")
+    given.jobs[0].wait_for(minute, by_belfry=True)
+    until("the refusal", lambda: "not started" in str(company.cluster.rows("web-1-witness-back-a -N cron")))
+    assert back.jobs[0].instants().count(minute) == 1
 
 
 def test_a_night_without_the_host(company: Company) -> None:

@@ -1,6 +1,7 @@
-"""One host, from the package to a crontab that is taken over. Its node has the usual ports, so these tests run in turn."""
+"""One host, from the package to a crontab that is taken over. Its node has the usual ports."""
 
 import re
+import threading
 import time
 
 from harness.python.checkout import ROOT
@@ -10,7 +11,8 @@ from hosts.cron.crontabs import Crontab
 from hosts.cron.packaged import bare_host
 
 DAEMON = """#!/bin/sh
-flock -n /tmp/daemon.lock sh -c 'while echo alive; do date +%s >/tmp/daemon.time; echo $$ >/tmp/daemon.pid; sleep 1; done' &
+flock -n /tmp/daemon.lock sh -c 'echo $$ >/tmp/daemon.pid
+    while echo alive; do date +%s >/tmp/daemon.time; sleep 1; done' &
 """
 
 
@@ -42,17 +44,28 @@ def test_the_guide(company: Company) -> None:
     job = crontab.jobs[0]
     host.run("kill $(cat /tmp/daemon.pid); touch /var/lib/witness/hold-shop-a")
     job.wait_for(next_instant(60), by_belfry=True)
-    host.reboot_systemd(meanwhile=lambda: (time.sleep(5), host.path("/var/lib/witness/hold-shop-a").unlink()))
+    threading.Timer(5, host.path("/var/lib/witness/hold-shop-a").unlink).start()
+    host.reboot_systemd()
     listed = "belfry run list cron/web-1-witness-shop-a --timeout 60s --state"
     assert len(host.run(f"{listed} succeeded -o name").split()) >= 1
     assert not host.call(f"{listed} running,unknown,failed -o name").stdout.split()
+
+    # A new installation begins with that backup.
+    host.run("systemctl start belfry-backup && dpkg --purge belfry && rm -r /etc/belfry /var/lib/belfry /root/.config")
+    host.run("dpkg --install /root/belfry.deb")
+    restore = "belfry cluster snapshot restore $(ls /var/backups/belfry/* | tail -1) --data data --node-id 1"
+    restore += " --api 127.0.0.1:7400 --peer 127.0.0.1:7401"
+    host.run(f"cd /var/lib/belfry && setpriv --reuid belfry --regid belfry --clear-groups env HOME=/ {restore}")
+    host.run("systemctl start belfry-node && belfry schedule get cron/daemon")
+    assert "token" in host.call("setpriv --reuid anna env HOME=/home/anna belfry schedule list -N cron").stderr
 
 
 def test_a_node_that_has_no_key(company: Company) -> None:
     host = bare_host(company)
     crontab = Crontab(company, host, "shop", "/etc/cron.d/shop")
     host.run("dpkg --install /root/belfry.deb && echo BELFRY_CRON_USERS=shop,anna >/etc/belfry/cron.env")
-    # A node with data from before gets no key unasked.
+    # A node of an earlier installation gets no key unasked.
+    host.run("rmdir /etc/belfry/local")
     host.run("echo BELFRY_SECURITY__INSECURE=true >/etc/belfry/node.env && systemctl start belfry-node")
     host.run("belfry --timeout 60s schedule create earlier --by-hand --command true")
     host.run("rm /etc/belfry/node.env && systemctl restart belfry-node belfry-cron")

@@ -97,6 +97,10 @@ def test_dormant_and_packaged_lines_stay(company: Company) -> None:
     assert (crontab.marks(), len(company.schedules())) == (1, 1)
     host.run(command.replace("cron.d", "cron.d/e2scrub_all"))
     assert company.schedules("packaged")
+    trigger = "belfry schedule trigger cron/web-1-witness-packaged --wait"
+    assert "of shop has expired" in host.run(f"{trigger} && chage --expiredate 1 shop && {trigger}", 8)
+    assert len(Job(host, "packaged", "shop").starts()) == 1
+    host.run(command.replace("cron.d", "cron.d/misspelt"), 2)
 
 
 def test_the_plan_names_what_a_line_would_lose(company: Company) -> None:
@@ -104,12 +108,14 @@ def test_the_plan_names_what_a_line_would_lose(company: Company) -> None:
     start_executor(company, host)
     host.write("/etc/security/limits.d/shop.conf", "shop soft nofile 8192\n")
     host.write("/usr/sbin/sendmail", "#!/bin/sh\n", 0o755)
+    host.run("echo account required pam_access.so >>/etc/pam.d/cron && echo -:shop:cron >>/etc/security/access.conf")
     lines = "0 0 1 1 * shop true a\nMAILTO=ops@example.org\n0 0 1 1 * anna true b\n"
     host.write("/etc/cron.d/shop", lines)
     command = f"belfry import crontab /etc/cron.d/shop -N cron {TAKE} --yes --timeout 60s"
     said = host.run(command, 1)
     for change in ("line 1: changed: limits", "line 1: changed: local mail", "line 3: changed: MAILTO"):
         assert change in said
+    assert "changed: pam_access" in said
     assert not company.schedules()
 
     assert "fix that, and import again" in host.run(f"{command} --accept-changes")

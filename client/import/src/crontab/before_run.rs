@@ -1,52 +1,41 @@
 //! The answers about a crontab that an executor needs before it runs a line of it.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
-use std::os::unix::fs::MetadataExt as _;
 
 use belfry_timing::crontab::Cron;
 use nix::unistd::User;
 
 use super::installed::{self, Installed};
 use super::live::entries_of;
-use super::pam::Session;
-use crate::hand_over::{Entry, Side};
+use super::pam::{self, Session};
+use crate::hand_over::{Entry, Side, now};
 
-/// cron reads its files this many milliseconds after the full minute.
-const READS_AFTER: i64 = 1000;
-
-/// The reason why the run of an instant must not start (HANDS-6), and the command that names the crontab.
-pub(crate) fn objection(place: &str, digest: &str, at: i64) -> Option<(String, String)> {
+/// The reason why a run must not start (HANDS-6), and the command that names the crontab at fault.
+pub(crate) fn objection(place: &str, digest: &str, user: &str) -> Option<(String, String)> {
     let cron = installed::cron().unwrap_or(Cron::Debian);
-    let file = Installed::at(place, cron)?;
-    let path = file.path();
-    let why = match belfry_files::read_bytes(&path).map_err(|_| std::fs::File::open(&path)) {
-        Ok(_) if path.metadata().is_ok_and(|it| it.ctime() * 1000 >= at + READS_AFTER) => return None,
-        Ok(bytes) => match entries_of(&file, &bytes, cron) {
-            Ok(entries) => format!("{place} {}", fault(entries.values(), digest)?),
-            Err(why) => why,
-        },
-        // Only root can read the crontabs of users.
-        Err(Err(error)) if error.kind() == ErrorKind::PermissionDenied => return None,
-        Err(_) => {
-            format!("{place} is gone, and its line with it. Restore the file, if need be without lines")
-        }
-    };
-    Some((why, file.command()))
-}
-
-/// The fault of a crontab that should have a marked line with this digest.
-fn fault<'a>(entries: impl Iterator<Item = &'a Entry>, digest: &str) -> Option<&'static str> {
-    let own: Vec<_> = entries.filter(|entry| entry.digest == digest).collect();
-    if own.iter().any(|entry| entry.side == Side::Runs) {
-        Some("has its line again, so cron runs it")
-    } else {
-        own.is_empty().then_some("has lost its marked line, by an edit or a deletion")
+    // `crontab -l` would write to the system's log for each run.
+    let entries =
+        |file: &Installed| entries_of(file, &belfry_files::read_bytes(&file.path()).ok()?, cron).ok();
+    let has_copy =
+        |file: &Installed| entries(file).is_some_and(|all| all.values().any(|it| is_copy(it, digest)));
+    let own = Installed::at(place, cron)?;
+    if let Some(file) = Installed::all_for(user, cron).find(has_copy) {
+        let fix = if file.place() == place { "" } else { ". Remove it there" };
+        return Some((format!("its line is active in {}{fix}", file.place()), own.command()));
     }
+    // Only root can read the crontabs of users.
+    let is_kept = entries(&own).map_or(!own.is_gone(), |all| all.values().any(|it| it.digest == digest));
+    (!is_kept).then(|| (format!("its line in {place} was edited or deleted"), own.command()))
 }
 
-/// The variables that cron gives each line of a user. Those of the crontab come on top.
-pub(crate) fn variables(user: &User) -> BTreeMap<String, String> {
+/// Reports whether cron runs a line with the text of this digest, whatever its variables are.
+fn is_copy(entry: &Entry, digest: &str) -> bool {
+    entry.side == Side::Runs && entry.digest.split('-').next() == digest.split('-').next()
+}
+
+/// The variables that cron gives each line of a user, or the reason why it runs none. Those of the crontab come on top.
+pub(crate) fn variables(user: &User) -> Result<BTreeMap<String, String>, String> {
+    pam::refusal(&user.name, now()).map_or(Ok(()), Err)?;
     let cron = installed::cron().unwrap_or(Cron::Debian);
     // With `-P`, cron passes on the PATH that it has from systemd, unless PAM sets one.
     let mut all = BTreeMap::from_iter(std::env::var("PATH").ok().map(|path| ("PATH".to_owned(), path)));
@@ -56,7 +45,7 @@ pub(crate) fn variables(user: &User) -> BTreeMap<String, String> {
     if cron == Cron::Cronie {
         all.insert("USER".to_owned(), user.name.clone());
     }
-    all
+    Ok(all)
 }
 
 #[cfg(test)]
@@ -69,26 +58,27 @@ mod tests {
         const MARK: &str = "#belfry cron/web-1-dump 2026-12-30T14:32:00Z# ";
         let file = Installed::System("/etc/cron.d/shop".into());
         let entries =
-            |text: &str| entries_of(&file, text.replace('M', MARK).as_bytes(), Cron::Debian).unwrap();
+            |text: &str| entries_of(&file, text.replace('!', MARK).as_bytes(), Cron::Debian).unwrap();
         let digest = entries("30 2 * * * shop dump\n").pop_first().unwrap().1.digest;
-        for (text, expected) in [
-            ("M30 2 * * * shop dump\n", ""),
-            ("# moved down\nA=b\nM30  2 * * *\tshop dump\n", ""),
-            ("M30 2 * * * shop dump\n30 5 * * 6 shop dump\n@reboot shop dump\n", ""),
-            ("M30 2 * * * shop dump\n#30 2 * * * shop dump\n", ""),
-            ("30 2 * * * shop dump\n", "has its line again"),
-            ("M30 2 * * * shop dump\n30 2 * * * shop dump\n", "has its line again"),
-            ("M30 4 * * * shop dump\n", "has lost"),
-            ("M30 2 * * * shop dump --all\n", "has lost"),
-            ("M#30 2 * * * shop dump\n", "has lost"),
-            ("30 2 * * * shop /releases/2/dump\n", "has lost"),
-            ("", "has lost"),
+        for (text, is_kept, has_copy) in [
+            ("!30 2 * * * shop dump\n", true, false),
+            ("# moved down\nMAILTO=a\n!30  2 * * *\tshop dump\nA=b\n", true, false),
+            ("!30 2 * * * shop dump\n30 5 * * 6 shop dump\n@reboot shop dump\n", true, false),
+            ("!30 2 * * * shop dump\n#30 2 * * * shop dump\n", true, false),
+            ("30 2 * * * shop dump\n", true, true),
+            ("!30 2 * * * shop dump\nA=b\n30 2 * * * shop dump\n", true, true),
+            ("A=b\n!30 2 * * * shop dump\n", false, false),
+            ("!30 4 * * * shop dump\n", false, false),
+            ("!30 2 * * * shop dump --all\n", false, false),
+            ("!#30 2 * * * shop dump\n", false, false),
+            ("30 2 * * * shop /releases/2/dump\n", false, false),
         ] {
-            let found = fault(entries(text).values(), &digest).unwrap_or_default();
-            assert!(
-                found.starts_with(expected) && found.is_empty() == expected.is_empty(),
-                "{text}: {found}"
-            );
+            let all = entries(text);
+            let found =
+                (all.values().any(|it| it.digest == digest), all.values().any(|it| is_copy(it, &digest)));
+            assert_eq!(found, (is_kept, has_copy), "{text}");
         }
+        let own = entries_of(&Installed::OfUser("shop".into()), b"30 2 * * * dump\n", Cron::Debian).unwrap();
+        assert!(is_copy(&own[&1], &digest));
     }
 }

@@ -154,6 +154,19 @@ impl Installed {
         }
     }
 
+    pub(super) fn is_gone(&self) -> bool {
+        self.path().try_exists().is_ok_and(|exists| !exists)
+    }
+
+    /// The crontabs that can have lines of a user.
+    pub(super) fn all_for(user: &str, cron: Cron) -> impl Iterator<Item = Self> {
+        let folder = input::entries_of(Path::new(SYSTEM_FOLDER)).unwrap_or_default();
+        [SYSTEM_FILE.into(), spool().join(user)]
+            .into_iter()
+            .chain(folder)
+            .filter_map(move |path| Self::of_path(&path, cron))
+    }
+
     /// Reports whether a package has installed it.
     pub(super) fn is_packaged(&self) -> bool {
         let owns = |(program, flag)| host::run(program, &[flag, &self.place()]).is_ok();

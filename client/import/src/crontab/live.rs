@@ -55,7 +55,7 @@ pub fn sources(namespace: &str, args: &CrontabArgs) -> Result<Sources, ImportErr
             continue;
         }
         host.lock(&file.place())?;
-        match LiveCrontab::read(file.clone(), &host, cron, args.hand_over.take_over) {
+        match LiveCrontab::read(file.clone(), cron, args.hand_over.take_over) {
             Ok((live, file)) => {
                 for entry in lines_of(&live.file, &live.bytes, cron).unwrap_or_default() {
                     mailto::plan(&entry, namespace, &mut found.mailtos, &mut Remarks::default());
@@ -110,10 +110,7 @@ fn refusal_of_user(draft: &Draft) -> Option<String> {
     let Some(pb::target::Target::Command(command)) = &draft.schedule.target.as_ref()?.target else {
         return None;
     };
-    let user = &command.user;
-    pam::has_expired(user, now()).then(|| {
-        format!("cron does not run it, because the account or the password of {user} has expired: see `chage -l {user}`")
-    })
+    pam::refusal(&command.user, now())
 }
 
 /// Refuses a line that cron starts late, and remarks on all that this host gives it and Belfry does not.
@@ -154,10 +151,17 @@ pub(super) fn entries_of(
         side: Side::Runs,
     };
     let mut all = BTreeMap::new();
-    for CrontabEntry { line, written, user, command, stdin, .. } in lines_of(file, bytes, cron)? {
-        let key = hash([user.unwrap_or_default(), command, stdin.unwrap_or_default()].join("\0").as_bytes());
-        let digest = hash(format!("{key} {written}").as_bytes());
-        all.insert(line, entry(line, key, digest));
+    let hashed = |words: &[&str]| hash(words.join("\0").as_bytes());
+    for it in lines_of(file, bytes, cron)? {
+        let (column, stdin) =
+            (it.user.as_deref().unwrap_or_default(), it.stdin.as_deref().unwrap_or_default());
+        let text = hashed(&[&it.written, file.user().unwrap_or(column), &it.command, stdin]);
+        // Another recipient is no reason to stop the work.
+        let variables =
+            it.environment.iter().filter(|(name, _)| !matches!(name.as_str(), "MAILTO" | "MAILFROM"));
+        let variables: Vec<_> = variables.flat_map(|(name, value)| [name.as_str(), value]).collect();
+        let digest = format!("{text}-{}", hashed(&variables));
+        all.insert(it.line, entry(it.line, hashed(&[column, &it.command, stdin]), digest));
     }
     for (line, mark) in marks::read(bytes) {
         all.entry(line).or_insert_with(|| entry(line, String::new(), String::new())).side =
@@ -169,6 +173,7 @@ pub(super) fn entries_of(
 struct LiveCrontab {
     file: Installed,
     place: String,
+    absence: Option<String>,
     /// The start of the paths of its copies.
     copies: String,
     /// The bytes that the plan has read.
@@ -181,15 +186,14 @@ struct LiveCrontab {
 }
 
 impl LiveCrontab {
-    fn read(
-        file: Installed,
-        host: &Host,
-        cron: Cron,
-        must_run: bool,
-    ) -> Result<(Self, files::CrontabFile), String> {
-        let (place, bytes) = (file.place(), file.read()?);
+    fn read(file: Installed, cron: Cron, must_run: bool) -> Result<(Self, files::CrontabFile), String> {
+        let place = file.place();
+        let (bytes, absence) = match file.read() {
+            Err(why) if file.is_gone() => (Vec::new(), Some(why)),
+            other => (other?, None),
+        };
         file.may_write()?;
-        if must_run {
+        if must_run && absence.is_none() {
             file.is_run(cron, &bytes)?;
         }
         let read = files::installed(&place, bytes.clone(), file.user())?;
@@ -208,7 +212,19 @@ impl LiveCrontab {
             }
         }
         let (lines, entries) = entries_of(&file, &bytes, cron)?.into_iter().unzip();
-        Ok((Self { copies: host.file_of(&place), file, place, bytes, entries, lines, read_at: now() }, read))
+        Ok((
+            Self {
+                copies: host::file_of(&place),
+                file,
+                place,
+                absence,
+                bytes,
+                entries,
+                lines,
+                read_at: now(),
+            },
+            read,
+        ))
     }
 
     /// Keeps a copy, and gives the file these marks.
@@ -247,6 +263,10 @@ impl Source for LiveCrontab {
 
     fn entries(&self) -> &[Entry] {
         &self.entries
+    }
+
+    fn absence(&self) -> Option<&str> {
+        self.absence.as_deref()
     }
 
     fn keeps_hold(&self, created_at: i64) -> Result<Option<Wait>, String> {

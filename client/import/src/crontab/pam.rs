@@ -21,6 +21,10 @@ const NOT_APPLIED: [(&str, &str); 3] = [
     ("pam_namespace.so", "its own mounts"),
 ];
 
+/// Modules that can keep cron from running a line, with the files of their rules.
+const REFUSING: [(&str, &str); 2] =
+    [("pam_access.so", "/etc/security/access.conf"), ("pam_time.so", "/etc/security/time.conf")];
+
 /// The modules of a session in their order, each as its name and its arguments.
 pub(super) struct Session(Vec<Vec<String>>);
 
@@ -58,8 +62,21 @@ impl Session {
                 remarks.change(module, format!("cron gives the line {effect}, and Belfry does not"));
             }
         }
+        for (module, file) in REFUSING {
+            let has_rules =
+                || lines(&text_of(file.as_ref()).unwrap_or_default()).any(|words| !words.is_empty());
+            if self.arguments_of(module).any(|arguments| !arguments.is_empty() || has_rules()) {
+                remarks.change(
+                    module,
+                    format!(
+                        "its rules, as in {file}, may keep cron from running the line, and Belfry runs it"
+                    ),
+                );
+            }
+        }
         let Some(arguments) = self.arguments_of("pam_limits.so").next() else { return };
-        let is_member = |group: &str| matches!(Group::from_name(group), Ok(Some(it)) if it.gid == user.gid || it.mem.contains(&user.name));
+        let has_user = |group: Group| group.gid == user.gid || group.mem.contains(&user.name);
+        let is_member = |group: &str| Group::from_name(group).ok().flatten().is_some_and(has_user);
         for file in value(arguments, "conf=").map_or_else(files_of_limits, |file| vec![file.into()]) {
             let set = limits(&text_of(&file).unwrap_or_default(), &user.name, is_member).join(", ");
             if !set.is_empty() {
@@ -91,7 +108,7 @@ fn modules(text: &str, depth: usize) -> Vec<Vec<String>> {
     let mut all = Vec::new();
     for words in lines(text) {
         match words[..] {
-            [] | ["password" | "account", ..] => {}
+            [] | ["password", ..] => {}
             ["@include", file] | [_, "include" | "substack", file] if depth > 0 => {
                 all.extend(modules(&text_of(&Path::new(FOLDER).join(file)).unwrap_or_default(), depth - 1));
             }
@@ -135,9 +152,10 @@ fn limits(text: &str, user: &str, is_member: impl Fn(&str) -> bool) -> Vec<Strin
     all
 }
 
-/// Reports whether PAM refuses the lines of a user, because the account or its password has expired. Only root can tell.
-pub(super) fn has_expired(user: &str, now: i64) -> bool {
-    text_of("/etc/shadow".as_ref()).is_some_and(|shadow| is_expired_in(&shadow, user, now / 86_400_000))
+/// The reason why PAM refuses the lines of a user. Only root can tell.
+pub(super) fn refusal(user: &str, now: i64) -> Option<String> {
+    is_expired_in(&text_of("/etc/shadow".as_ref())?, user, now / 86_400_000)
+        .then(|| format!("the account or the password of {user} has expired: see `chage -l {user}`"))
 }
 
 fn is_expired_in(shadow: &str, user: &str, today: i64) -> bool {

@@ -1,8 +1,8 @@
 //! The ties between a schedule and the entry that it was made from, and the look at that entry before each run.
 //!
 //! - HANDS-5: a run starts only on the machine of its entry. A name is no proof, because clones share it.
-//! - HANDS-6: a run fails unstarted, and in doubt, if its entry has lost its mark or runs again. The other scheduler may do that
-//!   work. An entry that has changed after a run's instant says nothing about it, so runs from before a give-back still start.
+//! - HANDS-6: a run fails unstarted, and in doubt, if its entry has changed, is gone or runs again. The other scheduler may do that
+//!   work. Only the runs from before a give-back start all the same.
 //!
 //! The schedules of feature level 9 have only the name of their host.
 
@@ -60,20 +60,23 @@ pub(crate) fn variables_mut(schedule: &mut pb::Schedule) -> Option<&mut BTreeMap
 pub fn prepare_run(run: &TakenOver) -> Result<BTreeMap<String, String>, String> {
     let source = run.variables.get(TAKEN_FROM).map_or("", String::as_str);
     let taken_as = run.variables.get(TAKEN_AS).and_then(|value| value.split_once(':'));
-    // Another machine gets the run only if a person has bound the schedule anew.
-    let digest = taken_as.filter(|(machine, _)| *machine == host::machine()).map(|(_, digest)| digest);
+    let is_awaited = |(machine, _): &(&str, &str)| {
+        // Another machine gets the run only if a person has bound the schedule anew.
+        *machine == host::machine() && host::given_back_at(source).is_none_or(|at| run.nominal_at > at)
+    };
+    let digest = taken_as.filter(is_awaited).map(|(_, digest)| digest);
     let user = user_of(run.user.as_deref())?;
-    let (objection, variables) = if systemd::is_timer(source) {
-        (digest.and_then(|_| systemd::objection(source, run.nominal_at)), systemd::variables(source, &user)?)
-    } else {
-        let objection = digest.and_then(|digest| crontab::objection(source, digest, run.nominal_at));
-        (objection, crontab::variables(&user))
+    let objection = match digest {
+        Some(_) if systemd::is_timer(source) => systemd::objection(source),
+        Some(digest) => crontab::objection(source, digest, &user.name),
+        None => None,
     };
     match objection {
         Some((why, command)) => {
             Err(format!("not started: {why}. On its host, run `{command} -N {} --take-over`", run.namespace))
         }
-        None => Ok(variables),
+        None if systemd::is_timer(source) => systemd::variables(source, &user),
+        None => crontab::variables(&user).map_err(|why| format!("not started: {why}")),
     }
 }
 

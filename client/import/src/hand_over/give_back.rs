@@ -7,6 +7,7 @@ use belfry_sdk::{Client, ClientError, pb};
 use tokio::time::{Instant, sleep};
 
 use super::cluster::{self, has_open_work};
+use super::host::note_given_back;
 use super::pairs::{Pairs, Stage, created_at, held_at, hold_in_the_way, other_hold, shown};
 use super::take_over::also_held;
 use super::{LOOK_EVERY, NotMoved, Side, Source, Sources, Taken, WAIT_MAX, executors, now};
@@ -54,6 +55,7 @@ impl GiveBack {
         };
         match cluster::pairs_of(client, &plan.sources).await {
             Ok(all) => {
+                plan.sources.refuse_absent(&all)?;
                 let paired =
                     all.iter().flat_map(|pairs| pairs.of_entries.iter().flatten().chain(&pairs.others));
                 let namespaces: BTreeSet<_> = paired.map(|it| names::namespace_of(&it.name)).collect();
@@ -99,7 +101,7 @@ impl GiveBack {
         {
             let (place, name) = (self.sources.all[at].place(), shown(name));
             return Err(ImportError::HandOver(format!(
-                "{place} has a mark for {name}, which is not bound to this host and file. If it runs that entry, as after a new name of the host or the file, first run `belfry schedule delete {name}`. If it runs another one, add --accept-changes"
+                "{place} has a mark for {name}, which is not bound to this host and file. If it runs that entry, as after a new name or machine id of the host, or a new name of the file, first run `belfry schedule delete {name}`. If it runs another one, add --accept-changes"
             )));
         }
         let entries = self.sources.all[at].entries().iter().zip(&of_entries);
@@ -272,7 +274,8 @@ impl GiveBack {
                 let held = (times().min().unwrap_or(now()), times().max().unwrap_or(now()));
                 why = source.cannot_begin(held, is_running(&schedules));
                 if why.is_none() {
-                    match source.take_back(held.1, say) {
+                    let noted = note_given_back(source.place(), held.1).map_err(NotMoved::Untouched);
+                    match noted.and_then(|()| source.take_back(held.1, say)) {
                         Err(NotMoved::Untouched(why)) => refusal = Some(why),
                         other => return other.map(|()| schedules),
                     }

@@ -23,8 +23,6 @@ const ATTRIBUTES: [&str; 2] = ["security.selinux", "system.posix_acl_access"];
 pub(crate) struct Host {
     pub(crate) name: String,
     pub(crate) machine: String,
-    /// The folder for locks and copies.
-    pub(crate) folder: PathBuf,
     /// Reasons to doubt that its scheduler would run an entry.
     pub(crate) warnings: Vec<String>,
     locks: Vec<File>,
@@ -36,13 +34,10 @@ impl Host {
             gethostname().ok().and_then(|name| name.into_string().ok()).filter(|name| !name.is_empty());
         let name =
             name.ok_or_else(|| ImportError::usage("this host has no name: set one with `hostnamectl`"))?;
-        let folder = match std::env::home_dir() {
-            Some(home) if !Uid::effective().is_root() => home.join(".local/state/belfry-cron"),
-            _ => PathBuf::from("/var/lib/belfry-cron"),
-        };
+        let folder = folder();
         let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder);
         made.map_err(|error| ImportError::usage(format!("cannot create {}: {error}", folder.display())))?;
-        Ok(Self { name, machine: machine(), folder, warnings: Vec::new(), locks: Vec::new() })
+        Ok(Self { name, machine: machine(), warnings: Vec::new(), locks: Vec::new() })
     }
 
     /// The start of the names of its schedules.
@@ -51,14 +46,9 @@ impl Host {
         format!("{}-", short.replace(|sign: char| !sign.is_ascii_alphanumeric() && sign != '_', "-"))
     }
 
-    /// The path of a file about a source, without its ending.
-    pub(crate) fn file_of(&self, place: &str) -> String {
-        format!("{}/{}", self.folder.display(), place.trim_start_matches('/').replace(['/', ' '], "_"))
-    }
-
     /// Keeps other hand-overs away from a source until this process ends.
     pub(crate) fn lock(&mut self, place: &str) -> Result<(), ImportError> {
-        let path = format!("{}.lock", self.file_of(place));
+        let path = format!("{}.lock", file_of(place));
         let file = File::create(&path)
             .map_err(|error| ImportError::usage(format!("cannot create {path}: {error}")))?;
         file.try_lock().map_err(|_| {
@@ -67,6 +57,28 @@ impl Host {
         self.locks.push(file);
         Ok(())
     }
+}
+
+/// The folder for locks and copies.
+fn folder() -> PathBuf {
+    match std::env::home_dir() {
+        Some(home) if !Uid::effective().is_root() => home.join(".local/state/belfry-cron"),
+        _ => PathBuf::from("/var/lib/belfry-cron"),
+    }
+}
+
+/// The path of a file about a source, without its ending.
+pub(crate) fn file_of(place: &str) -> String {
+    format!("{}/{}", folder().display(), place.trim_start_matches('/').replace(['/', ' '], "_"))
+}
+
+/// Notes the time up to which Belfry has had the instants of a source, for the runs that still wait (HANDS-6).
+pub(super) fn note_given_back(place: &str, at: i64) -> Result<(), String> {
+    write(format!("{}.given-back", file_of(place)).as_ref(), at.to_string().as_bytes(), 0o600)
+}
+
+pub(super) fn given_back_at(place: &str) -> Option<i64> {
+    fs::read_to_string(format!("{}.given-back", file_of(place))).ok()?.parse().ok()
 }
 
 /// A word for this machine. systemd asks programs not to pass its id itself on.

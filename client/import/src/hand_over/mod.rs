@@ -73,6 +73,9 @@ pub(crate) trait Source {
 
     fn entries(&self) -> &[Entry];
 
+    /// The reason why it has no entries, if it does not exist. Its schedules may have outlasted it.
+    fn absence(&self) -> Option<&str>;
+
     /// The reason why the scheduler cannot let go now. The new schedules have rows for the instants after `created_at`.
     fn keeps_hold(&self, created_at: i64) -> Result<Option<Wait>, String>;
 
@@ -94,7 +97,7 @@ pub(crate) struct Entry {
     pub(crate) place: String,
     /// Its identity within its source.
     pub(crate) key: String,
-    /// The digest of its key and its times.
+    /// The digest of its text. That of a line goes on with a hyphen, and the digest of its variables.
     pub(crate) digest: String,
     pub(crate) side: Side,
 }
@@ -139,6 +142,13 @@ impl Sources {
         entries
             .filter_map(|entry| if let Side::Marked(name) = &entry.side { Some(name.clone()) } else { None })
             .collect()
+    }
+
+    /// Refuses a source that neither exists nor has schedules: its name is probably misspelt.
+    fn refuse_absent(&self, pairs: &[pairs::Pairs]) -> Result<(), ImportError> {
+        let mut unknown = self.all.iter().zip(pairs).filter(|(_, pairs)| pairs.others.is_empty());
+        let why = unknown.find_map(|(source, _)| Some(format!("{}: {}", source.place(), source.absence()?)));
+        why.map_or(Ok(()), |why| Err(ImportError::usage(why)))
     }
 
     /// The error of a hand-over that the same command can finish.

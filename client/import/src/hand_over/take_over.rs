@@ -97,7 +97,7 @@ impl Words {
                     return Ok(Step::None);
                 }
                 format!(
-                    "{place} was edited, so {name} does not run: undo the edit, or give the file back and take it over again"
+                    "{place} or a variable above it was edited, so {name} does not run: undo the edit, or give the file back and take it over again"
                 )
             }
             (_, Some((Stage::Coming | Stage::Active | Stage::Leaving, schedule, name))) => {
@@ -131,11 +131,11 @@ impl Words {
             if sources.args.accept_changes
                 && sources.args.only.iter().any(|only| crate::is_called(only, &schedule.name))
             {
-                self.sentences.push(format!("{name} will run without a line in {place}."));
+                self.sentences.push(format!("{name} will run without an entry in {place}."));
                 all.push(schedule.clone());
             } else {
                 self.troubles.push(format!(
-                    "{name} does not run, because its line in {place} is gone. If the job has ended, or has another line now, run `belfry schedule delete {name} --dismiss`. To run it without a line, add --only {} --accept-changes",
+                    "{name} does not run, because its entry in {place} is gone. If the job has ended, or has another entry now, run `belfry schedule delete {name} --dismiss`. To run it without one, add --only {} --accept-changes",
                     names::last(&schedule.name)
                 ));
             }
@@ -156,6 +156,7 @@ impl TakeOver {
         }
         let pool = executors::pool_of_host(client, &sources).await?;
         let pairs = cluster::pairs_of(client, &sources).await?;
+        sources.refuse_absent(&pairs)?;
         let mut found = std::mem::take(&mut sources.found);
         let (mut steps, mut words, mut drafts) = (Vec::new(), Words::default(), Vec::new());
         let mut twins = Vec::new();

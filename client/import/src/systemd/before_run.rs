@@ -12,15 +12,16 @@ pub(crate) fn is_timer(place: &str) -> bool {
     !place.contains(['/', ' ']) && place.ends_with(".timer")
 }
 
-/// The reason why the run of an instant must not start (HANDS-6), and the command that names the timer.
-pub(crate) fn objection(timer: &str, at: i64) -> Option<(String, String)> {
+/// The reason why a run must not start (HANDS-6), and the command that names the timer.
+pub(crate) fn objection(timer: &str) -> Option<(String, String)> {
     let shown = Shown::of(timer).ok()?;
-    (shown.text("ActiveState") == "active" && shown.time("ActiveEnterTimestamp")? < at).then(|| {
-        (
-            format!("{timer} is active again, so systemd runs it"),
-            format!("belfry import systemd {}", quoted(timer)),
-        )
-    })
+    let state = match (shown.text("LoadState"), shown.text("ActiveState")) {
+        (_, "active") => "active again",
+        ("masked", _) => "masked",
+        ("not-found", _) => "gone",
+        _stopped => return None,
+    };
+    Some((format!("{timer} is {state}"), format!("belfry import systemd {}", quoted(timer))))
 }
 
 /// The variables that systemd gives the service of a timer. Those of its `Environment=` come on top.

@@ -47,7 +47,8 @@ pub fn sources(namespace: &str, args: &SystemdArgs) -> Result<Sources, ImportErr
     for given in &args.paths {
         let mut timer =
             LiveTimer::read(given, &mut host).map_err(|why| ImportError::usage(format!("{given}: {why}")))?;
-        let units = timer.units().map_err(ImportError::usage)?;
+        let units = if timer.absence.is_some() { Ok(Units::default()) } else { timer.units() };
+        let units = units.map_err(ImportError::usage)?;
         let mut own = reader.read(units);
         for policies in own.drafts.iter_mut().filter_map(|draft| draft.schedule.policies.as_mut()) {
             // The misfire policy does not cover a host that is off.
@@ -115,6 +116,7 @@ struct LiveTimer {
     name: String,
     service: String,
     entry: [Entry; 1],
+    absence: Option<String>,
     /// The file that keeps the last trigger, which systemd may forget when the timer stops.
     memory: PathBuf,
     /// Its instants, if it follows the calendar.
@@ -125,12 +127,9 @@ impl LiveTimer {
     fn read(given: &str, host: &mut Host) -> Result<Self, String> {
         let name = given.rsplit('/').next().filter(|name| name.ends_with(".timer"));
         let shown = Shown::of(name.ok_or("name a timer, as in backup.timer")?)?;
-        if shown.text("LoadState") != "loaded" {
-            return Err(format!(
-                "it is {} in systemd: `systemctl list-timers` has the names",
-                shown.text("LoadState")
-            ));
-        }
+        let state = shown.text("LoadState");
+        let absence = (state != "loaded")
+            .then(|| format!("it is {state} in systemd: `systemctl list-timers` has the names"));
         if shown.text("Transient") == "yes" {
             return Err("it is transient, so a stop would delete it: write its schedule by hand".to_owned());
         }
@@ -138,9 +137,18 @@ impl LiveTimer {
         host.lock(&name).map_err(|error| error.to_string())?;
         let key = hash(name.as_bytes());
         let entry = Entry { place: name.clone(), digest: key.clone(), key, side: Side::Stopped };
-        let memory = format!("{}.last", host.file_of(&name)).into();
-        let mut this =
-            Self { name, service: shown.text("Unit").to_owned(), entry: [entry], memory, timing: None };
+        let memory = format!("{}.last", host::file_of(&name)).into();
+        let mut this = Self {
+            name,
+            service: shown.text("Unit").to_owned(),
+            entry: [entry],
+            absence,
+            memory,
+            timing: None,
+        };
+        if this.absence.is_some() {
+            return Ok(this);
+        }
         if shown.text("ActiveState") == "active" {
             this.entry[0].side = Side::Runs;
             this.tidy();
@@ -217,7 +225,11 @@ impl Source for LiveTimer {
     }
 
     fn entries(&self) -> &[Entry] {
-        &self.entry
+        if self.absence.is_some() { &[] } else { &self.entry }
+    }
+
+    fn absence(&self) -> Option<&str> {
+        self.absence.as_deref()
     }
 
     fn keeps_hold(&self, created_at: i64) -> Result<Option<Wait>, String> {

@@ -9,7 +9,7 @@ use crate::words::clipped;
 use crate::{items, names};
 
 /// The label by which `belfry-cron.service` names its host.
-const HOST_LABEL: &str = "cron-host";
+pub(crate) const HOST_LABEL: &str = "cron-host";
 
 /// The hosts of a namespace that have one fault.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -44,6 +44,7 @@ pub(crate) use self::all_clear::has_excused;
 pub use self::archives::LateArchive;
 pub use self::cluster::{Cluster, HeldLevel};
 pub use self::counts::{CauseLabels, counts};
+pub(crate) use self::cron_hosts::HOST_LABEL;
 pub use self::cron_hosts::UnsafeHosts;
 pub(crate) use self::executors::fits;
 pub use self::executors::{refusal_for, takes_namespace, takes_runs_of};
