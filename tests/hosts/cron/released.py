@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 
 from harness.python.times import until
-from hosts.cron.company import GIVE, TAKE, Company, next_instant
+from hosts.cron.company import GIVE, TAKE, Company, next_instant, sleep_until
 from hosts.cron.crontabs import SPOOL, Crontab
 from hosts.cron.packaged import bare_host
 
@@ -29,6 +29,8 @@ def test_an_upgrade_with_jobs_running(company: Company) -> None:
         minute = next_instant(60)
         for job in jobs:
             job.wait_for(minute, by_belfry)
+        # cron reads its files a second after the full minute.
+        sleep_until(minute + 5)
         return minute
 
     move(TAKE)
