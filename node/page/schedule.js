@@ -20,7 +20,7 @@ import { repairsPanel } from "./repairs.js";
 import { settingsPanel } from "./settings.js";
 import { instants, largeStrip, legend } from "./strip.js";
 import { fireLine, preview as previewOf } from "./timing.js";
-import { away, capital, link, now, short, textIn, troubles, why } from "./words.js";
+import { away, capital, health, link, now, short, textIn, why } from "./words.js";
 import { timingWithZone, when } from "./zone.js";
 
 /** @import { Attention, Backfill, Coverage, Fire, Page, Preview, RepairStatus, Run, Schedule, Shell } from "./types" */
@@ -176,17 +176,10 @@ function title(name) {
 /** @param {Schedule} schedule */
 const head = (schedule) => h("div.head", {},
   h("div.title", {},
-    h("div.row", {}, title(schedule.name), badges(schedule)),
+    h("div.row", {}, title(schedule.name), health(schedule).map((word) => badge(...word))),
     schedule.description && h("p.sentence", { dir: "auto" }, withLinks(schedule.description)),
     h("p.sentence", {}, `${capital(timingWithZone(schedule))}.`)),
   may("RUN", schedule.name) && buttons(schedule));
-
-/** @param {Schedule} schedule */
-const badges = (schedule) => [
-  troubles(schedule).map(([tone, word]) => badge(tone, word)),
-  schedule.status?.running_count && badge("run", "Running"),
-  schedule.state === "PAUSED" && badge("idle", "Paused"),
-];
 
 const isToCome = (/** @type {Fire} */ { time }) => Date.parse(time) > now();
 

@@ -7,7 +7,7 @@ import { segments, stateInList, timeInList, withCode } from "./listing.js";
 import { empty, icon, pageHead, scheduleLink } from "./parts.js";
 import { holdsOf, pauseMany, resume } from "./pauses.js";
 import { legend, strip } from "./strip.js";
-import { away, capital, coming, count, link, now, short, timingInWords, troubles } from "./words.js";
+import { away, capital, coming, count, health, link, now, short, timingInWords } from "./words.js";
 import { HOUR, otherZoneOf } from "./zone.js";
 
 /** @import { Child, Page, Schedule, Shell } from "./types" */
@@ -143,7 +143,8 @@ function cells(schedule) {
   const { name, status = {} } = schedule;
   return [
     h("td.name", {}, scheduleLink(name), status.ownership && h("small.soft", { title: "Its owner" }, ` ${status.ownership.owner}`)),
-    h("td.status", {}, h("div", {}, states(schedule))),
+    h("td.status", { title: holdsOf(schedule).map(({ reason }) => reason).join("; ") },
+      h("div", {}, health(schedule).map((word) => stateInList(...word)))),
     h("td.timing", { title: !status.by_hand && status.words?.timing }, capital(timingInWords(schedule)), zoneOf(schedule)),
     h("td.next", {}, nextInWords(schedule)),
     h("td.recent", {}, status.items ? `Items: ${status.items.summary}` : strip(status.recent)),
@@ -155,28 +156,6 @@ function zoneOf(schedule) {
   const zone = otherZoneOf(schedule);
   if (!zone) return undefined;
   return [" ", h("small", {}, `(${zone.split("/").at(-1)?.replaceAll("_", " ")})`)];
-}
-
-/** A failure and a pause are both shown. @param {Schedule} schedule @returns {Child} */
-function states(schedule) {
-  const { state, status = {} } = schedule;
-  const wrong = troubles(schedule).map(([tone, word]) => stateInList(tone, word));
-  const stop = stopOf(schedule);
-  if (wrong.length > 0 || stop) return [wrong, stop];
-  if (status.running_count) return stateInList("run", "Running");
-  if (status.due_count) return stateInList("wait", "Waiting");
-  if (status.ownership?.retire_time) return stateInList("idle", "Retired", "ok");
-  if (status.by_hand) return stateInList("idle", "By hand", "person");
-  return state === "COMPLETED" ? stateInList("idle", "Completed", "ok") : stateInList("ok", "Active");
-}
-
-/** @param {Schedule} schedule @returns {Child} */
-function stopOf(schedule) {
-  if (schedule.state === "PAUSED") {
-    return h("span", { title: holdsOf(schedule).map(({ reason }) => reason).join("; ") }, stateInList("idle", "Paused"));
-  }
-  const freeze = schedule.status?.freeze;
-  return freeze && h("span", { title: `by calendar ${freeze.calendar}` }, stateInList("idle", "Frozen"));
 }
 
 /** @param {Schedule} schedule @returns {Child} */

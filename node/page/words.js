@@ -40,25 +40,21 @@ export function why({ state, reason_text: reason = "", message, cancel, missed_d
   return message || reason;
 }
 
+/** The colour of each tone of health, and its icon if that is another. @type {Record<string, string[]>} */
+const LOOKS = { GOOD: ["ok"], RUNNING: ["run"], WAITING: ["wait"], HELD: ["idle"], IDLE: ["idle", "ok"], UNKNOWN: ["unknown"], BAD: ["bad"] };
+
 /**
- * The troubles of a schedule that was read with `recent_count`. The node counts an UNKNOWN run among the failures, but
- * that run may have done its work, so it has a word of its own.
+ * The node's words on the health of a schedule that was read `with_words`. A leader of an older release sends none.
  *
  * @param {Schedule} schedule
- * @returns {[tone: string, word: string][]}
+ * @returns {[tone: string, word: string, shape?: string][]}
  */
-export function troubles({ status = {} }) {
-  const { items, recent = "", owed_count: owed } = status;
-  const isCounted = status.failing || Boolean(status.consecutive_failures);
-  // A node of an older release does not send the count.
-  const isUnknown = Boolean(status.unknown_count) || recent.includes("U");
-  /** @type {[string, string][]} */
-  const all = [];
-  if (items?.owed_count && (owed || !isUnknown)) all.push(["bad", `${items.owed_count.toLocaleString("en")} of ${items.count?.toLocaleString("en")} owed`]);
-  else if (isCounted && /[FTE][^SU]*$/.test(recent)) all.push(["bad", "Failing"]);
-  else if (isCounted && owed) all.push(["bad", "Owed"]);
-  if (isUnknown) all.push(["unknown", "Unknown"]);
-  return isCounted && all.length === 0 ? [["bad", "Needs attention"]] : all;
+export function health({ state = "", status = {} }) {
+  const older = status.failing ? { tone: "BAD", text: "Needs attention" } : { tone: state === "PAUSED" ? "HELD" : "IDLE", text: capital(plain(state)) };
+  return (status.words?.health ?? [older]).map(({ tone = "", text = "" }) => {
+    const [colour, shape] = LOOKS[tone] ?? LOOKS.WAITING;
+    return [colour, text, shape];
+  });
 }
 
 /** The number of urgent cards, as the headline has it. @param {Attention} attention */

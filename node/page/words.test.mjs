@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { ruleFrom, ruleInLine } from "./timing.js";
-import { away, exact, millis, now, span, timingInWords, troubles } from "./words.js";
+import { away, exact, health, millis, now, span, timingInWords } from "./words.js";
 
 test("lengths of time are as exact as people need them", () => {
   const lengths = [0, 7, 999, 1_000, 4_260, 9_990, 95_000, 119_000, 1_380_000, 7_199_000, 7_200_000, 172_800_000];
@@ -35,16 +35,10 @@ test("a timing from a leader of an older release is never 31 February", () => {
   assert.equal(said({ timing: "0 3 * * *", timing_phrase: "at 03:00 every day" }), "at 03:00 every day");
 });
 
-test("an UNKNOWN run is never called failing", () => {
-  const said = (status) => troubles({ status }).map(([, word]) => word).join(", ");
-  assert.equal(said({ recent: "SSU", failing: true, consecutive_failures: 1 }), "Unknown");
-  assert.equal(said({ recent: "SUSS" }), "Unknown");
-  assert.equal(said({ recent: "SUFR", consecutive_failures: 2 }), "Failing, Unknown");
-  assert.equal(said({ recent: "SFU", failing: true, owed_count: 1 }), "Owed, Unknown");
-  // The rows of a pause have pushed the run out of the recent ones.
-  assert.equal(said({ recent: "KKK", consecutive_failures: 1, unknown_count: 1 }), "Unknown");
-  assert.equal(said({ recent: "KKK", consecutive_failures: 1 }), "Needs attention");
-  assert.equal(said({ failing: true, unknown_count: 1, items: { count: 8, owed_count: 1 } }), "Unknown");
-  assert.equal(said({ failing: true, items: { count: 8, owed_count: 1 } }), "1 of 8 owed");
-  assert.equal(said({ recent: "SFS", owed_count: 1 }), "");
+test("health is that of the node, and a leader of an older release hides no failure", () => {
+  const said = (schedule) => health(schedule).map(([tone, word]) => `${word} ${tone}`).join(", ");
+  const words = { health: [{ text: "2 owed", tone: "BAD" }, { text: "Paused", tone: "HELD" }] };
+  assert.equal(said({ status: { failing: true, words } }), "2 owed bad, Paused idle");
+  assert.equal(said({ state: "ACTIVE", status: { failing: true } }), "Needs attention bad");
+  assert.equal(said({ state: "PAUSED" }), "Paused idle");
 });

@@ -468,7 +468,7 @@ async fn the_first_page_says_what_needs_a_person() {
     site.see("There is no schedule yet").await;
     site.hurry().await;
     site.ran("mail", "echo no rates for 2024-01-01T00:00:00Z; exit 75").await;
-    site.see("1 thing needs").await;
+    site.see("1 problem needs").await;
     site.see_in(".concern h2", "default/mail").await;
     site.see_in(".concern .badge", "Failed").await;
     site.see_in(".concern .error", "no rates for 2024-01-01T00:00:00Z").await;
@@ -514,7 +514,7 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
     site.cli(&["schedule", "resume", "backup"]).await.ok().unwrap();
     site.open(1, "#/").await;
     site.hurry().await;
-    site.see("3 things need").await;
+    site.see("3 problems need").await;
     let lost = site.run_in("payout", "unknown").await;
     let failing = site.cli(&["schedule", "list", "state:failing", "-o", "name"]).await.ok().unwrap();
     assert_eq!(failing.lines().count(), 3, "{failing}");
@@ -527,14 +527,14 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
     site.run("document.querySelector('dialog [value=DID_NOT_RUN]').click()").await;
     site.confirm("the bank has no transfer").await;
     site.press("Belfry").await;
-    site.see("3 things need").await;
+    site.see("3 problems need").await;
     site.press_on_card("payout", "Repair").await;
     site.confirm_repair("the executor is back").await;
-    site.see("2 things need").await;
+    site.see("2 problems need").await;
 
     site.press_on_card("report", "Dismiss").await;
     site.confirm("the next one covers it").await;
-    site.see("1 thing needs").await;
+    site.see("1 problem needs").await;
 
     // A trigger does no period's work, so the card has no button for one.
     assert!(!site.shows("Run now").await);

@@ -2449,7 +2449,7 @@ type Attention struct {
 	// True if the leader judged everything in question, no concern is urgent, and the report of the last day is clean,
 	// with all owed periods of schedules that owe each period.
 	AllClear bool `protobuf:"varint,80,opt,name=all_clear,json=allClear,proto3" json:"all_clear,omitempty"`
-	// The verdict in a few words: "2 things need you".
+	// The verdict in a few words: "2 problems need you".
 	Headline string `protobuf:"bytes,81,opt,name=headline,proto3" json:"headline,omitempty"`
 	// The verdict on the work of the last day, in sentences: "Everything that was due has run." only with `all_clear`.
 	Summary string `protobuf:"bytes,82,opt,name=summary,proto3" json:"summary,omitempty"`

@@ -705,6 +705,76 @@ func (Pause_Kind) EnumDescriptor() ([]byte, []int) {
 	return file_belfry_v1_schedules_proto_rawDescGZIP(), []int{23, 0}
 }
 
+type ScheduleWords_Health_Tone int32
+
+const (
+	ScheduleWords_Health_TONE_UNSPECIFIED ScheduleWords_Health_Tone = 0
+	// Nothing is wrong, and the schedule waits for its next instant.
+	ScheduleWords_Health_GOOD    ScheduleWords_Health_Tone = 1
+	ScheduleWords_Health_RUNNING ScheduleWords_Health_Tone = 2
+	// A run waits, or a problem can wait until the morning.
+	ScheduleWords_Health_WAITING ScheduleWords_Health_Tone = 3
+	// A pause or a freeze keeps its runs from starting.
+	ScheduleWords_Health_HELD ScheduleWords_Health_Tone = 4
+	// It has no instant to come.
+	ScheduleWords_Health_IDLE ScheduleWords_Health_Tone = 5
+	// Work may or may not be done.
+	ScheduleWords_Health_UNKNOWN ScheduleWords_Health_Tone = 6
+	// A problem needs a person now.
+	ScheduleWords_Health_BAD ScheduleWords_Health_Tone = 7
+)
+
+// Enum value maps for ScheduleWords_Health_Tone.
+var (
+	ScheduleWords_Health_Tone_name = map[int32]string{
+		0: "TONE_UNSPECIFIED",
+		1: "GOOD",
+		2: "RUNNING",
+		3: "WAITING",
+		4: "HELD",
+		5: "IDLE",
+		6: "UNKNOWN",
+		7: "BAD",
+	}
+	ScheduleWords_Health_Tone_value = map[string]int32{
+		"TONE_UNSPECIFIED": 0,
+		"GOOD":             1,
+		"RUNNING":          2,
+		"WAITING":          3,
+		"HELD":             4,
+		"IDLE":             5,
+		"UNKNOWN":          6,
+		"BAD":              7,
+	}
+)
+
+func (x ScheduleWords_Health_Tone) Enum() *ScheduleWords_Health_Tone {
+	p := new(ScheduleWords_Health_Tone)
+	*p = x
+	return p
+}
+
+func (x ScheduleWords_Health_Tone) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ScheduleWords_Health_Tone) Descriptor() protoreflect.EnumDescriptor {
+	return file_belfry_v1_schedules_proto_enumTypes[12].Descriptor()
+}
+
+func (ScheduleWords_Health_Tone) Type() protoreflect.EnumType {
+	return &file_belfry_v1_schedules_proto_enumTypes[12]
+}
+
+func (x ScheduleWords_Health_Tone) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ScheduleWords_Health_Tone.Descriptor instead.
+func (ScheduleWords_Health_Tone) EnumDescriptor() ([]byte, []int) {
+	return file_belfry_v1_schedules_proto_rawDescGZIP(), []int{26, 1, 0}
+}
+
 // The treatment of the instants inside the pause. Their SKIPPED rows stay in any case.
 type ResumeScheduleRequest_Missed int32
 
@@ -744,11 +814,11 @@ func (x ResumeScheduleRequest_Missed) String() string {
 }
 
 func (ResumeScheduleRequest_Missed) Descriptor() protoreflect.EnumDescriptor {
-	return file_belfry_v1_schedules_proto_enumTypes[12].Descriptor()
+	return file_belfry_v1_schedules_proto_enumTypes[13].Descriptor()
 }
 
 func (ResumeScheduleRequest_Missed) Type() protoreflect.EnumType {
-	return &file_belfry_v1_schedules_proto_enumTypes[12]
+	return &file_belfry_v1_schedules_proto_enumTypes[13]
 }
 
 func (x ResumeScheduleRequest_Missed) Number() protoreflect.EnumNumber {
@@ -797,11 +867,11 @@ func (x CheckScheduleResponse_Result) String() string {
 }
 
 func (CheckScheduleResponse_Result) Descriptor() protoreflect.EnumDescriptor {
-	return file_belfry_v1_schedules_proto_enumTypes[13].Descriptor()
+	return file_belfry_v1_schedules_proto_enumTypes[14].Descriptor()
 }
 
 func (CheckScheduleResponse_Result) Type() protoreflect.EnumType {
-	return &file_belfry_v1_schedules_proto_enumTypes[13]
+	return &file_belfry_v1_schedules_proto_enumTypes[14]
 }
 
 func (x CheckScheduleResponse_Result) Number() protoreflect.EnumNumber {
@@ -852,11 +922,11 @@ func (x TriggerScheduleRequest_Overlap) String() string {
 }
 
 func (TriggerScheduleRequest_Overlap) Descriptor() protoreflect.EnumDescriptor {
-	return file_belfry_v1_schedules_proto_enumTypes[14].Descriptor()
+	return file_belfry_v1_schedules_proto_enumTypes[15].Descriptor()
 }
 
 func (TriggerScheduleRequest_Overlap) Type() protoreflect.EnumType {
-	return &file_belfry_v1_schedules_proto_enumTypes[14]
+	return &file_belfry_v1_schedules_proto_enumTypes[15]
 }
 
 func (x TriggerScheduleRequest_Overlap) Number() protoreflect.EnumNumber {
@@ -904,11 +974,11 @@ func (x ScheduleEvent_Kind) String() string {
 }
 
 func (ScheduleEvent_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_belfry_v1_schedules_proto_enumTypes[15].Descriptor()
+	return file_belfry_v1_schedules_proto_enumTypes[16].Descriptor()
 }
 
 func (ScheduleEvent_Kind) Type() protoreflect.EnumType {
-	return &file_belfry_v1_schedules_proto_enumTypes[15]
+	return &file_belfry_v1_schedules_proto_enumTypes[16]
 }
 
 func (x ScheduleEvent_Kind) Number() protoreflect.EnumNumber {
@@ -3474,7 +3544,10 @@ type ScheduleWords struct {
 	// The folder, user, variables and secrets of the target.
 	Circumstances []string `protobuf:"bytes,3,rep,name=circumstances,proto3" json:"circumstances,omitempty"`
 	// All other settings.
-	Settings      []*ScheduleWords_Setting `protobuf:"bytes,4,rep,name=settings,proto3" json:"settings,omitempty"`
+	Settings []*ScheduleWords_Setting `protobuf:"bytes,4,rep,name=settings,proto3" json:"settings,omitempty"`
+	// The problems that GetAttention finds for the schedule and its items, the most urgent first, and then a pause or a freeze.
+	// A schedule with none of these has one entry, such as "OK" or "Running". Only for a request `with_words`.
+	Health        []*ScheduleWords_Health `protobuf:"bytes,21,rep,name=health,proto3" json:"health,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3540,6 +3613,13 @@ func (x *ScheduleWords) GetCircumstances() []string {
 func (x *ScheduleWords) GetSettings() []*ScheduleWords_Setting {
 	if x != nil {
 		return x.Settings
+	}
+	return nil
+}
+
+func (x *ScheduleWords) GetHealth() []*ScheduleWords_Health {
+	if x != nil {
+		return x.Health
 	}
 	return nil
 }
@@ -5527,6 +5607,60 @@ func (x *ScheduleWords_Setting) GetText() string {
 	return ""
 }
 
+// One word on how the schedule is.
+type ScheduleWords_Health struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "OK", "Paused", or the state on the card of a problem: "2 owed". The words may change in any release.
+	Text          string                    `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	Tone          ScheduleWords_Health_Tone `protobuf:"varint,2,opt,name=tone,proto3,enum=belfry.v1.ScheduleWords_Health_Tone" json:"tone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleWords_Health) Reset() {
+	*x = ScheduleWords_Health{}
+	mi := &file_belfry_v1_schedules_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleWords_Health) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleWords_Health) ProtoMessage() {}
+
+func (x *ScheduleWords_Health) ProtoReflect() protoreflect.Message {
+	mi := &file_belfry_v1_schedules_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleWords_Health.ProtoReflect.Descriptor instead.
+func (*ScheduleWords_Health) Descriptor() ([]byte, []int) {
+	return file_belfry_v1_schedules_proto_rawDescGZIP(), []int{26, 1}
+}
+
+func (x *ScheduleWords_Health) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *ScheduleWords_Health) GetTone() ScheduleWords_Health_Tone {
+	if x != nil {
+		return x.Tone
+	}
+	return ScheduleWords_Health_TONE_UNSPECIFIED
+}
+
 type BatchSchedulesResponse_Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Result:
@@ -5543,7 +5677,7 @@ type BatchSchedulesResponse_Result struct {
 
 func (x *BatchSchedulesResponse_Result) Reset() {
 	*x = BatchSchedulesResponse_Result{}
-	mi := &file_belfry_v1_schedules_proto_msgTypes[60]
+	mi := &file_belfry_v1_schedules_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5555,7 +5689,7 @@ func (x *BatchSchedulesResponse_Result) String() string {
 func (*BatchSchedulesResponse_Result) ProtoMessage() {}
 
 func (x *BatchSchedulesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_schedules_proto_msgTypes[60]
+	mi := &file_belfry_v1_schedules_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5651,7 +5785,7 @@ type CheckScheduleResponse_Answer struct {
 
 func (x *CheckScheduleResponse_Answer) Reset() {
 	*x = CheckScheduleResponse_Answer{}
-	mi := &file_belfry_v1_schedules_proto_msgTypes[61]
+	mi := &file_belfry_v1_schedules_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5663,7 +5797,7 @@ func (x *CheckScheduleResponse_Answer) String() string {
 func (*CheckScheduleResponse_Answer) ProtoMessage() {}
 
 func (x *CheckScheduleResponse_Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_schedules_proto_msgTypes[61]
+	mi := &file_belfry_v1_schedules_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5987,16 +6121,30 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12;\n" +
 	"\vretire_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"retireTime\x12!\n" +
-	"\fformer_names\x18\x03 \x03(\tR\vformerNames\"\x85\x02\n" +
+	"\fformer_names\x18\x03 \x03(\tR\vformerNames\"\x8b\x04\n" +
 	"\rScheduleWords\x12\x16\n" +
 	"\x06timing\x18\x01 \x01(\tR\x06timing\x12+\n" +
 	"\rtiming_phrase\x18\x14 \x01(\tB\x06\u0083\x1c\x028\bR\ftimingPhrase\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12$\n" +
 	"\rcircumstances\x18\x03 \x03(\tR\rcircumstances\x12<\n" +
-	"\bsettings\x18\x04 \x03(\v2 .belfry.v1.ScheduleWords.SettingR\bsettings\x1a3\n" +
+	"\bsettings\x18\x04 \x03(\v2 .belfry.v1.ScheduleWords.SettingR\bsettings\x12?\n" +
+	"\x06health\x18\x15 \x03(\v2\x1f.belfry.v1.ScheduleWords.HealthB\x06\u0083\x1c\x028\n" +
+	"R\x06health\x1a3\n" +
 	"\aSetting\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\tR\x05label\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text\"\xc2\x03\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x1a\xc2\x01\n" +
+	"\x06Health\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\x128\n" +
+	"\x04tone\x18\x02 \x01(\x0e2$.belfry.v1.ScheduleWords.Health.ToneR\x04tone\"j\n" +
+	"\x04Tone\x12\x14\n" +
+	"\x10TONE_UNSPECIFIED\x10\x00\x12\b\n" +
+	"\x04GOOD\x10\x01\x12\v\n" +
+	"\aRUNNING\x10\x02\x12\v\n" +
+	"\aWAITING\x10\x03\x12\b\n" +
+	"\x04HELD\x10\x04\x12\b\n" +
+	"\x04IDLE\x10\x05\x12\v\n" +
+	"\aUNKNOWN\x10\x06\x12\a\n" +
+	"\x03BAD\x10\a\"\xc2\x03\n" +
 	"\x15CreateScheduleRequest\x12\x1e\n" +
 	"\x06parent\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x06parent\x12'\n" +
 	"\vschedule_id\x18\x02 \x01(\tB\x06\u0083\x1c\x02\b\x01R\n" +
@@ -6271,8 +6419,8 @@ func file_belfry_v1_schedules_proto_rawDescGZIP() []byte {
 	return file_belfry_v1_schedules_proto_rawDescData
 }
 
-var file_belfry_v1_schedules_proto_enumTypes = make([]protoimpl.EnumInfo, 16)
-var file_belfry_v1_schedules_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_belfry_v1_schedules_proto_enumTypes = make([]protoimpl.EnumInfo, 17)
+var file_belfry_v1_schedules_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_belfry_v1_schedules_proto_goTypes = []any{
 	(CompletionAction)(0),                 // 0: belfry.v1.CompletionAction
 	(Owes)(0),                             // 1: belfry.v1.Owes
@@ -6286,258 +6434,262 @@ var file_belfry_v1_schedules_proto_goTypes = []any{
 	(CalendarUse_Mode)(0),                 // 9: belfry.v1.CalendarUse.Mode
 	(Cron_Dialect)(0),                     // 10: belfry.v1.Cron.Dialect
 	(Pause_Kind)(0),                       // 11: belfry.v1.Pause.Kind
-	(ResumeScheduleRequest_Missed)(0),     // 12: belfry.v1.ResumeScheduleRequest.Missed
-	(CheckScheduleResponse_Result)(0),     // 13: belfry.v1.CheckScheduleResponse.Result
-	(TriggerScheduleRequest_Overlap)(0),   // 14: belfry.v1.TriggerScheduleRequest.Overlap
-	(ScheduleEvent_Kind)(0),               // 15: belfry.v1.ScheduleEvent.Kind
-	(*Schedule)(nil),                      // 16: belfry.v1.Schedule
-	(*Param)(nil),                         // 17: belfry.v1.Param
-	(*After)(nil),                         // 18: belfry.v1.After
-	(*Each)(nil),                          // 19: belfry.v1.Each
-	(*ItemCounts)(nil),                    // 20: belfry.v1.ItemCounts
-	(*History)(nil),                       // 21: belfry.v1.History
-	(*Liveness)(nil),                      // 22: belfry.v1.Liveness
-	(*Timing)(nil),                        // 23: belfry.v1.Timing
-	(*Rule)(nil),                          // 24: belfry.v1.Rule
-	(*CalendarRule)(nil),                  // 25: belfry.v1.CalendarRule
-	(*Weekday)(nil),                       // 26: belfry.v1.Weekday
-	(*FixedDelay)(nil),                    // 27: belfry.v1.FixedDelay
-	(*CalendarUse)(nil),                   // 28: belfry.v1.CalendarUse
-	(*Cron)(nil),                          // 29: belfry.v1.Cron
-	(*Quartz)(nil),                        // 30: belfry.v1.Quartz
-	(*Interval)(nil),                      // 31: belfry.v1.Interval
-	(*Target)(nil),                        // 32: belfry.v1.Target
-	(*CommandTarget)(nil),                 // 33: belfry.v1.CommandTarget
-	(*HttpTarget)(nil),                    // 34: belfry.v1.HttpTarget
-	(*ContainerTarget)(nil),               // 35: belfry.v1.ContainerTarget
-	(*HandlerTarget)(nil),                 // 36: belfry.v1.HandlerTarget
-	(*Policies)(nil),                      // 37: belfry.v1.Policies
-	(*Retry)(nil),                         // 38: belfry.v1.Retry
-	(*Pause)(nil),                         // 39: belfry.v1.Pause
-	(*ScheduleStatus)(nil),                // 40: belfry.v1.ScheduleStatus
-	(*Ownership)(nil),                     // 41: belfry.v1.Ownership
-	(*ScheduleWords)(nil),                 // 42: belfry.v1.ScheduleWords
-	(*CreateScheduleRequest)(nil),         // 43: belfry.v1.CreateScheduleRequest
-	(*GetScheduleRequest)(nil),            // 44: belfry.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),          // 45: belfry.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),         // 46: belfry.v1.ListSchedulesResponse
-	(*UpdateScheduleRequest)(nil),         // 47: belfry.v1.UpdateScheduleRequest
-	(*DeleteScheduleRequest)(nil),         // 48: belfry.v1.DeleteScheduleRequest
-	(*BatchGetSchedulesRequest)(nil),      // 49: belfry.v1.BatchGetSchedulesRequest
-	(*BatchCreateSchedulesRequest)(nil),   // 50: belfry.v1.BatchCreateSchedulesRequest
-	(*BatchUpdateSchedulesRequest)(nil),   // 51: belfry.v1.BatchUpdateSchedulesRequest
-	(*BatchDeleteSchedulesRequest)(nil),   // 52: belfry.v1.BatchDeleteSchedulesRequest
-	(*BatchSchedulesResponse)(nil),        // 53: belfry.v1.BatchSchedulesResponse
-	(*PauseScheduleRequest)(nil),          // 54: belfry.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),         // 55: belfry.v1.ResumeScheduleRequest
-	(*CheckScheduleRequest)(nil),          // 56: belfry.v1.CheckScheduleRequest
-	(*CheckScheduleResponse)(nil),         // 57: belfry.v1.CheckScheduleResponse
-	(*TriggerScheduleRequest)(nil),        // 58: belfry.v1.TriggerScheduleRequest
-	(*ListOwedPeriodsRequest)(nil),        // 59: belfry.v1.ListOwedPeriodsRequest
-	(*ListOwedPeriodsResponse)(nil),       // 60: belfry.v1.ListOwedPeriodsResponse
-	(*PreviewTimingRequest)(nil),          // 61: belfry.v1.PreviewTimingRequest
-	(*TimingPreview)(nil),                 // 62: belfry.v1.TimingPreview
-	(*Fire)(nil),                          // 63: belfry.v1.Fire
-	(*WatchSchedulesRequest)(nil),         // 64: belfry.v1.WatchSchedulesRequest
-	(*WatchSchedulesResponse)(nil),        // 65: belfry.v1.WatchSchedulesResponse
-	(*ScheduleEvent)(nil),                 // 66: belfry.v1.ScheduleEvent
-	(*DeadlineStatus)(nil),                // 67: belfry.v1.DeadlineStatus
-	nil,                                   // 68: belfry.v1.Schedule.LabelsEntry
-	nil,                                   // 69: belfry.v1.Schedule.ExecutorLabelsEntry
-	nil,                                   // 70: belfry.v1.CommandTarget.EnvironmentEntry
-	nil,                                   // 71: belfry.v1.CommandTarget.SecretsEntry
-	nil,                                   // 72: belfry.v1.HttpTarget.HeadersEntry
-	nil,                                   // 73: belfry.v1.HttpTarget.SecretHeadersEntry
-	(*ScheduleStatus_Freeze)(nil),         // 74: belfry.v1.ScheduleStatus.Freeze
-	(*ScheduleWords_Setting)(nil),         // 75: belfry.v1.ScheduleWords.Setting
-	(*BatchSchedulesResponse_Result)(nil), // 76: belfry.v1.BatchSchedulesResponse.Result
-	(*CheckScheduleResponse_Answer)(nil),  // 77: belfry.v1.CheckScheduleResponse.Answer
-	nil,                                   // 78: belfry.v1.TriggerScheduleRequest.ParamsEntry
-	(*timestamppb.Timestamp)(nil),         // 79: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),           // 80: google.protobuf.Duration
-	(*Consequences)(nil),                  // 81: belfry.v1.Consequences
-	(*Calendar)(nil),                      // 82: belfry.v1.Calendar
-	(*fieldmaskpb.FieldMask)(nil),         // 83: google.protobuf.FieldMask
-	(Run_State)(0),                        // 84: belfry.v1.Run.State
-	(*Period)(nil),                        // 85: belfry.v1.Period
-	(*MissedDeadline)(nil),                // 86: belfry.v1.MissedDeadline
-	(*emptypb.Empty)(nil),                 // 87: google.protobuf.Empty
-	(*status.Status)(nil),                 // 88: google.rpc.Status
-	(*GetCoverageRequest)(nil),            // 89: belfry.v1.GetCoverageRequest
-	(*MakeUpRequest)(nil),                 // 90: belfry.v1.MakeUpRequest
-	(*DismissDebtRequest)(nil),            // 91: belfry.v1.DismissDebtRequest
-	(*Run)(nil),                           // 92: belfry.v1.Run
-	(*Coverage)(nil),                      // 93: belfry.v1.Coverage
-	(*DismissDebtResponse)(nil),           // 94: belfry.v1.DismissDebtResponse
+	(ScheduleWords_Health_Tone)(0),        // 12: belfry.v1.ScheduleWords.Health.Tone
+	(ResumeScheduleRequest_Missed)(0),     // 13: belfry.v1.ResumeScheduleRequest.Missed
+	(CheckScheduleResponse_Result)(0),     // 14: belfry.v1.CheckScheduleResponse.Result
+	(TriggerScheduleRequest_Overlap)(0),   // 15: belfry.v1.TriggerScheduleRequest.Overlap
+	(ScheduleEvent_Kind)(0),               // 16: belfry.v1.ScheduleEvent.Kind
+	(*Schedule)(nil),                      // 17: belfry.v1.Schedule
+	(*Param)(nil),                         // 18: belfry.v1.Param
+	(*After)(nil),                         // 19: belfry.v1.After
+	(*Each)(nil),                          // 20: belfry.v1.Each
+	(*ItemCounts)(nil),                    // 21: belfry.v1.ItemCounts
+	(*History)(nil),                       // 22: belfry.v1.History
+	(*Liveness)(nil),                      // 23: belfry.v1.Liveness
+	(*Timing)(nil),                        // 24: belfry.v1.Timing
+	(*Rule)(nil),                          // 25: belfry.v1.Rule
+	(*CalendarRule)(nil),                  // 26: belfry.v1.CalendarRule
+	(*Weekday)(nil),                       // 27: belfry.v1.Weekday
+	(*FixedDelay)(nil),                    // 28: belfry.v1.FixedDelay
+	(*CalendarUse)(nil),                   // 29: belfry.v1.CalendarUse
+	(*Cron)(nil),                          // 30: belfry.v1.Cron
+	(*Quartz)(nil),                        // 31: belfry.v1.Quartz
+	(*Interval)(nil),                      // 32: belfry.v1.Interval
+	(*Target)(nil),                        // 33: belfry.v1.Target
+	(*CommandTarget)(nil),                 // 34: belfry.v1.CommandTarget
+	(*HttpTarget)(nil),                    // 35: belfry.v1.HttpTarget
+	(*ContainerTarget)(nil),               // 36: belfry.v1.ContainerTarget
+	(*HandlerTarget)(nil),                 // 37: belfry.v1.HandlerTarget
+	(*Policies)(nil),                      // 38: belfry.v1.Policies
+	(*Retry)(nil),                         // 39: belfry.v1.Retry
+	(*Pause)(nil),                         // 40: belfry.v1.Pause
+	(*ScheduleStatus)(nil),                // 41: belfry.v1.ScheduleStatus
+	(*Ownership)(nil),                     // 42: belfry.v1.Ownership
+	(*ScheduleWords)(nil),                 // 43: belfry.v1.ScheduleWords
+	(*CreateScheduleRequest)(nil),         // 44: belfry.v1.CreateScheduleRequest
+	(*GetScheduleRequest)(nil),            // 45: belfry.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),          // 46: belfry.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),         // 47: belfry.v1.ListSchedulesResponse
+	(*UpdateScheduleRequest)(nil),         // 48: belfry.v1.UpdateScheduleRequest
+	(*DeleteScheduleRequest)(nil),         // 49: belfry.v1.DeleteScheduleRequest
+	(*BatchGetSchedulesRequest)(nil),      // 50: belfry.v1.BatchGetSchedulesRequest
+	(*BatchCreateSchedulesRequest)(nil),   // 51: belfry.v1.BatchCreateSchedulesRequest
+	(*BatchUpdateSchedulesRequest)(nil),   // 52: belfry.v1.BatchUpdateSchedulesRequest
+	(*BatchDeleteSchedulesRequest)(nil),   // 53: belfry.v1.BatchDeleteSchedulesRequest
+	(*BatchSchedulesResponse)(nil),        // 54: belfry.v1.BatchSchedulesResponse
+	(*PauseScheduleRequest)(nil),          // 55: belfry.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),         // 56: belfry.v1.ResumeScheduleRequest
+	(*CheckScheduleRequest)(nil),          // 57: belfry.v1.CheckScheduleRequest
+	(*CheckScheduleResponse)(nil),         // 58: belfry.v1.CheckScheduleResponse
+	(*TriggerScheduleRequest)(nil),        // 59: belfry.v1.TriggerScheduleRequest
+	(*ListOwedPeriodsRequest)(nil),        // 60: belfry.v1.ListOwedPeriodsRequest
+	(*ListOwedPeriodsResponse)(nil),       // 61: belfry.v1.ListOwedPeriodsResponse
+	(*PreviewTimingRequest)(nil),          // 62: belfry.v1.PreviewTimingRequest
+	(*TimingPreview)(nil),                 // 63: belfry.v1.TimingPreview
+	(*Fire)(nil),                          // 64: belfry.v1.Fire
+	(*WatchSchedulesRequest)(nil),         // 65: belfry.v1.WatchSchedulesRequest
+	(*WatchSchedulesResponse)(nil),        // 66: belfry.v1.WatchSchedulesResponse
+	(*ScheduleEvent)(nil),                 // 67: belfry.v1.ScheduleEvent
+	(*DeadlineStatus)(nil),                // 68: belfry.v1.DeadlineStatus
+	nil,                                   // 69: belfry.v1.Schedule.LabelsEntry
+	nil,                                   // 70: belfry.v1.Schedule.ExecutorLabelsEntry
+	nil,                                   // 71: belfry.v1.CommandTarget.EnvironmentEntry
+	nil,                                   // 72: belfry.v1.CommandTarget.SecretsEntry
+	nil,                                   // 73: belfry.v1.HttpTarget.HeadersEntry
+	nil,                                   // 74: belfry.v1.HttpTarget.SecretHeadersEntry
+	(*ScheduleStatus_Freeze)(nil),         // 75: belfry.v1.ScheduleStatus.Freeze
+	(*ScheduleWords_Setting)(nil),         // 76: belfry.v1.ScheduleWords.Setting
+	(*ScheduleWords_Health)(nil),          // 77: belfry.v1.ScheduleWords.Health
+	(*BatchSchedulesResponse_Result)(nil), // 78: belfry.v1.BatchSchedulesResponse.Result
+	(*CheckScheduleResponse_Answer)(nil),  // 79: belfry.v1.CheckScheduleResponse.Answer
+	nil,                                   // 80: belfry.v1.TriggerScheduleRequest.ParamsEntry
+	(*timestamppb.Timestamp)(nil),         // 81: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),           // 82: google.protobuf.Duration
+	(*Consequences)(nil),                  // 83: belfry.v1.Consequences
+	(*Calendar)(nil),                      // 84: belfry.v1.Calendar
+	(*fieldmaskpb.FieldMask)(nil),         // 85: google.protobuf.FieldMask
+	(Run_State)(0),                        // 86: belfry.v1.Run.State
+	(*Period)(nil),                        // 87: belfry.v1.Period
+	(*MissedDeadline)(nil),                // 88: belfry.v1.MissedDeadline
+	(*emptypb.Empty)(nil),                 // 89: google.protobuf.Empty
+	(*status.Status)(nil),                 // 90: google.rpc.Status
+	(*GetCoverageRequest)(nil),            // 91: belfry.v1.GetCoverageRequest
+	(*MakeUpRequest)(nil),                 // 92: belfry.v1.MakeUpRequest
+	(*DismissDebtRequest)(nil),            // 93: belfry.v1.DismissDebtRequest
+	(*Run)(nil),                           // 94: belfry.v1.Run
+	(*Coverage)(nil),                      // 95: belfry.v1.Coverage
+	(*DismissDebtResponse)(nil),           // 96: belfry.v1.DismissDebtResponse
 }
 var file_belfry_v1_schedules_proto_depIdxs = []int32{
-	68,  // 0: belfry.v1.Schedule.labels:type_name -> belfry.v1.Schedule.LabelsEntry
-	23,  // 1: belfry.v1.Schedule.timing:type_name -> belfry.v1.Timing
-	18,  // 2: belfry.v1.Schedule.after:type_name -> belfry.v1.After
-	32,  // 3: belfry.v1.Schedule.target:type_name -> belfry.v1.Target
-	37,  // 4: belfry.v1.Schedule.policies:type_name -> belfry.v1.Policies
-	17,  // 5: belfry.v1.Schedule.params:type_name -> belfry.v1.Param
+	69,  // 0: belfry.v1.Schedule.labels:type_name -> belfry.v1.Schedule.LabelsEntry
+	24,  // 1: belfry.v1.Schedule.timing:type_name -> belfry.v1.Timing
+	19,  // 2: belfry.v1.Schedule.after:type_name -> belfry.v1.After
+	33,  // 3: belfry.v1.Schedule.target:type_name -> belfry.v1.Target
+	38,  // 4: belfry.v1.Schedule.policies:type_name -> belfry.v1.Policies
+	18,  // 5: belfry.v1.Schedule.params:type_name -> belfry.v1.Param
 	7,   // 6: belfry.v1.Schedule.state:type_name -> belfry.v1.Schedule.State
-	39,  // 7: belfry.v1.Schedule.pause:type_name -> belfry.v1.Pause
-	79,  // 8: belfry.v1.Schedule.create_time:type_name -> google.protobuf.Timestamp
-	79,  // 9: belfry.v1.Schedule.update_time:type_name -> google.protobuf.Timestamp
-	40,  // 10: belfry.v1.Schedule.status:type_name -> belfry.v1.ScheduleStatus
+	40,  // 7: belfry.v1.Schedule.pause:type_name -> belfry.v1.Pause
+	81,  // 8: belfry.v1.Schedule.create_time:type_name -> google.protobuf.Timestamp
+	81,  // 9: belfry.v1.Schedule.update_time:type_name -> google.protobuf.Timestamp
+	41,  // 10: belfry.v1.Schedule.status:type_name -> belfry.v1.ScheduleStatus
 	0,   // 11: belfry.v1.Schedule.completion_action:type_name -> belfry.v1.CompletionAction
-	69,  // 12: belfry.v1.Schedule.executor_labels:type_name -> belfry.v1.Schedule.ExecutorLabelsEntry
-	19,  // 13: belfry.v1.Schedule.each:type_name -> belfry.v1.Each
-	21,  // 14: belfry.v1.Schedule.history:type_name -> belfry.v1.History
-	22,  // 15: belfry.v1.Schedule.liveness:type_name -> belfry.v1.Liveness
+	70,  // 12: belfry.v1.Schedule.executor_labels:type_name -> belfry.v1.Schedule.ExecutorLabelsEntry
+	20,  // 13: belfry.v1.Schedule.each:type_name -> belfry.v1.Each
+	22,  // 14: belfry.v1.Schedule.history:type_name -> belfry.v1.History
+	23,  // 15: belfry.v1.Schedule.liveness:type_name -> belfry.v1.Liveness
 	8,   // 16: belfry.v1.After.when:type_name -> belfry.v1.After.When
-	80,  // 17: belfry.v1.Each.forget_after:type_name -> google.protobuf.Duration
-	80,  // 18: belfry.v1.History.keep_for:type_name -> google.protobuf.Duration
-	80,  // 19: belfry.v1.Liveness.start_grace:type_name -> google.protobuf.Duration
-	80,  // 20: belfry.v1.Liveness.success_within:type_name -> google.protobuf.Duration
-	80,  // 21: belfry.v1.Liveness.warn_after:type_name -> google.protobuf.Duration
-	80,  // 22: belfry.v1.Liveness.done_within:type_name -> google.protobuf.Duration
+	82,  // 17: belfry.v1.Each.forget_after:type_name -> google.protobuf.Duration
+	82,  // 18: belfry.v1.History.keep_for:type_name -> google.protobuf.Duration
+	82,  // 19: belfry.v1.Liveness.start_grace:type_name -> google.protobuf.Duration
+	82,  // 20: belfry.v1.Liveness.success_within:type_name -> google.protobuf.Duration
+	82,  // 21: belfry.v1.Liveness.warn_after:type_name -> google.protobuf.Duration
+	82,  // 22: belfry.v1.Liveness.done_within:type_name -> google.protobuf.Duration
 	1,   // 23: belfry.v1.Liveness.owes:type_name -> belfry.v1.Owes
-	24,  // 24: belfry.v1.Timing.include:type_name -> belfry.v1.Rule
-	24,  // 25: belfry.v1.Timing.exclude:type_name -> belfry.v1.Rule
-	28,  // 26: belfry.v1.Timing.calendars:type_name -> belfry.v1.CalendarUse
-	79,  // 27: belfry.v1.Timing.start_time:type_name -> google.protobuf.Timestamp
-	79,  // 28: belfry.v1.Timing.end_time:type_name -> google.protobuf.Timestamp
-	80,  // 29: belfry.v1.Timing.spread:type_name -> google.protobuf.Duration
+	25,  // 24: belfry.v1.Timing.include:type_name -> belfry.v1.Rule
+	25,  // 25: belfry.v1.Timing.exclude:type_name -> belfry.v1.Rule
+	29,  // 26: belfry.v1.Timing.calendars:type_name -> belfry.v1.CalendarUse
+	81,  // 27: belfry.v1.Timing.start_time:type_name -> google.protobuf.Timestamp
+	81,  // 28: belfry.v1.Timing.end_time:type_name -> google.protobuf.Timestamp
+	82,  // 29: belfry.v1.Timing.spread:type_name -> google.protobuf.Duration
 	2,   // 30: belfry.v1.Timing.on_holiday:type_name -> belfry.v1.OnHoliday
-	29,  // 31: belfry.v1.Rule.cron:type_name -> belfry.v1.Cron
-	31,  // 32: belfry.v1.Rule.interval:type_name -> belfry.v1.Interval
-	79,  // 33: belfry.v1.Rule.at_time:type_name -> google.protobuf.Timestamp
-	25,  // 34: belfry.v1.Rule.calendar:type_name -> belfry.v1.CalendarRule
-	27,  // 35: belfry.v1.Rule.fixed_delay:type_name -> belfry.v1.FixedDelay
-	30,  // 36: belfry.v1.Rule.quartz:type_name -> belfry.v1.Quartz
-	26,  // 37: belfry.v1.CalendarRule.weekdays:type_name -> belfry.v1.Weekday
-	80,  // 38: belfry.v1.FixedDelay.delay:type_name -> google.protobuf.Duration
+	30,  // 31: belfry.v1.Rule.cron:type_name -> belfry.v1.Cron
+	32,  // 32: belfry.v1.Rule.interval:type_name -> belfry.v1.Interval
+	81,  // 33: belfry.v1.Rule.at_time:type_name -> google.protobuf.Timestamp
+	26,  // 34: belfry.v1.Rule.calendar:type_name -> belfry.v1.CalendarRule
+	28,  // 35: belfry.v1.Rule.fixed_delay:type_name -> belfry.v1.FixedDelay
+	31,  // 36: belfry.v1.Rule.quartz:type_name -> belfry.v1.Quartz
+	27,  // 37: belfry.v1.CalendarRule.weekdays:type_name -> belfry.v1.Weekday
+	82,  // 38: belfry.v1.FixedDelay.delay:type_name -> google.protobuf.Duration
 	9,   // 39: belfry.v1.CalendarUse.mode:type_name -> belfry.v1.CalendarUse.Mode
 	10,  // 40: belfry.v1.Cron.dialect:type_name -> belfry.v1.Cron.Dialect
-	80,  // 41: belfry.v1.Interval.every:type_name -> google.protobuf.Duration
-	80,  // 42: belfry.v1.Interval.phase:type_name -> google.protobuf.Duration
-	33,  // 43: belfry.v1.Target.command:type_name -> belfry.v1.CommandTarget
-	34,  // 44: belfry.v1.Target.http:type_name -> belfry.v1.HttpTarget
-	36,  // 45: belfry.v1.Target.handler:type_name -> belfry.v1.HandlerTarget
-	35,  // 46: belfry.v1.Target.container:type_name -> belfry.v1.ContainerTarget
-	70,  // 47: belfry.v1.CommandTarget.environment:type_name -> belfry.v1.CommandTarget.EnvironmentEntry
-	71,  // 48: belfry.v1.CommandTarget.secrets:type_name -> belfry.v1.CommandTarget.SecretsEntry
-	72,  // 49: belfry.v1.HttpTarget.headers:type_name -> belfry.v1.HttpTarget.HeadersEntry
-	73,  // 50: belfry.v1.HttpTarget.secret_headers:type_name -> belfry.v1.HttpTarget.SecretHeadersEntry
-	33,  // 51: belfry.v1.ContainerTarget.command:type_name -> belfry.v1.CommandTarget
+	82,  // 41: belfry.v1.Interval.every:type_name -> google.protobuf.Duration
+	82,  // 42: belfry.v1.Interval.phase:type_name -> google.protobuf.Duration
+	34,  // 43: belfry.v1.Target.command:type_name -> belfry.v1.CommandTarget
+	35,  // 44: belfry.v1.Target.http:type_name -> belfry.v1.HttpTarget
+	37,  // 45: belfry.v1.Target.handler:type_name -> belfry.v1.HandlerTarget
+	36,  // 46: belfry.v1.Target.container:type_name -> belfry.v1.ContainerTarget
+	71,  // 47: belfry.v1.CommandTarget.environment:type_name -> belfry.v1.CommandTarget.EnvironmentEntry
+	72,  // 48: belfry.v1.CommandTarget.secrets:type_name -> belfry.v1.CommandTarget.SecretsEntry
+	73,  // 49: belfry.v1.HttpTarget.headers:type_name -> belfry.v1.HttpTarget.HeadersEntry
+	74,  // 50: belfry.v1.HttpTarget.secret_headers:type_name -> belfry.v1.HttpTarget.SecretHeadersEntry
+	34,  // 51: belfry.v1.ContainerTarget.command:type_name -> belfry.v1.CommandTarget
 	3,   // 52: belfry.v1.Policies.overlap_policy:type_name -> belfry.v1.OverlapPolicy
 	4,   // 53: belfry.v1.Policies.misfire_policy:type_name -> belfry.v1.MisfirePolicy
 	5,   // 54: belfry.v1.Policies.unknown_outcome_policy:type_name -> belfry.v1.UnknownOutcomePolicy
-	80,  // 55: belfry.v1.Policies.start_deadline:type_name -> google.protobuf.Duration
-	80,  // 56: belfry.v1.Policies.attempt_timeout:type_name -> google.protobuf.Duration
-	80,  // 57: belfry.v1.Policies.lease_duration:type_name -> google.protobuf.Duration
-	80,  // 58: belfry.v1.Policies.misfire_window:type_name -> google.protobuf.Duration
-	38,  // 59: belfry.v1.Policies.retry:type_name -> belfry.v1.Retry
-	80,  // 60: belfry.v1.Policies.cancel_grace:type_name -> google.protobuf.Duration
+	82,  // 55: belfry.v1.Policies.start_deadline:type_name -> google.protobuf.Duration
+	82,  // 56: belfry.v1.Policies.attempt_timeout:type_name -> google.protobuf.Duration
+	82,  // 57: belfry.v1.Policies.lease_duration:type_name -> google.protobuf.Duration
+	82,  // 58: belfry.v1.Policies.misfire_window:type_name -> google.protobuf.Duration
+	39,  // 59: belfry.v1.Policies.retry:type_name -> belfry.v1.Retry
+	82,  // 60: belfry.v1.Policies.cancel_grace:type_name -> google.protobuf.Duration
 	6,   // 61: belfry.v1.Policies.window_policy:type_name -> belfry.v1.WindowPolicy
-	80,  // 62: belfry.v1.Retry.initial_backoff:type_name -> google.protobuf.Duration
-	80,  // 63: belfry.v1.Retry.max_backoff:type_name -> google.protobuf.Duration
-	79,  // 64: belfry.v1.Pause.pause_time:type_name -> google.protobuf.Timestamp
-	79,  // 65: belfry.v1.Pause.until:type_name -> google.protobuf.Timestamp
+	82,  // 62: belfry.v1.Retry.initial_backoff:type_name -> google.protobuf.Duration
+	82,  // 63: belfry.v1.Retry.max_backoff:type_name -> google.protobuf.Duration
+	81,  // 64: belfry.v1.Pause.pause_time:type_name -> google.protobuf.Timestamp
+	81,  // 65: belfry.v1.Pause.until:type_name -> google.protobuf.Timestamp
 	11,  // 66: belfry.v1.Pause.kind:type_name -> belfry.v1.Pause.Kind
-	79,  // 67: belfry.v1.ScheduleStatus.next_times:type_name -> google.protobuf.Timestamp
-	79,  // 68: belfry.v1.ScheduleStatus.ledger_complete_time:type_name -> google.protobuf.Timestamp
-	79,  // 69: belfry.v1.ScheduleStatus.last_success_time:type_name -> google.protobuf.Timestamp
-	79,  // 70: belfry.v1.ScheduleStatus.last_failure_time:type_name -> google.protobuf.Timestamp
-	20,  // 71: belfry.v1.ScheduleStatus.items:type_name -> belfry.v1.ItemCounts
-	74,  // 72: belfry.v1.ScheduleStatus.freeze:type_name -> belfry.v1.ScheduleStatus.Freeze
-	42,  // 73: belfry.v1.ScheduleStatus.words:type_name -> belfry.v1.ScheduleWords
-	79,  // 74: belfry.v1.ScheduleStatus.oldest_owed_time:type_name -> google.protobuf.Timestamp
-	39,  // 75: belfry.v1.ScheduleStatus.holds:type_name -> belfry.v1.Pause
-	67,  // 76: belfry.v1.ScheduleStatus.deadline:type_name -> belfry.v1.DeadlineStatus
-	81,  // 77: belfry.v1.ScheduleStatus.consequences:type_name -> belfry.v1.Consequences
-	41,  // 78: belfry.v1.ScheduleStatus.ownership:type_name -> belfry.v1.Ownership
-	79,  // 79: belfry.v1.Ownership.retire_time:type_name -> google.protobuf.Timestamp
-	75,  // 80: belfry.v1.ScheduleWords.settings:type_name -> belfry.v1.ScheduleWords.Setting
-	16,  // 81: belfry.v1.CreateScheduleRequest.schedule:type_name -> belfry.v1.Schedule
-	82,  // 82: belfry.v1.CreateScheduleRequest.assumed_calendars:type_name -> belfry.v1.Calendar
-	79,  // 83: belfry.v1.CreateScheduleRequest.after_time:type_name -> google.protobuf.Timestamp
-	16,  // 84: belfry.v1.ListSchedulesResponse.schedules:type_name -> belfry.v1.Schedule
-	16,  // 85: belfry.v1.UpdateScheduleRequest.schedule:type_name -> belfry.v1.Schedule
-	83,  // 86: belfry.v1.UpdateScheduleRequest.update_mask:type_name -> google.protobuf.FieldMask
-	82,  // 87: belfry.v1.UpdateScheduleRequest.assumed_calendars:type_name -> belfry.v1.Calendar
-	43,  // 88: belfry.v1.BatchCreateSchedulesRequest.requests:type_name -> belfry.v1.CreateScheduleRequest
-	47,  // 89: belfry.v1.BatchUpdateSchedulesRequest.requests:type_name -> belfry.v1.UpdateScheduleRequest
-	48,  // 90: belfry.v1.BatchDeleteSchedulesRequest.requests:type_name -> belfry.v1.DeleteScheduleRequest
-	76,  // 91: belfry.v1.BatchSchedulesResponse.results:type_name -> belfry.v1.BatchSchedulesResponse.Result
-	79,  // 92: belfry.v1.PauseScheduleRequest.until:type_name -> google.protobuf.Timestamp
-	11,  // 93: belfry.v1.PauseScheduleRequest.kind:type_name -> belfry.v1.Pause.Kind
-	12,  // 94: belfry.v1.ResumeScheduleRequest.missed:type_name -> belfry.v1.ResumeScheduleRequest.Missed
-	79,  // 95: belfry.v1.ResumeScheduleRequest.missed_since:type_name -> google.protobuf.Timestamp
-	16,  // 96: belfry.v1.CheckScheduleRequest.schedule:type_name -> belfry.v1.Schedule
-	77,  // 97: belfry.v1.CheckScheduleResponse.answers:type_name -> belfry.v1.CheckScheduleResponse.Answer
-	78,  // 98: belfry.v1.TriggerScheduleRequest.params:type_name -> belfry.v1.TriggerScheduleRequest.ParamsEntry
-	14,  // 99: belfry.v1.TriggerScheduleRequest.overlap:type_name -> belfry.v1.TriggerScheduleRequest.Overlap
-	79,  // 100: belfry.v1.ListOwedPeriodsRequest.from_time:type_name -> google.protobuf.Timestamp
-	79,  // 101: belfry.v1.ListOwedPeriodsRequest.to_time:type_name -> google.protobuf.Timestamp
-	84,  // 102: belfry.v1.ListOwedPeriodsRequest.states:type_name -> belfry.v1.Run.State
-	85,  // 103: belfry.v1.ListOwedPeriodsResponse.periods:type_name -> belfry.v1.Period
-	23,  // 104: belfry.v1.PreviewTimingRequest.timing:type_name -> belfry.v1.Timing
-	79,  // 105: belfry.v1.PreviewTimingRequest.from_time:type_name -> google.protobuf.Timestamp
-	63,  // 106: belfry.v1.TimingPreview.fires:type_name -> belfry.v1.Fire
-	63,  // 107: belfry.v1.TimingPreview.added:type_name -> belfry.v1.Fire
-	63,  // 108: belfry.v1.TimingPreview.removed:type_name -> belfry.v1.Fire
-	79,  // 109: belfry.v1.Fire.time:type_name -> google.protobuf.Timestamp
-	66,  // 110: belfry.v1.WatchSchedulesResponse.events:type_name -> belfry.v1.ScheduleEvent
-	15,  // 111: belfry.v1.ScheduleEvent.kind:type_name -> belfry.v1.ScheduleEvent.Kind
-	16,  // 112: belfry.v1.ScheduleEvent.schedule:type_name -> belfry.v1.Schedule
-	79,  // 113: belfry.v1.DeadlineStatus.due_time:type_name -> google.protobuf.Timestamp
-	79,  // 114: belfry.v1.DeadlineStatus.expected_end_time:type_name -> google.protobuf.Timestamp
-	86,  // 115: belfry.v1.DeadlineStatus.last_missed:type_name -> belfry.v1.MissedDeadline
-	79,  // 116: belfry.v1.ScheduleStatus.Freeze.end_time:type_name -> google.protobuf.Timestamp
-	16,  // 117: belfry.v1.BatchSchedulesResponse.Result.schedule:type_name -> belfry.v1.Schedule
-	87,  // 118: belfry.v1.BatchSchedulesResponse.Result.deleted:type_name -> google.protobuf.Empty
-	88,  // 119: belfry.v1.BatchSchedulesResponse.Result.error:type_name -> google.rpc.Status
-	81,  // 120: belfry.v1.BatchSchedulesResponse.Result.consequences:type_name -> belfry.v1.Consequences
-	13,  // 121: belfry.v1.CheckScheduleResponse.Answer.result:type_name -> belfry.v1.CheckScheduleResponse.Result
-	43,  // 122: belfry.v1.ScheduleService.CreateSchedule:input_type -> belfry.v1.CreateScheduleRequest
-	44,  // 123: belfry.v1.ScheduleService.GetSchedule:input_type -> belfry.v1.GetScheduleRequest
-	45,  // 124: belfry.v1.ScheduleService.ListSchedules:input_type -> belfry.v1.ListSchedulesRequest
-	47,  // 125: belfry.v1.ScheduleService.UpdateSchedule:input_type -> belfry.v1.UpdateScheduleRequest
-	48,  // 126: belfry.v1.ScheduleService.DeleteSchedule:input_type -> belfry.v1.DeleteScheduleRequest
-	54,  // 127: belfry.v1.ScheduleService.PauseSchedule:input_type -> belfry.v1.PauseScheduleRequest
-	55,  // 128: belfry.v1.ScheduleService.ResumeSchedule:input_type -> belfry.v1.ResumeScheduleRequest
-	58,  // 129: belfry.v1.ScheduleService.TriggerSchedule:input_type -> belfry.v1.TriggerScheduleRequest
-	56,  // 130: belfry.v1.ScheduleService.CheckSchedule:input_type -> belfry.v1.CheckScheduleRequest
-	89,  // 131: belfry.v1.ScheduleService.GetCoverage:input_type -> belfry.v1.GetCoverageRequest
-	59,  // 132: belfry.v1.ScheduleService.ListOwedPeriods:input_type -> belfry.v1.ListOwedPeriodsRequest
-	90,  // 133: belfry.v1.ScheduleService.MakeUp:input_type -> belfry.v1.MakeUpRequest
-	91,  // 134: belfry.v1.ScheduleService.DismissDebt:input_type -> belfry.v1.DismissDebtRequest
-	61,  // 135: belfry.v1.ScheduleService.PreviewTiming:input_type -> belfry.v1.PreviewTimingRequest
-	64,  // 136: belfry.v1.ScheduleService.WatchSchedules:input_type -> belfry.v1.WatchSchedulesRequest
-	49,  // 137: belfry.v1.ScheduleService.BatchGetSchedules:input_type -> belfry.v1.BatchGetSchedulesRequest
-	50,  // 138: belfry.v1.ScheduleService.BatchCreateSchedules:input_type -> belfry.v1.BatchCreateSchedulesRequest
-	51,  // 139: belfry.v1.ScheduleService.BatchUpdateSchedules:input_type -> belfry.v1.BatchUpdateSchedulesRequest
-	52,  // 140: belfry.v1.ScheduleService.BatchDeleteSchedules:input_type -> belfry.v1.BatchDeleteSchedulesRequest
-	45,  // 141: belfry.v1.ScheduleService.StreamSchedules:input_type -> belfry.v1.ListSchedulesRequest
-	16,  // 142: belfry.v1.ScheduleService.CreateSchedule:output_type -> belfry.v1.Schedule
-	16,  // 143: belfry.v1.ScheduleService.GetSchedule:output_type -> belfry.v1.Schedule
-	46,  // 144: belfry.v1.ScheduleService.ListSchedules:output_type -> belfry.v1.ListSchedulesResponse
-	16,  // 145: belfry.v1.ScheduleService.UpdateSchedule:output_type -> belfry.v1.Schedule
-	87,  // 146: belfry.v1.ScheduleService.DeleteSchedule:output_type -> google.protobuf.Empty
-	16,  // 147: belfry.v1.ScheduleService.PauseSchedule:output_type -> belfry.v1.Schedule
-	16,  // 148: belfry.v1.ScheduleService.ResumeSchedule:output_type -> belfry.v1.Schedule
-	92,  // 149: belfry.v1.ScheduleService.TriggerSchedule:output_type -> belfry.v1.Run
-	57,  // 150: belfry.v1.ScheduleService.CheckSchedule:output_type -> belfry.v1.CheckScheduleResponse
-	93,  // 151: belfry.v1.ScheduleService.GetCoverage:output_type -> belfry.v1.Coverage
-	60,  // 152: belfry.v1.ScheduleService.ListOwedPeriods:output_type -> belfry.v1.ListOwedPeriodsResponse
-	92,  // 153: belfry.v1.ScheduleService.MakeUp:output_type -> belfry.v1.Run
-	94,  // 154: belfry.v1.ScheduleService.DismissDebt:output_type -> belfry.v1.DismissDebtResponse
-	62,  // 155: belfry.v1.ScheduleService.PreviewTiming:output_type -> belfry.v1.TimingPreview
-	65,  // 156: belfry.v1.ScheduleService.WatchSchedules:output_type -> belfry.v1.WatchSchedulesResponse
-	53,  // 157: belfry.v1.ScheduleService.BatchGetSchedules:output_type -> belfry.v1.BatchSchedulesResponse
-	53,  // 158: belfry.v1.ScheduleService.BatchCreateSchedules:output_type -> belfry.v1.BatchSchedulesResponse
-	53,  // 159: belfry.v1.ScheduleService.BatchUpdateSchedules:output_type -> belfry.v1.BatchSchedulesResponse
-	53,  // 160: belfry.v1.ScheduleService.BatchDeleteSchedules:output_type -> belfry.v1.BatchSchedulesResponse
-	46,  // 161: belfry.v1.ScheduleService.StreamSchedules:output_type -> belfry.v1.ListSchedulesResponse
-	142, // [142:162] is the sub-list for method output_type
-	122, // [122:142] is the sub-list for method input_type
-	122, // [122:122] is the sub-list for extension type_name
-	122, // [122:122] is the sub-list for extension extendee
-	0,   // [0:122] is the sub-list for field type_name
+	81,  // 67: belfry.v1.ScheduleStatus.next_times:type_name -> google.protobuf.Timestamp
+	81,  // 68: belfry.v1.ScheduleStatus.ledger_complete_time:type_name -> google.protobuf.Timestamp
+	81,  // 69: belfry.v1.ScheduleStatus.last_success_time:type_name -> google.protobuf.Timestamp
+	81,  // 70: belfry.v1.ScheduleStatus.last_failure_time:type_name -> google.protobuf.Timestamp
+	21,  // 71: belfry.v1.ScheduleStatus.items:type_name -> belfry.v1.ItemCounts
+	75,  // 72: belfry.v1.ScheduleStatus.freeze:type_name -> belfry.v1.ScheduleStatus.Freeze
+	43,  // 73: belfry.v1.ScheduleStatus.words:type_name -> belfry.v1.ScheduleWords
+	81,  // 74: belfry.v1.ScheduleStatus.oldest_owed_time:type_name -> google.protobuf.Timestamp
+	40,  // 75: belfry.v1.ScheduleStatus.holds:type_name -> belfry.v1.Pause
+	68,  // 76: belfry.v1.ScheduleStatus.deadline:type_name -> belfry.v1.DeadlineStatus
+	83,  // 77: belfry.v1.ScheduleStatus.consequences:type_name -> belfry.v1.Consequences
+	42,  // 78: belfry.v1.ScheduleStatus.ownership:type_name -> belfry.v1.Ownership
+	81,  // 79: belfry.v1.Ownership.retire_time:type_name -> google.protobuf.Timestamp
+	76,  // 80: belfry.v1.ScheduleWords.settings:type_name -> belfry.v1.ScheduleWords.Setting
+	77,  // 81: belfry.v1.ScheduleWords.health:type_name -> belfry.v1.ScheduleWords.Health
+	17,  // 82: belfry.v1.CreateScheduleRequest.schedule:type_name -> belfry.v1.Schedule
+	84,  // 83: belfry.v1.CreateScheduleRequest.assumed_calendars:type_name -> belfry.v1.Calendar
+	81,  // 84: belfry.v1.CreateScheduleRequest.after_time:type_name -> google.protobuf.Timestamp
+	17,  // 85: belfry.v1.ListSchedulesResponse.schedules:type_name -> belfry.v1.Schedule
+	17,  // 86: belfry.v1.UpdateScheduleRequest.schedule:type_name -> belfry.v1.Schedule
+	85,  // 87: belfry.v1.UpdateScheduleRequest.update_mask:type_name -> google.protobuf.FieldMask
+	84,  // 88: belfry.v1.UpdateScheduleRequest.assumed_calendars:type_name -> belfry.v1.Calendar
+	44,  // 89: belfry.v1.BatchCreateSchedulesRequest.requests:type_name -> belfry.v1.CreateScheduleRequest
+	48,  // 90: belfry.v1.BatchUpdateSchedulesRequest.requests:type_name -> belfry.v1.UpdateScheduleRequest
+	49,  // 91: belfry.v1.BatchDeleteSchedulesRequest.requests:type_name -> belfry.v1.DeleteScheduleRequest
+	78,  // 92: belfry.v1.BatchSchedulesResponse.results:type_name -> belfry.v1.BatchSchedulesResponse.Result
+	81,  // 93: belfry.v1.PauseScheduleRequest.until:type_name -> google.protobuf.Timestamp
+	11,  // 94: belfry.v1.PauseScheduleRequest.kind:type_name -> belfry.v1.Pause.Kind
+	13,  // 95: belfry.v1.ResumeScheduleRequest.missed:type_name -> belfry.v1.ResumeScheduleRequest.Missed
+	81,  // 96: belfry.v1.ResumeScheduleRequest.missed_since:type_name -> google.protobuf.Timestamp
+	17,  // 97: belfry.v1.CheckScheduleRequest.schedule:type_name -> belfry.v1.Schedule
+	79,  // 98: belfry.v1.CheckScheduleResponse.answers:type_name -> belfry.v1.CheckScheduleResponse.Answer
+	80,  // 99: belfry.v1.TriggerScheduleRequest.params:type_name -> belfry.v1.TriggerScheduleRequest.ParamsEntry
+	15,  // 100: belfry.v1.TriggerScheduleRequest.overlap:type_name -> belfry.v1.TriggerScheduleRequest.Overlap
+	81,  // 101: belfry.v1.ListOwedPeriodsRequest.from_time:type_name -> google.protobuf.Timestamp
+	81,  // 102: belfry.v1.ListOwedPeriodsRequest.to_time:type_name -> google.protobuf.Timestamp
+	86,  // 103: belfry.v1.ListOwedPeriodsRequest.states:type_name -> belfry.v1.Run.State
+	87,  // 104: belfry.v1.ListOwedPeriodsResponse.periods:type_name -> belfry.v1.Period
+	24,  // 105: belfry.v1.PreviewTimingRequest.timing:type_name -> belfry.v1.Timing
+	81,  // 106: belfry.v1.PreviewTimingRequest.from_time:type_name -> google.protobuf.Timestamp
+	64,  // 107: belfry.v1.TimingPreview.fires:type_name -> belfry.v1.Fire
+	64,  // 108: belfry.v1.TimingPreview.added:type_name -> belfry.v1.Fire
+	64,  // 109: belfry.v1.TimingPreview.removed:type_name -> belfry.v1.Fire
+	81,  // 110: belfry.v1.Fire.time:type_name -> google.protobuf.Timestamp
+	67,  // 111: belfry.v1.WatchSchedulesResponse.events:type_name -> belfry.v1.ScheduleEvent
+	16,  // 112: belfry.v1.ScheduleEvent.kind:type_name -> belfry.v1.ScheduleEvent.Kind
+	17,  // 113: belfry.v1.ScheduleEvent.schedule:type_name -> belfry.v1.Schedule
+	81,  // 114: belfry.v1.DeadlineStatus.due_time:type_name -> google.protobuf.Timestamp
+	81,  // 115: belfry.v1.DeadlineStatus.expected_end_time:type_name -> google.protobuf.Timestamp
+	88,  // 116: belfry.v1.DeadlineStatus.last_missed:type_name -> belfry.v1.MissedDeadline
+	81,  // 117: belfry.v1.ScheduleStatus.Freeze.end_time:type_name -> google.protobuf.Timestamp
+	12,  // 118: belfry.v1.ScheduleWords.Health.tone:type_name -> belfry.v1.ScheduleWords.Health.Tone
+	17,  // 119: belfry.v1.BatchSchedulesResponse.Result.schedule:type_name -> belfry.v1.Schedule
+	89,  // 120: belfry.v1.BatchSchedulesResponse.Result.deleted:type_name -> google.protobuf.Empty
+	90,  // 121: belfry.v1.BatchSchedulesResponse.Result.error:type_name -> google.rpc.Status
+	83,  // 122: belfry.v1.BatchSchedulesResponse.Result.consequences:type_name -> belfry.v1.Consequences
+	14,  // 123: belfry.v1.CheckScheduleResponse.Answer.result:type_name -> belfry.v1.CheckScheduleResponse.Result
+	44,  // 124: belfry.v1.ScheduleService.CreateSchedule:input_type -> belfry.v1.CreateScheduleRequest
+	45,  // 125: belfry.v1.ScheduleService.GetSchedule:input_type -> belfry.v1.GetScheduleRequest
+	46,  // 126: belfry.v1.ScheduleService.ListSchedules:input_type -> belfry.v1.ListSchedulesRequest
+	48,  // 127: belfry.v1.ScheduleService.UpdateSchedule:input_type -> belfry.v1.UpdateScheduleRequest
+	49,  // 128: belfry.v1.ScheduleService.DeleteSchedule:input_type -> belfry.v1.DeleteScheduleRequest
+	55,  // 129: belfry.v1.ScheduleService.PauseSchedule:input_type -> belfry.v1.PauseScheduleRequest
+	56,  // 130: belfry.v1.ScheduleService.ResumeSchedule:input_type -> belfry.v1.ResumeScheduleRequest
+	59,  // 131: belfry.v1.ScheduleService.TriggerSchedule:input_type -> belfry.v1.TriggerScheduleRequest
+	57,  // 132: belfry.v1.ScheduleService.CheckSchedule:input_type -> belfry.v1.CheckScheduleRequest
+	91,  // 133: belfry.v1.ScheduleService.GetCoverage:input_type -> belfry.v1.GetCoverageRequest
+	60,  // 134: belfry.v1.ScheduleService.ListOwedPeriods:input_type -> belfry.v1.ListOwedPeriodsRequest
+	92,  // 135: belfry.v1.ScheduleService.MakeUp:input_type -> belfry.v1.MakeUpRequest
+	93,  // 136: belfry.v1.ScheduleService.DismissDebt:input_type -> belfry.v1.DismissDebtRequest
+	62,  // 137: belfry.v1.ScheduleService.PreviewTiming:input_type -> belfry.v1.PreviewTimingRequest
+	65,  // 138: belfry.v1.ScheduleService.WatchSchedules:input_type -> belfry.v1.WatchSchedulesRequest
+	50,  // 139: belfry.v1.ScheduleService.BatchGetSchedules:input_type -> belfry.v1.BatchGetSchedulesRequest
+	51,  // 140: belfry.v1.ScheduleService.BatchCreateSchedules:input_type -> belfry.v1.BatchCreateSchedulesRequest
+	52,  // 141: belfry.v1.ScheduleService.BatchUpdateSchedules:input_type -> belfry.v1.BatchUpdateSchedulesRequest
+	53,  // 142: belfry.v1.ScheduleService.BatchDeleteSchedules:input_type -> belfry.v1.BatchDeleteSchedulesRequest
+	46,  // 143: belfry.v1.ScheduleService.StreamSchedules:input_type -> belfry.v1.ListSchedulesRequest
+	17,  // 144: belfry.v1.ScheduleService.CreateSchedule:output_type -> belfry.v1.Schedule
+	17,  // 145: belfry.v1.ScheduleService.GetSchedule:output_type -> belfry.v1.Schedule
+	47,  // 146: belfry.v1.ScheduleService.ListSchedules:output_type -> belfry.v1.ListSchedulesResponse
+	17,  // 147: belfry.v1.ScheduleService.UpdateSchedule:output_type -> belfry.v1.Schedule
+	89,  // 148: belfry.v1.ScheduleService.DeleteSchedule:output_type -> google.protobuf.Empty
+	17,  // 149: belfry.v1.ScheduleService.PauseSchedule:output_type -> belfry.v1.Schedule
+	17,  // 150: belfry.v1.ScheduleService.ResumeSchedule:output_type -> belfry.v1.Schedule
+	94,  // 151: belfry.v1.ScheduleService.TriggerSchedule:output_type -> belfry.v1.Run
+	58,  // 152: belfry.v1.ScheduleService.CheckSchedule:output_type -> belfry.v1.CheckScheduleResponse
+	95,  // 153: belfry.v1.ScheduleService.GetCoverage:output_type -> belfry.v1.Coverage
+	61,  // 154: belfry.v1.ScheduleService.ListOwedPeriods:output_type -> belfry.v1.ListOwedPeriodsResponse
+	94,  // 155: belfry.v1.ScheduleService.MakeUp:output_type -> belfry.v1.Run
+	96,  // 156: belfry.v1.ScheduleService.DismissDebt:output_type -> belfry.v1.DismissDebtResponse
+	63,  // 157: belfry.v1.ScheduleService.PreviewTiming:output_type -> belfry.v1.TimingPreview
+	66,  // 158: belfry.v1.ScheduleService.WatchSchedules:output_type -> belfry.v1.WatchSchedulesResponse
+	54,  // 159: belfry.v1.ScheduleService.BatchGetSchedules:output_type -> belfry.v1.BatchSchedulesResponse
+	54,  // 160: belfry.v1.ScheduleService.BatchCreateSchedules:output_type -> belfry.v1.BatchSchedulesResponse
+	54,  // 161: belfry.v1.ScheduleService.BatchUpdateSchedules:output_type -> belfry.v1.BatchSchedulesResponse
+	54,  // 162: belfry.v1.ScheduleService.BatchDeleteSchedules:output_type -> belfry.v1.BatchSchedulesResponse
+	47,  // 163: belfry.v1.ScheduleService.StreamSchedules:output_type -> belfry.v1.ListSchedulesResponse
+	144, // [144:164] is the sub-list for method output_type
+	124, // [124:144] is the sub-list for method input_type
+	124, // [124:124] is the sub-list for extension type_name
+	124, // [124:124] is the sub-list for extension extendee
+	0,   // [0:124] is the sub-list for field type_name
 }
 
 func init() { file_belfry_v1_schedules_proto_init() }
@@ -6565,7 +6717,7 @@ func file_belfry_v1_schedules_proto_init() {
 		(*Target_Handler)(nil),
 		(*Target_Container)(nil),
 	}
-	file_belfry_v1_schedules_proto_msgTypes[60].OneofWrappers = []any{
+	file_belfry_v1_schedules_proto_msgTypes[61].OneofWrappers = []any{
 		(*BatchSchedulesResponse_Result_Schedule)(nil),
 		(*BatchSchedulesResponse_Result_Deleted)(nil),
 		(*BatchSchedulesResponse_Result_Error)(nil),
@@ -6575,8 +6727,8 @@ func file_belfry_v1_schedules_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_belfry_v1_schedules_proto_rawDesc), len(file_belfry_v1_schedules_proto_rawDesc)),
-			NumEnums:      16,
-			NumMessages:   63,
+			NumEnums:      17,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

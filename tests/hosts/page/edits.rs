@@ -236,7 +236,7 @@ async fn a_run_that_did_nothing_is_run_with_its_verdict() {
     site.see_in("h1 + .badge", "Unknown").await;
     site.press("Schedules").await;
     site.see_in("td.status", "Unknown").await;
-    assert!(!site.shows("Failing").await);
+    assert!(!site.shows("Failed").await);
     site.press("default/payout").await;
 
     // The card has one remedy.

@@ -16,7 +16,7 @@ async fn lists_show_states_and_waits_and_keep_messages_as_they_are() {
     site.run_in("extract", "failed").await;
 
     site.open(1, "#/schedules").await;
-    site.see_in("[data-key$='/extract'] .status", "Failing").await;
+    site.see_in("[data-key$='/extract'] .status", "Failed").await;
     site.see_in("[data-key$='/load'] .timing", "After extract").await;
     site.see_in("[data-key$='/restore'] .timing", "By hand").await;
 

@@ -21,12 +21,20 @@ use crate::owed::EXIT_CODE;
 use crate::words::{NOTHING_FIRES, reason_in_words, time};
 use crate::{OwedKind, OwedWork, steps};
 
+/// The state of owed work that repairs are running.
+const REPAIRING: &str = "Repairing";
+
+/// The state that the card of a problem has.
+pub(super) fn state(problem: &Problem, affected: &Affected<'_>) -> String {
+    if affected.is_being_repaired(problem) { REPAIRING.to_owned() } else { wording(problem, affected).state }
+}
+
 /// Builds the card of a problem. `steps` are the steps of its concern.
 pub(super) fn of(problem: &Problem, affected: &Affected<'_>, steps: &[pb::Step], facts: &Facts) -> Card {
     let mut card = wording(problem, affected);
     card.primary_step = primary_step(steps);
     if affected.is_being_repaired(problem) {
-        "Repairing".clone_into(&mut card.state);
+        REPAIRING.clone_into(&mut card.state);
         card.text += " A repair is under way.";
     }
 
@@ -176,7 +184,7 @@ fn wording(problem: &Problem, affected: &Affected<'_>) -> Card {
         | Problem::NoExecutorOfNamespace { .. }
         | Problem::AwayFromRoster { .. } => whole("No executor"),
         Problem::Limit { limit: Limit::PoolPaused { actor, reason }, .. } => {
-            quoting(plain("Paused", "Its runs wait until it is resumed"), actor, reason)
+            quoting(plain("Pool paused", "Its runs wait until it is resumed"), actor, reason)
         }
         Problem::Limit { .. } | Problem::ExecutorsBusy { .. } => whole("No free slot"),
         Problem::OverdueInPool { .. } => whole("Overdue"),
@@ -197,7 +205,7 @@ fn wording(problem: &Problem, affected: &Affected<'_>) -> Card {
             let card = if *cause == Cause::Failing {
                 plain("Failed", "They fail with the same error")
             } else {
-                plain("Not done", "They owe work for the same reason")
+                plain("Owed", "They owe work for the same reason")
             };
             with_error(card, suspect.and_then(|it| it.owed.as_ref()))
         }
@@ -289,9 +297,10 @@ fn of_owed(owed: &OwedWork, failures_in_a_row: u32) -> Card {
     let state = match (owed.cause, ending) {
         _ if owed.canceller().is_some() => "Cancelled".to_owned(),
         (Cause::Failing, _) if failures_in_a_row > 1 => format!("Failed {failures_in_a_row} times"),
-        (_, Some(pb::run::State::TimedOut)) => "Timed out".to_owned(),
-        (Cause::Failing, _) | (_, Some(pb::run::State::Failed)) => "Failed".to_owned(),
-        (_, _) => "Not done".to_owned(),
+        (Cause::Failing, Some(pb::run::State::TimedOut)) => "Timed out".to_owned(),
+        (Cause::Failing, _) => "Failed".to_owned(),
+        (_, _) if owed.count == 0 => "Not done".to_owned(),
+        (_, _) => format!("{}{} owed", owed.count, if owed.may_be_more { "+" } else { "" }),
     };
     let at = time(owed.at);
     let text = match owed.count {

@@ -143,7 +143,7 @@ impl ClusterProblem {
     pub(super) fn state(&self) -> &'static str {
         match self {
             Self::WentBack { .. } | Self::WentBackUnrecorded => "Went back in time",
-            Self::Paused => "Paused",
+            Self::Paused => "Cluster paused",
             Self::BackupsStopped { .. } | Self::NoBackupYet => "No backup",
             Self::LevelHeld(_) => "Upgrade unfinished",
             Self::Certificate { has_ended: true, .. } => "Certificate expired",

@@ -4,7 +4,8 @@
 //! 2. `judge.rs` finds the *symptoms* of each suspect, and groups equal ones into one *problem*: a cause with its subject.
 //! 3. `words.rs` gives each problem its sentence and steps, and `card.rs` its *card* for the dashboard.
 //!
-//! One such pass is a *judgement*. [`attention`] returns it for the API, [`findings()`] for channels, and [`counts()`] for metrics.
+//! One such pass is a *judgement*. [`attention`] returns it for the API, [`findings()`] for channels, [`counts()`] for metrics, and
+//! [`add_health`] for lists.
 //! Most other files here read the facts for one kind of cause.
 //!
 //! - CLEAR-1: all is clear only if the leader has judged the whole view, no concern is urgent, and the last day's report is clean.
@@ -20,6 +21,7 @@ pub mod event;
 mod executors;
 mod facts;
 mod findings;
+mod health;
 mod held_up;
 mod irregular_periods;
 mod judge;
@@ -55,6 +57,7 @@ pub use self::facts::{
 };
 pub use self::findings::{Finding, Findings, findings};
 pub(crate) use self::findings::{cause_of, family};
+pub use self::health::add_health;
 pub use self::held_up::ChainSearch;
 pub(crate) use self::judge::main_concern;
 pub use self::judge::{GRACE, concerns};
@@ -98,7 +101,7 @@ pub fn attention(facts: &Facts) -> pb::Attention {
         0 if repairing > 0 => "A repair is under way".to_owned(),
         0 if unjudged.is_empty() => "Nothing needs attention now".to_owned(),
         0 => "This answer is incomplete".to_owned(),
-        urgent => format!("{} you", counted(urgent as u64, "thing needs", "things need")),
+        urgent => format!("{} you", counted(urgent as u64, "problem needs", "problems need")),
     };
     let summary = if all_clear {
         all_clear::summary(facts)

@@ -8,7 +8,7 @@ use belfry_proto::v1 as pb;
 use super::facts::{
     BlockedRun, Facts, Limit, NamedRun, Need, Node, SchedulePause, SlowRun, Suspect, UnknownRun, WaitingRun,
 };
-use super::{FailingChannel, LastToken, attention, concerns as judge, findings};
+use super::{FailingChannel, LastToken, add_health, attention, concerns as judge, findings};
 use crate::owed::EndedRun;
 use crate::{OwedKind, OwedWork};
 
@@ -521,7 +521,7 @@ fn clear_1_the_all_clear_is_earned() {
     assert_eq!(verdict(facts(vec![Suspect { is_late: true, ..suspect("a") }])), late);
     assert_eq!(
         verdict(facts(vec![expired("a")])),
-        (false, "1 thing needs you. 1 period of 1 schedule is not done.".into(), 0)
+        (false, "1 problem needs you. 1 period of 1 schedule is not done.".into(), 0)
     );
 
     // A later run has succeeded.
@@ -708,6 +708,27 @@ fn card_1_a_message_stands_apart_from_the_sentence() {
     assert_eq!([card.title, card.schedule, card.quote], ["2 schedules", "", "disk full"]);
     let card = only_card(vec![waiting("a", "gpu", 9)]);
     assert_eq!([card.title, card.state], ["Pool gpu", "No executor"]);
+}
+
+#[test]
+fn health_1_a_schedule_has_the_states_of_its_cards() {
+    let facts = facts(vec![failing("post@lyon", "disk full"), waiting("copy", "erp", 9), suspect("calm")]);
+    let health = |name: &str, change: fn(&mut pb::Schedule)| {
+        let name = format!("namespaces/ops/schedules/{name}");
+        let mut schedule = pb::Schedule { name, status: Some(Default::default()), ..Default::default() };
+        change(&mut schedule);
+        add_health(&facts, [&mut schedule]);
+        let all = schedule.status.unwrap().words.unwrap().health;
+        all.iter().map(|it| format!("{} {}", it.text, it.tone().as_str_name())).collect::<Vec<_>>().join(", ")
+    };
+    assert_eq!(health("post@lyon", |_| {}), "Failed 3 times BAD");
+    assert_eq!(health("post@oslo", |_| {}), "OK GOOD");
+    let pause = |it: &mut pb::Schedule| it.set_state(pb::schedule::State::Paused);
+    assert_eq!(health("post", pause), "Failed 3 times BAD, Paused HELD");
+    assert_eq!(health("copy", |it| it.status.as_mut().unwrap().due_count = 1), "No executor BAD");
+    assert_eq!(health("calm", |it| it.status.as_mut().unwrap().due_count = 1), "Waiting WAITING");
+    assert_eq!(health("calm", |it| it.status.as_mut().unwrap().unknown_count = 1), "Unknown UNKNOWN");
+    assert_eq!(health("calm", |it| it.status.as_mut().unwrap().by_hand = true), "By hand IDLE");
 }
 
 #[test]

@@ -16,7 +16,8 @@ use crate::defaults;
 /// The mark of a default.
 const MARK: &str = " (default)";
 
-/// The words of `ScheduleStatus.words`. The [`phrase`] is left out, because it has to compile the rules.
+/// The words of `ScheduleStatus.words`. The [`phrase`] is left out, because it has to compile the rules, and the
+/// health, because it needs a judgement.
 pub fn of(schedule: &pb::Schedule) -> pb::ScheduleWords {
     let setting = |(label, text): (&str, _)| pb::schedule_words::Setting { label: label.to_owned(), text };
     pb::ScheduleWords {
@@ -25,6 +26,7 @@ pub fn of(schedule: &pb::Schedule) -> pb::ScheduleWords {
         target: target::short(schedule.target.as_ref()),
         circumstances: target::circumstances(schedule.target.as_ref()),
         settings: settings(schedule).into_iter().map(setting).collect(),
+        health: Vec::new(),
     }
 }
 

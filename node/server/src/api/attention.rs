@@ -96,6 +96,19 @@ impl Api {
         })
     }
 
+    /// Fills in the health of schedules that the caller may view.
+    pub(super) fn add_health(&self, schedules: Vec<&mut pb::Schedule>, freshness: Freshness) {
+        let (mut ids, mut namespaces) = (BTreeSet::new(), BTreeSet::new());
+        for key in schedules.iter().filter_map(|it| names::parse_schedule(&it.name, usize::MAX).ok()) {
+            ids.extend(self.0.replica.read(|state| with_items(state, &key)).unwrap_or_default());
+            namespaces.insert(key.namespace.to_string());
+        }
+        let is_about = |schedule: &Schedule| ids.contains(&schedule.id);
+        let question =
+            Question { namespaces: Some(namespaces), is_about: &is_about, now: self.0.clock.now() };
+        now::add_health(&self.facts(&question, ids.clone(), freshness).of_one_schedule(), schedules);
+    }
+
     /// The facts about one schedule, which may be deleted.
     pub(super) fn facts_of(&self, caller: &Caller, key: &ScheduleKey, freshness: Freshness) -> Facts {
         let scope = self.0.replica.read(|state| Scope::Schedule(key.clone()).by_present_name(state));

@@ -93,6 +93,13 @@ impl Api {
             }
             results.push(result);
         }
+        if request.with_words {
+            let schedules = results.iter_mut().filter_map(|it| match &mut it.result {
+                Some(Item::Schedule(schedule)) => Some(schedule),
+                _refused => None,
+            });
+            self.add_health(schedules.collect(), freshness);
+        }
         Ok(pb::BatchSchedulesResponse { results })
     }
 

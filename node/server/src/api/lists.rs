@@ -100,6 +100,9 @@ impl Api {
                 schedules.push(schedule);
             }
         }
+        if request.with_words {
+            self.add_health(schedules.iter_mut().collect(), freshness);
+        }
         Ok(pb::ListSchedulesResponse {
             schedules,
             next_page_token: next.map_or_else(String::new, |key| pages::token(&list, &Place::Schedule(key))),

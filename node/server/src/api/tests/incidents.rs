@@ -208,7 +208,7 @@ async fn incident_6_an_advised_cancel_pages_nobody_and_its_work_stays_owed() {
     // Checks CARD-2: the deadline stays a concern, and is a sentence on the card of its cause.
     let attention = night.concerns().await;
     let causes: Vec<_> = attention.concerns.iter().map(pb::Concern::cause).collect();
-    assert_eq!((&*attention.headline, causes), ("1 thing needs you", vec![Cause::Failing, Cause::NotDone]));
+    assert_eq!((&*attention.headline, causes), ("1 problem needs you", vec![Cause::Failing, Cause::NotDone]));
     let [cause, deadline] = [0, 1].map(|place| attention.concerns[place].card.clone().unwrap());
     assert_eq!((&*cause.state, cause.redundant, deadline.redundant), ("Cancelled", false, true));
     assert!(

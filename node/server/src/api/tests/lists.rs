@@ -91,7 +91,9 @@ async fn words_come_only_on_request() {
     assert_eq!(made.status.as_ref().unwrap().words, None);
     for with_words in [false, true] {
         let timing_phrase = belfry_schedule::words::phrase::of(&made);
-        let words = pb::ScheduleWords { timing_phrase, ..belfry_schedule::words::of(&made) };
+        let tone = pb::schedule_words::health::Tone::Good.into();
+        let health = vec![pb::schedule_words::Health { text: "OK".into(), tone }];
+        let words = pb::ScheduleWords { timing_phrase, health, ..belfry_schedule::words::of(&made) };
         let expected = with_words.then(|| Box::new(words));
         let request = pb::ListSchedulesRequest { with_words, ..of("namespaces/shop", "") };
         let listed = list(&alone, request).await.unwrap().schedules.remove(0);
