@@ -34,7 +34,7 @@ async fn one_command_repairs_a_chain_with_items_although_it_is_given_twice_and_t
     std::fs::write(cluster.folder().join("up"), "").unwrap();
 
     let plan = cli(&cluster, "repair -N - --dry-run").await.ok().unwrap();
-    for text in ["released after post@lyon", "1 run; not needed if post succeeds", "shop/mail"] {
+    for text in ["runs after post@lyon", "1 run; not needed if post succeeds", "shop/mail"] {
         assert!(plan.contains(text) && !plan.contains("berlin"), "{text}: {plan}");
     }
     for (line, code, text) in [

@@ -266,7 +266,7 @@ fn work(state: &State, schedule: &Schedule, entry: &Entry) -> Vec<String> {
     {
         parts.push(format!("not needed if {} succeeds", link.schedule));
     } else if let Some(upstream) = upstream {
-        parts.push(format!("released after {}", upstream.key.name));
+        parts.push(format!("runs after {}", upstream.key.name));
     }
     parts
 }
@@ -281,7 +281,7 @@ fn owed_runs(state: &State, schedule: &Schedule, entry: &Entry) -> String {
     }
     let oldest = entry.instants.and_then(|(first, _)| state.left_owed_by(schedule.id, first));
     if oldest.is_some_and(|run| run.generation != schedule.generation) {
-        text += ", with the edited definition";
+        text += ", with the current settings";
     }
     text
 }
