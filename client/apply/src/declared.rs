@@ -7,7 +7,7 @@ use belfry_timing::HashSeed;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::document::Document;
+use crate::document::{Document, DocumentKind};
 
 /// A field that differs. Absent values are null.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -78,8 +78,34 @@ pub fn exported(document: &Document) -> Map<String, Value> {
     written
 }
 
+/// The document that a person would write for an object: a short name, short values and no defaults.
+pub fn by_hand(document: &Document) -> Map<String, Value> {
+    let brief = match document {
+        Document::Schedule(schedule) => {
+            let mut schedule = schedule.clone();
+            belfry_schedule::defaults::leave_out(&mut schedule);
+            belfry_document::written(&*schedule)
+        }
+        other => other.written(),
+    };
+    let mut written = Map::new();
+    if document.kind() != DocumentKind::Schedule {
+        written.insert("kind".to_owned(), document.kind().name().into());
+    }
+    written.insert("name".to_owned(), last(document.name()).into());
+    if document.kind().has_namespace() {
+        written.insert("namespace".to_owned(), namespace_of(document.name()).into());
+    }
+    written.extend(fields(brief.brief()).into_iter().filter(|(field, _)| field != "name"));
+    written
+}
+
 fn declared(document: &Document) -> Map<String, Value> {
-    let fields = serde_json::to_value(document.written().declared()).and_then(serde_json::from_value);
+    fields(document.written().declared())
+}
+
+fn fields(written: belfry_document::Written) -> Map<String, Value> {
+    let fields = serde_json::to_value(written).and_then(serde_json::from_value);
     fields.expect("the document of a message is a mapping")
 }
 

@@ -56,7 +56,7 @@ impl DocumentKind {
         }
     }
 
-    fn has_namespace(self) -> bool {
+    pub(crate) fn has_namespace(self) -> bool {
         matches!(self, Self::Calendar | Self::Channel | Self::Schedule)
     }
 

@@ -18,7 +18,7 @@ mod secrets;
 
 pub use self::batch::{After, Made, batches, in_calls, made_together, write};
 pub use self::declare::{Mode, TRIES_MAX, calendars_of, creation, made, update, uses};
-pub use self::declared::{Change, changes, changes_between, differences, exported};
+pub use self::declared::{Change, by_hand, changes, changes_between, differences, exported};
 pub use self::document::{Document, DocumentKind, Unread, documents};
 pub use self::overlay::overlay;
 pub use self::secrets::{Secrets, Source};

@@ -19,7 +19,7 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, Value as Dyna
 use serde::{Deserialize as _, Deserializer};
 use serde_yaml_ng::{Mapping, Value};
 
-use crate::shape::{Documented, Field, Form, Shape};
+use crate::shape::{Documented, Field, Form, Shape, short_choice};
 
 /// Longest unknown name that is compared with the known ones, and number of mistakes after which none is.
 const COMPARED_BYTES_MAX: usize = 64;
@@ -316,10 +316,7 @@ impl Reader {
 
     /// Reads the value of an enum, as the contract writes it or shorter: `hold-one`.
     fn choice(&mut self, value: &Value, values: &[(i32, String)]) -> Option<i32> {
-        let unset = values.iter().find(|(number, _)| *number == 0).map_or("", |(_, name)| name);
-        let prefix = unset.trim_end_matches("UNSPECIFIED");
-        let named =
-            values.iter().map(|(number, name)| (*number, name, name.strip_prefix(prefix).unwrap_or(name)));
+        let named = values.iter().map(|(number, name)| (*number, name, short_choice(name, values)));
         let written = if let Value::String(text) = value { text.as_str() } else { "" };
         let wanted = written.to_uppercase().replace('-', "_");
         if let Some((number, ..)) =

@@ -278,3 +278,9 @@ impl Form {
         }
     }
 }
+
+/// The name of a value of an enum, without the prefix that all its values have.
+pub(crate) fn short_choice<'a>(name: &'a str, values: &[(i32, String)]) -> &'a str {
+    let unset = values.iter().find(|(number, _)| *number == 0).map_or("", |(_, name)| name);
+    name.strip_prefix(unset.trim_end_matches("UNSPECIFIED")).unwrap_or(name)
+}

@@ -15,7 +15,7 @@ use serde::{Serialize, Serializer};
 use serde_json::Value;
 use smallvec::SmallVec;
 
-use crate::shape::{Documented, Field, Form, Shape};
+use crate::shape::{Documented, Field, Form, Shape, short_choice};
 
 /// A message as a document.
 #[derive(Clone, Debug)]
@@ -32,6 +32,8 @@ enum Style {
     Whole,
     /// As `Whole`, without the fields that only nodes set.
     Declared,
+    /// As `Declared`, without the fields that have no value, and with the short names of choices: `hold-one`.
+    Brief,
     /// The fields that have a value in the order of their numbers, with durations as `5400s`.
     Rest(WriteError),
 }
@@ -79,6 +81,12 @@ impl Written {
     /// Leaves out the fields that only nodes set.
     pub fn declared(mut self) -> Self {
         self.style = Style::Declared;
+        self
+    }
+
+    /// Leaves out the fields that only nodes set and those without a value, and writes choices as people do.
+    pub fn brief(mut self) -> Self {
+        self.style = Style::Brief;
         self
     }
 }
@@ -180,7 +188,12 @@ impl<'a> Encoded<'a> {
             return set.try_for_each(|place| self.write_field(&fields[*place], values[*place], map));
         }
         for (field, raw) in fields.iter().zip(&values) {
-            if matches!(self.style, Style::Declared) && field.is_set_by_nodes {
+            let is_left_out = match self.style {
+                Style::Declared => field.is_set_by_nodes,
+                Style::Brief => field.is_set_by_nodes || matches!(raw, Raw::Unset),
+                Style::Whole | Style::Rest(_) => false,
+            };
+            if is_left_out {
                 continue;
             }
             match self.computed.iter().find(|(name, _)| *name == field.name) {
@@ -242,6 +255,9 @@ impl Serialize for Single<'_> {
             Form::Choice(values) => {
                 let number = number.cast_signed();
                 match values.iter().find(|(value, _)| i64::from(*value) == number) {
+                    Some((_, name)) if matches!(self.message.style, Style::Brief) => {
+                        serializer.serialize_str(&short_choice(name, values).to_lowercase().replace('_', "-"))
+                    }
                     Some((_, name)) => serializer.serialize_str(name),
                     // A newer node sent it.
                     None => serializer.collect_str(&number),
@@ -260,7 +276,7 @@ impl Serialize for Single<'_> {
                 let duration = prost_types::Duration::decode(bytes).map_err(S::Error::custom)?;
                 match self.message.style {
                     Style::Rest(_) => serializer.collect_str(&duration),
-                    Style::Whole | Style::Declared => {
+                    Style::Whole | Style::Declared | Style::Brief => {
                         serializer.serialize_str(&format_duration(belfry_schedule::span(duration)))
                     }
                 }
@@ -271,7 +287,9 @@ impl Serialize for Single<'_> {
             }
             Form::Error => match self.message.style {
                 Style::Rest(error) => error(bytes).serialize(serializer),
-                Style::Whole | Style::Declared => Err(S::Error::custom("an error in a document")),
+                Style::Whole | Style::Declared | Style::Brief => {
+                    Err(S::Error::custom("an error in a document"))
+                }
             },
             Form::Message(shape) => self.message.within(shape, self.raw).serialize(serializer),
             Form::Map(_) => Err(S::Error::custom("a map in a map")),

@@ -125,6 +125,56 @@ pub fn write_out(schedule: &mut pb::Schedule) {
     }
 }
 
+/// Leaves out the values that a node would fill in. A node reads the result as the same schedule.
+pub fn leave_out(schedule: &mut pb::Schedule) {
+    let owes = schedule.liveness.unwrap_or_default().owes();
+    if let Some(policies) = &mut schedule.policies {
+        leave_out_policies(policies, owes);
+    }
+    if let Some(timing) = &mut schedule.timing {
+        unset(&mut timing.time_zone, "UTC".to_owned());
+    }
+    schedule.after.iter_mut().for_each(|link| unset(&mut link.when, pb::after::When::Succeeded.into()));
+    unset(&mut schedule.timing, Some(pb::Timing::default()));
+    unset(&mut schedule.policies, Some(pb::Policies::default()));
+    unset(&mut schedule.history, Some(pb::History::default()));
+    unset(&mut schedule.liveness, Some(pb::Liveness::default()));
+    unset(&mut schedule.pool, POOL.to_owned());
+    unset(&mut schedule.priority, PRIORITY);
+    unset(&mut schedule.completion_action, pb::CompletionAction::Keep.into());
+}
+
+fn leave_out_policies(policies: &mut pb::Policies, owes: pb::Owes) {
+    let (overlap, misfire) = (policies.overlap_policy(), policies.misfire_policy());
+    let usual = waiting(owes, policies.window_policy());
+    let window = match misfire {
+        pb::MisfirePolicy::FireAll if misfire == usual.1 => EACH_MISFIRE_WINDOW,
+        _ => misfire_window(misfire).map(crate::duration),
+    };
+    unset(&mut policies.overlap_policy, usual.0.into());
+    unset(&mut policies.overlap_limit, overlap_limit(overlap).map_or(0, |count| count.default));
+    unset(&mut policies.misfire_policy, usual.1.into());
+    unset(&mut policies.misfire_window, window);
+    unset(&mut policies.misfire_limit, misfire_limit(misfire).map_or(0, |count| count.default));
+    unset(&mut policies.unknown_outcome_policy, POLICIES.unknown_outcome_policy);
+    unset(&mut policies.window_policy, POLICIES.window_policy);
+    unset(&mut policies.attempt_timeout, POLICIES.attempt_timeout);
+    unset(&mut policies.lease_duration, POLICIES.lease_duration);
+    unset(&mut policies.cancel_grace, POLICIES.cancel_grace);
+    if let Some(retry) = &mut policies.retry {
+        unset(&mut retry.max_attempts, RETRY.max_attempts);
+        unset(&mut retry.initial_backoff, RETRY.initial_backoff);
+        unset(&mut retry.max_backoff, RETRY.max_backoff);
+    }
+    unset(&mut policies.retry, Some(pb::Retry::default()));
+}
+
+fn unset<T: Default + PartialEq>(field: &mut T, default: T) {
+    if *field == default {
+        *field = T::default();
+    }
+}
+
 /// Writes out the defaults of a timing, as [`write_out`] does.
 pub fn write_out_timing(timing: &mut pb::Timing) {
     use pb::rule::Rule;

@@ -6,12 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belfry_apply::{Document, DocumentKind, exported, uses};
+use belfry_apply::{Document, DocumentKind, by_hand, exported, uses};
 use belfry_diagnosis::names::short;
 use belfry_sdk::pb;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use serde_json::{Map, Value};
 
 use crate::commands::common::{Selector, pages_of, schedules};
 use crate::commands::{Context, account, calendar, channel, converse, namespace, pool};
@@ -171,7 +170,7 @@ impl Exporting<'_> {
         for document in documents {
             self.used.extend(document.schedule().into_iter().flat_map(uses));
             if self.wants(document.kind()) {
-                text += &written(&exported(&document), self.context.printer.format())?;
+                text += &written(&document, self.context.printer.format())?;
                 self.count += 1;
             }
         }
@@ -197,14 +196,13 @@ impl Exporting<'_> {
     }
 }
 
-/// Formats a document. Tables are written as YAML, because documents have no other form for people.
-fn written(document: &Map<String, Value>, format: Format) -> Result<String, Failure> {
+/// Formats a document. By default it is YAML as a person would write it. The other formats have every field.
+fn written(document: &Document, format: Format) -> Result<String, Failure> {
     match format {
-        Format::Json => json(document),
-        Format::Name => {
-            Ok(document.get("name").and_then(Value::as_str).unwrap_or_default().to_owned() + "\n")
-        }
-        Format::Table | Format::Wide | Format::Yaml => Ok("---\n".to_owned() + &yaml(document)?),
+        Format::Json => json(&exported(document)),
+        Format::Name => Ok(format!("{}\n", document.name())),
+        Format::Table => Ok("---\n".to_owned() + &yaml(&by_hand(document))?),
+        Format::Wide | Format::Yaml => Ok("---\n".to_owned() + &yaml(&exported(document))?),
     }
 }
 
