@@ -17,6 +17,7 @@ mod names;
 mod outlet;
 mod output;
 mod text;
+mod times;
 
 use std::io::IsTerminal as _;
 use std::process::ExitCode;

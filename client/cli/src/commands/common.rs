@@ -1,12 +1,10 @@
 //! The flags, pages and questions that commands share.
 
 use std::io::{self, IsTerminal as _, Write as _};
-use std::time::Duration;
 
+/// The API's own grammar, so that both accept the same selectors.
 pub(crate) use belfry_schedule::selector::Selector;
 use belfry_sdk::{Client, SchedulePages, pb};
-/// The API's own grammar, so that both accept the same selectors.
-use belfry_timing::{TimeZone, parse_time};
 use clap::Args;
 
 use crate::exit::{Exit, Failure};
@@ -81,46 +79,6 @@ fn account() -> String {
     let id = nix::unistd::Uid::effective();
     let user = nix::unistd::User::from_uid(id).ok().flatten();
     user.map_or_else(|| format!("uid {id}"), |user| user.name)
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct RangeArgs {
-    /// Only the last hours or days: `12h`.
-    #[arg(long, value_name = "DURATION", value_parser = belfry_timing::parse_duration, conflicts_with = "from")]
-    since: Option<Duration>,
-    /// Instants from this one on: `2026-11-23T02:00:00Z`, or in --tz: `2026-11-23T03:00`. Default: from the first.
-    #[arg(long, value_name = "TIME")]
-    from: Option<String>,
-    /// Instants before this one. Default: up to now.
-    #[arg(long, value_name = "TIME")]
-    to: Option<String>,
-    /// Zone of times without an offset.
-    #[arg(long, value_name = "ZONE", default_value = "UTC")]
-    tz: String,
-}
-
-impl RangeArgs {
-    pub(crate) fn read(&self) -> Result<[Option<prost_types::Timestamp>; 2], Failure> {
-        let (from, to) = range(self.since, (self.from.as_deref(), self.to.as_deref()), &self.tz)?;
-        Ok([from, to].map(|at| at.map(text::timestamp)))
-    }
-}
-
-/// Reads the range that `--since` or `--from`, and `--to` give. Times without an offset are by the clocks of a
-/// zone.
-pub(crate) fn range(
-    since: Option<Duration>,
-    (from, to): (Option<&str>, Option<&str>),
-    zone: &str,
-) -> Result<(Option<i64>, Option<i64>), Failure> {
-    let zone = TimeZone::parse(zone).map_err(|error| Failure::usage(error.to_string()))?;
-    let read = |text: &str| parse_time(text, &zone).map_err(|error| Failure::usage(error.to_string()));
-    let to = to.map(read).transpose()?;
-    let ago = |since: Duration| {
-        let since = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
-        to.unwrap_or_else(text::now_millis).saturating_sub(since)
-    };
-    Ok((from.map(read).transpose()?.or_else(|| since.map(ago)), to))
 }
 
 /// Schedules per message by default.

@@ -26,6 +26,7 @@ pub(crate) mod namespace;
 pub(crate) mod node;
 pub(crate) mod owner;
 pub(crate) mod pool;
+mod range;
 pub(crate) mod repair;
 pub(crate) mod repairs;
 pub(crate) mod report;

@@ -10,7 +10,8 @@ use belfry_sdk::{Client, Resolution, pb};
 use clap::Args;
 use pb::repair_request::{Mode, Verdict};
 
-use super::common::{self, ActorArgs, CheckArgs, RangeArgs, Selector};
+use super::common::{self, ActorArgs, CheckArgs, Selector};
+use super::range::RangeArgs;
 use super::{Context, consequences, converse};
 use crate::exit::{Exit, Failure};
 use crate::output::view::Instant;
@@ -66,8 +67,8 @@ pub(crate) struct RepairArgs {
 }
 
 pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
-    let requests = requests(context, args)?;
     converse(async {
+        let requests = requests(context, args).await?;
         let client = context.client()?;
         let asks = !args.yes && !args.check.dry_run && args.reason.is_some();
         let mut pages = Vec::new();
@@ -133,9 +134,9 @@ fn name_repairs(page: &pb::RepairResponse) {
 }
 
 /// One request for each namespace of the names.
-fn requests(context: &Context, args: &RepairArgs) -> Result<Vec<pb::RepairRequest>, Failure> {
+async fn requests(context: &Context, args: &RepairArgs) -> Result<Vec<pb::RepairRequest>, Failure> {
     args.selector.iter().try_for_each(common::check_narrow)?;
-    let [from_time, to_time] = args.range.read()?;
+    let [from_time, to_time] = args.range.read(context, &args.names).await?;
     if args.restored && args.done && from_time.and(to_time).is_none() {
         return Err(Failure::usage(
             "--restored --done needs --from and --to: the time in which all work was done",

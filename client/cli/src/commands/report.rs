@@ -10,12 +10,15 @@ use clap::Args;
 use pb::report_runs_response::Verdict;
 use serde::Serialize;
 
-use super::{Context, attention, common, converse};
+use super::range::RangeArgs;
+use super::{Context, attention, converse};
 use crate::exit::{Exit, Failure};
 use crate::output::view::{ConcernView, DiscrepancyView, Instant, OutcomesView, ScheduleReportView};
 use crate::output::{Cell, Printer, Table, Tone, warning};
 use crate::text;
 
+/// The length of a range whose start is not given.
+const USUAL_RANGE_MS: i64 = 24 * 3_600_000;
 /// Schedules per call.
 const PAGE_SIZE: i32 = 500;
 /// Schedules above which a terminal gets only the sum of the clean ones.
@@ -32,18 +35,8 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
 pub(crate) struct ReportArgs {
     /// Schedule to report on. Default: all schedules, or those of the namespace that -N names.
     schedule: Option<String>,
-    /// Length of the range, back from its end.
-    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = belfry_timing::parse_duration, conflicts_with = "from")]
-    since: Duration,
-    /// Instants from this one on: `2026-11-23T02:00:00Z`, or in the --tz zone: `2026-11-23T03:00`.
-    #[arg(long, value_name = "TIME")]
-    from: Option<String>,
-    /// Instants before this one. Default: up to now.
-    #[arg(long, value_name = "TIME")]
-    to: Option<String>,
-    /// Zone of times without an offset.
-    #[arg(long, value_name = "ZONE", default_value = "UTC")]
-    tz: String,
+    #[command(flatten)]
+    range: RangeArgs,
     /// Report only on schedules with these labels: `team=billing,tier!=test,owned,!legacy`.
     #[arg(short = 'l', long, value_name = "SELECTOR", default_value = "", hide_default_value = true)]
     selector: String,
@@ -187,7 +180,7 @@ pub(crate) fn run(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
 }
 
 async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
-    let request = request(context, args)?;
+    let request = request(context, args).await?;
     let client = context.client()?;
     let may_shorten = context.printer.is_for_glance();
     let give_up_at = tokio::time::Instant::now() + COMPLETE_WITHIN;
@@ -235,8 +228,9 @@ fn nothing_found(namespace: Option<&str>, selector: &str) -> Option<String> {
     Some(format!("there is no schedule {scope} to report on: check {slip}"))
 }
 
-fn request(context: &Context, args: &ReportArgs) -> Result<pb::ReportRunsRequest, Failure> {
-    let (from, to) = common::range(Some(args.since), (args.from.as_deref(), args.to.as_deref()), &args.tz)?;
+async fn request(context: &Context, args: &ReportArgs) -> Result<pb::ReportRunsRequest, Failure> {
+    let [from_time, to_time] = args.range.read(context, args.schedule.as_slice()).await?;
+    let end = to_time.as_ref().map_or_else(text::now_millis, text::millis);
     Ok(pb::ReportRunsRequest {
         parent: match &args.schedule {
             Some(schedule) => context.schedule(schedule)?,
@@ -245,8 +239,8 @@ fn request(context: &Context, args: &ReportArgs) -> Result<pb::ReportRunsRequest
             None => context.schedule("-")?,
         },
         selector: args.selector.clone(),
-        from_time: from.map(text::timestamp),
-        to_time: to.map(text::timestamp),
+        from_time: from_time.or(Some(text::timestamp(end - USUAL_RANGE_MS))),
+        to_time,
         page_size: PAGE_SIZE,
         // The summary counts clean schedules too.
         only_discrepancies: false,
@@ -622,10 +616,7 @@ mod tests {
     fn args(by: Grouping) -> ReportArgs {
         ReportArgs {
             schedule: None,
-            since: Duration::from_secs(86_400),
-            from: None,
-            to: None,
-            tz: "UTC".into(),
+            range: RangeArgs::default(),
             selector: String::new(),
             only_discrepancies: true,
             strict: false,

@@ -4,13 +4,13 @@ mod logs;
 mod outcome;
 mod repeat;
 mod selection;
-
-use std::time::Duration;
+pub(super) mod subject;
 
 use belfry_sdk::{Client, pb};
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
 use super::common::{ActorArgs, CheckArgs, Failures, RequestArgs};
+use super::range::RangeArgs;
 use super::{Context, common, converse, watch};
 use crate::commands::consequences::{Flags, YesArgs, said};
 use crate::exit::Failure;
@@ -26,7 +26,7 @@ const PAGE_MAX: u32 = 1000;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RunCommand {
-    /// List runs, newest first.
+    /// List runs, newest first. --since also lists older instants whose runs have ended in that time.
     List(ListArgs),
     /// Show one run with the tail of its output.
     Get(GetArgs),
@@ -52,23 +52,13 @@ pub(crate) struct ListArgs {
     /// List only runs of schedules with these labels: `team=billing,tier!=test,owned,!legacy`.
     #[arg(short = 'l', long, value_name = "SELECTOR", default_value = "", hide_default_value = true)]
     selector: String,
-    /// List only runs that were due or ended in the last hours or days: `12h`.
-    #[arg(long, value_name = "DURATION", value_parser = belfry_timing::parse_duration, conflicts_with = "from")]
-    since: Option<Duration>,
-    /// Instants from this one on: `2026-11-23T02:00:00Z`, or in the --tz zone: `2026-11-23T03:00`.
-    #[arg(long, value_name = "TIME")]
-    from: Option<String>,
-    /// Instants before this one.
-    #[arg(long, alias = "until", value_name = "TIME", conflicts_with = "watch")]
-    to: Option<String>,
-    /// Zone of times without an offset.
-    #[arg(long, value_name = "ZONE", default_value = "UTC")]
-    tz: String,
+    #[command(flatten)]
+    range: RangeArgs,
     /// List at most this many runs; 0 for all.
     #[arg(long, value_name = "N", default_value_t = 50)]
     limit: u32,
     /// Follow runs as they change, until interrupted.
-    #[arg(short = 'w', long)]
+    #[arg(short = 'w', long, conflicts_with = "to")]
     watch: bool,
 }
 
@@ -185,14 +175,14 @@ async fn list(context: &Context, args: &ListArgs) -> Result<(), Failure> {
     let parent = context.schedule(args.schedule.as_deref().unwrap_or("-"))?;
     let states = read_states(&args.states);
     let selector = args.selector.clone();
-    let (from, to) = common::range(args.since, (args.from.as_deref(), args.to.as_deref()), &args.tz)?;
+    let [from_time, to_time] = args.range.read(context, args.schedule.as_slice()).await?;
     let request = pb::ListRunsRequest {
         parent: parent.clone(),
         states: states.clone(),
         selector: selector.clone(),
-        from_time: from.map(text::timestamp),
-        to_time: to.map(text::timestamp),
-        include_ended: args.since.is_some(),
+        from_time,
+        to_time,
+        include_ended: args.range.since.is_some(),
         ..Default::default()
     };
     let client = context.client()?;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use belfry_sdk::{Client, pb};
+use belfry_sdk::pb;
 use clap::Args;
 use pb::fact::{Kind, Wait};
 use pb::run_explanation::Finding;
 use serde::Serialize;
 
+use super::run::subject;
 use super::{Context, converse};
 use crate::exit::Failure;
 use crate::names;
@@ -20,8 +21,8 @@ const BOTH_TIMES_ROOM: usize = 112;
 
 #[derive(Debug, Args)]
 pub(crate) struct WhyArgs {
-    /// SCHEDULE@TIME, a run as SCHEDULE/RUN or its resource name, or SCHEDULE[@ITEM] for its newest run. TIME is
-    /// `2026-11-23T02:00:00Z`; or, in the schedule's zone, `2026-11-23T03:00`, or `03:00` for the last one.
+    /// SCHEDULE[@ITEM] for its newest run, SCHEDULE@TIME, or SCHEDULE/RUN. TIME is in the zone of the schedule: `yesterday`,
+    /// `03:00`, `2026-11-23T03:00`.
     #[arg(value_name = "SCHEDULE@TIME|RUN")]
     subject: String,
 }
@@ -103,37 +104,12 @@ fn is_zero(number: &u64) -> bool {
 pub(crate) fn run(context: &Context, args: &WhyArgs) -> Result<(), Failure> {
     converse(async {
         let client = context.client()?;
-        let request = request(context, &args.subject, names_item(context, &client, &args.subject).await)?;
-        let answer = client.explain_run(request).await?;
+        let question = subject::question(context, &client, &args.subject).await?;
+        let answer = client.explain_run(question.request).await?;
         let (explanation, now) = (Explanation::of(answer), text::now_millis());
         let name = explanation.run.as_ref().map_or(&explanation.schedule, |run| &run.name).clone();
         context.printer.one(&explanation, &name, |printer| explanation.screen(printer, now))
     })
-}
-
-/// Returns true if the last `@` is followed by an item, or by a run of one, and not by a time.
-async fn names_item(context: &Context, client: &Client, subject: &str) -> bool {
-    let Some((_, rest)) =
-        subject.rsplit_once('@').filter(|(_, rest)| !rest.is_empty() && !rest.contains(':'))
-    else {
-        return false;
-    };
-    match context.schedule(subject) {
-        _ if rest.contains('/') => true,
-        Ok(name) => client.get_schedule(pb::GetScheduleRequest { name }).await.is_ok(),
-        Err(_) => false,
-    }
-}
-
-fn request(context: &Context, subject: &str, names_item: bool) -> Result<pb::ExplainRunRequest, Failure> {
-    if !names_item && let Some((schedule, at)) = subject.rsplit_once('@') {
-        if at.is_empty() {
-            return Err(Failure::usage("write a time after the @, or no @ for the newest run"));
-        }
-        return Ok(pb::ExplainRunRequest { name: context.schedule(schedule)?, at: at.to_owned() });
-    }
-    let name = names::schedule_or_run(&context.global.namespace, subject).map_err(Failure::usage)?;
-    Ok(pb::ExplainRunRequest { name, at: String::new() })
 }
 
 impl Explanation {

@@ -1,7 +1,6 @@
 //! `belfry backfill create`.
 
 use belfry_sdk::{Client, pb};
-use belfry_timing::{TimeZone, parse_time};
 use clap::Args;
 
 use super::watch::WaitArgs;
@@ -14,12 +13,13 @@ use crate::exit::Failure;
 use crate::output::prose;
 use crate::output::view::{BackfillView, Instant};
 use crate::text;
+use crate::times::Clock;
 
 #[derive(Debug, Args)]
 pub(crate) struct CreateArgs {
     /// The schedule, as NAME or NAMESPACE/NAME.
     schedule: String,
-    /// Start of the period: 2026-11-23T02:00:00Z, or 2026-11-23T02:00 in the time zone of the schedule.
+    /// Start of the period, in the time zone of the schedule: `yesterday`, `2026-11-23`, `2026-11-23T02:00`.
     #[arg(long, value_name = "TIME")]
     from: String,
     /// End of the period. This instant is excluded, and must not be in the future.
@@ -99,15 +99,13 @@ pub(super) async fn run(context: &Context, args: &CreateArgs) -> Result<(), Fail
 
 /// The part of the request that all items of a schedule share.
 fn request(args: &CreateArgs, schedule: &pb::Schedule) -> Result<pb::CreateBackfillRequest, Failure> {
-    let refused = |error: &dyn std::fmt::Display| Failure::usage(error.to_string());
-    let zone = TimeZone::parse(belfry_schedule::after::zone(schedule)).map_err(|error| refused(&error))?;
-    let instant = |text: &str| parse_time(text, &zone).map_err(|error| refused(&error));
-    let (from, to) = (instant(&args.from)?, instant(&args.to)?);
+    let clock = Clock::of(belfry_schedule::after::zone(schedule))?;
+    let [from, to] = clock.read_range([Some(&args.from), Some(&args.to)])?;
     let mode = if args.reprocess { pb::backfill::Mode::Reprocess } else { pb::backfill::Mode::Missing };
     Ok(pb::CreateBackfillRequest {
         backfill: Some(pb::Backfill {
-            start_time: Some(text::timestamp(from)),
-            end_time: Some(text::timestamp(to)),
+            start_time: from.map(text::timestamp),
+            end_time: to.map(text::timestamp),
             mode: mode.into(),
             include_failed: args.failed,
             include_partial: args.partial,

@@ -8,7 +8,7 @@ use belfry_sdk::{Client, ClientError, pb};
 use clap::Args;
 
 use super::selection::{Again, NOT_OWED, SelectionArgs};
-use super::{WaitArgs, show};
+use super::{WaitArgs, show, subject};
 use crate::commands::Context;
 use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs};
 use crate::commands::consequences::{Consent, Flags, said};
@@ -23,7 +23,7 @@ const TELL_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub(crate) struct RepeatArgs {
-    /// The runs, as SCHEDULE/RUN or NAMESPACE/SCHEDULE/RUN.
+    /// The runs, as SCHEDULE@TIME or SCHEDULE/RUN. TIME is in the zone of the schedule: `yesterday`, `2026-11-23`, `09:00`.
     #[arg(value_name = "RUN", required_unless_present = "selector")]
     runs: Vec<String>,
     #[command(flatten)]
@@ -124,8 +124,11 @@ fn doubt_about(run: &pb::Run) -> Option<String> {
 }
 
 pub(super) async fn repeat(context: &Context, args: &RepeatArgs) -> Result<(), Failure> {
-    let names: Vec<String> = args.runs.iter().map(|run| context.run(run)).collect::<Result<_, _>>()?;
     let client = context.client()?;
+    let mut names = Vec::with_capacity(args.runs.len());
+    for run in &args.runs {
+        names.push(Box::pin(subject::run_name(context, &client, run)).await?);
+    }
     if let [name] = &names[..] {
         return repeat_one(context, &client, args, &args.named(name.clone())).await;
     }

@@ -7,8 +7,9 @@ use clap::Args;
 
 use super::matched::{Asks, MatchArgs};
 use crate::commands::Context;
-use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RangeArgs, RequestArgs};
+use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs};
 use crate::commands::consequences::{Flags, said};
+use crate::commands::range::RangeArgs;
 use crate::exit::Failure;
 use crate::names;
 use crate::output::view::{Instant, enum_name};
@@ -40,7 +41,8 @@ pub(crate) struct DismissArgs {
 }
 
 pub(super) async fn show(context: &Context, args: &CoverageArgs) -> Result<(), Failure> {
-    let (name, [from_time, to_time]) = (context.schedule(&args.name)?, args.range.read()?);
+    let name = context.schedule(&args.name)?;
+    let [from_time, to_time] = args.range.read(context, std::slice::from_ref(&args.name)).await?;
     let request = pb::GetCoverageRequest { name: name.clone(), from_time, to_time };
     let client = context.client()?;
     let mut coverage = client.get_coverage(request).await?;
@@ -92,7 +94,7 @@ fn cells(period: &pb::Period) -> Vec<Cell> {
 
 pub(super) async fn dismiss(context: &Context, args: &DismissArgs) -> Result<(), Failure> {
     args.schedules.check("", &args.request)?;
-    let [from_time, to_time] = args.range.read()?;
+    let [from_time, to_time] = args.range.read(context, &args.schedules.names).await?;
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let verb = "dismiss the owed periods of";
     let matched = args.schedules.resolve(context, &client, verb, Asks::AboutSelections, dry_run).await?;

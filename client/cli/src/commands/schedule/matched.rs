@@ -18,7 +18,7 @@ use crate::output::prose;
 pub(crate) struct MatchArgs {
     /// The schedules, as NAME or NAMESPACE/NAME.
     #[arg(value_name = "NAME", required_unless_present = "selector")]
-    names: Vec<String>,
+    pub(super) names: Vec<String>,
     /// All schedules with these labels, after listing them: `team=billing,tier!=test`.
     #[arg(short = 'l', long, value_parser = Selector::parse, conflicts_with = "names")]
     selector: Option<Selector>,

@@ -4,7 +4,7 @@
 
 use belfry_schedule::{INVALID_CRON, Limits, Reader, Violations};
 use belfry_sdk::pb;
-use belfry_timing::{HashSeed, NeverFiring, TimeZone, Timing, parse_time};
+use belfry_timing::{HashSeed, NeverFiring, TimeZone, Timing};
 use clap::Args;
 
 use super::definition::TimingArgs;
@@ -13,6 +13,7 @@ use crate::exit::Failure;
 use crate::output::prose;
 use crate::output::view::{TimingView, timing};
 use crate::text;
+use crate::times::{Clock, Toward};
 
 /// A timing on the command line. Options that need a cluster are hidden, and refused with a hint at the
 /// alternative.
@@ -133,10 +134,8 @@ fn refused(given: &pb::Timing, found: Violations, seed: &HashSeed) -> Failure {
 impl Spec {
     /// Parses the instant of a flag in the zone of the timing. Without the flag it is now.
     pub(super) fn instant(&self, time: Option<&String>) -> Result<i64, Failure> {
-        match time {
-            Some(time) => parse_time(time, &self.zone).map_err(|error| Failure::usage(error.to_string())),
-            None => Ok(text::now_millis()),
-        }
+        let clock = Clock { zone: self.zone.clone(), now: text::now_millis() };
+        time.map_or(Ok(clock.now), |time| clock.read(time, Toward::Future))
     }
 
     /// The timing as documents show it.

@@ -4,7 +4,6 @@ use belfry_sdk::{Client, ClientError, pb};
 use belfry_timing::{format_time, parse_duration};
 use clap::{Args, ValueEnum};
 
-use super::definition::instant;
 use super::deletion::{Order, statuses};
 use super::matched::{Asks, MatchArgs, Matched};
 use super::show_changed;
@@ -12,12 +11,14 @@ use super::upstream::sort_upstream_first;
 use crate::commands::Context;
 use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs};
 use crate::commands::consequences::{Flags, YesArgs, said};
+use crate::commands::range::clock_of;
 use crate::commands::run::{self, WaitArgs};
 use crate::exit::{Exit, Failure};
 use crate::names;
 use crate::output::prose;
 use crate::output::view::{RunView, ScheduleView};
 use crate::text;
+use crate::times::{Clock, Toward};
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
@@ -42,7 +43,7 @@ pub(crate) struct PauseArgs {
     /// Reason for the pause, shown to anyone who finds the schedule paused.
     #[arg(long, value_name = "TEXT")]
     reason: String,
-    /// End the pause automatically: at 2026-11-23T02:00:00Z (UTC, unless it names an offset), or after 2h30m.
+    /// End the pause automatically: after `2h30m`, at `09:00` in the zone of the schedule, or at `2026-11-23T02:00` in UTC.
     #[arg(long, value_name = "TIME|DURATION")]
     until: Option<String>,
     #[command(flatten)]
@@ -239,7 +240,10 @@ fn deleting(error: ClientError) -> Failure {
 
 pub(crate) async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Failure> {
     args.schedules.check(&args.etag, &args.request)?;
-    let until = args.until.as_deref().map(|until| end_of_pause(until, text::now_millis())).transpose()?;
+    let until = match &args.until {
+        Some(until) => Some(end_of_pause(context, until, &args.schedules.names).await?),
+        None => None,
+    };
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let matched = args.schedules.resolve(context, &client, "pause", Asks::AboutSelections, dry_run).await?;
     let request = |name: &str, flags: Flags| pb::PauseScheduleRequest {
@@ -271,11 +275,18 @@ pub(crate) async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Fai
 
 /// The instant of `--until`. A duration is printed as an instant, so that the user can repeat the command
 /// after a lost answer.
-fn end_of_pause(until: &str, now: i64) -> Result<prost_types::Timestamp, Failure> {
-    let Ok(after) = parse_duration(until) else { return instant(until, "UTC") };
+async fn end_of_pause(
+    context: &Context,
+    until: &str,
+    names: &[String],
+) -> Result<prost_types::Timestamp, Failure> {
+    let clock = clock_of(context, if Clock::utc().is_short(until) { names } else { &[] }).await?;
+    let Ok(after) = parse_duration(until) else {
+        return clock.read(until, Toward::Future).map(text::timestamp);
+    };
     let after = i64::try_from(after.as_millis()).unwrap_or(i64::MAX);
     // Round to whole seconds, which are easy to type.
-    let until = now.saturating_add(after) / 1000 * 1000;
+    let until = clock.now.saturating_add(after) / 1000 * 1000;
     prose(&format!("until {}", format_time(until)));
     Ok(text::timestamp(until))
 }
@@ -285,7 +296,8 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let mut matched =
         args.schedules.resolve(context, &client, "resume", Asks::AboutSelections, dry_run).await?;
-    let missed_since = args.missed_since.as_deref().map(|time| instant(time, "UTC")).transpose()?;
+    let missed_since = args.missed_since.as_deref().map(|time| Clock::utc().read(time, Toward::Past));
+    let missed_since = missed_since.transpose()?.map(text::timestamp);
     // Without a policy, the node chooses one for --missed-since.
     let wanted = args.missed.or(missed_since.is_none().then_some(MissedArg::Skip));
     if matched.names.len() > 1 && wanted != Some(MissedArg::Skip) {

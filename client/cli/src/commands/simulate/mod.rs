@@ -20,7 +20,7 @@ use std::time::Duration;
 use belfry_schedule::{after, each};
 use belfry_sdk::{Client, pb};
 use belfry_server::config::Config;
-use belfry_timing::{TimeZone, parse_duration, parse_time};
+use belfry_timing::parse_duration;
 use clap::Args;
 
 use self::outage::Outage;
@@ -31,6 +31,7 @@ use super::{Context, converse};
 use crate::exit::Failure;
 use crate::output::warning;
 use crate::text;
+use crate::times::{Clock, Toward};
 
 /// The longest outage. Even the instants of a schedule that fires every second are counted at once.
 const OUTAGE_MAX: Duration = Duration::from_secs(31 * 86_400);
@@ -135,9 +136,7 @@ impl Downtime {
             ));
         }
         let from = match &args.at {
-            Some(at) => {
-                parse_time(at, &TimeZone::utc()).map_err(|error| Failure::usage(error.to_string()))?
-            }
+            Some(at) => Clock::utc().read(at, Toward::Future)?,
             None => text::now_millis(),
         };
         let long = i64::try_from(args.outage.as_millis()).expect("it is at most a month");

@@ -23,7 +23,7 @@ use self::params::ParamArgs;
 use self::placement::PlacementArgs;
 use self::policies::PolicyArgs;
 use self::target::TargetArgs;
-pub(crate) use self::timing::{TimingArgs, instant};
+pub(crate) use self::timing::TimingArgs;
 use self::upkeep::UpkeepArgs;
 use crate::exit::Failure;
 
@@ -175,7 +175,8 @@ mod tests {
             &["--every", "1h", "--command", "true", "--header", "A:b"],
             &["--every", "1h", "--handler", "h", "--env", "A=b"],
             &["--every", "1h", "--url", "u", "--workdir", "/"],
-            &["--at", "tomorrow", "--command", "true"],
+            &["--at", "someday", "--command", "true"],
+            &["--every", "1h", "--exclude-at", "tomorrow", "--command", "true"],
             &["--at", "2026-11-23T02:00", "--tz", "Mars/Base", "--command", "true"],
             &["--every", "1h", "--url", "u", "--body", "@/no/such/file"],
         ] {

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use belfry_sdk::pb;
-use belfry_timing::{TimeZone, parse_duration, parse_time};
+use belfry_timing::parse_duration;
 use clap::{Args, ValueEnum};
 
 use crate::commands::values::{Limit, Named};
 use crate::exit::Failure;
 use crate::text;
+use crate::times::{Clock, Toward};
 
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 #[command(next_help_heading = "Timing (rules are repeatable, and add up)")]
@@ -28,7 +29,7 @@ pub(crate) struct TimingArgs {
     /// Shift of the interval.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "every")]
     phase: Option<Duration>,
-    /// One instant: 2026-11-23T02:00:00Z, or 2026-11-23T02:00 in the zone of --tz by its current rules.
+    /// One instant, in the zone of --tz by its current rules: 'tomorrow 09:00', 2026-11-23T02:00.
     #[arg(long, value_name = "TIME")]
     at: Vec<String>,
     /// One instant in local time, which stays if the zone changes its rules: 2026-11-23T02:00.
@@ -287,11 +288,9 @@ fn intervals(
     Ok(rules)
 }
 
-/// Parses an instant with an offset, or in the local time of a zone.
-pub(crate) fn instant(time: &str, zone: &str) -> Result<prost_types::Timestamp, Failure> {
-    let zone = TimeZone::parse(text::zone_or_utc(zone)).map_err(|error| Failure::usage(error.to_string()))?;
-    let at = parse_time(time, &zone).map_err(|error| Failure::usage(error.to_string()))?;
-    Ok(text::timestamp(at))
+/// Reads a time to come: an instant with an offset, or a local time of a zone.
+fn instant(time: &str, zone: &str) -> Result<prost_types::Timestamp, Failure> {
+    Ok(text::timestamp(Clock::of(zone)?.read(time, Toward::Future)?))
 }
 
 fn calendar_rule(rule: &str) -> Result<pb::CalendarRule, Failure> {
