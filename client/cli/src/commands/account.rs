@@ -9,6 +9,7 @@ use pb::account::Right;
 
 use super::common::{CheckArgs, RequestArgs};
 use super::documents::{self, ChangeArgs, DeleteArgs, PAGE_SIZE};
+use super::entries::{Entries, MergeArgs};
 use super::{Context, converse};
 use crate::exit::{Exit, Failure};
 use crate::names::Noun;
@@ -82,6 +83,8 @@ pub(crate) struct SetArgs {
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
+    merge: MergeArgs,
+    #[command(flatten)]
     change: ChangeArgs,
 }
 
@@ -127,11 +130,15 @@ impl Lifetime {
 
 impl SetArgs {
     /// Changes the given rights.
-    fn apply(&self, account: &mut pb::Account) {
+    fn apply(&self, account: &mut pb::Account, entries: &mut Entries) {
         for (namespaces, right) in
             [(&self.view, Right::View), (&self.run, Right::Run), (&self.edit, Right::Edit)]
         {
-            account.namespaces.extend(namespaces.iter().map(|name| (name.clone(), right.into())));
+            for name in namespaces {
+                if account.namespaces.insert(name.clone(), right.into()) > Some(right.into()) {
+                    entries.note(format!("this lowers its right in {name} to {}", right.as_str_name()));
+                }
+            }
         }
         account.namespaces.retain(|name, _| !self.no_access.contains(name));
         account.pools.extend(self.execute.iter().cloned());
@@ -141,7 +148,9 @@ impl SetArgs {
         match self.login.as_deref() {
             Some("none") => account.login = None,
             Some(issuer) => {
-                account.login = Some(pb::Login { issuer: issuer.to_owned(), claims: Pair::map(&self.claim) });
+                let login = account.login.get_or_insert_default();
+                issuer.clone_into(&mut login.issuer);
+                entries.replace_map("--claim", &mut login.claims, Pair::map(&self.claim));
             }
             None => {}
         }
@@ -227,9 +236,12 @@ async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure> {
         let read = client.get_account(pb::GetAccountRequest { name: name.clone() }).await;
         documents::or_new(read, || pb::Account { name: name.clone(), ..Default::default() })
     };
+    let editor = args.merge.editor(&change.consent());
     let edit = |account: &mut pb::Account| {
-        args.apply(account);
-        Ok(())
+        editor.edit(account, |account, entries| {
+            args.apply(account, entries);
+            Ok(())
+        })
     };
     let write = async |account: pb::Account| -> Result<pb::Account, ClientError> {
         let account = pb::Account { etag: change.etag(&account.etag), ..account };

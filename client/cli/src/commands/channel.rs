@@ -1,5 +1,6 @@
 //! `belfry channel`: the receivers that are told when something needs attention.
 
+use std::mem::discriminant;
 use std::path::Path;
 
 use belfry_apply::Source;
@@ -10,12 +11,13 @@ use serde_json::json;
 
 use super::common::Selector;
 use super::documents::{self, ChangeArgs, DeleteArgs, PAGE_SIZE};
+use super::entries::{Entries, MergeArgs};
 use super::values::Limit;
 use super::{Context, converse};
 use crate::exit::{Exit, Failure};
 use crate::names::Noun;
 use crate::output::prose;
-use crate::output::view::ChannelView;
+use crate::output::view::{ChannelView, enum_name};
 use crate::text;
 
 #[derive(Debug, Subcommand)]
@@ -96,6 +98,8 @@ pub(crate) struct SetArgs {
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
+    merge: MergeArgs,
+    #[command(flatten)]
     change: ChangeArgs,
 }
 
@@ -164,7 +168,10 @@ async fn set(context: &Context, mut args: SetArgs) -> Result<(), Failure> {
         let (request_id, validate_only) = (change.request.id(), change.check.dry_run);
         client.put_channel(pb::PutChannelRequest { channel, request_id, validate_only }).await
     };
-    show(context, documents::change(change, read, |channel| args.apply(channel), write).await?)
+    let editor = args.merge.editor(&change.consent());
+    let edit =
+        |channel: &mut pb::Channel| editor.edit(channel, |channel, entries| args.apply(channel, entries));
+    show(context, documents::change(change, read, edit, write).await?)
 }
 
 impl SetArgs {
@@ -192,8 +199,8 @@ impl SetArgs {
         Ok(())
     }
 
-    fn apply(&self, channel: &mut pb::Channel) -> Result<(), Failure> {
-        channel.receiver = Some(self.receiver(channel.receiver.take())?);
+    fn apply(&self, channel: &mut pb::Channel, entries: &mut Entries) -> Result<(), Failure> {
+        channel.receiver = Some(self.receiver(channel.receiver.take(), entries)?);
         if !self.every_run.is_empty() {
             let named = self.every_run.iter().filter_map(|runs| match runs {
                 Runs::Failed => Some(EveryRun::Failed),
@@ -201,7 +208,8 @@ impl SetArgs {
                 Runs::Output => Some(EveryRun::Output),
                 Runs::None => None,
             });
-            channel.every_run = named.map(Into::into).collect();
+            let name = |runs: &i32| enum_name(*runs, EveryRun::as_str_name).to_lowercase();
+            entries.replace("--every-run", &mut channel.every_run, named.map(Into::into).collect(), name);
         }
         self.selector.iter().for_each(|selector| channel.selector = selector.to_string());
         self.description.iter().for_each(|description| channel.description.clone_from(description));
@@ -214,7 +222,7 @@ impl SetArgs {
     }
 
     /// The receiver after the change. The node keeps the secrets that stay `***` or are left out.
-    fn receiver(&self, stored: Option<Receiver>) -> Result<Receiver, Failure> {
+    fn receiver(&self, stored: Option<Receiver>, entries: &mut Entries) -> Result<Receiver, Failure> {
         let stored_url =
             if let Some(Receiver::Pagerduty(it)) = &stored { it.url.clone() } else { String::new() };
         let peers =
@@ -225,17 +233,22 @@ impl SetArgs {
                 peers.join(",")
             )));
         }
+        let mut to = if let Some(Receiver::Mail(it)) = &stored { it.to.clone() } else { Vec::new() };
+        if !self.mail.is_empty() {
+            entries.replace(
+                "--mail",
+                &mut to,
+                self.mail.iter().map(|to| to.trim().to_owned()).collect(),
+                String::clone,
+            );
+        }
         let named = [
             self.teams.clone().map(|url| Receiver::Teams(receivers::Teams { url })),
             self.slack.clone().map(|url| Receiver::Slack(receivers::Slack { url })),
             self.pagerduty.clone().map(|routing_key| {
                 Receiver::Pagerduty(receivers::PagerDuty { routing_key, url: stored_url })
             }),
-            (!self.mail.is_empty()).then(|| {
-                Receiver::Mail(receivers::Mail {
-                    to: self.mail.iter().map(|to| to.trim().to_owned()).collect(),
-                })
-            }),
+            (!self.mail.is_empty()).then_some(Receiver::Mail(receivers::Mail { to })),
             self.alertmanager
                 .clone()
                 .map(|url| Receiver::Alertmanager(receivers::Alertmanager { url, peers })),
@@ -243,7 +256,15 @@ impl SetArgs {
                 .clone()
                 .map(|url| Receiver::Webhook(receivers::Webhook { url, signing_secret: None })),
         ];
-        let mut receiver = named.into_iter().flatten().next().or(stored).ok_or_else(|| {
+        let named = named.into_iter().flatten().next();
+        if named
+            .as_ref()
+            .zip(stored.as_ref())
+            .is_some_and(|(new, old)| discriminant(new) != discriminant(old))
+        {
+            entries.note("a channel has one receiver, so the former one gets no more messages".to_owned());
+        }
+        let mut receiver = named.or(stored).ok_or_else(|| {
             Failure::usage(
                 "a new channel needs one of --slack, --teams, --pagerduty, --mail, --alertmanager and --webhook",
             )
@@ -263,7 +284,8 @@ impl SetArgs {
                 return Err(Failure::usage("--alertmanager-peer is only for Alertmanager"));
             };
             let peers = self.alertmanager_peer.iter().map(|peer| peer.trim().to_owned());
-            alertmanager.peers = peers.filter(|peer| peer != "none").collect();
+            let given = peers.filter(|peer| peer != "none").collect();
+            entries.replace("--alertmanager-peer", &mut alertmanager.peers, given, String::clone);
         }
         Ok(receiver)
     }

@@ -150,14 +150,17 @@ pub(crate) fn question_about(verb: &str, names: &[String]) -> Result<String, Fai
     Ok(format!("{verb} these {} schedule(s)?", names.len()))
 }
 
-/// Asks for confirmation at the terminal. Any answer but yes is a failure.
-pub(crate) fn confirm(question: &str) -> Result<(), Failure> {
-    let mut stderr = io::stderr().lock();
-    write!(stderr, "{} [y/N] ", text::printable(question))?;
-    stderr.flush()?;
+/// Asks at the terminal, and returns the answer. It is empty if the input has ended.
+pub(crate) fn ask(question: &str) -> io::Result<String> {
+    write!(io::stderr(), "{} ", crate::output::for_stderr(&text::printable(question)))?;
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;
-    match answer.trim().to_ascii_lowercase().as_str() {
+    Ok(answer.trim().to_owned())
+}
+
+/// Asks for confirmation at the terminal. Any answer but yes is a failure.
+pub(crate) fn confirm(question: &str) -> Result<(), Failure> {
+    match ask(&format!("{question} [y/N]"))?.to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(()),
         _no => Err(Failure::new(Exit::Failed, "nothing was changed")),
     }

@@ -15,6 +15,7 @@ pub(crate) mod completion;
 mod consequences;
 pub(crate) mod dev;
 mod documents;
+mod entries;
 pub(crate) mod executor;
 pub(crate) mod import;
 pub(crate) mod key;

@@ -4,6 +4,7 @@ use belfry_sdk::{Client, ClientError, pb};
 use clap::{Args, Subcommand};
 
 use super::documents::{self, ChangeArgs, DeleteArgs, PAGE_SIZE};
+use super::entries::{Entries, MergeArgs};
 use super::values::{Count, Limit};
 use super::{Context, converse};
 use crate::exit::Failure;
@@ -55,6 +56,8 @@ pub(crate) struct SetArgs {
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
+    merge: MergeArgs,
+    #[command(flatten)]
     change: ChangeArgs,
 }
 
@@ -69,7 +72,7 @@ impl SetArgs {
             && self.description.is_none()
     }
 
-    fn apply(&self, namespace: &mut pb::Namespace) {
+    fn apply(&self, namespace: &mut pb::Namespace, entries: &mut Entries) {
         if let Some(limit) = self.running_max {
             namespace.running_max = limit.get();
         }
@@ -83,7 +86,8 @@ impl SetArgs {
             namespace.spread = spread.proto();
         }
         if !self.pools.is_empty() {
-            namespace.pools = self.pools.iter().filter(|pool| *pool != "none").cloned().collect();
+            let given = self.pools.iter().filter(|pool| *pool != "none").cloned().collect();
+            entries.replace("--pools", &mut namespace.pools, given, String::clone);
         }
         if let Some(is_strict) = self.strict_clients {
             namespace.strict_clients = is_strict;
@@ -141,9 +145,12 @@ async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure> {
     }
     let (name, client, change) = (context.namespace(&args.name)?, context.client()?, &args.change);
     let read = async || read(&client, &name).await;
+    let editor = args.merge.editor(&args.change.consent());
     let edit = |namespace: &mut pb::Namespace| {
-        args.apply(namespace);
-        Ok(())
+        editor.edit(namespace, |namespace, entries| {
+            args.apply(namespace, entries);
+            Ok(())
+        })
     };
     let write = async |namespace: pb::Namespace| {
         let namespace = pb::Namespace { etag: change.etag(&namespace.etag), ..namespace };

@@ -2,7 +2,7 @@
 
 use belfry_sdk::pb::repair_response::left_out::Kind;
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io;
 use std::time::Duration;
 
 use belfry_document::written;
@@ -10,7 +10,7 @@ use belfry_sdk::{Client, Resolution, pb};
 use clap::Args;
 use pb::repair_request::{Mode, Verdict};
 
-use super::common::{self, ActorArgs, CheckArgs, Selector};
+use super::common::{self, ActorArgs, CheckArgs, Selector, ask};
 use super::range::RangeArgs;
 use super::{Context, consequences, converse};
 use crate::exit::{Exit, Failure};
@@ -302,13 +302,6 @@ fn widen(
         return Ok(true);
     }
     Ok(false)
-}
-
-fn ask(question: &str) -> io::Result<String> {
-    write!(io::stderr(), "{} ", crate::output::for_stderr(question))?;
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
-    Ok(answer.trim().to_owned())
 }
 
 fn ask_for_verdict(run: &str) -> io::Result<Option<Resolution>> {

@@ -10,6 +10,7 @@ use super::show;
 use crate::commands::Context;
 use crate::commands::consequences::{Flags, YesArgs, said};
 use crate::commands::documents::{self, ChangeArgs};
+use crate::commands::entries::{Editor, Entries};
 use crate::commands::lists::List;
 use crate::exit::Failure;
 
@@ -93,14 +94,15 @@ impl SetArgs {
             && self.description.is_none()
     }
 
-    fn apply(&self, calendar: &mut pb::Calendar) -> Result<(), Failure> {
+    fn apply(&self, calendar: &mut pb::Calendar, entries: &mut Entries) -> Result<(), Failure> {
         let [days, added, removed] = [&self.day, &self.add_day, &self.remove_day].map(|it| List::joined(it));
         let named = |days: &[String]| days.iter().filter(|day| *day != "none").cloned().collect::<Vec<_>>();
         if !self.day.is_empty() {
-            calendar.days = named(&days);
+            entries.replace("--day", &mut calendar.days, named(&days), String::clone);
         }
         if !self.period.is_empty() {
-            calendar.periods = Period::all(&self.period).collect();
+            let name = |period: &pb::calendar::Period| format!("{}/{}", period.start, period.end);
+            entries.replace("--period", &mut calendar.periods, Period::all(&self.period).collect(), name);
         }
         add(&mut calendar.days, named(&added));
         add(&mut calendar.periods, Period::all(&self.add_period));
@@ -155,7 +157,11 @@ pub(super) async fn run(context: &Context, args: &SetArgs) -> Result<(), Failure
             "nothing to change: give at least one flag, see `belfry calendar set --help`",
         ));
     }
-    change(context, &args.name, &args.change, args.yes, |calendar| args.apply(calendar)).await
+    let editor = Editor::new("--add-day or --add-period", &args.yes.consent(args.change.check.dry_run));
+    let edit = |calendar: &mut pb::Calendar| {
+        editor.edit(calendar, |calendar, entries| args.apply(calendar, entries))
+    };
+    change(context, &args.name, &args.change, args.yes, edit).await
 }
 
 /// Changes a calendar or creates it, and shows it.
@@ -217,14 +223,17 @@ mod tests {
             time_zone: "Europe/Berlin".into(),
             ..Default::default()
         };
-        line.args.apply(&mut calendar).map(|()| calendar)
+        line.args.apply(&mut calendar, &mut Entries::default()).map(|()| calendar)
     }
 
     #[test]
     fn a_working_day_ends_when_it_is_removed_or_becomes_a_day_off() {
         for flag in ["--remove-working-day", "--add-day", "--day"] {
             let mut calendar = changed(&["--add-working-day", "2027-02-20,2027-02-27"]).unwrap();
-            Line::parse_from(["x", "holidays", flag, "2027-02-20"]).args.apply(&mut calendar).unwrap();
+            Line::parse_from(["x", "holidays", flag, "2027-02-20"])
+                .args
+                .apply(&mut calendar, &mut Entries::default())
+                .unwrap();
             assert_eq!(calendar.working_days, ["2027-02-27"], "{flag}");
         }
     }

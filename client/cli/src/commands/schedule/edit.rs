@@ -11,6 +11,7 @@ use super::{herd, moved, show_changed, show_changed_with};
 use crate::commands::Context;
 use crate::commands::common::RequestArgs;
 use crate::commands::consequences::{Flags, YesArgs, said};
+use crate::commands::entries::MergeArgs;
 use crate::exit::Failure;
 use crate::output::{prose, warning};
 use crate::{names, text};
@@ -40,6 +41,8 @@ pub(crate) struct SetArgs {
     name: String,
     #[command(flatten)]
     definition: DefinitionArgs,
+    #[command(flatten)]
+    merge: MergeArgs,
     /// Go back to the definition of an earlier generation, as `belfry schedule history` shows them, or of a time. A
     /// deleted schedule is created again.
     #[arg(long, value_name = "GENERATION|TIME", value_parser = AsOf::parse)]
@@ -169,12 +172,14 @@ async fn agreed(
 /// Reads, changes and writes the schedule. Without `--etag` the write is bound to the state that was read,
 /// and a conflict starts it again: no concurrent change is lost.
 async fn change(client: &Client, name: &str, args: &SetArgs) -> Result<pb::Schedule, Failure> {
+    let editor = args.merge.editor(&args.yes.consent(args.dry_run));
     let mut tries = 0;
     loop {
         tries += 1;
         let mut schedule = client.get_schedule(pb::GetScheduleRequest { name: name.to_owned() }).await?;
         let before = schedule.clone();
-        let paths = args.definition.apply(&mut schedule)?;
+        let paths =
+            editor.edit(&mut schedule, |schedule, entries| args.definition.apply(schedule, entries))?;
         if let Some(etag) = &args.etag {
             schedule.etag.clone_from(etag);
         }

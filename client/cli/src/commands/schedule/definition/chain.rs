@@ -3,6 +3,7 @@
 use belfry_sdk::pb;
 use clap::Args;
 
+use crate::commands::entries::Entries;
 use crate::commands::values::Named;
 use crate::exit::Failure;
 
@@ -24,6 +25,7 @@ impl ChainArgs {
         &self,
         schedule: &mut pb::Schedule,
         named: &mut Vec<&'static str>,
+        entries: &mut Entries,
     ) -> Result<(), Failure> {
         if self.follow {
             if named.contains(&"timing") {
@@ -37,7 +39,8 @@ impl ChainArgs {
         }
         if !self.after.is_empty() {
             let after: Result<_, _> = Named::all(&self.after).map(belfry_schedule::after::parse).collect();
-            schedule.after = after.map_err(|why| Failure::usage(format!("--after: {why}")))?;
+            let after = after.map_err(|why| Failure::usage(format!("--after: {why}")))?;
+            entries.replace("--after", &mut schedule.after, after, |link| link.schedule.clone());
             named.push("after");
         }
         Ok(())

@@ -3,6 +3,7 @@
 use belfry_sdk::pb;
 use clap::Args;
 
+use crate::commands::entries::Entries;
 use crate::commands::lists::List;
 use crate::commands::values::{Count, Limit};
 
@@ -24,13 +25,15 @@ pub(super) struct EachArgs {
 }
 
 impl EachArgs {
-    pub(super) fn apply(&self, schedule: &mut pb::Schedule) -> Vec<&'static str> {
+    pub(super) fn apply(&self, schedule: &mut pb::Schedule, entries: &mut Entries) -> Vec<&'static str> {
         if *self == Self::default() {
             return Vec::new();
         }
         let (each, mut paths) = (schedule.each.get_or_insert_default(), Vec::new());
         if !self.each.is_empty() || self.each_executor {
-            (each.items, each.executors) = (List::joined(&self.each), self.each_executor);
+            let flag = if self.each_executor { "--each-executor" } else { "--each" };
+            entries.replace(flag, &mut each.items, List::joined(&self.each), String::clone);
+            each.executors = self.each_executor;
             paths.extend(["each.items", "each.executors"]);
         }
         if let Some(after) = self.each_forget_after {

@@ -3,6 +3,7 @@
 use belfry_sdk::pb;
 use clap::Args;
 
+use crate::commands::entries::Entries;
 use crate::exit::Failure;
 use crate::text::Pair;
 
@@ -19,7 +20,7 @@ pub(super) struct ParamArgs {
 
 impl ParamArgs {
     /// Changes the parameters, and returns true if a flag was given. A parameter that stays keeps its choices.
-    pub(super) fn apply(&self, params: &mut Vec<pb::Param>) -> Result<bool, Failure> {
+    pub(super) fn apply(&self, params: &mut Vec<pb::Param>, entries: &mut Entries) -> Result<bool, Failure> {
         if !self.params.is_empty() {
             let declare = |text: &String| {
                 let (name, default) = text.split_once('=').unwrap_or((text, ""));
@@ -31,7 +32,8 @@ impl ParamArgs {
                     choices: former.map(|former| former.choices.clone()).unwrap_or_default(),
                 }
             };
-            *params = self.params.iter().filter(|text| !text.is_empty()).map(declare).collect();
+            let given = self.params.iter().filter(|text| !text.is_empty()).map(declare).collect();
+            entries.replace("--param", params, given, |param| param.name.clone());
         }
         for (name, choices) in Pair::map(&self.param_choices) {
             let Some(param) = params.iter_mut().find(|param| param.name == name) else {
@@ -40,7 +42,8 @@ impl ParamArgs {
                 );
                 return Err(Failure::usage(why));
             };
-            param.choices = choices.split_terminator(',').map(|choice| choice.trim().to_owned()).collect();
+            let given = choices.split_terminator(',').map(|choice| choice.trim().to_owned()).collect();
+            entries.replace("--param-choices", &mut param.choices, given, String::clone);
         }
         Ok(*self != Self::default())
     }
@@ -61,7 +64,7 @@ mod tests {
         ];
         let mut schedule = args(&flags).new_schedule().unwrap();
         let mut after = |flag: &str| {
-            args(&[flag]).apply(&mut schedule).map_err(|error| error.to_string())?;
+            args(&[flag]).change(&mut schedule).map_err(|error| error.to_string())?;
             Ok::<_, String>(belfry_schedule::words::settings(&schedule).swap_remove(0).1)
         };
         assert_eq!(after("--pool=p").unwrap(), "region=eu (one of eu, us); note=");

@@ -4,6 +4,7 @@ use belfry_sdk::pb;
 use clap::Args;
 
 use super::replace;
+use crate::commands::entries::Entries;
 use crate::commands::values::Count;
 use crate::text::Pair;
 
@@ -41,14 +42,14 @@ fn label_or_none(text: &str) -> Result<Option<Pair>, String> {
 }
 
 impl PlacementArgs {
-    pub(super) fn apply(&self, schedule: &mut pb::Schedule) -> Vec<&'static str> {
+    pub(super) fn apply(&self, schedule: &mut pb::Schedule, entries: &mut Entries) -> Vec<&'static str> {
         let mut paths = Vec::new();
         if replace(&mut schedule.pool, self.pool.as_ref()) {
             paths.push("pool");
         }
         if !self.executor_labels.is_empty() {
-            schedule.executor_labels =
-                Pair::map(&self.executor_labels.iter().flatten().cloned().collect::<Vec<_>>());
+            let given = Pair::map(&self.executor_labels.iter().flatten().cloned().collect::<Vec<_>>());
+            entries.replace_map("--executor-label", &mut schedule.executor_labels, given);
             paths.push("executor_labels");
         }
         if let Some(priority) = self.priority {
@@ -56,7 +57,7 @@ impl PlacementArgs {
             paths.push("priority");
         }
         if !self.labels.is_empty() {
-            schedule.labels = Pair::map(&self.labels);
+            entries.replace_map("--label", &mut schedule.labels, Pair::map(&self.labels));
             paths.push("labels");
         }
         if replace(&mut schedule.description, self.description.as_ref()) {

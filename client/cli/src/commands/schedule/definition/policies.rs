@@ -1,8 +1,10 @@
 //! Flags for the policies of a schedule: limits of a run, overlaps, missed instants and failures.
 
+use belfry_schedule::defaults;
 use belfry_sdk::pb;
 use clap::{Args, ValueEnum};
 
+use crate::commands::entries::Entries;
 use crate::commands::values::{Count, Limit};
 
 #[derive(Clone, Debug, Default, PartialEq, Args)]
@@ -162,7 +164,8 @@ impl From<WindowArg> for pb::WindowPolicy {
 }
 
 impl PolicyArgs {
-    pub(super) fn apply(&self, schedule: &mut pb::Schedule) -> Vec<&'static str> {
+    pub(super) fn apply(&self, schedule: &mut pb::Schedule, entries: &mut Entries) -> Vec<&'static str> {
+        self.note_resets(schedule.clone(), entries);
         let mut policies = schedule.policies.take().unwrap_or_default();
         let mut paths = self.limits(&mut policies);
         if let Some(overlap) = self.overlap {
@@ -198,11 +201,26 @@ impl PolicyArgs {
                 paths.push(path);
             }
         }
-        if self.retry(&mut policies.retry) {
+        if self.retry(&mut policies.retry, entries) {
             paths.push("policies.retry");
         }
         schedule.policies = Some(policies);
         paths
+    }
+
+    /// Names the chosen limits that a new policy resets (ENTRY-1).
+    fn note_resets(&self, mut schedule: pb::Schedule, entries: &mut Entries) {
+        defaults::leave_out(&mut schedule);
+        let chosen = schedule.policies.unwrap_or_default();
+        if self.overlap.is_some() && self.overlap_limit.is_none() && chosen.overlap_limit > 0 {
+            entries.note(format!("--overlap resets --overlap-limit {}", chosen.overlap_limit));
+        }
+        if self.misfire.is_some() && self.misfire_limit.is_none() && chosen.misfire_limit > 0 {
+            entries.note(format!("--misfire resets --misfire-limit {}", chosen.misfire_limit));
+        }
+        if let (Some(_), None, Some(window)) = (self.misfire, self.misfire_window, chosen.misfire_window) {
+            entries.note(format!("--misfire resets --misfire-window {}", crate::text::duration(&window)));
+        }
     }
 
     fn limits(&self, policies: &mut pb::Policies) -> Vec<&'static str> {
@@ -221,7 +239,7 @@ impl PolicyArgs {
         paths
     }
 
-    fn retry(&self, retry: &mut Option<pb::Retry>) -> bool {
+    fn retry(&self, retry: &mut Option<pb::Retry>, entries: &mut Entries) -> bool {
         let mut changed = retry.clone().unwrap_or_default();
         if let Some(retries) = self.retries {
             changed.max_attempts = retries.saturating_add(1);
@@ -233,7 +251,8 @@ impl PolicyArgs {
             changed.max_backoff = backoff.proto();
         }
         if !self.no_retry_codes.is_empty() {
-            changed.non_retryable_codes = self.no_retry_codes.iter().filter_map(|Code(code)| *code).collect();
+            let given = self.no_retry_codes.iter().filter_map(|Code(code)| *code).collect();
+            entries.replace("--no-retry-code", &mut changed.non_retryable_codes, given, i32::to_string);
         }
         let is_named = self.retries.is_some()
             || self.retry_backoff.is_some()

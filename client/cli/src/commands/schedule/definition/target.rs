@@ -1,11 +1,12 @@
 //! Flags for the target of a schedule: a command, a container, an HTTP request or a handler.
 
-use belfry_schedule::{SIGNED_HTTP, SignedTarget};
+use belfry_schedule::{SIGNED_HTTP, SignedTarget, words};
 use belfry_sdk::pb;
 use clap::Args;
 use prost::Message as _;
 
 use super::replace;
+use crate::commands::entries::Entries;
 use crate::exit::Failure;
 use crate::text::{self, Pair};
 
@@ -99,9 +100,10 @@ struct ContainerArgs {
 }
 
 impl ContainerArgs {
-    fn apply(&self, container: &mut pb::ContainerTarget) {
+    fn apply(&self, container: &mut pb::ContainerTarget, entries: &mut Entries) {
         if !self.volumes.is_empty() {
-            container.volumes = self.volumes.iter().filter(|volume| !volume.is_empty()).cloned().collect();
+            let given = self.volumes.iter().filter(|volume| !volume.is_empty()).cloned().collect();
+            entries.replace("--volume", &mut container.volumes, given, String::clone);
         }
         replace(&mut container.network, self.network.as_ref());
         replace(&mut container.memory, self.memory.as_ref());
@@ -111,11 +113,22 @@ impl ContainerArgs {
 }
 
 impl TargetArgs {
-    pub(super) fn apply(&self, target: &mut Option<pb::Target>) -> Result<bool, Failure> {
+    pub(super) fn apply(
+        &self,
+        target: &mut Option<pb::Target>,
+        entries: &mut Entries,
+    ) -> Result<bool, Failure> {
         use pb::target::Target;
         let mut current = target.take().and_then(|target| target.target);
         if self.kind() == Some(TargetKind::Command) || self.has_command_details() {
             current = current.map(container_of_an_older_node);
+        }
+        if let Some((kind, former)) = self.kind().zip(current.as_ref())
+            && kind != TargetKind::of(former)
+        {
+            let settings = words::target::circumstances(Some(&pb::Target { target: Some(former.clone()) }));
+            let settings: String = settings.iter().map(|setting| format!(", {setting}")).collect();
+            entries.note(format!("the new kind of target has none of the former one's settings{settings}"));
         }
         let is_about_http = self.kind() == Some(TargetKind::Http) || self.has_http_details();
         let (changed, is_changed) = match (self.kind(), current) {
@@ -124,16 +137,18 @@ impl TargetArgs {
             {
                 let signed = SignedTarget::read(&current.payload)
                     .map_err(|error| Failure::usage(format!("{error}; replace it with --payload")))?;
-                (Some(self.http(signed.to_plain(), Some(signed.key))?), true)
+                (Some(self.http(signed.to_plain(), Some(signed.key), entries)?), true)
             }
             (Some(TargetKind::Command), Some(current @ (Target::Command(_) | Target::Container(_)))) => {
-                (Some(self.command(current)?), true)
+                (Some(self.command(current, entries)?), true)
             }
             (Some(TargetKind::Command), _) => {
-                (Some(self.command(Target::Command(Default::default()))?), true)
+                (Some(self.command(Target::Command(Default::default()), entries)?), true)
             }
-            (Some(TargetKind::Http), Some(Target::Http(current))) => (Some(self.http(current, None)?), true),
-            (Some(TargetKind::Http), _) => (Some(self.http(pb::HttpTarget::default(), None)?), true),
+            (Some(TargetKind::Http), Some(Target::Http(current))) => {
+                (Some(self.http(current, None, entries)?), true)
+            }
+            (Some(TargetKind::Http), _) => (Some(self.http(pb::HttpTarget::default(), None, entries)?), true),
             (Some(TargetKind::Handler), Some(Target::Handler(current))) => {
                 (Some(self.handler(current)?), true)
             }
@@ -141,9 +156,9 @@ impl TargetArgs {
             (None, current) => match (self.has_details(), current) {
                 (false, current) => (current, false),
                 (true, Some(current @ (Target::Command(_) | Target::Container(_)))) => {
-                    (Some(self.command(current)?), true)
+                    (Some(self.command(current, entries)?), true)
                 }
-                (true, Some(Target::Http(current))) => (Some(self.http(current, None)?), true),
+                (true, Some(Target::Http(current))) => (Some(self.http(current, None, entries)?), true),
                 (true, Some(Target::Handler(current))) => (Some(self.handler(current)?), true),
                 // Leave the target empty: `create` then reports that it is missing.
                 (true, None) => (None, false),
@@ -187,7 +202,11 @@ impl TargetArgs {
     }
 
     /// Changes a command, on the host or in a container.
-    fn command(&self, current: pb::target::Target) -> Result<pb::target::Target, Failure> {
+    fn command(
+        &self,
+        current: pb::target::Target,
+        entries: &mut Entries,
+    ) -> Result<pb::target::Target, Failure> {
         use pb::target::Target;
         let (mut container, mut target) = match current {
             Target::Command(command) => (pb::ContainerTarget::default(), command),
@@ -208,10 +227,10 @@ impl TargetArgs {
             (target.shell, target.argv) = (String::new(), self.program.clone());
         }
         if !self.env.is_empty() {
-            target.environment = Pair::map(&self.env);
+            entries.replace_map("--env", &mut target.environment, Pair::map(&self.env));
         }
         if !self.secret.is_empty() {
-            target.secrets = Pair::map(&self.secret);
+            entries.replace_map("--secret", &mut target.secrets, Pair::map(&self.secret));
         }
         replace(&mut target.working_directory, self.workdir.as_ref());
         replace(&mut target.user, self.user.as_ref());
@@ -219,7 +238,7 @@ impl TargetArgs {
             target.stdin = content(stdin)?.into();
         }
         replace(&mut container.image, self.image.as_ref());
-        self.container.apply(&mut container);
+        self.container.apply(&mut container, entries);
         match container.image.as_str() {
             "" | "none" if self.container == ContainerArgs::default() => Ok(Target::Command(target)),
             "" | "none" => {
@@ -230,7 +249,12 @@ impl TargetArgs {
     }
 
     /// Changes a request. One that is signed with `key` stays signed, unless `--sign none` is given.
-    fn http(&self, mut target: pb::HttpTarget, key: Option<String>) -> Result<pb::target::Target, Failure> {
+    fn http(
+        &self,
+        mut target: pb::HttpTarget,
+        key: Option<String>,
+        entries: &mut Entries,
+    ) -> Result<pb::target::Target, Failure> {
         if self.has_command_details() || self.payload.is_some() {
             let message = "--env, --secret, --workdir, --user, --stdin, --payload and container flags do not apply to an HTTP request";
             return Err(Failure::usage(message));
@@ -241,13 +265,22 @@ impl TargetArgs {
         replace(&mut target.url, self.url.as_ref());
         replace(&mut target.method, self.http_method.as_ref());
         if !self.header.is_empty() {
-            target.headers = Pair::map(&self.header);
+            entries.replace_map("--header", &mut target.headers, Pair::map(&self.header));
         }
         if !self.secret_header.is_empty() {
-            target.secret_headers = Pair::map(&self.secret_header);
+            entries.replace_map(
+                "--secret-header",
+                &mut target.secret_headers,
+                Pair::map(&self.secret_header),
+            );
         }
         if !self.success_codes.is_empty() {
-            target.success_codes.clone_from(&self.success_codes);
+            entries.replace(
+                "--success-code",
+                &mut target.success_codes,
+                self.success_codes.clone(),
+                u32::to_string,
+            );
         }
         if let Some(body) = &self.body {
             target.body = content(body)?.into();
@@ -285,6 +318,18 @@ enum TargetKind {
     Command,
     Http,
     Handler,
+}
+
+impl TargetKind {
+    fn of(target: &pb::target::Target) -> Self {
+        use pb::target::Target;
+        match target {
+            Target::Command(_) | Target::Container(_) => Self::Command,
+            Target::Http(_) => Self::Http,
+            Target::Handler(handler) if handler.handler == SIGNED_HTTP => Self::Http,
+            Target::Handler(_) => Self::Handler,
+        }
+    }
 }
 
 /// Turns the handler that an older node shows for a container back into the container. Otherwise a change

@@ -6,6 +6,7 @@ use belfry_sdk::pb;
 use belfry_timing::parse_duration;
 use clap::{Args, ValueEnum};
 
+use crate::commands::entries::Entries;
 use crate::commands::values::{Limit, Named};
 use crate::exit::Failure;
 use crate::text;
@@ -119,7 +120,11 @@ impl TimingArgs {
     }
 
     /// Changes the parts that the flags name, and returns true if they name any.
-    pub(crate) fn apply(&self, timing: &mut Option<pb::Timing>) -> Result<bool, Failure> {
+    pub(crate) fn apply(
+        &self,
+        timing: &mut Option<pb::Timing>,
+        entries: &mut Entries,
+    ) -> Result<bool, Failure> {
         if *self == Self::default() {
             return Ok(false);
         }
@@ -129,10 +134,14 @@ impl TimingArgs {
         }
         let rules = self.rules(&changed)?;
         if !rules.is_empty() {
-            changed.include = rules;
+            // A new rule in place of the only one is a change, and no removal.
+            if changed.include.len() == 1 && !entries.keeps() {
+                changed.include.clear();
+            }
+            entries.replace("a new rule of the timing", &mut changed.include, rules, in_short);
         }
-        self.exclude(&mut changed.exclude, &changed.time_zone)?;
-        self.calendars(&mut changed.calendars);
+        self.exclude(&mut changed.exclude, &changed.time_zone, entries)?;
+        self.calendars(&mut changed.calendars, entries);
         for (flag, field) in [(&self.start, &mut changed.start_time), (&self.end, &mut changed.end_time)] {
             if let Some(time) = flag {
                 *field = match time.get() {
@@ -206,58 +215,76 @@ impl TimingArgs {
     }
 
     /// Replaces the excludes of each kind that a flag names (DEF-1).
-    fn exclude(&self, exclude: &mut Vec<pb::Rule>, zone: &str) -> Result<(), Failure> {
+    fn exclude(&self, exclude: &mut Vec<pb::Rule>, zone: &str, entries: &mut Entries) -> Result<(), Failure> {
         use pb::rule::Rule;
-        let rule = |rule| pb::Rule { rule: Some(rule) };
+        let mut replace = |flag, is_of_kind: fn(&Rule) -> bool, given: Vec<Rule>| {
+            let is_of_kind = |rule: &pb::Rule| rule.rule.as_ref().is_some_and(is_of_kind);
+            let given = given.into_iter().map(|rule| pb::Rule { rule: Some(rule) }).collect();
+            entries.replace_kind(flag, (&mut *exclude, is_of_kind), given, in_short);
+        };
         if !self.exclude_cron.is_empty() {
-            exclude.retain(|rule| !matches!(rule.rule, Some(Rule::Cron(_))));
-            exclude.extend(Named::all(&self.exclude_cron).map(|expression| rule(cron(expression, false))));
+            let given = Named::all(&self.exclude_cron).map(|expression| cron(expression, false)).collect();
+            replace("--exclude-cron", |rule| matches!(rule, Rule::Cron(_)), given);
         }
         if !self.exclude_quartz.is_empty() {
-            exclude.retain(|rule| !matches!(rule.rule, Some(Rule::Quartz(_))));
-            exclude
-                .extend(Named::all(&self.exclude_quartz).map(|expression| rule(quartz(expression, false))));
+            let given =
+                Named::all(&self.exclude_quartz).map(|expression| quartz(expression, false)).collect();
+            replace("--exclude-quartz", |rule| matches!(rule, Rule::Quartz(_)), given);
         }
         if !self.exclude_every.is_empty() {
-            exclude.retain(|rule| !matches!(rule.rule, Some(Rule::Interval(_))));
             let every = self.exclude_every.iter().filter_map(|every| every.proto());
-            exclude.extend(intervals("exclude-", every, self.exclude_phase)?.into_iter().map(rule));
+            let given = intervals("exclude-", every, self.exclude_phase)?;
+            replace("--exclude-every", |rule| matches!(rule, Rule::Interval(_)), given);
         }
         if !self.exclude_at.is_empty() {
-            exclude.retain(|rule| !matches!(rule.rule, Some(Rule::AtTime(_))));
-            for time in Named::all(&self.exclude_at) {
-                exclude.push(rule(Rule::AtTime(instant(time, zone)?)));
-            }
+            let given = Named::all(&self.exclude_at).map(|time| excluded_instant(time, zone));
+            replace("--exclude-at", |rule| matches!(rule, Rule::AtTime(_)), given.collect::<Result<_, _>>()?);
         }
         if !self.exclude_at_local.is_empty() {
-            exclude.retain(|rule| !matches!(rule.rule, Some(Rule::AtLocalTime(_))));
-            exclude
-                .extend(Named::all(&self.exclude_at_local).map(|at| rule(Rule::AtLocalTime(at.to_owned()))));
+            let given =
+                Named::all(&self.exclude_at_local).map(|at| Rule::AtLocalTime(at.to_owned())).collect();
+            replace("--exclude-at-local", |rule| matches!(rule, Rule::AtLocalTime(_)), given);
         }
         if !self.exclude_calendar_rule.is_empty() {
-            exclude.retain(|rule| !matches!(rule.rule, Some(Rule::Calendar(_))));
-            for text in Named::all(&self.exclude_calendar_rule) {
-                exclude.push(rule(Rule::Calendar(calendar_rule(text)?)));
-            }
+            let given =
+                Named::all(&self.exclude_calendar_rule).map(|text| calendar_rule(text).map(Rule::Calendar));
+            let given = given.collect::<Result<_, _>>()?;
+            replace("--exclude-calendar-rule", |rule| matches!(rule, Rule::Calendar(_)), given);
         }
         Ok(())
     }
 
     /// Replaces the calendars of each mode that a flag names (DEF-1).
-    fn calendars(&self, calendars: &mut Vec<pb::CalendarUse>) {
+    fn calendars(&self, calendars: &mut Vec<pb::CalendarUse>, entries: &mut Entries) {
         use pb::calendar_use::Mode;
-        for (names, mode) in [
-            (&self.calendar, Mode::Include),
-            (&self.exclude_calendar, Mode::Exclude),
-            (&self.freeze_calendar, Mode::Freeze),
+        for (flag, names, mode) in [
+            ("--calendar", &self.calendar, Mode::Include),
+            ("--exclude-calendar", &self.exclude_calendar, Mode::Exclude),
+            ("--freeze-calendar", &self.freeze_calendar, Mode::Freeze),
         ] {
             if !names.is_empty() {
-                calendars.retain(|used| used.mode() != mode);
                 let used = |name: &str| pb::CalendarUse { calendar: name.to_owned(), mode: mode.into() };
-                calendars.extend(Named::all(names).map(used));
+                let of_mode = (&mut *calendars, |used: &pb::CalendarUse| used.mode() == mode);
+                entries.replace_kind(flag, of_mode, Named::all(names).map(used).collect(), |used| {
+                    used.calendar.clone()
+                });
             }
         }
     }
+}
+
+fn in_short(rule: &pb::Rule) -> String {
+    belfry_schedule::words::timing::short(&pb::Timing { include: vec![rule.clone()], ..Default::default() })
+}
+
+/// Reads an instant to leave out. A day would leave out only its midnight.
+fn excluded_instant(time: &str, zone: &str) -> Result<pb::rule::Rule, Failure> {
+    if Clock::of(zone)?.day(time).is_some() {
+        return Err(Failure::usage(
+            "--exclude-at leaves out one instant: add its time, or use --exclude-calendar for whole days",
+        ));
+    }
+    Ok(pb::rule::Rule::AtTime(instant(time, zone)?))
 }
 
 fn cron(expression: &str, allow_never: bool) -> pb::rule::Rule {
