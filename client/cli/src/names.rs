@@ -37,10 +37,14 @@ pub(crate) fn shown(name: &str) -> String {
     shown_from(&USUAL_NAMESPACE, name)
 }
 
-/// A step of the judge as one line. Its command leaves out the namespace that commands look in anyway (ARGUMENT-1).
+/// A step of the judge as one line.
 pub(crate) fn step(step: &pb::Step) -> String {
-    let command = step.command.replacen(&format!(" {}/", *USUAL_NAMESPACE), " ", 1);
-    belfry_diagnosis::words::step(&pb::Step { command, ..step.clone() })
+    belfry_diagnosis::words::step(&pb::Step { command: command(step), ..step.clone() })
+}
+
+/// The command of a step. It leaves out the namespace that commands look in anyway (ARGUMENT-1).
+pub(crate) fn command(step: &pb::Step) -> String {
+    step.command.replacen(&format!(" {}/", *USUAL_NAMESPACE), " ", 1)
 }
 
 /// A resource name as pages and reports write it, always with its namespace.

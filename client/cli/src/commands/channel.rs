@@ -13,11 +13,11 @@ use super::common::Selector;
 use super::documents::{self, ChangeArgs, DeleteArgs, PAGE_SIZE};
 use super::entries::{Entries, MergeArgs};
 use super::values::Limit;
-use super::{Context, converse};
+use super::{Context, converse, scope};
 use crate::exit::{Exit, Failure};
 use crate::names::Noun;
-use crate::output::prose;
 use crate::output::view::{ChannelView, enum_name};
+use crate::output::{prose, warning};
 use crate::text;
 
 #[derive(Debug, Subcommand)]
@@ -171,7 +171,15 @@ async fn set(context: &Context, mut args: SetArgs) -> Result<(), Failure> {
     let editor = args.merge.editor(&change.consent());
     let edit =
         |channel: &mut pb::Channel| editor.edit(channel, |channel, entries| args.apply(channel, entries));
-    show(context, documents::change(change, read, edit, write).await?)
+    let channel = documents::change(change, read, edit, write).await?;
+    let namespace = if channel.all_namespaces { "-" } else { text::namespace_of(&name) };
+    if args.selector.is_some()
+        && !channel.selector.is_empty()
+        && !scope::has_schedule(&client, namespace, &channel.selector).await.unwrap_or(true)
+    {
+        warning(&format!("no schedule that this channel covers has the labels {} yet", channel.selector));
+    }
+    show(context, channel)
 }
 
 impl SetArgs {

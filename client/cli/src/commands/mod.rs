@@ -33,6 +33,7 @@ pub(crate) mod repairs;
 pub(crate) mod report;
 pub(crate) mod run;
 pub(crate) mod schedule;
+mod scope;
 pub(crate) mod session;
 pub(crate) mod simulate;
 mod timings;

@@ -12,7 +12,7 @@ use pb::repair_request::{Mode, Verdict};
 
 use super::common::{self, ActorArgs, CheckArgs, Selector, ask};
 use super::range::RangeArgs;
-use super::{Context, consequences, converse};
+use super::{Context, consequences, converse, scope};
 use crate::exit::{Exit, Failure};
 use crate::output::view::Instant;
 use crate::output::{Cell, Printer, Table, Tone, prose};
@@ -75,7 +75,11 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
         for request in requests {
             pages.extend(plan(&client, request, asks && consequences::can_ask()).await?);
         }
+        check_scope(context, &client, args, &pages).await?;
         show(context, &pages)?;
+        if args.names.is_empty() && args.selector.is_none() {
+            scope::mention_other_repairs(context, &client).await;
+        }
         args.check.remark("repaired");
         if args.check.dry_run {
             return Ok(());
@@ -117,6 +121,28 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
         }
         Ok(())
     })
+}
+
+/// Refuses a namespace or labels that no schedule has (SCOPE-1).
+async fn check_scope(
+    context: &Context,
+    client: &Client,
+    args: &RepairArgs,
+    pages: &[pb::RepairResponse],
+) -> Result<(), Failure> {
+    let selector = args.selector.as_ref().map(Selector::to_string).unwrap_or_default();
+    let namespace = &context.global.namespace;
+    let is_everything = namespace == "-" && selector.is_empty();
+    if !args.names.is_empty()
+        || is_everything
+        || pages.iter().any(|page| page.has_work || !page.entries.is_empty())
+    {
+        return Ok(());
+    }
+    match scope::nothing_found(context, &selector, "repair") {
+        Some(nothing) if !scope::has_schedule(client, namespace, &selector).await? => Err(nothing),
+        _other => Ok(()),
+    }
 }
 
 /// Says which repairs have the work of a started page.

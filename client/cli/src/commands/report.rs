@@ -11,7 +11,7 @@ use pb::report_runs_response::Verdict;
 use serde::Serialize;
 
 use super::range::RangeArgs;
-use super::{Context, attention, converse};
+use super::{Context, attention, converse, scope};
 use crate::exit::{Exit, Failure};
 use crate::output::view::{ConcernView, DiscrepancyView, Instant, OutcomesView, ScheduleReportView};
 use crate::output::{Cell, Printer, Table, Tone, warning};
@@ -198,12 +198,11 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
     let names: Vec<_> =
         report.schedules.iter().filter(|one| !one.is_clean()).map(|one| one.schedule.as_str()).collect();
     context.printer.one(&report, &names.join("\n"), |printer| screen(printer, &report, args))?;
-    let namespace = context.global.names_namespace.then_some(context.global.namespace.as_str());
     if report.summary.schedules == 0
-        && let Some(nothing) = nothing_found(namespace, &args.selector)
+        && let Some(nothing) = scope::nothing_found(context, &args.selector, "report on")
     {
         // Fail: a check with a mistyped name would always pass.
-        return Err(Failure::usage(nothing));
+        return Err(nothing);
     }
     if let Some((schedules, latest)) = report.pruned() {
         warning(&format!(
@@ -211,21 +210,6 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
         ));
     }
     if report.clean { Ok(()) } else { Err(Failure::silent(Exit::Failed)) }
-}
-
-/// The message about a scope without any schedule, or `None` for the whole cluster.
-fn nothing_found(namespace: Option<&str>, selector: &str) -> Option<String> {
-    let (scope, slip) = match (namespace, selector) {
-        (None, "") => return None,
-        (Some(namespace), "") => {
-            (format!("of namespace {namespace}"), "the name, or leave -N out to look at all")
-        }
-        (None, selector) => (format!("with the labels {selector}"), "-l"),
-        (Some(namespace), selector) => {
-            (format!("of namespace {namespace} with the labels {selector}"), "-l, and -N")
-        }
-    };
-    Some(format!("there is no schedule {scope} to report on: check {slip}"))
 }
 
 async fn request(context: &Context, args: &ReportArgs) -> Result<pb::ReportRunsRequest, Failure> {
@@ -765,19 +749,6 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
         );
         assert_eq!(text.matches("`belfry x`").count(), 1, "{text}");
         assert!(!text.contains("  - load: "), "{text}");
-    }
-
-    #[test]
-    fn a_scope_without_schedules_is_a_slip_unless_it_is_the_whole_cluster() {
-        assert_eq!(nothing_found(None, ""), None);
-        for (namespace, selector, expected) in [
-            (Some("ops"), "", "there is no schedule of namespace ops to report on: check the name"),
-            (None, "team=billng", "there is no schedule with the labels team=billng to report on: check -l"),
-            (Some("ops"), "a=b", "there is no schedule of namespace ops with the labels a=b to"),
-        ] {
-            let nothing = nothing_found(namespace, selector).unwrap();
-            assert!(nothing.starts_with(expected), "{nothing}");
-        }
     }
 
     #[test]

@@ -23,6 +23,7 @@ pub(crate) use table::{Cell, Table, Tone};
 
 use std::io::{self, IsTerminal as _, Write as _};
 
+use belfry_sdk::pb;
 use clap::ValueEnum;
 use serde::Serialize;
 
@@ -70,6 +71,11 @@ impl Printer {
     /// Returns true for the usual table on a terminal, which may leave out what nobody would read.
     pub(crate) fn is_for_glance(&self) -> bool {
         self.format == Format::Table && self.width.is_some()
+    }
+
+    /// Returns true for the formats that people read.
+    pub(crate) fn is_table(&self) -> bool {
+        matches!(self.format, Format::Table | Format::Wide)
     }
 
     pub(crate) fn is_wide(&self) -> bool {
@@ -124,6 +130,15 @@ impl Printer {
         sentences.iter().map(|sentence| format!("  - {}\n", printable(sentence))).collect()
     }
 
+    /// Steps, each with its command on a line of its own.
+    pub(crate) fn steps(&self, steps: &[pb::Step]) -> String {
+        let lines = |step: &pb::Step| match crate::names::command(step).as_str() {
+            "" => format!("{}.\n", printable(&step.text)),
+            command => format!("{}:\n  {}\n", printable(&step.text), printable(command)),
+        };
+        steps.iter().map(lines).collect()
+    }
+
     /// Lays out facts about one object, a line for each.
     pub(crate) fn facts(&self, facts: Vec<(&'static str, Cell)>) -> String {
         let row = |(label, cell)| vec![Cell::new(label, Tone::Faint), cell];
@@ -146,6 +161,12 @@ impl Printer {
         };
         text.char_indices().map(|(at, letter)| if is_kept(at, letter) { letter } else { ' ' }).collect()
     }
+}
+
+/// Joins the parts that are not empty, with an empty line between them.
+pub(crate) fn paragraphs(parts: impl IntoIterator<Item = String>) -> String {
+    let parts = parts.into_iter().filter(|part| !part.is_empty());
+    parts.map(|part| format!("{}\n", part.trim_end())).collect::<Vec<_>>().join("\n")
 }
 
 /// Writes a line of prose to stderr (OUT-5). Errors are ignored, because there is no other place to report

@@ -12,11 +12,11 @@ use belfry_sdk::{Client, ClientError, pb};
 use clap::Args;
 
 use super::{StateArg, read_states};
-use crate::commands::Context;
 use crate::commands::common::{Selector, check_narrow, confirm};
+use crate::commands::{Context, scope};
 use crate::exit::Failure;
 use crate::names;
-use crate::output::prose;
+use crate::output::{prose, warning};
 use crate::text;
 
 /// The reason with which a node refuses work that is done or under way.
@@ -79,6 +79,15 @@ impl SelectionArgs {
         let selected = Selected::read(client, request, self.limit).await?;
         selected.show();
         if selected.chosen.is_empty() {
+            if !scope::has_schedule(client, &context.global.namespace, &selector.to_string())
+                .await
+                .unwrap_or(true)
+            {
+                warning(&format!(
+                    "no schedule in {} has the labels {selector}: check -l, and -N",
+                    context.parent()
+                ));
+            }
             return Ok(Vec::new());
         }
         if !self.yes && !dry_run {

@@ -5,10 +5,10 @@ use belfry_sdk::pb;
 use clap::Args;
 
 use crate::commands::common::{Selector, pages_of};
-use crate::commands::{Context, watch};
+use crate::commands::{Context, scope, watch};
 use crate::exit::Failure;
-use crate::output::prose;
-use crate::output::view::ScheduleView;
+use crate::output::view::{BriefSchedule, WholeSchedule};
+use crate::output::{Row, prose};
 use crate::text;
 
 #[derive(Debug, Args)]
@@ -29,13 +29,21 @@ pub(crate) struct ListArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: &ListArgs) -> Result<(), Failure> {
+    match context.printer.is_for_glance() {
+        true => list::<BriefSchedule>(context, args).await,
+        false => list::<WholeSchedule>(context, args).await,
+    }
+}
+
+async fn list<T: Row + From<pb::Schedule>>(context: &Context, args: &ListArgs) -> Result<(), Failure> {
     let filter = Filter::parse(&args.words.join(" ")).map_err(Failure::usage)?;
     let client = context.client()?;
-    let mut listing = context.printer.listing::<ScheduleView>("schedules", text::now_millis());
+    let mut listing = context.printer.listing::<T>("schedules", text::now_millis());
     let request = pb::ListSchedulesRequest {
         parent: context.parent(),
         page_size: args.page_size,
         filter: args.filter(),
+        with_words: context.printer.is_table(),
         ..Default::default()
     };
     let mut pages = pages_of(&client, request);
@@ -44,7 +52,7 @@ pub(crate) async fn run(context: &Context, args: &ListArgs) -> Result<(), Failur
         let fitting = page
             .into_iter()
             .filter(|schedule| args.selector.fits(&schedule.labels) && filter.fits(subject(schedule)));
-        listing.page(&fitting.map(ScheduleView::from).collect::<Vec<_>>())?;
+        listing.page(&fitting.map(T::from).collect::<Vec<_>>())?;
     }
     let count = listing.end()?;
     if args.watch {
@@ -60,6 +68,9 @@ pub(crate) async fn run(context: &Context, args: &ListArgs) -> Result<(), Failur
             (false, _) => " that fit",
         };
         prose(&format!("no schedules{fitting} in {}", context.parent()));
+    }
+    if context.printer.is_for_glance() || (count == 0 && context.printer.is_table()) {
+        scope::mention_other_schedules(context, &client).await;
     }
     Ok(())
 }

@@ -18,6 +18,7 @@ mod repair;
 mod report;
 mod run;
 mod schedule;
+mod schedule_list;
 
 pub(crate) use backfill::BackfillView;
 pub(crate) use belfry_schedule::words::{policies, target, timing};
@@ -26,6 +27,7 @@ pub(crate) use cluster::ClusterView;
 pub(crate) use member::MemberView;
 pub(crate) use report::{OutcomesView, ScheduleReportView};
 pub(crate) use run::RunView;
+pub(crate) use schedule_list::{BriefSchedule, WholeSchedule};
 
 use std::ops::Deref;
 

@@ -53,6 +53,20 @@ impl ScheduleView {
         if self.is_paused() { None } else { self.status().freeze.as_ref() }
     }
 
+    /// The node's words on its health, if it was read with them. A node of an older release has only the state.
+    pub(crate) fn health_cell(&self) -> Cell {
+        use pb::schedule_words::health::Tone as Health;
+        let all = self.status().words.as_ref().map_or(&[][..], |words| &words.health);
+        let Some(worst) = all.first() else { return self.state_cell() };
+        let tone = match worst.tone() {
+            Health::Good => Tone::Good,
+            Health::Bad | Health::Unknown => Tone::Bad,
+            Health::Running | Health::Waiting | Health::Held => Tone::Open,
+            Health::Idle | Health::Unspecified => Tone::Plain,
+        };
+        Cell::new(all.iter().map(|it| it.text.as_str()).collect::<Vec<_>>().join(", "), tone)
+    }
+
     /// The state and its tone.
     pub(crate) fn state_cell(&self) -> Cell {
         if self.status().ownership.as_ref().is_some_and(|it| it.retire_time.is_some()) {
