@@ -1,7 +1,12 @@
-//! The reasons why a run has no output to show.
+//! The error in the output of a run, and the reasons why a run has no output to show.
 
 use belfry_proto::v1 as pb;
 use pb::run::{Reason, State};
+
+/// The message of a run as its card has it. The error in its output follows an exit code.
+pub fn error(run: &pb::Run) -> String {
+    crate::owed::error_in(&run.message, &run.output_tail)
+}
 
 /// Says why the output of a run is missing. `None` if it has one, or is known to have printed nothing.
 pub fn note(run: &pb::Run) -> Option<&'static str> {

@@ -305,11 +305,15 @@ impl EndedRun {
 
 /// The reason that an attempt gave for its failure. An exit code says little, so the error in the output follows it.
 pub(crate) fn error_text(report: &Report) -> String {
-    let message = clipped(&report.message);
+    error_in(&report.message, &report.output_tail)
+}
+
+pub(crate) fn error_in(message: &str, output: &[u8]) -> String {
+    let message = clipped(message);
     if !message.starts_with(EXIT_CODE) {
         return message;
     }
-    let output = String::from_utf8_lossy(&report.output_tail);
+    let output = String::from_utf8_lossy(output);
     let newest_first = || output.lines().rev().map(without_colours);
     let mut lines = error_pattern::error_lines(newest_first());
     if lines.is_empty() {

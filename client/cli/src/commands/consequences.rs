@@ -48,16 +48,28 @@ pub(crate) struct Consent {
     may_ask: bool,
     /// A question that is asked whatever the consequences are.
     question: Option<String>,
+    /// True if the command shows the runs that it starts, so a harmless forecast would say it twice.
+    is_quiet: bool,
 }
 
 impl Consent {
     pub(crate) fn new(yes: bool, dry_run: bool) -> Self {
-        Self { dry_run, may_ask: !yes && !dry_run && can_ask() && is_typed(), question: None }
+        Self {
+            dry_run,
+            may_ask: !yes && !dry_run && can_ask() && is_typed(),
+            question: None,
+            is_quiet: false,
+        }
     }
 
     /// Adds a question that is always asked. The caller has found a terminal.
     pub(crate) fn asking(self, question: String) -> Self {
         Self { may_ask: true, question: Some(question), ..self }
+    }
+
+    /// Leaves out the effects of a harmless change for a person who is asked first.
+    pub(crate) fn quiet(self, is_quiet: bool) -> Self {
+        Self { is_quiet, ..self }
     }
 
     pub(crate) fn may_ask(&self) -> bool {
@@ -80,7 +92,12 @@ impl Consent {
 
     /// Prints consequences, and asks if that is needed.
     pub(crate) fn agree_to(&self, all: &[pb::Consequences]) -> Result<(), Failure> {
-        all.iter().for_each(|consequences| say(Some(consequences)));
+        for consequences in all {
+            match self.is_quiet && !consequences.needs_confirmation {
+                true => consequences.notes.iter().for_each(|note| prose(note)),
+                false => say(Some(consequences)),
+            }
+        }
         self.question_about(all).map_or(Ok(()), confirm)
     }
 
@@ -212,7 +229,7 @@ mod tests {
     fn only_a_person_is_asked_and_only_once() {
         let harmless = pb::Consequences::default();
         let both = [harmless.clone(), pb::Consequences { needs_confirmation: true, ..harmless }];
-        let person = Consent { dry_run: false, may_ask: true, question: None };
+        let person = Consent { dry_run: false, may_ask: true, question: None, is_quiet: false };
         assert_eq!(person.question_about(&both[..1]), None);
         assert_eq!(person.question_about(&both), Some("Continue?"));
         assert_eq!(person.asking("delete a?".into()).question_about(&both), Some("delete a?"));

@@ -27,6 +27,7 @@ pub(crate) mod namespace;
 pub(crate) mod node;
 pub(crate) mod owner;
 pub(crate) mod pool;
+mod problems;
 mod range;
 pub(crate) mod repair;
 pub(crate) mod repairs;

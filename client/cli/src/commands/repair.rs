@@ -16,6 +16,7 @@ use super::{Context, consequences, converse, scope};
 use crate::exit::{Exit, Failure};
 use crate::output::view::Instant;
 use crate::output::{Cell, Printer, Table, Tone, prose};
+use crate::times::Clock;
 use crate::{names, text};
 
 /// Entries and steps that a table shows: as many as a person reads. `-o wide` shows all.
@@ -48,7 +49,7 @@ pub(crate) struct RepairArgs {
     /// After a restore: also run the possibly done periods from --from on. With --done: record those from --from to --to as done.
     #[arg(long)]
     restored: bool,
-    /// Reason for the audit. Required to start the repair.
+    /// Reason for the audit. A terminal asks for it.
     #[arg(long, value_name = "TEXT", value_parser = common::reason)]
     reason: Option<String>,
     /// Do not ask. UNKNOWN runs, and all that the plan leaves out, are left as they are.
@@ -70,13 +71,14 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
     converse(async {
         let requests = requests(context, args).await?;
         let client = context.client()?;
-        let asks = !args.yes && !args.check.dry_run && args.reason.is_some();
+        let is_typed = consequences::Consent::new(args.yes, args.check.dry_run).may_ask();
+        let asks = is_typed || (!args.yes && !args.check.dry_run && args.reason.is_some());
         let mut pages = Vec::new();
         for request in requests {
             pages.extend(plan(&client, request, asks && consequences::can_ask()).await?);
         }
         check_scope(context, &client, args, &pages).await?;
-        show(context, &pages)?;
+        show(context, &args.range.clock(context, shown_for(context, args)).await?, &pages)?;
         if args.names.is_empty() && args.selector.is_none() {
             scope::mention_other_repairs(context, &client).await;
         }
@@ -84,11 +86,14 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
         if args.check.dry_run {
             return Ok(());
         }
-        let Some(reason) = args.reason.as_deref() else {
-            return Err(Failure::usage("nothing was repaired: a repair needs --reason TEXT"));
-        };
         let has_work = pages.iter().any(|page| page.has_work);
-        if asks && has_work {
+        let reason = &match &args.reason {
+            Some(reason) => reason.clone(),
+            None if is_typed && !has_work => return Ok(()),
+            None if is_typed => ask_for_reason()?,
+            None => return Err(Failure::usage("nothing was repaired: a repair needs --reason TEXT")),
+        };
+        if asks && has_work && args.reason.is_some() {
             if !consequences::can_ask() {
                 return Err(Failure::usage("cannot ask for confirmation of this plan: add --yes"));
             }
@@ -101,7 +106,10 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
             }
             started?;
         }
-        pages.iter().for_each(name_repairs);
+        // A person who waits is following the repair already.
+        if !(args.wait && context.printer.is_for_glance()) {
+            pages.iter().for_each(name_repairs);
+        }
         if args.wait {
             let waited =
                 tokio::time::timeout(args.wait_timeout.unwrap_or(Duration::MAX), wait(&client, &pages)).await;
@@ -121,6 +129,20 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
         }
         Ok(())
     })
+}
+
+/// The schedules in whose zone the plan is shown. Only a terminal gets local times.
+fn shown_for<'a>(context: &Context, args: &'a RepairArgs) -> &'a [String] {
+    if context.printer.is_for_glance() { &args.names } else { &[] }
+}
+
+/// Asks for the reason, which is also the consent to the plan.
+fn ask_for_reason() -> Result<String, Failure> {
+    let reason = ask("To start this plan, type a reason for the audit:")?;
+    match reason.to_lowercase().as_str() {
+        "" | "n" | "no" => Err(Failure::usage("nothing was repaired")),
+        _other => Ok(reason),
+    }
 }
 
 /// Refuses a namespace or labels that no schedule has (SCOPE-1).
@@ -343,13 +365,13 @@ fn ask_for_verdict(run: &str) -> io::Result<Option<Resolution>> {
     }
 }
 
-fn show(context: &Context, pages: &[pb::RepairResponse]) -> Result<(), Failure> {
+fn show(context: &Context, clock: &Clock, pages: &[pb::RepairResponse]) -> Result<(), Failure> {
     let entries: Vec<_> = pages.iter().flat_map(|page| &page.entries).collect();
     let listed: Vec<_> = entries.iter().map(|entry| entry.schedule.as_str()).collect();
     let documents: Vec<_> =
         if context.printer.is_document() { pages.iter().map(written).collect() } else { Vec::new() };
     context.printer.one(&BTreeMap::from([("pages", documents)]), &listed.join("\n"), |printer| {
-        screen(printer, &entries)
+        screen(printer, clock, &entries)
     })?;
     for page in pages {
         prose(&about(pages, page, &page.summary));
@@ -358,29 +380,33 @@ fn show(context: &Context, pages: &[pb::RepairResponse]) -> Result<(), Failure> 
     Ok(())
 }
 
-fn screen(printer: &Printer, entries: &[&pb::repair_response::Entry]) -> String {
+fn screen(printer: &Printer, clock: &Clock, entries: &[&pb::repair_response::Entry]) -> String {
     if entries.is_empty() {
         return String::new();
     }
     let max = if printer.is_wide() { usize::MAX } else { SHOWN_MAX };
-    let rows: Vec<_> = entries.iter().take(max).map(|entry| cells(entry)).collect();
+    let time = |at: Instant| if printer.is_for_glance() { clock.show(at.0) } else { at.to_string() };
+    let rows: Vec<_> = entries.iter().take(max).map(|entry| cells(entry, time)).collect();
     let table = printer.lay_out(&mut Table::new(vec!["SCHEDULE", "TIME", "PLAN"]), &rows);
     let more = match entries.len() - rows.len() {
         0 => String::new(),
         more => format!("and {more} more: -o wide shows all\n"),
     };
-    let mut steps: Vec<_> =
-        entries.iter().flat_map(|entry| &entry.steps).take(max).map(names::step).collect();
-    steps.dedup();
-    let left =
-        if steps.is_empty() { String::new() } else { format!("\nLeft for you\n{}", printer.items(&steps)) };
+    let mut steps: Vec<_> = entries.iter().flat_map(|entry| &entry.steps).take(max).cloned().collect();
+    steps.dedup_by_key(|step| names::step(step));
+    let left = match steps.is_empty() {
+        true => String::new(),
+        false if printer.is_for_glance() => format!("\n{}", printer.steps(&steps)),
+        false => {
+            format!("\nLeft for you\n{}", printer.items(&steps.iter().map(names::step).collect::<Vec<_>>()))
+        }
+    };
     format!("{table}{more}{left}\n")
 }
 
-fn cells(entry: &pb::repair_response::Entry) -> Vec<Cell> {
+fn cells(entry: &pb::repair_response::Entry, time: impl Fn(Instant) -> String) -> Vec<Cell> {
     let ends = [entry.first_time, entry.last_time];
-    let mut times: Vec<_> =
-        ends.iter().filter_map(|at| Some(Instant::of(at.as_ref())?.to_string())).collect();
+    let mut times: Vec<_> = ends.iter().filter_map(|at| Instant::of(at.as_ref()).map(&time)).collect();
     times.dedup();
     let tone = if entry.steps.is_empty() { Tone::Plain } else { Tone::Bad };
     vec![names::shown(&entry.schedule).into(), times.join(" to ").into(), Cell::new(&entry.text, tone)]

@@ -1,5 +1,7 @@
 //! `belfry report`: lists schedules that did not run as they should, with reasons and advice.
 
+mod brief;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -21,8 +23,6 @@ use crate::text;
 const USUAL_RANGE_MS: i64 = 24 * 3_600_000;
 /// Schedules per call.
 const PAGE_SIZE: i32 = 500;
-/// Schedules above which a terminal gets only the sum of the clean ones.
-const LISTED_MAX: u64 = 1000;
 /// Kinds of discrepancies shown per schedule. `-o wide` shows all that nodes report.
 const WAYS_SHOWN: usize = 3;
 /// Schedules with advice: as many as a person reads.
@@ -167,7 +167,12 @@ struct Report {
     /// The repairs that are not over. The work that they hold is no discrepancy, however long it waits.
     #[serde(skip)]
     repairs: Vec<pb::RepairStatus>,
-    /// True if the clean schedules are left out, because they are too many for a terminal.
+    /// The judgement of the present as the node gave it, and the step of `repair`.
+    #[serde(skip)]
+    now: pb::Attention,
+    #[serde(skip)]
+    repair_step: Option<pb::Step>,
+    /// True if the clean schedules are left out, as at a terminal.
     #[serde(skip)]
     is_shortened: bool,
     /// The latest time before which a schedule has dropped rows, listed or not.
@@ -182,12 +187,12 @@ pub(crate) fn run(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
 async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
     let request = request(context, args).await?;
     let client = context.client()?;
-    let may_shorten = context.printer.is_for_glance();
+    let is_shortened = context.printer.is_for_glance();
     let give_up_at = tokio::time::Instant::now() + COMPLETE_WITHIN;
-    let mut report = read(&client, args, request.clone(), may_shorten).await?;
+    let mut report = read(&client, args, request.clone(), is_shortened).await?;
     while !report.incomplete.is_empty() && tokio::time::Instant::now() < give_up_at {
         tokio::time::sleep(ASK_AGAIN_AFTER).await;
-        report = read(&client, args, request.clone(), may_shorten).await?;
+        report = read(&client, args, request.clone(), is_shortened).await?;
     }
     if !context.printer.is_document() {
         let parent = format!("namespaces/{}", text::namespace_of(&request.parent));
@@ -197,7 +202,13 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
     }
     let names: Vec<_> =
         report.schedules.iter().filter(|one| !one.is_clean()).map(|one| one.schedule.as_str()).collect();
-    context.printer.one(&report, &names.join("\n"), |printer| screen(printer, &report, args))?;
+    let is_brief = context.printer.is_for_glance() && args.by == Grouping::Schedule;
+    let clock =
+        if is_brief { Some(args.range.clock(context, args.schedule.as_slice()).await?) } else { None };
+    context.printer.one(&report, &names.join("\n"), |printer| match &clock {
+        Some(clock) => brief::screen(printer, &report, clock),
+        None => screen(printer, &report, args),
+    })?;
     if report.summary.schedules == 0
         && let Some(nothing) = scope::nothing_found(context, &args.selector, "report on")
     {
@@ -231,7 +242,7 @@ async fn request(context: &Context, args: &ReportArgs) -> Result<pb::ReportRunsR
         strict: args.strict,
         page_token: String::new(),
         summarize: true,
-        sum_clean: args.only_discrepancies,
+        sum_clean: args.only_discrepancies || context.printer.is_for_glance(),
         sum_label: match &args.by {
             Grouping::Label(key) => key.clone(),
             Grouping::Schedule | Grouping::Namespace => String::new(),
@@ -243,21 +254,21 @@ async fn read(
     client: &Client,
     args: &ReportArgs,
     mut request: pb::ReportRunsRequest,
-    may_shorten: bool,
+    is_shortened: bool,
 ) -> Result<Report, Failure> {
-    let mut report = Report::default();
+    let mut report = Report { is_shortened, ..Report::default() };
     // Hold the last schedule back, because the next page may continue it.
     let mut last: Option<ScheduleReportView> = None;
     // Schedules with items come last. An older node reports on each item, some time after its schedule.
     let mut groups = BTreeMap::<String, ScheduleReportView>::new();
-    let (mut has_restarted, sums_clean) = (false, request.sum_clean);
+    let mut has_restarted = false;
     let end = loop {
         let mut page = match client.report_runs(request.clone()).await {
             // During an upgrade, a leader of the other release cannot go on with the report.
             Err(error) if error.reason() == Some("INVALID_PAGE_TOKEN") && !has_restarted => {
                 has_restarted = true;
                 (report, last, groups, request.page_token) = Default::default();
-                request.sum_clean = sums_clean;
+                report.is_shortened = is_shortened;
                 continue;
             }
             page => page?,
@@ -284,10 +295,6 @@ async fn read(
             }
         }
         std::mem::take(&mut page.clean_sums).into_iter().for_each(|clean| report.take_clean(clean, args));
-        if may_shorten && !request.sum_clean && report.summary.schedules > LISTED_MAX {
-            (request.sum_clean, report.is_shortened) = (true, true);
-            report.schedules.retain(|one| !one.is_clean());
-        }
         if page.next_page_token.is_empty() {
             break page;
         }
@@ -307,10 +314,11 @@ async fn read(
     let now = now.unwrap_or_default();
     report.repair = end.repair.as_ref().map(belfry_diagnosis::words::step);
     report.clean = verdict == Verdict::Clean;
-    report.attention = now.concerns.into_iter().map(ConcernView::from).collect();
+    report.attention = now.concerns.iter().cloned().map(ConcernView::from).collect();
     if verdict == Verdict::Incomplete {
-        report.incomplete = now.unjudged;
+        report.incomplete.clone_from(&now.unjudged);
     }
+    (report.now, report.repair_step) = (now, end.repair);
     Ok(report)
 }
 
@@ -360,7 +368,7 @@ impl Report {
     }
 }
 
-/// One screen for an engineer on call.
+/// The whole report, for pipes and `-o wide`. Its last line has the verdict.
 fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
     let mut text = report.repair.as_ref().map_or_else(String::new, |repair| format!("{repair}\n\n"));
     text.push_str(&attention::screen(printer, &report.attention, text::now_millis()));
@@ -405,17 +413,17 @@ fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
     }
     let missed = report.schedules.iter().filter(|one| one.success_missed_time.is_some());
     text.push_str(&named("Success missed", &missed.map(ScheduleReportView::shown).collect::<Vec<_>>()));
-    text.push_str(&named("Deadline missed", &report.ended_late));
+    text + &notes(report) + &summary(report)
+}
+
+/// The things that are worth knowing although they keep no report from being clean.
+fn notes(report: &Report) -> String {
+    let mut text = named("Deadline missed", &report.ended_late);
     for repair in report.repairs.iter().take(ADVISED_MAX) {
         let (name, summary) = (crate::names::shown(&repair.name), text::printable(&repair.summary));
         text.push_str(&format!("Repair {name} is not over: {summary}\n\n"));
     }
-    text.push_str(&named("Paused", &report.paused));
-    if report.is_shortened && args.by == Grouping::Schedule {
-        text.push_str("The clean schedules are too many to list. `-o wide` or a pipe lists them.\n\n");
-    }
-    text.push_str(&summary(report));
-    text
+    text + &named("Paused", &report.paused)
 }
 
 /// Reports whether a run has not succeeded although the counts show no bad instant.
@@ -519,10 +527,10 @@ fn findings(report: &ScheduleReportView, is_wide: bool) -> Vec<Vec<Cell>> {
     rows
 }
 
-fn summary(report: &Report) -> String {
+fn verdict_in_words(report: &Report) -> String {
     let sum = &report.summary;
     let unclean = counted(sum.unclean_schedules, "schedule", "schedules");
-    let verdict = match (report.clean, sum.expected) {
+    match (report.clean, sum.expected) {
         (true, 0) if sum.schedules == 0 => "Nothing to report on".to_owned(),
         (true, 0) => "Clean: no instant was expected".to_owned(),
         (true, _) => "Clean".to_owned(),
@@ -539,7 +547,11 @@ fn summary(report: &Report) -> String {
             )
         }
         (false, _) => "NOT CLEAN: something needs attention now".to_owned(),
-    };
+    }
+}
+
+fn summary(report: &Report) -> String {
+    let (sum, verdict) = (&report.summary, verdict_in_words(report));
     let range = match (report.from_time, report.to_time) {
         (Some(from), Some(to)) => format!("{from} to {to}"),
         (_, _) => "the range".to_owned(),
@@ -636,22 +648,8 @@ mod tests {
 
     fn reported(by: Grouping) -> String {
         let args = args(by);
-        let mut report = Report {
-            is_shortened: false,
-            pruned_before: None,
-            incomplete: Vec::new(),
-            from_time: Some(Instant(0)),
-            to_time: Some(Instant(86_400_000)),
-            clean: false,
-            attention: Vec::new(),
-            repair: None,
-            summary: Sum::default(),
-            groups: BTreeMap::new(),
-            schedules: Vec::new(),
-            paused: Vec::new(),
-            ended_late: Vec::new(),
-            repairs: Vec::new(),
-        };
+        let mut report =
+            Report { from_time: Some(Instant(0)), to_time: Some(Instant(86_400_000)), ..Report::default() };
         report.take(Some(backup()), &args);
         let clean = pb::ScheduleReport { schedule: "namespaces/x/schedules/y".into(), ..Default::default() };
         report.take(Some(clean.into()), &args);

@@ -1,5 +1,7 @@
 //! `belfry why`: shows the node's explanation of a run, or of a missing one.
 
+mod brief;
+
 use std::collections::BTreeMap;
 
 use belfry_sdk::pb;
@@ -15,9 +17,7 @@ use crate::names;
 use crate::output::view::{ConcernView, Instant, PeriodView, RunView, StepView, enum_name};
 use crate::output::{Cell, Printer, Table, Tone};
 use crate::text;
-
-/// The narrowest terminal whose left half holds a time both in UTC and in the zone of its schedule.
-const BOTH_TIMES_ROOM: usize = 112;
+use crate::times::Clock;
 
 #[derive(Debug, Args)]
 pub(crate) struct WhyArgs {
@@ -105,7 +105,16 @@ pub(crate) fn run(context: &Context, args: &WhyArgs) -> Result<(), Failure> {
     converse(async {
         let client = context.client()?;
         let question = subject::question(context, &client, &args.subject).await?;
-        let answer = client.explain_run(question.request).await?;
+        let mut answer = client.explain_run(question.request).await?;
+        // An older node sends neither sentences nor steps.
+        if answer.headline.is_empty() {
+            belfry_diagnosis::run::complete(&mut answer);
+        }
+        let printer = &context.printer;
+        if printer.is_for_glance() {
+            let clock = Clock::of(&answer.time_zone).unwrap_or_else(|_| Clock::utc());
+            return printer.text(&printer.fitted(&brief::screen(printer, &answer, &clock)));
+        }
         let (explanation, now) = (Explanation::of(answer), text::now_millis());
         let name = explanation.run.as_ref().map_or(&explanation.schedule, |run| &run.name).clone();
         context.printer.one(&explanation, &name, |printer| explanation.screen(printer, now))
@@ -113,11 +122,7 @@ pub(crate) fn run(context: &Context, args: &WhyArgs) -> Result<(), Failure> {
 }
 
 impl Explanation {
-    fn of(mut answer: pb::RunExplanation) -> Self {
-        // An older node sends neither sentences nor steps.
-        if answer.headline.is_empty() {
-            belfry_diagnosis::run::complete(&mut answer);
-        }
+    fn of(answer: pb::RunExplanation) -> Self {
         let instant = |time: &Option<prost_types::Timestamp>| Instant::of(time.as_ref());
         let mut advice: Vec<_> = answer.steps.iter().map(names::step).collect();
         if advice.is_empty() {
@@ -144,8 +149,7 @@ impl Explanation {
 
     fn screen(&self, printer: &Printer, now: i64) -> String {
         let mut screen = format!("{}\n\n", text::printable(&self.headline));
-        let rows: Vec<Vec<Cell>> =
-            self.facts.iter().map(|fact| fact.cells(&self.time_zone, now, printer.room())).collect();
+        let rows: Vec<Vec<Cell>> = self.facts.iter().map(|fact| fact.cells(&self.time_zone, now)).collect();
         screen.push_str(&printer.lay_out(&mut Table::plain(), &rows));
         if let Some(run) = self.run.as_ref().filter(|run| !run.progress.is_empty()) {
             screen.push_str(&format!("\nProgress: {}\n", text::printable(&run.progress)));
@@ -190,12 +194,11 @@ impl Fact {
         }
     }
 
-    fn cells(&self, zone: &str, now: i64, room: Option<usize>) -> Vec<Cell> {
+    fn cells(&self, zone: &str, now: i64) -> Vec<Cell> {
         let time = if self.shows_time { self.time } else { None };
         let time = time.map(|time| {
             let local = if zone == "UTC" { None } else { text::in_zone(time.0, zone) };
             match local {
-                Some(local) if room.is_some_and(|room| room < BOTH_TIMES_ROOM) => local,
                 Some(local) => format!("{time}  {local}"),
                 None => time.to_string(),
             }
@@ -215,16 +218,9 @@ mod tests {
         pb::Fact { kind: kind.into(), ..Default::default() }
     }
 
-    fn screen(answer: pb::RunExplanation) -> String {
+    fn screen(mut answer: pb::RunExplanation) -> String {
+        belfry_diagnosis::run::complete(&mut answer);
         Explanation::of(answer).screen(&Printer::new(Format::Table, true), 1_795_400_000_000)
-    }
-
-    #[test]
-    fn a_narrow_terminal_shows_only_the_local_time() {
-        let nominal =
-            Fact::of(pb::Fact { time: Some(text::timestamp(1_795_399_200_000)), ..fact(Kind::Nominal) });
-        let cells = nominal.cells("Europe/Berlin", 0, Some(80));
-        assert_eq!(cells[0], Cell::new("Mon 2026-11-23 03:00:00 CET", Tone::Faint));
     }
 
     #[test]

@@ -173,7 +173,7 @@ fn headline(answer: &pb::RunExplanation) -> String {
 }
 
 /// A sentence about the state of the period. `None` if the state of the run implies it.
-fn period_sentence(answer: &pb::RunExplanation) -> Option<String> {
+pub fn period_sentence(answer: &pb::RunExplanation) -> Option<String> {
     let period = answer.period.as_ref()?;
     let is_plain = match final_run(answer).map(pb::Run::state) {
         Some(State::Due | State::Running) => true,

@@ -14,6 +14,6 @@ mod repairs;
 mod tests;
 
 pub(crate) use advice::on_waiting;
-pub use advice::{bears_on, complete, complete_by, wait};
+pub use advice::{bears_on, complete, complete_by, period_sentence, wait};
 pub use chain::{left_out, passed};
 pub use period::{covering, period};

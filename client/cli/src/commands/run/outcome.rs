@@ -16,6 +16,8 @@ use crate::output::view::RunView;
 
 /// Interval between looks at a run.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Time for which a terminal shows nothing. Most trials of a new schedule have ended by then.
+const QUIET_FOR: Duration = Duration::from_secs(2);
 /// Looks before a hint. A run usually begins within milliseconds; after three seconds the user wants to know
 /// why it has not.
 const LOOKS_BEFORE_A_HINT: u32 = 6;
@@ -38,14 +40,26 @@ impl WaitArgs {
         client: &Client,
         run: &RunView,
     ) -> Result<(), Failure> {
-        prose(&format!("waiting for {}", run.short_name()));
+        let printer = &context.printer;
         if !run.downstream.is_empty() {
             let count = run.downstream.len();
             prose(&format!(
                 "--wait does not wait for the {count} run(s) downstream: they continue by themselves"
             ));
         }
-        let ended = async { ended(client, &run.name).await.map_err(|failure| goes_on(failure, run)) };
+        let ended = async {
+            let mut ended = std::pin::pin!(ended(client, &run.name));
+            // A person gets the name only of a run that is worth waiting for.
+            let soon = if printer.is_for_glance() { timeout(QUIET_FOR, &mut ended).await.ok() } else { None };
+            let result = match soon {
+                Some(result) => result,
+                None => {
+                    prose(&format!("waiting for {}", run.short_name()));
+                    ended.await
+                }
+            };
+            result.map_err(|failure| goes_on(failure, run))
+        };
         let run = match self.wait_timeout {
             Some(limit) => match timeout(limit, ended).await {
                 Ok(run) => run?,
@@ -53,7 +67,10 @@ impl WaitArgs {
             },
             None => ended.await?,
         };
-        show(context, &run)?;
+        match printer.is_for_glance() {
+            true => printer.text(&run.result(printer, crate::text::now_millis()))?,
+            false => show(context, &run)?,
+        }
         if run.has_succeeded() {
             return Ok(());
         }

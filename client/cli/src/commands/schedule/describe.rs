@@ -1,5 +1,7 @@
 //! `belfry schedule describe`: one screen for an engineer on call at 3 a.m.
 
+mod brief;
+
 use belfry_schedule::words;
 use belfry_sdk::{Client, pb};
 use serde::Serialize;
@@ -7,6 +9,7 @@ use serde::Serialize;
 use super::NameArgs;
 use super::explain::meaning;
 use super::offline::in_words;
+use crate::commands::common::pages_of;
 use crate::commands::run::Pages;
 use crate::commands::{Context, attention};
 use crate::exit::Failure;
@@ -14,10 +17,14 @@ use crate::names;
 use crate::output::view::{ConcernView, Instant, RunView, ScheduleReportView, ScheduleView, target};
 use crate::output::{Cell, Printer, Row as _, Table, Tone};
 use crate::text;
+use crate::times::Clock;
 
 /// Fires and runs shown: together they fit on a screen.
 const FIRES_SHOWN: usize = 4;
 const RUNS_SHOWN: u32 = 8;
+
+/// The advice if there is no other.
+const HEALTHY: &str = "nothing: the schedule is healthy";
 
 /// Everything known about a schedule.
 #[derive(Debug, Serialize)]
@@ -34,7 +41,11 @@ struct Description {
 pub(crate) async fn run(context: &Context, args: &NameArgs) -> Result<(), Failure> {
     let name = context.schedule(&args.name)?;
     let client = context.client()?;
-    let schedule = client.get_schedule(pb::GetScheduleRequest { name: name.clone() }).await?;
+    let mut schedule = client.get_schedule(pb::GetScheduleRequest { name: name.clone() }).await?;
+    let is_brief = context.printer.is_for_glance();
+    if is_brief {
+        schedule.status.get_or_insert_default().words = words_of(&client, &name).await;
+    }
     let words = match belfry_schedule::after::timing_upstream(&schedule) {
         Some(upstream) => vec![format!("It has the instants and windows of {upstream}.")],
         None => schedule.timing.as_ref().map(in_words).unwrap_or_default(),
@@ -48,7 +59,25 @@ pub(crate) async fn run(context: &Context, args: &NameArgs) -> Result<(), Failur
     });
     let description = Description { schedule: schedule.into(), runs, advice, concerns, words };
     let name = description.schedule.name.clone();
-    context.printer.one(&description, &name, |printer| description.screen(printer, now))
+    let clock =
+        Clock::of(belfry_schedule::after::zone(&description.schedule)).unwrap_or_else(|_| Clock::utc());
+    context.printer.one(&description, &name, |printer| match is_brief {
+        true => brief::screen(printer, &description, &clock),
+        false => description.screen(printer, now),
+    })
+}
+
+/// The words of a schedule with its health, which only a list has.
+async fn words_of(client: &Client, name: &str) -> Option<Box<pb::ScheduleWords>> {
+    let (parent, filter) =
+        (format!("namespaces/{}", text::namespace_of(name)), text::short_name(name).to_owned());
+    let mut pages =
+        pages_of(client, pb::ListSchedulesRequest { parent, filter, with_words: true, ..Default::default() });
+    loop {
+        if let Some(own) = pages.next().await.ok()??.into_iter().find(|it| it.name == name) {
+            return own.status?.words;
+        }
+    }
 }
 
 /// Fetches the concerns of a schedule, and the lines for "What to do". There is at least one line.
@@ -106,13 +135,13 @@ async fn judgement(
     }
     lines.extend(unjudged);
     if lines.is_empty() {
-        lines.push("nothing: the schedule is healthy".to_owned());
+        lines.push(HEALTHY.to_owned());
     }
     Ok((concerns, lines))
 }
 
 impl Description {
-    /// The screen: state and advice, then recent runs, then settings.
+    /// The screen for pipes and `-o wide`: state and advice, then recent runs, then all settings.
     fn screen(&self, printer: &Printer, now: i64) -> String {
         let mut screen = printer.lay_out(&mut Table::plain(), &self.standing(now));
         screen.push_str("\nWhat to do\n");
@@ -160,7 +189,7 @@ impl Description {
             ),
         ];
         if let Some(deadline) = &status.deadline {
-            facts.extend(deadline_facts(deadline, now));
+            facts.extend(deadline_facts(deadline, &|at| moment(&Some(text::timestamp(at)), now)));
         }
         facts.splice(2..2, status.items.as_ref().map(|items| fact("Items", items.summary.as_str())));
         if let Some(ownership) = &status.ownership {
@@ -260,17 +289,18 @@ fn moment(time: &Option<prost_types::Timestamp>, now: i64) -> String {
         .map_or("never".to_owned(), |time| format!("{time} ({})", text::relative(time.0, now)))
 }
 
-fn deadline_facts(deadline: &pb::DeadlineStatus, now: i64) -> Vec<Vec<Cell>> {
+fn deadline_facts(deadline: &pb::DeadlineStatus, show: &dyn Fn(i64) -> String) -> Vec<Vec<Cell>> {
+    let shown =
+        |time: &Option<_>| Instant::of(time.as_ref()).map_or_else(|| "unknown".to_owned(), |at| show(at.0));
     let mut facts = Vec::new();
     if deadline.due_time.is_some() {
-        let end = &deadline.expected_end_time;
-        facts.push(fact("Deadline", moment(&deadline.due_time, now)));
-        facts.push(fact("Expected end", if end.is_some() { moment(end, now) } else { "unknown".to_owned() }));
+        facts.push(fact("Deadline", shown(&deadline.due_time)));
+        facts.push(fact("Expected end", shown(&deadline.expected_end_time)));
     }
     if let Some(last) = &deadline.last_missed {
         let runs = belfry_diagnosis::words::counted(deadline.missed_count, "run", "runs");
         let lateness = belfry_diagnosis::deadline::in_words(last.lateness);
-        let due = moment(&last.due_time, now);
+        let due = shown(&last.due_time);
         facts.push(fact("Ended late", format!("{runs}; the last by {lateness}, due at {due}")));
     }
     facts

@@ -27,6 +27,7 @@ use crate::names;
 use crate::output::view::ScheduleView;
 use crate::output::{Cell, Printer, Row as _, Table, Tone, warning};
 use crate::text;
+use crate::times::Clock;
 
 /// Next fires shown after a change.
 const NEXT_SHOWN: usize = 3;
@@ -133,8 +134,11 @@ fn show_changed_with(
 }
 
 fn changed_table(printer: &Printer, view: &ScheduleView, now: i64) -> String {
-    let mut next =
-        view.next_times().take(NEXT_SHOWN).map(|time| format!("{time} ({})", text::relative(time.0, now)));
+    let clock = Clock::of(belfry_schedule::after::zone(view)).ok().filter(|_| printer.is_for_glance());
+    let mut next = view.next_times().take(NEXT_SHOWN).map(|time| match &clock {
+        Some(clock) => format!("{} ({})", clock.show(time.0), clock.away(time.0)),
+        None => format!("{time} ({})", text::relative(time.0, now)),
+    });
     let first = next.next().map_or_else(|| Cell::new("none: only by hand", Tone::Faint), Cell::from);
     let name = names::shown(&view.name).into();
     let (timing, zone) =

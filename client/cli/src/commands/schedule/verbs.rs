@@ -451,7 +451,8 @@ pub(crate) async fn trigger(context: &Context, args: &TriggerArgs) -> Result<(),
             .trigger_schedule(pb::TriggerScheduleRequest { validate_only, explain, ..request.clone() })
             .await
     };
-    let flags = args.yes.consent(args.check.dry_run).obtain(std::slice::from_ref(&request), &trigger).await?;
+    let consent = args.yes.consent(args.check.dry_run).quiet(args.wait.wait && !args.downstream);
+    let flags = consent.obtain(std::slice::from_ref(&request), &trigger).await?;
     let run = RunView::from(said(trigger(&request, flags).await?));
     if !run.passed.is_empty() {
         prose(&format!("a trigger does not wait for {}", run.passed.join(", ")));

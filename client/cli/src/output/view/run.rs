@@ -173,6 +173,40 @@ impl RunView {
         parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
     }
 
+    /// The end of its output, for a terminal.
+    fn output_lines(&self) -> Vec<String> {
+        // One broken byte must not hide the rest.
+        let output = String::from_utf8_lossy(&self.output_tail);
+        // A carriage return alone would write over what stands before it.
+        let lines = output.replace("\r\n", "\n");
+        lines.trim_end_matches('\n').split_terminator(['\n', '\r']).map(text::printable).collect()
+    }
+
+    /// The output of a run that has ended, and one line about its end.
+    pub(crate) fn result(&self, printer: &Printer, now: i64) -> String {
+        let output: String = self.output_lines().iter().map(|line| format!("{line}\n")).collect();
+        let state = self.state_name().replace('_', " ");
+        let (first, rest) = state.split_at(1);
+        let took =
+            self.took(now).map(|took| format!(" in {}", text::rough(millis_of(took)))).unwrap_or_default();
+        let on =
+            if self.executor_name.is_empty() { String::new() } else { format!(" on {}", self.executor_name) };
+        let code = self.exit_code.filter(|code| *code != 0).map(|code| format!("exit code {code}"));
+        // The message of a command repeats the last line of its output.
+        let is_repeated =
+            !output.is_empty() && code.as_ref().is_some_and(|code| self.message.starts_with(code));
+        let why = match self.message.as_str() {
+            _ if is_repeated => code,
+            "" if self.has_succeeded() => None,
+            "" => reason_in_words(self.reason).map(str::to_owned).or(code),
+            message => Some(text::shortened(message, 1024)),
+        };
+        let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+        output
+            + &printer.fitted(&text::printable(&format!("{first}{}{took}{on}{why}.", rest.to_lowercase())))
+            + "\n"
+    }
+
     /// All facts about the run, for a screen.
     pub(crate) fn details(&self, printer: &Printer, now: i64) -> String {
         let time = |time: &Option<_>| {
@@ -235,12 +269,7 @@ impl RunView {
         let mut text = printer.lay_out(&mut Table::plain(), &rows);
         if !self.output_tail.is_empty() {
             text.push_str("\nOutput (the last 64 KiB at most)\n");
-            // One broken byte must not hide the rest.
-            let output = String::from_utf8_lossy(&self.output_tail);
-            // A carriage return alone would write over what stands before it.
-            let lines = output.replace("\r\n", "\n");
-            let lines = lines.trim_end_matches('\n').split(['\n', '\r']);
-            text.extend(lines.map(|line| format!("  {}\n", text::printable(line))));
+            text.extend(self.output_lines().iter().map(|line| format!("  {line}\n")));
         } else if let Some(note) = belfry_diagnosis::output::note(self) {
             text.push_str(&format!("\n{note}\n"));
         }
