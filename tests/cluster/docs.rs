@@ -401,9 +401,15 @@ fn commands_in_the_text_exist() {
             let words = line.split_whitespace().take_while(|word| is_word(word) && !word.starts_with('-'));
             let words: Vec<_> = words.map(str::to_owned).collect();
             let help = helps.entry(words.clone()).or_insert_with(|| {
-                let output = Command::new(&belfry).args(&words).arg("--help").output().unwrap();
-                assert!(output.status.success(), "{}: DOCS-3: `{code}`", path.display());
-                String::from_utf8(output.stdout).unwrap()
+                let help = |before: &[&str], words: &[String], after: &[&str]| {
+                    let output = Command::new(&belfry).args(before).args(words).args(after).output().unwrap();
+                    output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+                };
+                let words = words.strip_prefix(&["help".to_owned()]).unwrap_or(&words);
+                assert!(help(&[], words, &["--help"]).is_some(), "{}: DOCS-3: `{code}`", path.display());
+                // The last words may be arguments, which `belfry help` does not take.
+                let own = (0..=words.len()).rev().find_map(|count| help(&["help"], &words[..count], &[]));
+                own.unwrap() + &help(&["help"], &[], &[]).unwrap() + "--help"
             });
             // Flags after a lone `--` belong to another program.
             let own = line.split(" -- ").next().unwrap();

@@ -39,7 +39,7 @@ pub(crate) struct GlobalArgs {
     /// Node to talk to, as host:port or http://host:port; repeatable or comma-separated.
     #[arg(long, global = true, value_name = "URL", value_delimiter = ',', default_value = LOCAL_NODE)]
     pub(crate) endpoint: Vec<String>,
-    /// Namespace for names that do not include one.
+    /// Namespace for names that do not include one; `-` for all.
     #[arg(short = 'N', long, global = true, default_value = "default")]
     pub(crate) namespace: String,
     /// True if the user chose the namespace.

@@ -40,7 +40,7 @@ pub(crate) enum Exit {
     Interrupted = 130,
 }
 
-/// The table for `--help`.
+/// The table for `belfry help`.
 pub(crate) const EXIT_CODES: &str = "Exit codes:
   0    ok
   1    failed, or differences found

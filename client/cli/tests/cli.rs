@@ -69,7 +69,7 @@ fn a_wrong_command_line_exits_with_2() {
 
 #[belfry_limit::test]
 fn help_goes_to_stdout_and_lists_the_exit_codes() {
-    let ended = run(&["--help"]);
+    let ended = run(&["help"]);
     assert_eq!((ended.code, ended.stderr.as_str()), (Some(0), ""));
     assert!(ended.stdout.contains("7    outcome unknown"), "{}", ended.stdout);
     assert_eq!(run(&["--version"]).stdout, format!("belfry {}\n", env!("CARGO_PKG_VERSION")));

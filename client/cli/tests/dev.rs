@@ -197,7 +197,7 @@ fn check_widths(dev: &Dev) {
         ("why billing/payout", "repair"),
         ("repair fin/post --dry-run", "fin/statements"),
         ("schedule get nothing", "error:"),
-        ("run resolve --help", "--request-id"),
+        ("help run resolve", "--request-id"),
     ] {
         let screen = dev.at_terminal(line, 72);
         assert!(screen.contains(expected), "{line}: {screen}");

@@ -20,16 +20,16 @@ fn printed(line: &str) -> String {
 }
 
 #[belfry_limit::test]
-fn short_help_has_the_common_flags_and_long_help_has_all() {
+fn the_flag_shows_the_common_flags_and_the_command_shows_all() {
     let short = printed("schedule set -h");
     assert!(short.contains("--cron <EXPR>") && !short.contains("--exclude-phase"), "{short}");
     assert_eq!(printed("-N run schedule update backup --every 1h -vh"), short);
-    for long in ["schedule set --help", "help schedule set"].map(printed) {
-        assert!(
-            ["--exclude-phase", "--token-file", "\nExamples:\n"].iter().all(|it| long.contains(it)),
-            "{long}"
-        );
-    }
+    assert_eq!(printed("schedule set --help"), short);
+    let long = printed("help schedule set");
+    assert!(long.contains("--exclude-phase") && long.contains("\nExamples:\n"), "{long}");
+    assert!(!long.contains("--token-file") && printed("help").contains("--token-file"), "{long}");
+    assert!(!printed("schedule --help").contains("herd") && printed("help schedule").contains("herd"));
+    assert!(!printed("--help").contains("simulate") && printed("help").contains("simulate"));
     assert!(printed("").contains("Start here:\n  dev "));
     assert_eq!(printed("schedule"), printed("schedule -h"));
 }

@@ -1,6 +1,6 @@
-//! The help of the commands. `-h` is one screen, and `--help` is clap's list of everything. Both end with examples.
+//! The help of the commands. `-h` and `--help` show the common flags, and `belfry help COMMAND` shows all. Both end with examples.
 //!
-//! - HELP-1: `-h` has at most 40 lines on a terminal of 80 columns.
+//! - HELP-1: `--help` has at most 40 lines on a terminal of 80 columns. The definition of a schedule may take twice as many.
 //! - HELP-2: every command has an example, and `tests/examples.sh` runs it.
 
 mod pages;
@@ -8,14 +8,14 @@ mod short;
 
 use std::io::{self, Write as _};
 
-use clap::Command;
+use clap::{Arg, Command};
 
 use crate::args;
 use crate::output::lines;
 
 pub(crate) use pages::Page;
 
-/// The columns of a standard terminal, and of `-h` in pipes and files.
+/// The columns of a standard terminal, and of `--help` in pipes and files.
 const COLUMNS: usize = 80;
 
 /// Prints the help that clap has found a request for.
@@ -31,12 +31,24 @@ fn text(request: &clap::Error, room: Option<usize>) -> String {
     // The request names neither its command nor its flag. A second parse, with help texts that hold only these, does.
     let mark = marked(args::command().term_width(0), "").try_get_matches().err();
     let mark = mark.map(|mark| mark.to_string()).unwrap_or_default();
-    let whole = request.render().ansi().to_string();
+    let is_flag = std::env::args_os().any(|word| word == "--help");
     match mark.trim().split_once(':') {
-        Some(("short", path)) => short::screen(&command_at(path), path, room.unwrap_or(COLUMNS)),
-        Some(("long", path)) => lines::fit(&(whole + &section("Examples", &Page::of(path).examples)), room),
-        _other => whole,
+        Some(("long", path)) if !is_flag => lines::fit(&whole(path), room),
+        Some(("long" | "short", path)) => short::screen(&command_at(path), path, room.unwrap_or(COLUMNS)),
+        _other => request.render().ansi().to_string(),
     }
+}
+
+/// All commands and flags of a command. The global flags stand only in the help of `belfry` itself.
+fn whole(path: &str) -> String {
+    let is_elsewhere = |arg: &Arg| arg.get_id() == "help" || (arg.is_global_set() && !path.is_empty());
+    let mut command = command_at(path).mut_args(|arg| if is_elsewhere(&arg) { arg.hide(true) } else { arg });
+    let global = if path.is_empty() {
+        ""
+    } else {
+        "\n`belfry help` has the options of all commands, and the exit codes.\n"
+    };
+    command.render_long_help().ansi().to_string() + &section("Examples", &Page::of(path).examples) + global
 }
 
 fn marked(command: Command, path: &str) -> Command {

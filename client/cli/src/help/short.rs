@@ -1,12 +1,9 @@
-//! Lays out `-h`. Its descriptions are those of `--help`.
+//! Lays out `--help`. Its descriptions are those of `belfry help`.
 
 use clap::{Arg, Command};
 
-use super::{COLUMNS, Page, section};
+use super::{Page, path_of, section};
 use crate::output::lines;
-
-/// HELP-1
-const LINES_MAX: usize = 40;
 
 /// A longer name has its description on the next line, so that the others keep two thirds of a standard terminal.
 const NAME_MAX: usize = 23;
@@ -14,28 +11,48 @@ const NAME_MAX: usize = 23;
 /// The commands that the first screen describes.
 const FIRST_DAY: [&str; 7] = ["dev", "schedule", "run", "logs", "report", "why", "repair"];
 
-/// The other commands, which it only names.
-const GROUPS: [(&str, &str); 8] = [
-    ("Definitions", "apply, diff, export, import, owner"),
-    ("Time", "calendar, backfill, simulate"),
-    ("On call", "channel, repairs"),
-    ("Limits", "pool, namespace"),
-    ("Access", "login, logout, whoami, account, session, key"),
-    ("History", "audit, archive"),
-    ("Servers", "node, executor, cluster, bench"),
-    ("This program", "completion, version"),
+/// The commands that it only names.
+const GROUPS: [(&str, &str); 5] = [
+    ("Definitions", "apply, export, import, calendar"),
+    ("Alerts", "channel"),
+    ("Past work", "backfill"),
+    ("Access", "login, account"),
+    ("Servers", "node, executor, pool, cluster"),
+];
+
+/// The commands of groups that only `belfry help` lists.
+const RARE_COMMANDS: [&str; 23] = [
+    "schedule get",
+    "schedule coverage",
+    "schedule check",
+    "schedule herd",
+    "schedule previous",
+    "schedule between",
+    "schedule explain",
+    "run logs",
+    "run watch",
+    "backfill get",
+    "backfill pause",
+    "backfill resume",
+    "backfill watch",
+    "calendar apply",
+    "pool get",
+    "pool delete",
+    "account get",
+    "cluster transfer-leader",
+    "cluster add",
+    "cluster raise-level",
+    "cluster resume",
+    "executor forget",
+    "import dkron",
 ];
 
 /// Flags that many commands have and few people type.
 const RARE: [&str; 4] = ["help", "request-id", "etag", "actor"];
 
-/// The help of a built command. Flags that would make it too long are left out, the last ones first (HELP-1).
+/// The help of a built command.
 pub(super) fn screen(command: &Command, path: &str, room: usize) -> String {
-    let mut flags = common_flags(command, &Page::of(path));
-    while !flags.is_empty() && lay_out(command, path, &flags, COLUMNS).lines().count() > LINES_MAX {
-        flags.pop();
-    }
-    lay_out(command, path, &flags, room)
+    lay_out(command, path, &common_flags(command, &Page::of(path)), room)
 }
 
 fn common_flags<'a>(command: &'a Command, page: &Page) -> Vec<&'a Arg> {
@@ -50,10 +67,9 @@ fn common_flags<'a>(command: &'a Command, page: &Page) -> Vec<&'a Arg> {
 fn lay_out(command: &Command, path: &str, flags: &[&Arg], room: usize) -> String {
     let head = format!("{}\n\n{}\n", about(command), command.clone().render_usage());
     let arguments = command.get_positionals().filter(|arg| !arg.is_hide_set() && !arg.is_last_set());
-    let more = if path.is_empty() {
-        "\nAdd -h to a command for its common options, or --help for all of them.\n"
-    } else {
-        "\n--help lists all options, including -N (namespace) and -o (output format).\n"
+    let more = match path {
+        "" => "\nAdd --help to a command. `belfry help` lists all commands, and the exit codes.\n".to_owned(),
+        path => format!("\n`belfry help {path}` lists everything.\n"),
     };
     [
         lines::fit(&head, Some(room)),
@@ -61,7 +77,7 @@ fn lay_out(command: &Command, path: &str, flags: &[&Arg], room: usize) -> String
         section("Arguments", &list(arguments.map(entry), room)),
         section("Common options", &list(flags.iter().copied().map(entry), room)),
         section("Examples", &lines::fit(&Page::of(path).examples, Some(room))),
-        lines::fit(more, Some(room)),
+        lines::fit(&more, Some(room)),
     ]
     .concat()
 }
@@ -69,7 +85,8 @@ fn lay_out(command: &Command, path: &str, flags: &[&Arg], room: usize) -> String
 fn commands(command: &Command, path: &str, room: usize) -> String {
     let described = |sub: &Command| (sub.get_name().to_owned(), about(sub));
     if !path.is_empty() {
-        return section("Commands", &list(visible(command).map(described), room));
+        let common = visible(command).filter(|sub| !RARE_COMMANDS.contains(&path_of(sub, path).as_str()));
+        return section("Commands", &list(common.map(described), room));
     }
     let first = FIRST_DAY.into_iter().filter_map(|name| command.find_subcommand(name)).map(described);
     let others = GROUPS.into_iter().map(|(group, names)| (group.to_owned(), names.to_owned()));
@@ -123,13 +140,13 @@ fn list(entries: impl Iterator<Item = (String, String)>, room: usize) -> String 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::help::{command_at, path_of};
+    use crate::help::{COLUMNS, command_at};
 
     fn check(command: &Command, path: &str, faults: &mut Vec<String>) {
         let page = Page::of(path);
         let flags = common_flags(command, &page);
         let length = lay_out(command, path, &flags, COLUMNS).lines().count();
-        if length > LINES_MAX {
+        if length > if matches!(path, "schedule create" | "schedule set") { 80 } else { 40 } {
             faults.push(format!("[{path}] needs {length} lines: name fewer flags"));
         }
         if flags.len() < page.flags.len() {
@@ -155,13 +172,13 @@ mod tests {
     }
 
     #[test]
-    fn the_first_screen_names_every_command_once() {
-        let belfry = command_at("");
-        let mut all: Vec<_> = visible(&belfry).map(Command::get_name).collect();
-        let mut named: Vec<_> =
-            GROUPS.iter().flat_map(|(_, names)| names.split(", ")).chain(FIRST_DAY).collect();
-        all.sort_unstable();
-        named.sort_unstable();
-        assert_eq!(named, all);
+    fn about_sixty_commands_are_listed_and_all_that_are_named_exist() {
+        let first: Vec<_> = GROUPS.iter().flat_map(|(_, names)| names.split(", ")).chain(FIRST_DAY).collect();
+        for path in first.iter().chain(&RARE_COMMANDS) {
+            assert_eq!(Some(command_at(path).get_name()), path.rsplit(' ').next());
+        }
+        let listed = |name: &&str| commands(&command_at(name), name, 1000).lines().skip(2).count().max(1);
+        let count: usize = first.iter().map(listed).sum();
+        assert!((50..=65).contains(&count), "{count}");
     }
 }
