@@ -18,6 +18,7 @@ use crate::commands::{
 use crate::exit::{EXIT_CODES, Failure};
 use crate::login::Login;
 use crate::output::Format;
+use crate::slips;
 
 /// The default node, on this machine.
 const LOCAL_NODE: &str = "127.0.0.1:7400";
@@ -228,7 +229,11 @@ pub(crate) fn refusal(error: &clap::Error) -> Failure {
         }
     }
     let message = message.trim_start();
-    Failure::usage(message.strip_prefix("error: ").unwrap_or(message))
+    let message = message.strip_prefix("error: ").unwrap_or(message);
+    match (slips::advice(message), message.split_once("; ")) {
+        (Some(advice), Some((finding, _))) => Failure::usage(format!("{finding}; {advice}")),
+        _other => Failure::usage(message),
+    }
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ mod logs;
 mod names;
 mod outlet;
 mod output;
+mod slips;
 mod text;
 mod times;
 
@@ -36,7 +37,10 @@ const COMMIT: &str = env!("BELFRY_BUILT_FROM");
 
 fn main() -> ExitCode {
     belfry_server::release::set_commit(COMMIT);
-    let parsed = args::command().try_get_matches().and_then(|matches| args::Cli::read(&matches));
+    let parsed = args::command().try_get_matches().and_then(|matches| {
+        slips::warnings(&matches).into_iter().for_each(output::warning);
+        args::Cli::read(&matches)
+    });
     let cli = match parsed {
         Ok(cli) => cli,
         Err(refusal) => return refused(&refusal),
