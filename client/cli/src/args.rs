@@ -76,7 +76,7 @@ pub(crate) enum Command {
     /// Create, change, inspect and trigger schedules.
     #[command(subcommand)]
     Schedule(schedule::ScheduleCommand),
-    /// Inspect and manage the runs in the ledger.
+    /// List, repeat and cancel runs.
     #[command(subcommand)]
     Run(run::RunCommand),
     /// Print the output of a schedule's newest run, or of a named run.
@@ -102,13 +102,13 @@ pub(crate) enum Command {
     /// Manage notification channels: Slack, Teams, PagerDuty, mail, Alertmanager, webhooks.
     #[command(subcommand)]
     Channel(channel::ChannelCommand),
-    /// Limit how many runs use a resource at once, and pause them.
+    /// Limit how many runs use a resource at once, or pause all runs for maintenance.
     #[command(subcommand)]
     Pool(pool::PoolCommand),
     /// Manage the limits and shares of namespaces.
     #[command(subcommand)]
     Namespace(namespace::NamespaceCommand),
-    /// Manage accounts, their permissions and their tokens.
+    /// Let people and programs in: set the permissions of an account, then create its token for the CLI and the dashboard.
     #[command(subcommand)]
     Account(account::AccountCommand),
     /// Save a token for later commands. It is read from the terminal or from stdin.

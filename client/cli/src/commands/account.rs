@@ -308,6 +308,11 @@ async fn token(context: &Context, args: &TokenArgs) -> Result<(), Failure> {
     }
     let expires = text::token(&added, text::now_millis());
     prose(&format!("token {expires} of {}: keep it, it cannot be shown again", args.name));
+    if context.printer.is_for_glance() {
+        prose(
+            "It is for `belfry login` and for the dashboard. By default, that answers only on a node's own host: open http://127.0.0.1:7403 after `ssh -L 7403:127.0.0.1:7403 NODE`",
+        );
+    }
     if is_output_open_to_all() {
         warning("the token goes to a file that every user of this host can read: chmod 600 it");
     }

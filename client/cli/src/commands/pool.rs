@@ -1,5 +1,6 @@
 //! `belfry pool`: limits for runs that share a resource.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use belfry_sdk::{Client, ClientError, pb};
 use belfry_timing::parse_duration;
 use clap::{Args, Subcommand};
 
-use super::common::ActorArgs;
+use super::common::{ActorArgs, Failures, schedules};
 use super::documents::{self, ChangeArgs, DeleteArgs, PAGE_SIZE};
 use super::values::Count;
 use super::{Context, converse};
@@ -24,7 +25,7 @@ pub(crate) enum PoolCommand {
     Get(NameArgs),
     /// Declare a pool, or change only the given fields.
     Set(SetArgs),
-    /// Pause a pool: no run of it begins until it is resumed. Runs in progress continue.
+    /// Pause a pool, or all for maintenance. Its runs wait, and begin late after the resume. Runs in progress continue.
     Pause(PauseArgs),
     /// Resume a paused pool.
     Resume(ResumeArgs),
@@ -57,8 +58,8 @@ pub(crate) struct SetArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct PauseArgs {
-    /// The pool.
-    name: String,
+    #[command(flatten)]
+    pools: WhichArgs,
     /// Reason for the pause, shown to anyone who finds the pool paused.
     #[arg(long, value_name = "TEXT")]
     reason: String,
@@ -70,10 +71,20 @@ pub(crate) struct PauseArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ResumeArgs {
-    /// The pool.
-    name: String,
+    #[command(flatten)]
+    pools: WhichArgs,
     #[command(flatten)]
     change: ChangeArgs,
+}
+
+#[derive(Debug, Args)]
+struct WhichArgs {
+    /// The pool.
+    #[arg(required_unless_present = "all")]
+    name: Option<String>,
+    /// All pools. A resume lifts only the pauses with the newest reason, so that an earlier pause stays.
+    #[arg(long, conflicts_with_all = ["etag", "request_id"])]
+    all: bool,
 }
 
 /// A number per period, or `none`.
@@ -159,27 +170,99 @@ async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure> {
         }
         Ok(())
     };
-    change(context, &args.name, &args.change, edit).await
+    show(context, change(context, &args.name, &args.change, edit).await?)
 }
 
 async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Failure> {
     let verdict = pb::Verdict { actor: args.actor.name(), reason: args.reason.clone(), ..Default::default() };
     let edit = |pool: &mut pb::Pool| {
-        pool.pause = Some(verdict.clone());
+        // `resume --all` must not lift the pause that a pool had before.
+        if args.pools.name.is_some() || pool.pause.is_none() {
+            pool.pause = Some(verdict.clone());
+        }
         Ok(())
     };
-    change(context, &args.name, &args.change, edit).await
+    match &args.pools.name {
+        Some(name) => show(context, change(context, name, &args.change, edit).await?)?,
+        None => change_each(context, in_use(&context.client()?).await?, &args.change, edit).await?,
+    }
+    let resume = args.pools.name.as_deref().unwrap_or("--all");
+    prose(&format!(
+        "Runs wait until `belfry pool resume {resume}`. By default one run then covers the instants that a schedule has missed. \
+         A run with a --start-deadline expires, and is owed."
+    ));
+    Ok(())
 }
 
 async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), Failure> {
-    let edit = |pool: &mut pb::Pool| match pool.pause.take() {
-        Some(_) => Ok(()),
-        None => {
+    let edit = |pool: &mut pb::Pool| {
+        if pool.pause.take().is_none() {
             prose("it was not paused");
-            Ok(())
         }
+        Ok(())
     };
-    change(context, &args.name, &args.change, edit).await
+    if let Some(name) = &args.pools.name {
+        return show(context, change(context, name, &args.change, edit).await?);
+    }
+    let mut pauses = Vec::new();
+    each_page(&context.client()?, |pools| {
+        pauses.extend(pools.into_iter().filter_map(|pool| Some((pool.name, pool.pause?))));
+        Ok(())
+    })
+    .await?;
+    let newest =
+        pauses.iter().map(|(_, pause)| pause).max_by_key(|pause| pause.time.as_ref().map(text::millis));
+    let Some(reason) = newest.map(|pause| pause.reason.clone()) else {
+        prose("no pool is paused");
+        return Ok(());
+    };
+    let (lifted, others): (Vec<_>, Vec<_>) =
+        pauses.into_iter().partition(|(_, pause)| pause.reason == reason);
+    change_each(context, lifted.into_iter().map(|(name, _)| name).collect(), &args.change, edit).await?;
+    for (name, pause) in others {
+        prose(&format!(
+            "{} stays paused by {}: {}",
+            text::short_name(&name),
+            pause.actor,
+            text::shortened(&pause.reason, 200)
+        ));
+    }
+    Ok(())
+}
+
+/// The pools that are declared or that a schedule names, and the pool of new schedules.
+async fn in_use(client: &Client) -> Result<BTreeSet<String>, Failure> {
+    let mut names = BTreeSet::from([belfry_schedule::defaults::POOL.to_owned()]);
+    each_page(client, |pools| {
+        names.extend(pools.iter().map(|pool| text::short_name(&pool.name).to_owned()));
+        Ok(())
+    })
+    .await?;
+    let mut pages = schedules(client, "namespaces/-");
+    while let Some(page) = pages.next().await? {
+        names.extend(page.into_iter().map(|schedule| schedule.pool));
+    }
+    Ok(names)
+}
+
+/// Changes each pool, continues after failures, and lists the changed ones.
+async fn change_each(
+    context: &Context,
+    names: BTreeSet<String>,
+    args: &ChangeArgs,
+    edit: impl Fn(&mut pb::Pool) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let (mut changed, mut failures) = (Vec::new(), Failures::default());
+    for name in names {
+        match change(context, &name, args, &edit).await {
+            Ok(pool) => changed.push(PoolView::from(pool)),
+            Err(failure) => failures.add(failure.about(&name)),
+        }
+    }
+    let mut listing = context.printer.listing::<PoolView>("pools", text::now_millis());
+    listing.page(&changed)?;
+    listing.end()?;
+    failures.end()
 }
 
 async fn change(
@@ -187,7 +270,7 @@ async fn change(
     name: &str,
     args: &ChangeArgs,
     edit: impl Fn(&mut pb::Pool) -> Result<(), Failure>,
-) -> Result<(), Failure> {
+) -> Result<pb::Pool, Failure> {
     let (name, client) = (context.pool(name)?, context.client()?);
     let read = async || read(&client, &name).await;
     let write = async |pool: pb::Pool| {
@@ -199,7 +282,7 @@ async fn change(
         };
         client.put_pool(request).await
     };
-    show(context, documents::change(args, read, edit, write).await?)
+    documents::change(args, read, edit, write).await
 }
 
 async fn read(client: &Client, name: &str) -> Result<pb::Pool, ClientError> {

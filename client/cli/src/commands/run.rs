@@ -36,7 +36,7 @@ pub(crate) enum RunCommand {
     Cancel(CancelArgs),
     /// Record the outcome of a run that is UNKNOWN.
     Resolve(ResolveArgs),
-    /// Repeat runs, each for the same instant and with the same target.
+    /// Run past runs again, such as SCHEDULE@yesterday, each for the same instant and with the same target.
     Repeat(repeat::RepeatArgs),
     /// Show runs as they begin and end, until interrupted.
     Watch(WatchArgs),

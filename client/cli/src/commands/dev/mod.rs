@@ -117,7 +117,11 @@ async fn serve(context: &Context, args: &DevArgs, out: &Outlet) -> Result<(), Fa
     }
 
     let shutdown = CancellationToken::new();
-    let builder = Executor::builder().endpoints(cluster.endpoints.clone()).display_name("dev").slots(SLOTS);
+    let builder = Executor::builder()
+        .endpoints(cluster.endpoints.clone())
+        .display_name("dev")
+        .label("host", "dev")
+        .slots(SLOTS);
     let executor =
         belfry_executor::stock(builder.expected_namespace(None)).build().map_err(|e| failed(&e))?;
     let mut executing = tokio::spawn(executor.run(shutdown.clone().cancelled_owned()));

@@ -42,7 +42,8 @@ pub(super) struct ServeArgs {
     /// Number of its slots that one handler, such as `command` or `http`, may use at once.
     #[arg(long, value_name = "HANDLER=N", value_parser = handler_slots)]
     handler_slots: Vec<(String, u32)>,
-    /// A label, by which schedules choose their executors. Repeatable.
+    /// A label, by which schedules choose their executors. Repeatable. The label `host` is its --name by default, or else the
+    /// name of the host.
     #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
     /// Fixed name, under which it joins the rosters of --each-executor. Default: host and process.
@@ -115,6 +116,10 @@ enum Stock {
     /// HTTP requests.
     Http,
 }
+
+/// The limits of a Hello, in which a cron host has a further label.
+const LABELS_MAX: usize = 64;
+const LABEL_BYTES_MAX: usize = 128;
 
 /// The default of `--grace`: long enough for most runs that have begun.
 const GRACE: Duration = Duration::from_secs(30);
@@ -325,10 +330,18 @@ fn describe(builder: ExecutorBuilder, args: &ServeArgs) -> ExecutorBuilder {
         Some(name) => builder.display_name(name),
         None => builder,
     };
+    let builder = host_label(args).into_iter().fold(builder, |builder, host| builder.label("host", host));
     let builder = args.label.iter().fold(builder, |builder, (key, value)| builder.label(key, value));
     belfry_import::machine_label(&args.label)
         .into_iter()
         .fold(builder, |builder, (key, value)| builder.label(key, value))
+}
+
+/// The default of the label `host`. An executor whose Hello has no room for it goes without.
+fn host_label(args: &ServeArgs) -> Option<String> {
+    let host = args.name.clone().or_else(|| nix::unistd::gethostname().ok()?.into_string().ok())?;
+    (host.len() <= LABEL_BYTES_MAX && !host.contains(char::is_control) && args.label.len() < LABELS_MAX - 1)
+        .then_some(host)
 }
 
 fn job_handler(args: &ServeArgs) -> Result<JobHandler, Failure> {

@@ -85,11 +85,33 @@ pub(crate) async fn create(context: &Context, args: &CreateArgs) -> Result<(), F
     if args.dry_run {
         prose("dry run: nothing was created");
     }
+    warn_of_unmet_labels(&client, &schedule).await;
     show_changed(context, schedule.clone())?;
     if args.dry_run || io::stderr().is_terminal() {
         Box::pin(herd::notice(&client, &schedule)).await;
     }
     Ok(())
+}
+
+/// Warns if no executor has the labels of a schedule. A slip there would show only at the next run.
+async fn warn_of_unmet_labels(client: &Client, schedule: &pb::Schedule) {
+    if schedule.executor_labels.is_empty() {
+        return;
+    }
+    let Ok(listed) = client.list_executors(pb::ListExecutorsRequest { pool: schedule.pool.clone() }).await
+    else {
+        return;
+    };
+    let fits = |executor: &pb::ExecutorStatus| {
+        schedule.executor_labels.iter().all(|(key, value)| executor.labels.get(key) == Some(value))
+    };
+    if !listed.executors.iter().any(fits) {
+        warning(&format!(
+            "no executor of pool {} has the labels {} now, so its runs would wait: `belfry executor list -o wide` shows their labels",
+            schedule.pool,
+            belfry_schedule::words::pairs(&schedule.executor_labels)
+        ));
+    }
 }
 
 /// Reports whether a command reads its period, and the user has not said which periods are owed.
@@ -126,6 +148,7 @@ pub(crate) async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure
         Some(as_of) => Box::pin(go_back(&client, &name, as_of, args)).await?,
         None => Box::pin(change(&client, &name, args)).await?,
     };
+    warn_of_unmet_labels(&client, &schedule).await;
     if !args.dry_run {
         return show_changed(context, schedule);
     }

@@ -53,7 +53,7 @@ pub(crate) enum ScheduleCommand {
     Set(Box<edit::SetArgs>),
     /// Delete schedules. Their ledger stays.
     Delete(verbs::DeleteArgs),
-    /// Pause schedules; triggers still run.
+    /// Pause schedules: their instants are skipped. `belfry pool pause --all` delays all runs instead.
     Pause(verbs::PauseArgs),
     /// Resume paused schedules.
     Resume(verbs::ResumeArgs),

@@ -14,13 +14,13 @@ pub(super) struct PlacementArgs {
     /// Pool whose executors run it.
     #[arg(long)]
     pool: Option<String>,
-    /// Label that an executor must have to run it, or `none`; repeatable.
+    /// Label that an executor must have to run it, such as `host=web-1`, or `none`; repeatable.
     #[arg(long = "executor-label", value_name = "KEY=VALUE", value_parser = label_or_none)]
     executor_labels: Vec<Option<Pair>>,
     /// Priority among waiting runs: 1 to 9, greater first, or `none` for the default of 5.
     #[arg(long, value_name = "1-9", value_parser = Count::parse)]
     priority: Option<Count>,
-    /// Label; repeatable.
+    /// Label, by which reports, repairs and channels select schedules; repeatable.
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = Pair::parse_equals)]
     labels: Vec<Pair>,
     /// Free-text description.
