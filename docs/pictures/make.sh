@@ -46,7 +46,7 @@ picture() {
     devtools Page.captureScreenshot '{}' | jq -r .data | base64 -d | pngquant --nofs --speed 1 --strip - >"$work/$1.png"
 }
 
-await grep -q 'Runs as they end' "$work/log"
+await grep -q 'Ctrl-C stops' "$work/log"
 await grep -q 'successfully on port' "$work/driver"
 session=http://127.0.0.1:$(sed -n 's/.*successfully on port \([0-9]*\).*/\1/p' "$work/driver")/session
 browser=$(jq -n --arg profile "$work/browser" '{capabilities: {alwaysMatch: {"goog:chromeOptions": {args: [
@@ -54,7 +54,7 @@ browser=$(jq -n --arg profile "$work/browser" '{capabilities: {alwaysMatch: {"go
 ]}}}}')
 session+=/$(call '' "$browser" | jq -r .sessionId)
 devtools Emulation.setTimezoneOverride '{"timezoneId": "UTC"}' >/dev/null
-page=$(awk '$1 == "page" { print $2 }' "$work/log")
+page=$(awk '$1 == "dashboard" { print $2 }' "$work/log")
 
 call /url "{\"url\": \"$page/#/\"}" >/dev/null
 picture now 1280 776 'MAIL_RELAY' 'Pool erp' 'Unknown' 'Expected end'

@@ -187,10 +187,10 @@ impl Dev {
             if let Some(api) = after("belfry on http://", ": ") {
                 dev.api = api;
             }
-            if let Some(web) = after("page     http://", "\n") {
+            if let Some(web) = after("dashboard  http://", "\n") {
                 dev.web = web;
             }
-            if let Some(admin) = after("metrics  http://", "/") {
+            if let Some(admin) = after("metrics    http://", "/") {
                 dev.admin = admin;
             }
         }

@@ -17,14 +17,9 @@ const PATIENCE: Duration = Duration::from_mins(3);
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
-/// Commands that show the troubles. The last two end one each.
-pub(super) const TOUR: [&str; 5] = [
-    "report -N -",
-    "why billing/payout",
-    "schedule coverage data/load-orders",
-    "repair fin/post --reason 'the ledger is back' --wait",
-    "executor --pool erp",
-];
+/// Commands that show the troubles. The last one ends one of them.
+pub(super) const TOUR: [&str; 3] =
+    ["report", "why fin/post", "repair fin/post --reason 'the database is back' --wait"];
 
 /// Ends a process group when it is dropped. The script starts an executor, which must not outlive a Ctrl-C.
 struct Group(Pid);

@@ -88,7 +88,11 @@ pub(crate) fn run(context: &Context, args: DevArgs) -> Result<(), Failure> {
         )));
     }
     logs::detach(LogFormat::Text).map_err(|error| cannot_start(&error))?;
-    logs::start(LogFormat::Text, Usually::Warnings, context.global.verbose);
+    match (args.demo, context.global.verbose) {
+        // The troubles of the demo are meant, and the dashboard shows them.
+        (true, 0) => logs::start_with_filter(LogFormat::Text, "off")?,
+        (_, verbosity) => logs::start(LogFormat::Text, Usually::Warnings, verbosity),
+    }
     files::make_room(SLOTS, FILES_BESIDE);
     // The output of this command is a log, too: the cluster does not depend on its reader.
     let out = Outlet::open(std::io::stdout(), |lines| format!("[{lines} lines are missing here]\n"));
@@ -286,7 +290,7 @@ async fn free(api: SocketAddr, above: u16) -> String {
     }
 }
 
-/// Creates the demo schedule, prints suggestions, and shows each run as it ends.
+/// Creates the first schedules and prints suggestions. Without a company, it shows each run as it ends.
 async fn show(
     context: &Context,
     client: &Client,
@@ -295,13 +299,15 @@ async fn show(
     out: &Outlet,
 ) -> Result<(), Failure> {
     if args.demo {
-        out.write("\nCreating a company with five troubles. The errors that follow are theirs.\n");
+        out.write("\nCreating a small company with five problems. This takes some seconds.\n");
         company::make(&cluster.endpoints).await?;
+        out.write(context.printer.fitted(&what_to_try(&program(), cluster, args)));
+        return std::future::pending().await;
     }
     let mut ended = EndedRuns::default();
-    // Skip runs that ended in an earlier session, or in the past of the company.
+    // Skip runs that ended in an earlier session.
     ended.take(list(client).await?);
-    if !args.demo && !args.no_demo {
+    if !args.no_demo {
         create_demo(client).await?;
     }
     out.write(context.printer.fitted(&what_to_try(&program(), cluster, args)));
@@ -371,9 +377,9 @@ fn welcome(cluster: &DevCluster, folder: &Path) -> String {
         1 => "one node".to_owned(),
         several => format!("{several} nodes"),
     };
-    let page = cluster.web.map_or_else(String::new, |web| format!("  page     http://{web}\n"));
+    let page = cluster.web.map_or_else(String::new, |web| format!("  dashboard  http://{web}\n"));
     format!(
-        "belfry on {}: {nodes} and an executor in this process\n{page}  stores   {}\n  metrics  http://{}/metrics\n",
+        "belfry on {}: {nodes} and an executor in this process\n{page}  stores     {}\n  metrics    http://{}/metrics\n",
         cluster.endpoints[0],
         folder.display(),
         cluster.admin
@@ -412,7 +418,8 @@ fn what_to_try(belfry: &str, cluster: &DevCluster, args: &DevArgs) -> String {
         first_steps.into_iter().flatten().collect()
     };
     let lines: String = export.into_iter().chain(steps).map(|line| format!("  {line}\n")).collect();
-    format!("\nIn another terminal:\n{lines}\nRuns as they end (Ctrl-C stops):\n")
+    let end = if args.demo { "Ctrl-C stops it." } else { "Runs as they end (Ctrl-C stops):" };
+    format!("\nIn another terminal:\n{lines}\n{end}\n")
 }
 
 /// Finds rows that have ended since the last look.
