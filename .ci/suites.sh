@@ -112,6 +112,7 @@ for release in 5:c368758 6:6776d48 7:6f31d2e9 8:54c701cc 9:16220c35; do
     with program python-tools "release-$level" nightly "cli-$level" \
         "BELFRY_RELEASED=\$(tests/harness/releases/program.sh $commit) tests/run tests/long/upgrades/test_released.py"
 done
+with program python-tools release-9 nightly script-9 'tests/run tests/long/upgrades/script.py "$(tests/harness/releases/program.sh 16220c35)"'
 with program host-tools python-tools release-9 nightly cron-upgrade 'tests/hosts/cron/run --from 16220c35'
 with program release-5 nightly first-key \
     '"$(tests/harness/program.sh rolling)" --from "$(tests/harness/releases/program.sh c368758)" --secure --schedules 200'
@@ -147,7 +148,7 @@ group rule-bugs planted-in-lives
 group trials go-trial java-trial node-hosts receivers oldest-python
 group rollouts rollout
 group old-upgrades upgrade-{5,6,7} cli-{5,6,7} first-key
-group upgrades upgrade-{8,9} cli-{8,9} python-on-8
+group upgrades upgrade-{8,9} cli-{8,9} script-9 python-on-8
 group downgrades held-level
 group helm chart
 group guides kubernetes-guides

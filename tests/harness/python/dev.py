@@ -11,8 +11,8 @@ from harness.python.times import until
 class DevCluster(Cli):
     """A running cluster. `endpoint` is its address for gRPC, and `web` that for REST."""
 
-    def __init__(self, folder: Path, count: int) -> None:
-        super().__init__(folder)
+    def __init__(self, folder: Path, count: int, program: str | None = None) -> None:
+        super().__init__(folder, program)
         words = [self.program, "dev", f"--nodes={count}", "--no-demo", "--api=127.0.0.1:0", f"--data={folder}/data"]
         self.process = self.spawn("dev", words, {}, stdout="out")
         try:
