@@ -51,7 +51,7 @@ after_start() {
 by_a_person() {
     [ "$(id -u)" -eq 0 ] || fail "run this as root"
     systemctl --quiet is-active belfry-node || fail "belfry-node does not run on this host"
-    [ ! -e "$local/executor.env" ] || fail "this node has its key already"
+    [ ! -e "$local/executor.env" ] || fail "this node has its key already. For new tokens, remove $local/executor.env and restart belfry-node"
     if ! read_config || [ -n "$(value key_file)" ]; then
         fail 'this node has a key, other members or security.insecure: follow "Secure a running cluster" in the manual'
     fi

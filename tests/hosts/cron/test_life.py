@@ -1,12 +1,13 @@
 """Life after a take-over, beside a real cron and systemd: what jobs see, outages, restored lines and clones."""
 
 import time
+from functools import partial
 
 from harness.python.times import seconds, until
 from hosts.cron.company import GIVE, TAKE, Company, Job, next_instant, side_by_side, sleep_until
 from hosts.cron.crontabs import Crontab
 from hosts.cron.hosts import Host
-from hosts.cron.timers import EXACT, Timer, enable, start, start_unit, write_unit
+from hosts.cron.timers import EXACT, INSTANT, Timer, enable, start, start_unit, write_unit
 
 # `look NAME` writes all that it sees to a file that is named after its scheduler.
 LOOK = """#!/bin/sh
@@ -36,6 +37,10 @@ def seen(host: Host, name: str) -> list[str]:
 
 def report(company: Company) -> str:
     return company.cluster.call("report -N cron").stdout
+
+
+def is_refused(company: Company, schedule: str) -> bool:
+    return "not started" in str(company.cluster.rows(schedule))
 
 
 def test_jobs_see_the_same(company: Company) -> None:
@@ -74,10 +79,10 @@ def test_lines_that_come_back_or_change(company: Company) -> None:
     restored, copied, edited, set_anew, deleted, slow = (
         Crontab(company, host, it, f"/etc/cron.d/{it}") for it in names
     )
-    timer, removed = Timer(company, host, "timer", EXACT), Timer(company, host, "removed", EXACT)
+    timer, removed, upgraded = (Timer(company, host, it, EXACT) for it in ("timer", "removed", "upgraded"))
     host.run("systemctl start cron")
     start_unit(company, host)
-    enable(host, [timer, removed])
+    enable(host, [timer, removed, upgraded])
 
     def passes(job: Job) -> tuple[int, int]:
         """Lets a minute pass that Belfry must leave out. Returns it, and the number of its starts."""
@@ -115,11 +120,12 @@ def test_lines_that_come_back_or_change(company: Company) -> None:
         assert (count, copied.jobs[1].instants().count(instant)) == (1, 1)
         assert "is active in /etc/cron.d/other" in str(row_at(copied.jobs[1], instant))
         assert "repeats the line" in host.run(copied.command(TAKE), 1)
+        assert "has the same text" in host.run(copied.command(TAKE).replace("copied", "other"), 1)
 
     def is_edited() -> None:
         change(edited, "/^#belfry/s/edited-a$/edited-c/")
         assert passes(edited.jobs[0])[1] == 0
-        assert "give the file back and take it over again" in host.run(edited.command(TAKE), 1)
+        assert "give it back and take it over again" in host.run(edited.command(TAKE), 1)
         host.run(f"{edited.command(GIVE)} && {edited.command(TAKE)}")
         Job(host, "edited-c", "shop").wait_for(next_instant(60), by_belfry=True)
 
@@ -157,29 +163,62 @@ def test_lines_that_come_back_or_change(company: Company) -> None:
         host.run("systemctl disable removed.timer && rm /etc/systemd/system/removed.timer && systemctl daemon-reload")
         assert passes(removed.job)[1] == 0
         assert "belfry schedule delete cron/web-1-removed" in host.run(removed.command(TAKE), 1)
+        assert not removed.drop_ins()
+
+    def has_a_new_command() -> None:
+        upgraded.tell([TAKE])
+        host.run("sed -i 's/witness upgraded/& now/' /etc/systemd/system/upgraded.service && systemctl daemon-reload")
+        assert passes(upgraded.job)[1] == 0
+        assert "or its service was edited" in host.run(upgraded.command(TAKE), 1)
+        upgraded.tell([GIVE, TAKE, INSTANT])
 
     lines = (comes_back, is_copied, is_edited, has_a_new_variable, is_deleted, overlaps)
-    side_by_side({it.__name__: it for it in (*lines, starts_again, is_removed)})
+    side_by_side({it.__name__: it for it in (*lines, starts_again, is_removed, has_a_new_command)})
 
 
 def test_late_runs_look_at_their_lines(company: Company) -> None:
-    """The executor is away at the full minute. One line is back by then, and the other is given back afterwards."""
+    """The executor is away at the full minute. Some entries are back by then, and one is given back afterwards."""
     host = start(company)
-    back, given = (Crontab(company, host, it, f"/etc/cron.d/{it}") for it in ("back", "given"))
-    host.run("systemctl start cron")
+    back, undone, given = (Crontab(company, host, it, f"/etc/cron.d/{it}") for it in ("back", "undone", "given"))
+    timer = Timer(company, host, "retaken", EXACT, period=60)
+    host.run("systemctl enable --now cron retaken.timer")
     start_unit(company, host)
-    back.move(TAKE)
-    given.move(TAKE)
+    for crontab in (back, undone, given):
+        crontab.move(TAKE)
+    timer.tell([TAKE])
     sleep_until(next_instant(60) + 5)
-    host.run("systemctl stop belfry-cron")
-    host.path(back.path).write_bytes(back.original)
+    host.run(f"systemctl stop belfry-cron && cp -p {undone.path} /root")
+    mark = timer.drop_in.read_bytes()
+    timer.drop_in.unlink()
+    host.run("systemctl daemon-reload && systemctl start retaken.timer")
+    for crontab in (back, undone):
+        host.path(crontab.path).write_bytes(crontab.original)
     minute = next_instant(60)
-    back.jobs[0].wait_for(minute, by_belfry=False)
+    doubled = (back.jobs[0], undone.jobs[0], timer.job)
+    for job in doubled:
+        job.wait_for(minute, by_belfry=False)
+    sleep_until(minute + 3)
     assert "Start belfry-cron on web-1" in str(company.cluster.wait_for_cause("NO_EXECUTOR"))
+    timer.drop_in.write_bytes(mark)
+    host.run(f"cp -p /root/undone {undone.path} && systemctl stop retaken.timer && systemctl daemon-reload")
     host.run(f"{given.command(GIVE)} && touch {back.path} && systemctl start belfry-cron")
     given.jobs[0].wait_for(minute, by_belfry=True)
-    until("the refusal", lambda: "not started" in str(company.cluster.rows("web-1-witness-back-a -N cron")))
-    assert back.jobs[0].instants().count(minute) == 1
+    for job in doubled:
+        (schedule,) = company.schedules(f"-{job.name}")
+        until(f"the refusal of {job.name}", partial(is_refused, company, schedule["name"]))
+        assert job.instants().count(minute) == 1
+
+
+def test_a_give_back_names_owed_periods(company: Company) -> None:
+    host = start(company)
+    host.run("systemctl start cron")
+    start_unit(company, host)
+    host.write("/etc/cron.d/fails", "* * * * * shop /bin/false\n")
+    command = "belfry import crontab /etc/cron.d/fails -N cron"
+    host.run(f"{command} {TAKE} --yes")
+    sleep_until(next_instant(60))
+    until("the failure", lambda: "FAILED" in str(company.cluster.rows("-N cron")))
+    assert "owes 1 period(s)" in host.run(f"{command} {GIVE}", 1)
 
 
 def test_a_night_without_the_host(company: Company) -> None:

@@ -42,6 +42,8 @@ def test_refusals(company: Company) -> None:
     for path in ("/root/shop", "/etc/cron.d/shop.old", "/etc/cron.d/open", "/etc/cron.d/link"):
         assert path in refused(crontab.command(TAKE).replace(crontab.path, path))
         assert host.run(f"cat {path}").encode("latin-1") == crontab.original
+    assert "link line 5 has the same text" in refused(crontab.command(TAKE))
+    host.path("/etc/cron.d/link").unlink()
 
     # A colleague edits the file between the plan and the switch.
     edited = crontab.original + b"# A new line.\n"
@@ -101,6 +103,21 @@ def test_dormant_and_packaged_lines_stay(company: Company) -> None:
     assert "of shop has expired" in host.run(f"{trigger} && chage --expiredate 1 shop && {trigger}", 8)
     assert len(Job(host, "packaged", "shop").starts()) == 1
     host.run(command.replace("cron.d", "cron.d/misspelt"), 2)
+
+
+def test_lines_of_one_text_move_together(company: Company) -> None:
+    host = start(company)
+    start_executor(company, host)
+    for site in ("north", "south", "ignored"):
+        line = f"GREETING={site}\n0 0 1 1 * shop /usr/local/bin/witness site\n"
+        host.write(f"/etc/cron.d/{site}", line, 0o664 if site == "ignored" else 0o644)
+    command = f"belfry import crontab /etc/cron.d -N cron {TAKE} --yes --accept-changes"
+    assert "south line 2 has the same text" in host.run(command.replace("cron.d", "cron.d/north"), 1)
+    assert not company.schedules()
+    host.run(command, 1)
+    for schedule in company.schedules():
+        host.run(f"belfry schedule trigger {schedule['name']} --wait")
+    assert len(Job(host, "site", "shop").starts()) == 2
 
 
 def test_the_plan_names_what_a_line_would_lose(company: Company) -> None:

@@ -268,6 +268,7 @@ impl Invocation {
         self.environment.iter().any(|(name, _)| name == TAKEN_FROM).then(|| TakenOver {
             namespace: run.run.namespace().to_owned(),
             nominal_at: run.nominal_time.0,
+            is_unasked: run.attempt == 1 && !run.manual && !run.backfill,
             user: self.user.clone(),
             variables: self.environment.iter().cloned().collect(),
         })

@@ -12,6 +12,8 @@ pub struct TakenOver {
     pub namespace: String,
     /// Its nominal time, in milliseconds.
     pub nominal_at: i64,
+    /// True for the first attempt of a run that no person has asked for.
+    pub is_unasked: bool,
     /// The user that it runs as. `None` stands for the executor's own.
     pub user: Option<String>,
     /// The variables of its target.

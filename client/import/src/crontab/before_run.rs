@@ -1,6 +1,7 @@
 //! The answers about a crontab that an executor needs before it runs a line of it.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use belfry_timing::crontab::Cron;
 use nix::unistd::User;
@@ -11,25 +12,42 @@ use super::pam::{self, Session};
 use crate::hand_over::{Entry, Side, now};
 
 /// The reason why a run must not start (HANDS-6), and the command that names the crontab at fault.
-pub(crate) fn objection(place: &str, digest: &str, user: &str) -> Option<(String, String)> {
+pub(crate) fn objection(
+    place: &str,
+    digest: &str,
+    user: &str,
+    is_given_back: bool,
+) -> Option<(String, String)> {
     let cron = installed::cron().unwrap_or(Cron::Debian);
-    // `crontab -l` would write to the system's log for each run.
-    let entries =
-        |file: &Installed| entries_of(file, &belfry_files::read_bytes(&file.path()).ok()?, cron).ok();
-    let has_copy =
-        |file: &Installed| entries(file).is_some_and(|all| all.values().any(|it| is_copy(it, digest)));
+    let has_copy = |file: &Installed| {
+        !(is_given_back && file.place() == place)
+            && stored_entries(file, cron).is_some_and(|all| all.iter().any(|it| is_copy(it, digest)))
+    };
     let own = Installed::at(place, cron)?;
     if let Some(file) = Installed::all_for(user, cron).find(has_copy) {
         let fix = if file.place() == place { "" } else { ". Remove it there" };
         return Some((format!("its line is active in {}{fix}", file.place()), own.command()));
     }
     // Only root can read the crontabs of users.
-    let is_kept = entries(&own).map_or(!own.is_gone(), |all| all.values().any(|it| it.digest == digest));
-    (!is_kept).then(|| (format!("its line in {place} was edited or deleted"), own.command()))
+    let is_kept =
+        stored_entries(&own, cron).map_or(!own.is_gone(), |all| all.iter().any(|it| it.digest == digest));
+    (!is_kept && !is_given_back).then(|| {
+        (format!("its line in {place}, or a variable above it, was edited or deleted"), own.command())
+    })
+}
+
+pub(crate) fn path_of(place: &str) -> Option<PathBuf> {
+    Some(Installed::at(place, installed::cron().unwrap_or(Cron::Debian))?.path())
+}
+
+/// The entries of a crontab, read from its file. `crontab -l` would write to the system's log for each run.
+pub(super) fn stored_entries(file: &Installed, cron: Cron) -> Option<Vec<Entry>> {
+    let all = entries_of(file, &belfry_files::read_bytes(&file.path()).ok()?, cron).ok()?;
+    Some(all.into_values().collect())
 }
 
 /// Reports whether cron runs a line with the text of this digest, whatever its variables are.
-fn is_copy(entry: &Entry, digest: &str) -> bool {
+pub(super) fn is_copy(entry: &Entry, digest: &str) -> bool {
     entry.side == Side::Runs && entry.digest.split('-').next() == digest.split('-').next()
 }
 

@@ -158,13 +158,19 @@ impl Installed {
         self.path().try_exists().is_ok_and(|exists| !exists)
     }
 
-    /// The crontabs that can have lines of a user.
+    /// The crontabs from which cron can run lines of a user.
     pub(super) fn all_for(user: &str, cron: Cron) -> impl Iterator<Item = Self> {
         let folder = input::entries_of(Path::new(SYSTEM_FOLDER)).unwrap_or_default();
         [SYSTEM_FILE.into(), spool().join(user)]
             .into_iter()
             .chain(folder)
-            .filter_map(move |path| Self::of_path(&path, cron))
+            .filter_map(move |path| Self::of_path(&path, cron).filter(|file| !file.is_ignored(cron)))
+    }
+
+    /// Reports whether cron passes over it, because of its owner or its mode.
+    fn is_ignored(&self, cron: Cron) -> bool {
+        let forbidden = if cron == Cron::Debian { 0o022 } else { 0o133 };
+        matches!(self, Self::System(path) if path.metadata().is_ok_and(|it| it.uid() != 0 || it.mode() & forbidden != 0))
     }
 
     /// Reports whether a package has installed it.
@@ -201,10 +207,9 @@ impl Installed {
         }
         let Self::System(path) = self else { return Ok(()) };
         let file = path.symlink_metadata().map_err(|error| error.to_string())?;
-        let forbidden = if cron == Cron::Debian { 0o022 } else { 0o133 };
         if !file.is_file() || file.nlink() > 1 {
             Err("it is a link, so its lines are kept elsewhere: import it with --apply, remove them there, and resume with --missed-since".to_owned())
-        } else if file.uid() != 0 || file.mode() & forbidden != 0 {
+        } else if self.is_ignored(cron) {
             Err("cron does not run it, because of its owner or its mode: give it to root with the mode 644, or import it with --apply".to_owned())
         } else {
             Ok(())

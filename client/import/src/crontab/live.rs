@@ -11,6 +11,7 @@ use belfry_timing::crontab::{self, Cron, CrontabEntry};
 use belfry_timing::format_time;
 use nix::unistd::User;
 
+use super::before_run::{is_copy, stored_entries};
 use super::installed::{self, Installed, Named};
 use super::marks::{self, Mark};
 use super::{CrontabArgs, ORIGIN, Reader, files, pam};
@@ -45,6 +46,7 @@ pub fn sources(namespace: &str, args: &CrontabArgs) -> Result<Sources, ImportErr
     let mut found = Found::default();
     let (mut all, mut read) = (Vec::<Box<dyn Source>>::new(), Vec::new());
     let is_one = files.len() == 1;
+    let moving: Vec<_> = files.iter().filter(|_| args.import.only.is_empty()).map(Installed::place).collect();
     for file in files {
         let is_unnamed = is_folder && args.hand_over.take_over && args.import.only.is_empty();
         if is_unnamed && file.is_packaged() && file.read().is_ok_and(|bytes| marks::read(&bytes).is_empty()) {
@@ -78,7 +80,9 @@ pub fn sources(namespace: &str, args: &CrontabArgs) -> Result<Sources, ImportErr
             let own = binding::variables_mut(&mut draft.schedule);
             own.map(|own| own.entry((*name).to_owned()).or_insert_with(|| (*value).to_owned()));
         }
-        draft.pause = if is_stopped { Some(STOPPED.to_owned()) } else { refusal_of_user(draft) };
+        let user = user_of(draft);
+        draft.pause = if is_stopped { Some(STOPPED.to_owned()) } else { pam::refusal(user, now()) }
+            .or_else(|| all.iter().find_map(|source| refusal_of_twin(draft, &**source, &moving, cron)));
         behave_as_cron(draft);
     }
     Ok(Sources {
@@ -105,12 +109,28 @@ fn behave_as_cron(draft: &mut Draft) {
     policies.start_deadline = Some(belfry_schedule::duration(deadline));
 }
 
-/// The reason why cron runs no line of a draft's user.
-fn refusal_of_user(draft: &Draft) -> Option<String> {
-    let Some(pb::target::Target::Command(command)) = &draft.schedule.target.as_ref()?.target else {
-        return None;
+fn user_of(draft: &Draft) -> &str {
+    match draft.schedule.target.as_ref().and_then(|it| it.target.as_ref()) {
+        Some(pb::target::Target::Command(command)) => &command.user,
+        Some(_) | None => "",
+    }
+}
+
+/// Refuses a line whose runs would not start beside a copy that stays with cron (HANDS-6), or that Belfry runs already.
+fn refusal_of_twin(draft: &Draft, source: &dyn Source, moving: &[String], cron: Cron) -> Option<String> {
+    let own = source.entries().iter().find(|it| it.place == draft.place)?;
+    let twin_in = |file: Installed| {
+        let (stays, is_other) = (!moving.contains(&file.place()), file.place() != source.place());
+        stored_entries(&file, cron)?.into_iter().find(|it| match it.side {
+            Side::Marked(_) => is_other && it.digest == own.digest,
+            Side::Runs | Side::Stopped => stays && it.place != own.place && is_copy(it, &own.digest),
+        })
     };
-    pam::refusal(&command.user, now())
+    let twin = Installed::all_for(user_of(draft), cron).find_map(twin_in)?;
+    Some(format!(
+        "{} has the same text. If it is one job, remove one of them. If not, end this line with a comment, such as ` # 2`",
+        twin.place
+    ))
 }
 
 /// Refuses a line that cron starts late, and remarks on all that this host gives it and Belfry does not.

@@ -2,17 +2,21 @@
 //!
 //! - HANDS-5: a run starts only on the machine of its entry. A name is no proof, because clones share it.
 //! - HANDS-6: a run fails unstarted, and in doubt, if its entry has changed, is gone or runs again. The other scheduler may do that
-//!   work. Only the runs from before a give-back start all the same.
+//!   work. So does a late run whose mark was written since its instant: the entry may have run in between. The runs from before a
+//!   give-back need no mark.
 //!
 //! The schedules of feature level 9 have only the name of their host.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::time::Duration;
 
 use belfry_executor::{TAKEN_FROM, TakenOver};
 use belfry_sdk::pb;
 use nix::unistd::{Uid, User};
 
-use super::{Entry, host};
+use super::{Entry, host, now};
 use crate::{crontab, systemd};
 
 /// The label of an executor that runs the entries of one host, and of the schedules that are bound to it.
@@ -21,6 +25,8 @@ pub(crate) const HOST_LABEL: &str = "cron-host";
 pub(super) const MACHINE_LABEL: &str = "cron-machine";
 /// The variable with the machine of an entry, and the digest of its text: `MACHINE:DIGEST`.
 const TAKEN_AS: &str = "BELFRY_TAKEN_AS";
+/// The milliseconds after a full minute by which cron has read its files.
+const CRON_HAS_LOOKED: i64 = 1500;
 
 /// The label that an executor with these labels gets in addition.
 pub fn machine_label(labels: &[(String, String)]) -> Option<(&'static str, String)> {
@@ -60,24 +66,55 @@ pub(crate) fn variables_mut(schedule: &mut pb::Schedule) -> Option<&mut BTreeMap
 pub fn prepare_run(run: &TakenOver) -> Result<BTreeMap<String, String>, String> {
     let source = run.variables.get(TAKEN_FROM).map_or("", String::as_str);
     let taken_as = run.variables.get(TAKEN_AS).and_then(|value| value.split_once(':'));
-    let is_awaited = |(machine, _): &(&str, &str)| {
-        // Another machine gets the run only if a person has bound the schedule anew.
-        *machine == host::machine() && host::given_back_at(source).is_none_or(|at| run.nominal_at > at)
-    };
-    let digest = taken_as.filter(is_awaited).map(|(_, digest)| digest);
+    // Another machine gets the run only if a person has bound the schedule anew.
+    let digest = taken_as.filter(|(machine, _)| *machine == host::machine()).map(|(_, digest)| digest);
     let user = user_of(run.user.as_deref())?;
-    let objection = match digest {
-        Some(_) if systemd::is_timer(source) => systemd::objection(source),
-        Some(digest) => crontab::objection(source, digest, &user.name),
-        None => None,
-    };
-    match objection {
-        Some((why, command)) => {
-            Err(format!("not started: {why}. On its host, run `{command} -N {} --take-over`", run.namespace))
-        }
-        None if systemd::is_timer(source) => systemd::variables(source, &user),
-        None => crontab::variables(&user).map_err(|why| format!("not started: {why}")),
+    if let Some(digest) = digest {
+        look(run, source, digest, &user).map_err(|why| format!("not started: {why}"))?;
     }
+    if systemd::is_timer(source) {
+        systemd::variables(source, &user)
+    } else {
+        crontab::variables(&user).map_err(|why| format!("not started: {why}"))
+    }
+}
+
+/// Fails with the reason why a run must not start (HANDS-6).
+fn look(run: &TakenOver, source: &str, digest: &str, user: &User) -> Result<(), String> {
+    let (is_timer, looked_at) = (systemd::is_timer(source), run.nominal_at + CRON_HAS_LOOKED);
+    if !is_timer && run.is_unasked {
+        // A line that returns after this look is too late for cron.
+        std::thread::sleep(Duration::from_millis(
+            (looked_at - now()).clamp(0, CRON_HAS_LOOKED).unsigned_abs(),
+        ));
+    }
+    let is_given_back = host::given_back_at(source).is_some_and(|at| run.nominal_at <= at);
+    let (objection, marked) = if is_timer {
+        (
+            if is_given_back { None } else { systemd::objection(source, digest) },
+            Some(systemd::drop_in_of(source)),
+        )
+    } else {
+        (crontab::objection(source, digest, &user.name, is_given_back), crontab::path_of(source))
+    };
+    if let Some((why, command)) = objection {
+        return Err(format!("{why}. On its host, run `{command} -N {} --take-over`", run.namespace));
+    }
+    if run.is_unasked
+        && !is_given_back
+        && marked.and_then(|path| written_at(&path)).is_some_and(|at| at > looked_at)
+    {
+        let owner = if is_timer { "systemd" } else { "cron" };
+        return Err(format!(
+            "it is late, and {source} was written meanwhile, so {owner} may have done this work"
+        ));
+    }
+    Ok(())
+}
+
+/// The time of the last change of a file. Unlike the time of its content, no program can set it back.
+fn written_at(path: &Path) -> Option<i64> {
+    path.metadata().ok().map(|file| file.ctime() * 1000 + file.ctime_nsec() / 1_000_000)
 }
 
 fn user_of(name: Option<&str>) -> Result<User, String> {

@@ -6,6 +6,7 @@ use belfry_schedule::{holds, names};
 use belfry_sdk::{Client, ClientError, pb};
 use tokio::time::{Instant, sleep};
 
+use super::binding::awaited_digest;
 use super::cluster::{self, has_open_work};
 use super::host::note_given_back;
 use super::pairs::{Pairs, Stage, created_at, held_at, hold_in_the_way, other_hold, shown};
@@ -129,6 +130,7 @@ impl GiveBack {
                 continue;
             }
             self.sentences.push(format!("{place} returns to {owner}, and {name} is deleted."));
+            self.sentences.extend(owed(&schedule));
             if let Some(hold) = hold_in_the_way(&schedule) {
                 return Err(also_held(&schedule, hold));
             }
@@ -156,6 +158,9 @@ impl GiveBack {
                 }
                 Stage::Active if has_new_entry => self.troubles.push(format!(
                     "{name} has lost its entry in {place}, and stays. If {owner} runs it with other text, the job runs twice: delete the schedule"
+                )),
+                Stage::Active if awaited_digest(&schedule).is_some() => self.sentences.push(format!(
+                    "{name} has no entry in {place}, so its runs fail. If the job has ended, run `belfry schedule delete {name} --dismiss`."
                 )),
                 Stage::Active => self
                     .sentences
@@ -311,9 +316,20 @@ fn dropped(schedule: &pb::Schedule) -> Option<String> {
     })
 }
 
+/// The sentence about periods that the end of a schedule may give up.
+fn owed(schedule: &pb::Schedule) -> Option<String> {
+    let status = schedule.status.as_ref().filter(|it| it.owed_count > 0)?;
+    let oldest = belfry_timing::format_time(belfry_schedule::instant(status.oldest_owed_time.as_ref()?)?);
+    let name = shown(&schedule.name);
+    Some(format!(
+        "{name} owes {} period(s), which end with it if its last run has succeeded. If that work is still needed, first run `belfry repair {name} --from {oldest}`.",
+        status.owed_count
+    ))
+}
+
 fn stays(schedule: &pb::Schedule) -> String {
     format!(
-        "{} has no more instants. It deletes itself once its runs have ended, and its failures are answered.",
+        "{} has no more instants. It deletes itself once its runs have ended, unless the last one has failed.",
         shown(&schedule.name)
     )
 }

@@ -96,8 +96,10 @@ impl Words {
                 if awaited_digest(schedule).is_none_or(|digest| digest == entry.digest) {
                     return Ok(Step::None);
                 }
+                let edited =
+                    if crate::systemd::is_timer(place) { "its service" } else { "a variable above it" };
                 format!(
-                    "{place} or a variable above it was edited, so {name} does not run: undo the edit, or give the file back and take it over again"
+                    "{place} or {edited} was edited, so {name} does not run: undo the edit, or give it back and take it over again"
                 )
             }
             (_, Some((Stage::Coming | Stage::Active | Stage::Leaving, schedule, name))) => {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belfry_schedule::text::quoted;
 use nix::unistd::User;
 
-use super::live::{Shown, systemctl};
+use super::live::{Shown, drop_in_of, systemctl};
 use super::service::words;
 
 pub(crate) fn is_timer(place: &str) -> bool {
@@ -13,12 +13,16 @@ pub(crate) fn is_timer(place: &str) -> bool {
 }
 
 /// The reason why a run must not start (HANDS-6), and the command that names the timer.
-pub(crate) fn objection(timer: &str) -> Option<(String, String)> {
+pub(crate) fn objection(timer: &str, digest: &str) -> Option<(String, String)> {
     let shown = Shown::of(timer).ok()?;
     let state = match (shown.text("LoadState"), shown.text("ActiveState")) {
         (_, "active") => "active again",
         ("masked", _) => "masked",
         ("not-found", _) => "gone",
+        _ if !drop_in_of(timer).exists() => "without its mark",
+        _ if shown.digest().is_ok_and(|present| present != digest) => {
+            "disabled, or has other times or another command"
+        }
         _stopped => return None,
     };
     Some((format!("{timer} is {state}"), format!("belfry import systemd {}", quoted(timer))))

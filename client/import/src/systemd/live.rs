@@ -87,13 +87,13 @@ pub(super) struct Shown(BTreeMap<String, String>);
 impl Shown {
     pub(super) fn of(unit: &str) -> Result<Self, String> {
         let lines = systemctl(&["show", "--", unit])?;
-        Ok(Self(
-            lines
-                .lines()
-                .filter_map(|line| line.split_once('='))
-                .map(|(name, value)| (name.into(), value.into()))
-                .collect(),
-        ))
+        let mut all = BTreeMap::<String, String>::new();
+        for (name, value) in lines.lines().filter_map(|line| line.split_once('=')) {
+            all.entry(name.into())
+                .and_modify(|former| *former += &format!("\n{value}"))
+                .or_insert_with(|| value.into());
+        }
+        Ok(Self(all))
     }
 
     pub(super) fn text(&self, name: &str) -> &str {
@@ -104,6 +104,18 @@ impl Shown {
     pub(super) fn time(&self, name: &str) -> Option<i64> {
         let civil = self.text(name).split_once(' ')?.1.strip_suffix(" UTC")?;
         Some(format!("{civil}Z").parse::<jiff::Timestamp>().ok()?.as_millisecond())
+    }
+
+    /// A word for the times and the command of a timer, and for whether it is enabled.
+    pub(super) fn digest(&self) -> Result<String, String> {
+        let service = Self::of(self.text("Unit"))?;
+        let lines = [self.text("TimersCalendar"), self.text("TimersMonotonic"), service.text("ExecStart")];
+        // The rest of such a line tells of the last or the next start.
+        let settings = lines.into_iter().flat_map(str::lines).flat_map(|line| {
+            line.split(" ; ")
+                .take_while(|part| !part.starts_with("next_elapse=") && !part.starts_with("ignore_errors="))
+        });
+        Ok(hash(settings.chain([self.text("UnitFileState")]).collect::<Vec<_>>().join("\0").as_bytes()))
     }
 
     /// The time up to which a timer has had its instants.
@@ -135,8 +147,8 @@ impl LiveTimer {
         }
         let name = shown.text("Id").to_owned();
         host.lock(&name).map_err(|error| error.to_string())?;
-        let key = hash(name.as_bytes());
-        let entry = Entry { place: name.clone(), digest: key.clone(), key, side: Side::Stopped };
+        let digest = if absence.is_some() { String::new() } else { shown.digest()? };
+        let entry = Entry { place: name.clone(), digest, key: hash(name.as_bytes()), side: Side::Stopped };
         let memory = format!("{}.last", host::file_of(&name)).into();
         let mut this = Self {
             name,
@@ -147,6 +159,9 @@ impl LiveTimer {
             timing: None,
         };
         if this.absence.is_some() {
+            // The mark would outlast its schedule, and keep a later timer of this name from starting.
+            let _ = fs::remove_file(this.drop_in());
+            this.tidy();
             return Ok(this);
         }
         if shown.text("ActiveState") == "active" {
@@ -163,7 +178,7 @@ impl LiveTimer {
     }
 
     fn drop_in(&self) -> PathBuf {
-        format!("/etc/systemd/system/{}.d/belfry.conf", self.name).into()
+        drop_in_of(&self.name)
     }
 
     /// The files of the timer and its service, without those of a hand-over. `systemctl cat` would fail for a mark that
@@ -321,6 +336,11 @@ impl Source for LiveTimer {
         say(&format!("{}: systemd has the instants after {}", self.name, format_time(until)));
         Ok(())
     }
+}
+
+/// The file of a mark.
+pub(crate) fn drop_in_of(timer: &str) -> PathBuf {
+    format!("/etc/systemd/system/{timer}.d/belfry.conf").into()
 }
 
 /// The text of a mark.

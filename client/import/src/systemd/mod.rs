@@ -17,6 +17,7 @@ use belfry_timing::TimeZone;
 use clap::Args;
 
 pub(crate) use self::before_run::{is_timer, objection, variables};
+pub(crate) use self::live::drop_in_of;
 pub use self::live::sources;
 use self::service::Unit;
 use self::units::{Manager, Settings, Units};
