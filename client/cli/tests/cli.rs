@@ -305,7 +305,7 @@ fn refused_values_are_one_line_that_says_where() {
     check_refused(&["schedule", "next", "0 25 * * *"], "column 3: `25` in the hour field is out of range");
     check_refused(&["schedule", "next", "* * * *"], "found 4 fields instead of five");
     check_refused(&["schedule", "next", "@daily", "--tz", "Europe/Berlim"], "did you mean `Europe/Berlin`?");
-    check_refused(&["schedule", "next", "@daily", "--from", "tomorrow"], "is not a time");
+    check_refused(&["schedule", "next", "@daily", "--from", "soon"], "is not a time");
     check_refused(&["schedule", "get", "a/b/c"], "is not the name of a schedule");
     check_refused(&["schedule", "create", "x", "--every", "1h"], "say what it runs");
     check_refused(&["schedule", "set", "x"], "nothing to change");

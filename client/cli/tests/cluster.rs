@@ -373,6 +373,6 @@ fn a_report_of_clean_schedules_exits_with_0() {
     ok(&node, &["schedule", "create", "backup", "--every", "1h", "--command", "x"]);
     let report = ok(&node, &["report", "backup", "--from", "2026-11-23T00:00", "--tz", "Europe/Berlin"]);
     assert!(report.contains("\nClean: no instant was expected. "), "{report}");
-    let ended = run(&node, &["report", "--from", "2026-11-23"]);
+    let ended = run(&node, &["report", "--from", "23.11.2026"]);
     assert_eq!(ended.code, Some(2), "{}", ended.stderr);
 }

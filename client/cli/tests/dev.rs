@@ -4,6 +4,8 @@
 //! Nothing here sleeps: the first line of `belfry dev` says that it is ready, `--wait` waits for a run, and
 //! reading a line waits until it is written.
 
+mod everyday;
+
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
@@ -87,22 +89,28 @@ impl Dev {
 
     /// Everything that a command writes to a terminal with so many columns.
     fn at_terminal(&self, line: &str, columns: u16) -> String {
+        self.typed(line, columns, "")
+    }
+
+    /// Types a line of the shell and its answers at a terminal, and returns the screen.
+    fn typed(&self, line: &str, columns: u16, answers: &str) -> String {
         let size = nix::pty::Winsize { ws_row: 40, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
         let terminal = nix::pty::openpty(&size, None).expect("there are terminals");
+        nix::unistd::write(&terminal.master, answers.as_bytes()).expect("the terminal has room");
         let side = || terminal.slave.try_clone().expect("it is open");
-        // The children of other tests may inherit the terminal and keep it open, so a mark ends the output.
-        let mut shell = Command::new("/bin/sh");
-        shell
-            .args(["-c", r#""$@"; printf '\001'"#, "sh", env!("CARGO_BIN_EXE_belfry")])
-            .args(line.split(' '));
+        // With job control the command leads the foreground job. The children of other tests may inherit the terminal and keep it
+        // open, so a mark ends the output.
+        let script = format!(r#"set -m; "$0" {line}; printf '\001'"#);
+        let mut shell = Command::new("setsid");
+        shell.args(["--ctty", "--wait", "/bin/sh", "-c", &script, env!("CARGO_BIN_EXE_belfry")]);
         shell.env_clear().env("BELFRY_ENDPOINT", &self.endpoint).env("BELFRY_TIMEOUT", "60s");
-        shell.env("NO_COLOR", "1").stdin(Stdio::null()).stdout(side()).stderr(side());
+        shell.env("NO_COLOR", "1").stdin(side()).stdout(side()).stderr(side());
         let mut process = shell.spawn().expect("the command can be started");
         let mut reader = BufReader::new(std::fs::File::from(terminal.master));
         let mut screen = Vec::new();
         reader.read_until(1, &mut screen).expect("the terminal is open");
         process.wait().expect("it can be waited for");
-        String::from_utf8(screen).expect("output is UTF-8")
+        String::from_utf8(screen).expect("output is UTF-8").replace(['\r', '\u{1}'], "")
     }
 
     /// Runs a command that must succeed, and returns its document.
@@ -154,14 +162,12 @@ fn the_demo_has_its_troubles_once_and_they_can_be_repaired() {
         dev.run(&["run", "list", schedule, "--state", state, "-o", "name"]).stdout
     };
     let mut dev = start();
-    dev.line_with("why billing/payout");
-    while runs(&dev, "billing/payout", "unknown").is_empty() {
-        dev.line_with("");
-    }
+    dev.line_with("why fin/post");
+    while runs(&dev, "billing/payout", "unknown").is_empty() {}
     assert!(dev.interrupt().0.success());
 
     let mut dev = start();
-    dev.line_with("Runs as they end");
+    dev.line_with("Ctrl-C stops");
     let lost = runs(&dev, "billing/payout", "unknown");
     assert_eq!(lost.lines().count(), 1);
     let again = dev.run(&["run", "repeat", lost.trim(), "--unless-served", "--reason", "in doubt"]);
@@ -242,7 +248,7 @@ fn a_terminal_gets_the_sum_of_many_clean_schedules() {
     assert_eq!(applied.code, Some(0), "{}", applied.stderr);
 
     let screen = dev.at_terminal("report", 200);
-    assert!(screen.contains("too many to list") && screen.contains("2000 schedules"), "{screen}");
+    assert!(screen.starts_with("Clean") && screen.contains("2000 schedules"), "{screen}");
     assert!(!screen.contains("idle-"), "{screen}");
     assert_eq!(dev.run(&["report"]).stdout.matches("idle-").count(), 2000);
     let halves = dev.at_terminal("report --by label=half", 200);

@@ -33,6 +33,8 @@ pub(crate) mod repair;
 pub(crate) mod repairs;
 pub(crate) mod report;
 pub(crate) mod run;
+#[cfg(test)]
+mod samples;
 pub(crate) mod schedule;
 mod scope;
 pub(crate) mod session;

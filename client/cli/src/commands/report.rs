@@ -207,7 +207,7 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
         if is_brief { Some(args.range.clock(context, args.schedule.as_slice()).await?) } else { None };
     context.printer.one(&report, &names.join("\n"), |printer| match &clock {
         Some(clock) => brief::screen(printer, &report, clock),
-        None => screen(printer, &report, args),
+        None => screen(printer, &report, args, text::now_millis()),
     })?;
     if report.summary.schedules == 0
         && let Some(nothing) = scope::nothing_found(context, &args.selector, "report on")
@@ -369,9 +369,9 @@ impl Report {
 }
 
 /// The whole report, for pipes and `-o wide`. Its last line has the verdict.
-fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
+fn screen(printer: &Printer, report: &Report, args: &ReportArgs, now: i64) -> String {
     let mut text = report.repair.as_ref().map_or_else(String::new, |repair| format!("{repair}\n\n"));
-    text.push_str(&attention::screen(printer, &report.attention, text::now_millis()));
+    text.push_str(&attention::screen(printer, &report.attention, now));
     let (headers, rows) = counts(report, args);
     if !rows.is_empty() {
         text.push_str(
@@ -578,7 +578,9 @@ mod tests {
     use pb::run::State;
 
     use super::*;
+    use crate::commands::samples;
     use crate::output::Format;
+    use crate::output::examples::{ago, check_screen, clock};
 
     fn discrepancy(at: i64, state: State) -> pb::Discrepancy {
         pb::Discrepancy {
@@ -621,6 +623,30 @@ mod tests {
     }
 
     #[test]
+    fn the_report_stays_as_it_is() {
+        let (args, now) = (args(Grouping::Schedule), samples::attention());
+        let repair =
+            belfry_diagnosis::repairable::Scope { namespace: None, schedule: None, selector: "" }.repair();
+        let mut report = Report {
+            from_time: Instant::of(ago(86_400).as_ref()),
+            to_time: Instant::of(ago(0).as_ref()),
+            attention: now.concerns.iter().cloned().map(ConcernView::from).collect(),
+            repair: Some(belfry_diagnosis::words::step(&repair)),
+            repair_step: Some(repair),
+            now,
+            ..Report::default()
+        };
+        let mut backup = backup();
+        backup.discrepancies[0] =
+            pb::Discrepancy { nominal_time: ago(50_080), ..(*backup.discrepancies[0]).clone() }.into();
+        report.take(Some(backup), &args);
+        check_screen("report", |printer| match printer.is_for_glance() {
+            true => brief::screen(printer, &report, &clock()),
+            false => screen(printer, &report, &args, clock().now),
+        });
+    }
+
+    #[test]
     fn a_clean_report_names_its_missed_deadlines() {
         let args = args(Grouping::Schedule);
         let mut report = Report { clean: true, ..Report::default() };
@@ -631,7 +657,7 @@ mod tests {
             ..Default::default()
         };
         report.take(Some(load.into()), &args);
-        let screen = screen(&Printer::new(Format::Table, true), &report, &args);
+        let screen = screen(&Printer::new(Format::Table, true), &report, &args, 0);
         assert!(screen.contains("Deadline missed: x/load (2 runs, by up to 4m3s)"), "{screen}");
         assert!(screen.ends_with("0 open, 2 missed deadlines.\n"), "{screen}");
     }
@@ -653,7 +679,7 @@ mod tests {
         report.take(Some(backup()), &args);
         let clean = pb::ScheduleReport { schedule: "namespaces/x/schedules/y".into(), ..Default::default() };
         report.take(Some(clean.into()), &args);
-        screen(&Printer::new(Format::Table, true), &report, &args)
+        screen(&Printer::new(Format::Table, true), &report, &args, 0)
     }
 
     #[test]
@@ -711,7 +737,7 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
         let lost = pb::ScheduleReport { paused: true, ..of("lost", &[State::Failed, State::Unknown]) };
         report.take(Some(lost.into()), &args);
         report.take(Some(pb::ScheduleReport { paused: true, ..of("clean", &[]) }.into()), &args);
-        let text = screen(&Printer::new(Format::Table, true), &report, &args);
+        let text = screen(&Printer::new(Format::Table, true), &report, &args, 0);
         let (_, to_do) = text.split_once("What to do\n").unwrap();
         assert!(to_do.starts_with("  - lost: Check whether the work was done"), "{text}");
         assert!(to_do.lines().next().unwrap().contains("`belfry schedule resume lost`"), "{text}");
@@ -740,7 +766,7 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
         };
         let args = args(Grouping::Schedule);
         [load.into(), backup()].into_iter().for_each(|one| report.take(Some(one), &args));
-        let text = screen(&Printer::new(Format::Table, true), &report, &args);
+        let text = screen(&Printer::new(Format::Table, true), &report, &args, 0);
         assert!(
             text.contains("These counts leave out") && text.contains("NOT CLEAN: 2 schedules."),
             "{text}"

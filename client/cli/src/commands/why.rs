@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use belfry_sdk::pb;
 use clap::Args;
 use pb::fact::{Kind, Wait};
+use pb::run::State;
 use pb::run_explanation::Finding;
 use serde::Serialize;
 
@@ -112,6 +113,13 @@ pub(crate) fn run(context: &Context, args: &WhyArgs) -> Result<(), Failure> {
         }
         let printer = &context.printer;
         if printer.is_for_glance() {
+            // An explanation has no output, and the error is in there.
+            if let Some(run) =
+                answer.stands_for.as_mut().or(answer.run.as_mut()).filter(|run| run.state() == State::Failed)
+            {
+                let whole = client.get_run(pb::GetRunRequest { name: run.name.clone() }).await;
+                run.output_tail = whole.unwrap_or_default().output_tail;
+            }
             let clock = Clock::of(&answer.time_zone).unwrap_or_else(|_| Clock::utc());
             return printer.text(&printer.fitted(&brief::screen(printer, &answer, &clock)));
         }
@@ -212,7 +220,9 @@ impl Fact {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::samples;
     use crate::output::Format;
+    use crate::output::examples::{ago, check_screen, clock};
 
     fn fact(kind: Kind) -> pb::Fact {
         pb::Fact { kind: kind.into(), ..Default::default() }
@@ -221,6 +231,37 @@ mod tests {
     fn screen(mut answer: pb::RunExplanation) -> String {
         belfry_diagnosis::run::complete(&mut answer);
         Explanation::of(answer).screen(&Printer::new(Format::Table, true), 1_795_400_000_000)
+    }
+
+    #[test]
+    fn the_explanation_stays_as_it_is() {
+        let at = |kind, seconds| pb::Fact { time: ago(seconds), ..fact(kind) };
+        let begun = |attempt| pb::Fact { attempt, executor_name: "web-1".into(), ..at(Kind::Begun, 10) };
+        let ended = pb::Fact { state: State::Failed.into(), exit_code: Some(1), ..at(Kind::Ended, 8) };
+        let retried = pb::Fact { attempt: 1, exit_code: Some(75), ..at(Kind::AttemptEnded, 10) };
+        for (name, story) in [("why", vec![begun(1)]), ("why-retried", vec![begun(1), retried, begun(2)])] {
+            let mut answer = pb::RunExplanation {
+                finding: Finding::Row.into(),
+                schedule: samples::MAIL.into(),
+                time_zone: "Europe/Berlin".into(),
+                time: ago(10),
+                run: Some(samples::failed_run()),
+                concerns: vec![samples::failing()],
+                facts: [
+                    vec![at(Kind::Nominal, 10), at(Kind::Recorded, 10)],
+                    story,
+                    vec![ended.clone(), at(Kind::NextInstant, -20)],
+                ]
+                .concat(),
+                ..Default::default()
+            };
+            belfry_diagnosis::run::complete(&mut answer);
+            answer.steps.truncate(2);
+            check_screen(name, |printer| match printer.is_for_glance() {
+                true => brief::screen(printer, &answer, &clock()),
+                false => Explanation::of(answer.clone()).screen(printer, clock().now),
+            });
+        }
     }
 
     #[test]

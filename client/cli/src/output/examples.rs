@@ -1,11 +1,15 @@
-//! Messages with every field set, made from the descriptors, and recorded texts to compare documents with.
+//! Messages with every field set, made from the descriptors, and recorded texts to compare documents and screens with.
 //!
 //! `BLESS=1 cargo test -p belfry-cli` records the texts anew.
 
 use std::fs;
 use std::path::Path;
 
+use belfry_sdk::pb;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, Value};
+
+use super::{Format, Printer};
+use crate::times::Clock;
 
 /// Examples of a message: one for each member of its oneofs, up to four, and one without any field.
 pub(crate) fn examples<T: prost::Message + Default>(name: &str) -> Vec<T> {
@@ -68,6 +72,31 @@ fn single(field: &FieldDescriptor, choice: usize) -> Value {
         Kind::Message(own) => Value::Message(message(&own, choice)),
         other => panic!("the contract has no {other:?}"),
     }
+}
+
+/// The clock of the recorded screens, in Berlin.
+pub(crate) fn clock() -> Clock {
+    Clock { now: 1_798_736_080_000, ..Clock::of("Europe/Berlin").unwrap() }
+}
+
+/// The time so many seconds before that of [`clock`].
+pub(crate) fn ago(seconds: i64) -> Option<prost_types::Timestamp> {
+    Some(crate::text::timestamp(clock().now - 1000 * seconds))
+}
+
+/// A step with a command.
+pub(crate) fn step(action: pb::step::Action, text: &str, command: &str) -> pb::Step {
+    pb::Step { action: action.into(), text: text.into(), command: command.into(), ..Default::default() }
+}
+
+/// Compares a screen with the recorded one: on terminals of 80 and 120 columns, and in a pipe.
+pub(crate) fn check_screen(name: &str, screen: impl Fn(&Printer) -> String) {
+    let shown = [Some(80), Some(120), None].map(|width| {
+        let printer = Printer { format: Format::Table, has_colour: false, width };
+        let place = width.map_or_else(|| "piped".to_owned(), |width| format!("{width} columns"));
+        format!("--- {place}\n{}", printer.fitted(&screen(&printer)))
+    });
+    check(&format!("../screens/{name}.txt"), &shown.concat());
 }
 
 /// Compares a text with the recorded one.

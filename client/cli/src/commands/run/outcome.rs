@@ -240,7 +240,17 @@ fn worst_of_chain(runs: &[RunView]) -> Option<&RunView> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::output::examples::{check_screen, clock};
     use crate::text;
+
+    #[test]
+    fn the_result_stays_as_it_is() {
+        let run = RunView::from(crate::commands::samples::failed_run());
+        check_screen("trigger", |printer| match printer.is_for_glance() {
+            true => run.result(printer, clock().now),
+            false => run.details(printer, clock().now),
+        });
+    }
 
     #[test]
     fn a_run_between_two_attempts_is_told_from_one_that_has_not_begun() {

@@ -309,7 +309,9 @@ fn deadline_facts(deadline: &pb::DeadlineStatus, show: &dyn Fn(i64) -> String) -
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::samples;
     use crate::output::Format;
+    use crate::output::examples::{check_screen, clock};
 
     fn schedule(state: pb::schedule::State) -> pb::Schedule {
         pb::Schedule {
@@ -342,6 +344,27 @@ mod tests {
     fn run_of(state: pb::run::State) -> RunView {
         let name = "namespaces/default/schedules/backup/runs/2026-11-22T02:00:00Z".into();
         RunView::from(pb::Run { name, state: state.into(), ..Default::default() })
+    }
+
+    #[test]
+    fn the_description_stays_as_it_is() {
+        let schedule = samples::schedule(
+            samples::MAIL,
+            "*/30 * * * * *",
+            ("Failed", pb::schedule_words::health::Tone::Bad),
+        );
+        let concern = ConcernView::from(samples::failing());
+        let description = Description {
+            words: in_words(schedule.timing.as_ref().unwrap()),
+            schedule: schedule.into(),
+            runs: vec![samples::failed_run().into()],
+            advice: vec![attention::item(&concern, clock().now)],
+            concerns: vec![concern],
+        };
+        check_screen("describe", |printer| match printer.is_for_glance() {
+            true => brief::screen(printer, &description, &clock()),
+            false => description.screen(printer, clock().now),
+        });
     }
 
     #[test]

@@ -1,0 +1,258 @@
+//! Everyday tasks, as a person types them. Files that the jobs write are the judges.
+
+use std::fs;
+use std::process::Command;
+
+use super::{Dev, Ended};
+
+fn words(dev: &Dev, line: &str) -> Ended {
+    dev.run(&line.split(' ').collect::<Vec<_>>())
+}
+
+fn succeed(dev: &Dev, line: &str) -> Ended {
+    let ended = words(dev, line);
+    assert_eq!(ended.code, Some(0), "{line}: {}", ended.stderr);
+    ended
+}
+
+#[belfry_limit::test]
+fn the_first_minute_is_calm_and_as_the_readme_shows_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let log = folder.path().join("log");
+    let mut belfry = Command::new(env!("CARGO_BIN_EXE_belfry"));
+    let mut dev = Dev::start_with(belfry.stderr(fs::File::create(&log).unwrap()), "--demo", folder.path());
+    assert!(dev.line_with("").contains("dashboard  http://"));
+    dev.line_with("Ctrl-C stops");
+    // The last problem begins with the next half minute.
+    let mut report = String::new();
+    while !report.starts_with("5 problems need you.\n") {
+        std::thread::sleep(std::time::Duration::from_millis(500));
+        report = dev.at_terminal("report", 100);
+    }
+    assert!(report.lines().count() <= 25, "{report}");
+    let why = dev.at_terminal("why billing/invoice-mail", 100);
+    assert!(why.lines().count() <= 15 && why.contains("\n\n  cannot send mail: the variable"), "{why}");
+
+    // Checks HEALTH-1.
+    let list = dev.at_terminal("schedule list -N -", 120);
+    for (name, state) in
+        [("shop/orders-to-erp", "No executor"), ("billing/payout", "Unknown"), ("data/load-orders", "2 owed")]
+    {
+        for screen in [&list, &report] {
+            assert!(
+                screen.lines().any(|row| row.starts_with(name) && row.contains(state)),
+                "{name}: {screen}"
+            );
+        }
+    }
+    assert!(dev.at_terminal("schedule list", 100).contains("Other namespaces have 14 schedules"));
+
+    let readme = include_str!("../../../../README.md");
+    let (line, shown) = readme
+        .split("```")
+        .nth(1)
+        .unwrap()
+        .trim_start_matches("console\n$ belfry ")
+        .split_once('\n')
+        .unwrap();
+    let without_times = |text: &str| -> Vec<String> {
+        let lines = text.lines().filter(|line| !line.contains("running or waiting"));
+        let is_time = |word: &&str| word.ends_with(":00") || *word == "yesterday";
+        lines
+            .map(|line| line.split_whitespace().filter(|word| !is_time(word)).collect::<Vec<_>>().join(" "))
+            .collect()
+    };
+    assert_eq!(without_times(&dev.at_terminal(line, 100)), without_times(shown));
+    assert_eq!(fs::read_to_string(log).unwrap(), "");
+}
+
+/// Checks ENTRY-1.
+#[belfry_limit::test]
+fn an_edit_keeps_the_other_variables_unless_the_person_drops_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    dev.json(&[
+        "schedule",
+        "create",
+        "purge",
+        "--by-hand",
+        "--env=A=1",
+        "--command",
+        "echo \"seen $A$B$C$D\"",
+    ]);
+    let seen = || dev.at_terminal("schedule trigger purge --wait", 80);
+    let asked = dev.typed("schedule set purge --env B=2", 80, "\n");
+    assert!(asked.contains("This would remove A, because --env replaces"), "{asked}");
+    assert!(seen().contains("seen 12\nSucceeded in "), "{}", seen());
+    assert_eq!(
+        succeed(&dev, "schedule set purge --merge --env B=3 --env C=4").stderr.matches("remove").count(),
+        0
+    );
+    assert!(seen().contains("seen 134\n"));
+    dev.typed("schedule set purge --env B=3 --env C=4", 80, "n\n");
+    assert!(seen().contains("seen 34\n"));
+    let script = succeed(&dev, "schedule set purge --env D=5");
+    assert!(script.stderr.contains("warning: this removes B, C, because --env"), "{}", script.stderr);
+    assert!(seen().contains("seen 5\n"));
+
+    succeed(&dev, "schedule create yearly --cron @yearly --env A=1 --command true");
+    dev.typed("schedule set yearly --cron @monthly --env B=2", 80, "\n");
+    let kept = succeed(&dev, "schedule get yearly -o json").stdout;
+    assert!(kept.contains(r#""A":"1""#) && !kept.contains("@yearly"), "{kept}");
+
+    for (set, flag, old, new) in [
+        ("namespace set shop", "--pools", "a", "b"),
+        ("calendar set closed", "--day", "2099-01-01", "2099-01-02"),
+        ("channel set ops --webhook http://127.0.0.1:9", "--every-run", "failed", "output"),
+    ] {
+        succeed(&dev, &format!("{set} {flag} {old}"));
+        dev.typed(&format!("{set} {flag} {new}"), 80, "y\n");
+        let script = succeed(&dev, &format!("{set} {flag} {new}"));
+        assert!(script.stderr.contains(&format!("this removes {old}, because {flag}")), "{}", script.stderr);
+    }
+}
+
+/// Checks SCOPE-1.
+#[belfry_limit::test]
+fn a_repair_of_a_mistyped_selection_is_no_success() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    succeed(&dev, "schedule create billing/pay --by-hand --label team=fin --command false");
+    succeed(&dev, "repair -N billing -l team=fin --reason back --yes --wait");
+    words(&dev, "schedule trigger billing/pay --wait");
+    for selection in [["-N", "biling"], ["-l", "team=finance"], ["-l", "team=fin"]] {
+        dev.check_refused(
+            2,
+            "error: there is no schedule",
+            &[&["repair", "--reason=back", "--yes"], &selection[..]].concat(),
+        );
+    }
+    assert!(succeed(&dev, "repair --reason back --yes").stderr.contains("Others owe work"));
+    assert!(succeed(&dev, "run list --state failed").stderr.contains("`belfry run list -N -`"));
+    assert!(succeed(&dev, "run list -N biling").stderr.contains("no schedule of namespace biling"));
+    assert!(succeed(&dev, "export").stderr.contains("`belfry export -N -`"));
+    succeed(&dev, "namespace set empty --description new");
+    succeed(&dev, "repair -N empty --reason back --yes");
+    for refusal in ["\n", "nein\n\n"] {
+        assert!(dev.typed("repair billing/pay", 100, refusal).contains("nothing was repaired"));
+    }
+    assert!(dev.typed("repair billing/pay", 100, "it is back\n").contains("The repair has started"));
+}
+
+#[belfry_limit::test]
+fn a_pause_for_maintenance_delays_all_work_and_leaves_an_earlier_pause() {
+    let folder = tempfile::tempdir().unwrap();
+    let (dev, witness) = (Dev::start(&folder.path().join("data")), folder.path().join("witness"));
+    dev.json(&[
+        "schedule",
+        "create",
+        "ops/work",
+        "--by-hand",
+        "--command",
+        &format!("echo >> {}", witness.display()),
+    ]);
+    succeed(&dev, "schedule create copy --by-hand --pool erp --command true");
+    succeed(&dev, "pool pause broken --reason earlier");
+    let paused = succeed(&dev, "pool pause --all --reason maintenance -o name");
+    assert_eq!(paused.stdout, "pools/broken\npools/default\npools/erp\n");
+    assert_eq!(words(&dev, "schedule trigger ops/work --wait --wait-timeout 1s").code, Some(8));
+    assert!(!witness.exists());
+    assert!(paused.stderr.contains("`belfry pool resume --all --reason maintenance`"), "{}", paused.stderr);
+    assert!(
+        succeed(&dev, "pool pause later --reason disk").stderr.contains("no schedule uses the pool later")
+    );
+    dev.check_refused(2, "error: say which pause ends", &["pool", "resume", "--all"]);
+    let resumed = succeed(&dev, "pool resume --all --reason maintenance -o name");
+    assert_eq!(succeed(&dev, "pool resume --all --reason maintenance -o name").stdout, "");
+    assert_eq!(resumed.stdout, "pools/default\npools/erp\n");
+    assert!(resumed.stderr.starts_with("broken stays paused"), "{}", resumed.stderr);
+    succeed(&dev, "logs ops/work --follow");
+    assert_eq!(fs::read_to_string(witness).unwrap(), "\n");
+}
+
+#[belfry_limit::test]
+fn a_day_is_run_again_by_the_clocks_of_its_schedule() {
+    let folder = tempfile::tempdir().unwrap();
+    let (dev, witness) = (Dev::start(&folder.path().join("data")), folder.path().join("witness"));
+    let command = format!("echo $BELFRY_NOMINAL_TIME >> {}", witness.display());
+    for (name, cron) in [("nightly", "30 0 * * *"), ("twice", "30 0,12 * * *")] {
+        dev.json(&["schedule", "create", name, "--cron", cron, "--tz", "Asia/Tokyo", "--command", &command]);
+        succeed(&dev, &format!("schedule pause {name} --reason test"));
+    }
+    let done = || fs::read_to_string(&witness).unwrap();
+    let made =
+        succeed(&dev, "backfill create nightly --from 2026-03-01 --to 2026-03-03 --reason past -o name");
+    assert!(made.stderr.contains("`2026-03-01` is read as Sun 2026-03-01 00:00:00 JST"), "{}", made.stderr);
+    succeed(&dev, "schedule resume nightly");
+    succeed(&dev, &format!("backfill watch {}", made.stdout.trim()));
+    succeed(&dev, "run repeat nightly@2026-03-02 --reason again --wait");
+    let past: Vec<_> = done().lines().filter(|at| at.starts_with("2026-0")).map(str::to_owned).collect();
+    assert_eq!(past, ["2026-02-28T15:30:00Z", "2026-03-01T15:30:00Z", "2026-03-01T15:30:00Z"]);
+    assert_eq!(
+        succeed(&dev, "run list nightly --from 2026-03-01 --to 2026-03-02 -o name").stdout.lines().count(),
+        1
+    );
+
+    // A whole time stays UTC beside a short one.
+    let later = succeed(&dev, "run list nightly --from 2026-02-28T20:00 --to 2026-03-03 -o name").stdout;
+    assert!(!later.contains("20260228"), "{later}");
+
+    succeed(&dev, "schedule resume twice");
+    succeed(&dev, "backfill create twice --from 2026-03-01 --to 2026-03-02 --reason past --wait");
+    let several = words(&dev, "run repeat twice@2026-03-01 --reason again");
+    assert!(several.code == Some(2) && several.stderr.contains("--reprocess"), "{}", several.stderr);
+    assert_eq!(words(&dev, "run repeat nightly@2026-02-01 --reason again").code, Some(3));
+}
+
+#[belfry_limit::test]
+fn a_job_goes_to_the_host_that_it_names() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    let created = succeed(&dev, "schedule create where --by-hand --executor-label host=web-3 --command true");
+    assert!(created.stderr.contains("has the labels host=web-3"), "{}", created.stderr);
+    let mut executor = Command::new(env!("CARGO_BIN_EXE_belfry"));
+    let mut executor =
+        executor.env_clear().args(["executor", "--name=web-3", "--endpoint", &dev.endpoint]).spawn().unwrap();
+    let run = words(&dev, "schedule trigger where --wait --wait-timeout 60s -o json");
+    executor.kill().unwrap();
+    executor.wait().unwrap();
+    assert!(run.stdout.contains(r#""executor_name":"web-3""#), "{}{}", run.stdout, run.stderr);
+}
+
+#[belfry_limit::test]
+fn an_export_is_short_and_makes_the_same_schedules_in_another_cluster() {
+    let folder = tempfile::tempdir().unwrap();
+    let [one, other] = ["one", "other"].map(|name| Dev::start(&folder.path().join(name)));
+    succeed(&one, "schedule create ops/tick --every 1h --overlap skip --command date");
+    let tick = "---\nname: tick\nnamespace: ops\ntiming:\n  include:\n  - interval:\n      every: 1h\ntarget:\n  command:\n    shell: date\n\
+                policies:\n  overlap_policy: skip\n";
+    assert_eq!(succeed(&one, "export -N ops").stdout, tick);
+
+    for name in ["open", "closed", "frozen"] {
+        succeed(&one, &format!("calendar set {name} --add-day *-0{}-01", if name == "open" { 2 } else { 3 }));
+    }
+    let upstream = ["extract", "rates", "load"].map(|name| format!("{name}: --cron @yearly --handler h"));
+    let by_owes =
+        ["", "--misfire-window 1d", "--overlap hold-one --misfire coalesce", "--window since-success"]
+            .into_iter()
+            .zip(0..)
+            .map(|(flags, number)| format!("each-{number}: --cron @yearly --handler h --owes each {flags}"));
+    let every_field = include_str!("../../../every-field.txt").lines().filter(|line| !line.starts_with('#'));
+    for line in upstream.into_iter().chain(by_owes).chain(every_field.map(str::to_owned)) {
+        let screen = one.at_terminal(&format!("schedule create {}", line.replacen(": ", " ", 1)), 200);
+        assert!(!screen.contains("error: "), "{line}: {screen}");
+    }
+    succeed(&one, "schedule pause load --reason 09:00");
+    let file = folder.path().join("all.yaml");
+    fs::write(&file, succeed(&one, "export -N -").stdout).unwrap();
+    succeed(&one, &format!("diff -f {}", file.display()));
+    succeed(&other, &format!("apply -f {}", file.display()));
+    let whole = |dev: &Dev| {
+        let yaml = succeed(dev, "export -N - -o yaml").stdout;
+        yaml.lines()
+            .filter(|line| !line.contains("pause_time") && !line.contains("actor"))
+            .collect::<Vec<_>>()
+            .join("\n")
+    };
+    assert_eq!(whole(&other), whole(&one));
+}
