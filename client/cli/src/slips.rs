@@ -14,6 +14,11 @@ const GUESSES: [(&[&str], &str); 6] = [
     (&["subcommand 'rerun'"], RUN_AGAIN),
     (&["subcommand 'retry'"], RUN_AGAIN),
 ];
+/// The flags whose values are usually minutes or hours.
+const LIMITS: [&str; 6] =
+    ["every", "attempt_timeout", "start_deadline", "keep_for", "success_within", "done_within"];
+/// The flags that take one `KEY=VALUE` each.
+const PAIRS: [&str; 3] = ["labels", "executor_labels", "env"];
 const PAUSE_ALL: &str =
     "`belfry pool pause --all` delays all runs, and `belfry schedule pause` skips those of some schedules";
 const RUN_AGAIN: &str = "`belfry repair` runs the work that is owed, and `belfry run repeat` any run";
@@ -38,9 +43,25 @@ pub(crate) fn warnings(mut matches: &ArgMatches) -> Vec<&'static str> {
     // A variable is meant for many commands, so only a typed flag can be a slip.
     let is_typed = |id: &str| source(id) == Some(ValueSource::CommandLine);
     let lacks = |id: &str| source(id).is_none_or(|source| source == ValueSource::DefaultValue);
+    let has_value = |ids: &[&str], is_slip: fn(&str) -> bool| {
+        let mut values =
+            ids.iter().filter(|id| is_typed(id)).flat_map(|id| matches.get_raw(id).into_iter().flatten());
+        values.any(|value| is_slip(&value.to_string_lossy()))
+    };
     let defines = matches!(path[..], ["schedule", "create" | "set"]);
     let creates = path == ["schedule", "create"];
     let slips = [
+        (
+            defines && has_value(&LIMITS, |value| value.parse::<u64>().is_ok_and(|number| number > 0)),
+            "a duration without a unit means seconds: write 4h or 4m for hours or minutes",
+        ),
+        (
+            defines
+                && has_value(&PAIRS, |value| {
+                    value.split_once(',').is_some_and(|(_, rest)| rest.contains('='))
+                }),
+            "a comma is part of the value: repeat the flag for each KEY=VALUE",
+        ),
         (
             defines && is_typed("timeout") && lacks("attempt_timeout"),
             "--timeout limits only this command's call to the cluster: --attempt-timeout limits the runs",
@@ -98,6 +119,10 @@ mod tests {
             ("pool pause a --reason b -N billing", "all namespaces"),
             ("account set a -N billing", "--view"),
             ("logs a -o json", "run get"),
+            ("schedule set a --attempt-timeout 4", "means seconds"),
+            ("schedule create a --every 5", "means seconds"),
+            ("schedule set a --label team=fin,tier=low", "repeat the flag"),
+            ("schedule set a --env A=1,B=2", "repeat the flag"),
         ] {
             let all = warnings(&parse(line).unwrap());
             assert!(matches!(all[..], [only] if only.contains(meant)), "{line}: {all:?}");
@@ -105,6 +130,7 @@ mod tests {
         for line in [
             "schedule create a --timeout 1m --attempt-timeout 4h",
             "report --timeout 1m",
+            "schedule set a --env HOSTS=a,b --every 5m",
             "pool list -N a",
             "version",
         ] {

@@ -73,6 +73,9 @@ pub(crate) struct PauseArgs {
 pub(crate) struct ResumeArgs {
     #[command(flatten)]
     pools: WhichArgs,
+    /// With --all: the reason of the pause that ends. Other pauses stay.
+    #[arg(long, value_name = "TEXT", conflicts_with = "name")]
+    reason: Option<String>,
     #[command(flatten)]
     change: ChangeArgs,
 }
@@ -183,10 +186,19 @@ async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Failure> {
         Ok(())
     };
     match &args.pools.name {
-        Some(name) => show(context, change(context, name, &args.change, edit).await?)?,
+        Some(name) => {
+            let known = in_use(&context.client()?).await;
+            show(context, change(context, name, &args.change, edit).await?)?;
+            if known.is_ok_and(|all| !all.contains(text::short_name(name))) {
+                crate::output::warning(&format!(
+                    "no schedule uses the pool {name}, so nothing waits: check the name"
+                ));
+                return Ok(());
+            }
+        }
         None => change_each(context, in_use(&context.client()?).await?, &args.change, edit).await?,
     }
-    let resume = args.pools.name.as_deref().unwrap_or("--all");
+    let resume = args.pools.name.clone().unwrap_or_else(|| resume_all(&args.reason));
     prose(&format!(
         "Runs wait until `belfry pool resume {resume}`. By default one run then covers the instants that a schedule has missed. \
          A run with a --start-deadline expires, and is owed."
@@ -210,14 +222,20 @@ async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), Failure> {
         Ok(())
     })
     .await?;
-    let newest =
-        pauses.iter().map(|(_, pause)| pause).max_by_key(|pause| pause.time.as_ref().map(text::millis));
-    let Some(reason) = newest.map(|pause| pause.reason.clone()) else {
-        prose("no pool is paused");
-        return Ok(());
+    // Only the reason tells the pause of all pools from that of a broken one.
+    let Some(reason) = &args.reason else {
+        let reasons: BTreeSet<_> = pauses.iter().map(|(_, pause)| resume_all(&pause.reason)).collect();
+        let commands: Vec<_> = reasons.iter().map(|flags| format!("`belfry pool resume {flags}`")).collect();
+        return Err(Failure::usage(match commands[..] {
+            [] => "no pool is paused".to_owned(),
+            _ => format!("say which pause ends: {}", commands.join(", or ")),
+        }));
     };
     let (lifted, others): (Vec<_>, Vec<_>) =
-        pauses.into_iter().partition(|(_, pause)| pause.reason == reason);
+        pauses.into_iter().partition(|(_, pause)| pause.reason == *reason);
+    if lifted.is_empty() {
+        prose("no pool is paused with this reason");
+    }
     change_each(context, lifted.into_iter().map(|(name, _)| name).collect(), &args.change, edit).await?;
     for (name, pause) in others {
         prose(&format!(
@@ -228,6 +246,11 @@ async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), Failure> {
         ));
     }
     Ok(())
+}
+
+/// The flags of `pool resume` that end a pause of all pools.
+fn resume_all(reason: &str) -> String {
+    format!("--all --reason {}", belfry_schedule::text::quoted(reason))
 }
 
 /// The pools that are declared or that a schedule names, and the pool of new schedules.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belfry_sdk::{ClientError, pb};
-use belfry_timing::{DurationError, TimeZone, parse_duration, parse_time};
+use belfry_timing::{DurationError, TimeZone, format_time, parse_duration, parse_time};
 use clap::Args;
 
 use super::Context;
@@ -57,9 +57,17 @@ impl RangeArgs {
             None => (self.from.as_deref(), None),
         };
         let typed = [from, self.to.as_deref()];
-        let is_short = typed.iter().flatten().any(|typed| Clock::utc().is_short(typed));
-        let clock = self.clock(context, if is_short { schedules } else { &[] }).await?;
-        let [from, to] = clock.read_range(typed)?;
+        let is_short = |typed: &str| Clock::utc().is_short(typed);
+        let has_short = typed.into_iter().flatten().any(is_short);
+        let clock = self.clock(context, if has_short { schedules } else { &[] }).await?;
+        // A whole time keeps its meaning, whatever the other end is.
+        let in_utc = |typed: &str| {
+            let at =
+                parse_time(typed, &TimeZone::utc()).ok().filter(|_| self.tz.is_none() && !is_short(typed));
+            at.map_or_else(|| typed.to_owned(), format_time)
+        };
+        let typed = typed.map(|typed| typed.map(in_utc));
+        let [from, to] = clock.read_range(typed.each_ref().map(Option::as_deref))?;
         let ago = |length: Duration| {
             to.unwrap_or(clock.now).saturating_sub(i64::try_from(length.as_millis()).unwrap_or(i64::MAX))
         };

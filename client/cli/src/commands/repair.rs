@@ -8,6 +8,7 @@ use std::time::Duration;
 use belfry_document::written;
 use belfry_sdk::{Client, Resolution, pb};
 use clap::Args;
+use pb::consequence::Kind as Effect;
 use pb::repair_request::{Mode, Verdict};
 
 use super::common::{self, ActorArgs, CheckArgs, Selector, ask};
@@ -21,6 +22,9 @@ use crate::{names, text};
 
 /// Entries and steps that a table shows: as many as a person reads. `-o wide` shows all.
 const SHOWN_MAX: usize = 100;
+
+/// Shortest time between two lines of progress at a terminal.
+const TELL_EVERY: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("vouched").args(["names", "restored"]).multiple(true))]
@@ -111,8 +115,11 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
             pages.iter().for_each(name_repairs);
         }
         if args.wait {
-            let waited =
-                tokio::time::timeout(args.wait_timeout.unwrap_or(Duration::MAX), wait(&client, &pages)).await;
+            let waited = tokio::time::timeout(
+                args.wait_timeout.unwrap_or(Duration::MAX),
+                wait(context, &client, &pages),
+            )
+            .await;
             return waited.map_err(|_| {
                 Failure::new(
                     Exit::ConditionFalse,
@@ -139,10 +146,11 @@ fn shown_for<'a>(context: &Context, args: &'a RepairArgs) -> &'a [String] {
 /// Asks for the reason, which is also the consent to the plan.
 fn ask_for_reason() -> Result<String, Failure> {
     let reason = ask("To start this plan, type a reason for the audit:")?;
-    match reason.to_lowercase().as_str() {
-        "" | "n" | "no" => Err(Failure::usage("nothing was repaired")),
-        _other => Ok(reason),
-    }
+    // A single word may be a refusal, in any language.
+    let is_meant = reason.contains(' ')
+        || !reason.is_empty()
+            && ask(&format!("Start it, with the reason `{reason}`? [y/N]"))?.eq_ignore_ascii_case("y");
+    if is_meant { Ok(reason) } else { Err(Failure::usage("nothing was repaired")) }
 }
 
 /// Refuses a namespace or labels that no schedule has (SCOPE-1).
@@ -159,6 +167,10 @@ async fn check_scope(
         || is_everything
         || pages.iter().any(|page| page.has_work || !page.entries.is_empty())
     {
+        return Ok(());
+    }
+    let declared = pb::GetNamespaceRequest { name: context.parent() };
+    if selector.is_empty() && (namespace == "default" || client.get_namespace(declared).await.is_ok()) {
         return Ok(());
     }
     match scope::nothing_found(context, &selector, "repair") {
@@ -375,7 +387,12 @@ fn show(context: &Context, clock: &Clock, pages: &[pb::RepairResponse]) -> Resul
     })?;
     for page in pages {
         prose(&about(pages, page, &page.summary));
-        consequences::say(page.consequences.as_ref());
+        let mut forecast = page.consequences.clone().unwrap_or_default();
+        if context.printer.is_for_glance() {
+            // The table has these runs.
+            forecast.effects.retain(|it| !matches!(it.kind(), Effect::Starts | Effect::Releases));
+        }
+        consequences::say(Some(&forecast));
     }
     Ok(())
 }
@@ -413,14 +430,20 @@ fn cells(entry: &pb::repair_response::Entry, time: impl Fn(Instant) -> String) -
 }
 
 /// Waits for the pages in their order, which is that of the chains.
-async fn wait(client: &Client, pages: &[pb::RepairResponse]) -> Result<(), Failure> {
+async fn wait(context: &Context, client: &Client, pages: &[pb::RepairResponse]) -> Result<(), Failure> {
     let mut left_out = pages.iter().flat_map(|page| &page.left_out);
     let mut is_complete = !left_out.any(|it| it.kind() == Kind::NotPermitted);
     for page in
         pages.iter().filter(|page| !page.entries.is_empty() || page.has_work || page.left_out.is_empty())
     {
-        let end =
-            client.wait_for_repair(page, |progress| prose(&about(pages, page, &progress.summary))).await?;
+        let mut told_at = std::time::Instant::now();
+        let tell = |progress: &pb::RepairProgress| {
+            if progress.is_over || !context.printer.is_for_glance() || told_at.elapsed() >= TELL_EVERY {
+                told_at = std::time::Instant::now();
+                prose(&about(pages, page, &progress.summary));
+            }
+        };
+        let end = client.wait_for_repair(page, tell).await?;
         end.steps.iter().for_each(|step| prose(&format!("  {}", names::step(step))));
         is_complete &= end.left_count == 0;
     }
@@ -433,4 +456,33 @@ fn about(pages: &[pb::RepairResponse], page: &pb::RepairResponse, sentence: &str
         return sentence.to_owned();
     }
     format!("{}: {sentence}", text::namespace_of(&page.parent))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::output::examples::{ago, check_screen, clock, step};
+
+    #[test]
+    fn the_plan_stays_as_it_is() {
+        let entry = |name: &str, text: &str, steps| pb::repair_response::Entry {
+            schedule: format!("namespaces/fin/schedules/{name}"),
+            first_time: ago(3_280),
+            last_time: ago(3_280),
+            text: text.into(),
+            steps,
+            ..Default::default()
+        };
+        let resume = step(
+            pb::step::Action::Resume,
+            "Resume it once the reason is gone",
+            "belfry schedule resume fin/mail",
+        );
+        let entries = [
+            entry("post@lyon", "1 run", Vec::new()),
+            entry("close", "runs after post@lyon", Vec::new()),
+            entry("mail", "1 run; held by a pause", vec![resume]),
+        ];
+        check_screen("repair", |printer| screen(printer, &clock(), &entries.each_ref()));
+    }
 }

@@ -199,6 +199,9 @@ async fn list(context: &Context, args: &ListArgs) -> Result<(), Failure> {
     }
     if count == 0 {
         prose(&format!("no such runs in {parent}"));
+        if args.schedule.is_none() && context.printer.is_table() {
+            super::scope::explain_emptiness(context, &client, &selector, "run list").await;
+        }
     } else if pages.has_more {
         prose(&format!("these are the newest {count}, and there are more: --limit 0 lists all"));
     }

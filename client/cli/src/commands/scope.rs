@@ -13,6 +13,7 @@ use crate::text;
 /// The failure for a scope without any schedule, or `None` if the user has named no scope (SCOPE-1).
 pub(crate) fn nothing_found(context: &Context, selector: &str, verb: &str) -> Option<Failure> {
     let namespace = Some(context.global.namespace.as_str()).filter(|_| context.global.names_namespace);
+    let namespace = namespace.filter(|name| *name != "-" || selector.is_empty());
     in_words(namespace, selector, verb).map(Failure::usage)
 }
 
@@ -51,16 +52,26 @@ pub(crate) async fn has_schedule(
 }
 
 /// Says how many schedules other namespaces have, unless the user has chosen this one.
-pub(crate) async fn mention_other_schedules(context: &Context, client: &Client) {
+pub(crate) async fn mention_other_schedules(context: &Context, client: &Client, command: &str) {
     let Some(all) = of_all_namespaces(context, client).await else { return };
     let request = pb::GetAttentionRequest { parent: context.parent(), ..Default::default() };
     let Ok(own) = client.get_attention(request).await else { return };
     if let others @ 1.. = all.schedule_count.saturating_sub(own.schedule_count) {
         prose(&format!(
-            "Other namespaces have {}: `belfry schedule list -N -`",
+            "Other namespaces have {}: `belfry {command} -N -`",
             counted(others, "schedule", "schedules")
         ));
     }
+}
+
+/// Says why an answer about all schedules of a namespace may be empty (SCOPE-1).
+pub(crate) async fn explain_emptiness(context: &Context, client: &Client, selector: &str, command: &str) {
+    if let Some(slip) = nothing_found(context, selector, "look at")
+        && has_schedule(client, &context.global.namespace, selector).await.is_ok_and(|has| !has)
+    {
+        prose(&slip.to_string());
+    }
+    mention_other_schedules(context, client, command).await;
 }
 
 /// Says that other namespaces need a repair, unless the user has chosen this one.

@@ -85,6 +85,9 @@ async fn export(context: &Context, args: &ExportArgs) -> Result<(), Failure> {
     if exporting.count == 0 {
         prose(&format!("nothing to export in {}", context.parent()));
     }
+    if exporting.wants(DocumentKind::Schedule) {
+        crate::commands::scope::mention_other_schedules(context, &client, "export").await;
+    }
     Ok(())
 }
 

@@ -10,7 +10,12 @@ use crate::times::{Clock, coarse};
 
 pub(super) fn screen(printer: &Printer, report: &Report, clock: &Clock) -> String {
     let mut problems = Problem::all(&report.now, clock);
-    problems.extend(unnamed(report).filter_map(of_discrepancies));
+    let past: Vec<_> = unnamed(report).collect();
+    // A problem names only its first schedules, so its others cannot be told from these.
+    let is_all_named =
+        report.now.concerns.iter().all(|it| it.can_wait || it.schedule_count <= it.schedules.len() as u64);
+    problems.extend(past.iter().copied().filter(|_| is_all_named).filter_map(of_discrepancies));
+    let unclean = counted(past.len() as u64, "more schedule is", "more schedules are");
     problems.sort_by_key(|problem| problem.can_wait);
     let more = problems.len().saturating_sub(ADVISED_MAX) + report.now.further_count as usize;
     problems.truncate(ADVISED_MAX);
@@ -23,7 +28,13 @@ pub(super) fn screen(printer: &Printer, report: &Report, clock: &Clock) -> Strin
     if more > 0 {
         table += &format!("and {more} more\n");
     }
+    if !is_all_named && !past.is_empty() {
+        table += &format!("{unclean} not clean: `-o wide` names them\n");
+    }
     let headline = match &report.now.headline {
+        headline if report.now.urgent_count > 0 && is_all_named && !past.is_empty() => {
+            format!("{headline}, and {unclean} not clean.")
+        }
         headline if report.now.urgent_count > 0 => format!("{headline}."),
         _other => format!("{}.", verdict_in_words(report)),
     };
@@ -31,17 +42,15 @@ pub(super) fn screen(printer: &Printer, report: &Report, clock: &Clock) -> Strin
     paragraphs([headline, table, steps, notes(report), counts(report, clock, !problems.is_empty())])
 }
 
-/// The schedules that are not clean, and that no problem of the present has. A problem names only its first schedules, so the others
-/// cannot be told from these.
+/// The schedules that are not clean, and that no problem of the present names.
 fn unnamed(report: &Report) -> impl Iterator<Item = &ScheduleReportView> {
     let urgent = || report.now.concerns.iter().filter(|it| !it.can_wait);
-    let is_all_named = urgent().all(|it| it.schedule_count <= it.schedules.len() as u64);
     let is_named = move |one: &ScheduleReportView| {
         let mut names =
             urgent().flat_map(|it| it.schedules.iter().chain(it.card.iter().flat_map(|card| &card.held_up)));
         names.any(|name| *name == one.schedule || belfry_schedule::each::declared(name) == one.schedule)
     };
-    report.schedules.iter().filter(move |one| is_all_named && !one.is_clean() && !is_named(one))
+    report.schedules.iter().filter(move |one| !one.is_clean() && !is_named(one))
 }
 
 fn of_discrepancies(one: &ScheduleReportView) -> Option<Problem> {

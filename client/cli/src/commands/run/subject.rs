@@ -63,7 +63,7 @@ pub(super) async fn run_name(context: &Context, client: &Client, subject: &str) 
         )));
     }
     let again = |range: [i64; 2]| {
-        let [from, to] = range.map(format_time);
+        let [from, to] = range.map(|at| format_time(at.min(text::now_millis())));
         format!("`belfry backfill create {schedule} --from {from} --to {to} --reprocess --reason …`")
     };
     if let Some(day) = crowded_day {

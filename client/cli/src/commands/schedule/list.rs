@@ -70,7 +70,7 @@ async fn list<T: Row + From<pb::Schedule>>(context: &Context, args: &ListArgs) -
         prose(&format!("no schedules{fitting} in {}", context.parent()));
     }
     if context.printer.is_for_glance() || (count == 0 && context.printer.is_table()) {
-        scope::mention_other_schedules(context, &client).await;
+        scope::mention_other_schedules(context, &client, "schedule list").await;
     }
     Ok(())
 }
@@ -100,5 +100,32 @@ fn subject(schedule: &pb::Schedule) -> Subject<'_> {
                 .map(|time| time.as_ref().map(text::millis));
             status.consecutive_failures > 0 || status.owed_count > 0 || failure > success
         }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use pb::schedule_words::health::Tone;
+
+    use super::*;
+    use crate::commands::samples::{MAIL, schedule};
+    use crate::output::Printer;
+    use crate::output::examples::{check_screen, clock};
+
+    fn table<T: Row + From<pb::Schedule>>(printer: &Printer) -> String {
+        let all = [
+            schedule(MAIL, "*/30 * * * * *", ("Failed 3 times", Tone::Bad)),
+            schedule("namespaces/data/schedules/load-orders", "0 * * * *", ("2 owed", Tone::Bad)),
+            schedule("namespaces/default/schedules/morning", "0 9 * * 1-5", ("OK", Tone::Good)),
+        ];
+        printer.lay_out(&mut T::empty_table(false), &all.map(|it| T::from(it).cells(false, clock().now)))
+    }
+
+    #[test]
+    fn the_list_stays_as_it_is() {
+        check_screen("list", |printer| match printer.is_for_glance() {
+            true => table::<BriefSchedule>(printer),
+            false => table::<WholeSchedule>(printer),
+        });
     }
 }

@@ -282,7 +282,11 @@ async fn end_of_pause(
 ) -> Result<prost_types::Timestamp, Failure> {
     let clock = clock_of(context, if Clock::utc().is_short(until) { names } else { &[] }).await?;
     let Ok(after) = parse_duration(until) else {
-        return clock.read(until, Toward::Future).map(text::timestamp);
+        let at = clock.read(until, Toward::Future)?;
+        if !clock.is_short(until) && !until.ends_with('Z') {
+            prose(&format!("`{until}` is read as {}", belfry_timing::format_clock(at, &clock.zone)));
+        }
+        return Ok(text::timestamp(at));
     };
     let after = i64::try_from(after.as_millis()).unwrap_or(i64::MAX);
     // Round to whole seconds, which are easy to type.
@@ -296,7 +300,9 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let mut matched =
         args.schedules.resolve(context, &client, "resume", Asks::AboutSelections, dry_run).await?;
-    let missed_since = args.missed_since.as_deref().map(|time| Clock::utc().read(time, Toward::Past));
+    let is_short = args.missed_since.as_deref().is_some_and(|time| Clock::utc().is_short(time));
+    let clock = clock_of(context, if is_short { &args.schedules.names } else { &[] }).await?;
+    let missed_since = args.missed_since.as_deref().map(|time| clock.read(time, Toward::Past));
     let missed_since = missed_since.transpose()?.map(text::timestamp);
     // Without a policy, the node chooses one for --missed-since.
     let wanted = args.missed.or(missed_since.is_none().then_some(MissedArg::Skip));

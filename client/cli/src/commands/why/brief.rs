@@ -115,8 +115,12 @@ fn sequel(answer: &pb::RunExplanation, is_told: bool, has_cause: bool, clock: &C
         sentences
             .extend(belfry_diagnosis::run::period_sentence(answer).map(|it| clock.retimed(it.trim_start())));
     }
-    let is_new = |concern: &&pb::Concern| {
-        !has_cause || !matches!(concern.cause(), Cause::Failing | Cause::NotServed | Cause::UnknownOutcome)
+    let is_new = |concern: &&pb::Concern| match concern.cause() {
+        Cause::Failing | Cause::NotServed => !has_cause,
+        Cause::UnknownOutcome => {
+            !has_cause || answer.run.as_ref().is_none_or(|run| run.state() != State::Unknown)
+        }
+        _other => true,
     };
     sentences.extend(
         answer.concerns.iter().filter(is_new).map(|concern| format!("{}.", clock.retimed(&concern.text))),

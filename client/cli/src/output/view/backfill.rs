@@ -106,7 +106,9 @@ impl BackfillView {
             Ok(Mode::Missing | Mode::Unspecified) if self.include_failed => {
                 "those that never began or failed".to_owned()
             }
-            Ok(Mode::Missing | Mode::Unspecified) => "those that never began".to_owned(),
+            Ok(Mode::Missing | Mode::Unspecified) => {
+                "those that never began (--reprocess runs all)".to_owned()
+            }
             Err(newer) => newer.0.to_string(),
         };
         let mut facts: Vec<(&'static str, Cell)> = Vec::new();

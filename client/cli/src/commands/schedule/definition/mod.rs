@@ -261,6 +261,8 @@ mod tests {
             let edited = |mut entries: Entries| {
                 let mut schedule = with(&[&old]);
                 args(&[&new]).apply(&mut schedule, &mut entries).unwrap();
+                // An edit of the timing spells its zone out.
+                schedule.timing.as_mut().unwrap().time_zone = with(&[&old]).timing.unwrap().time_zone;
                 (schedule, entries.said())
             };
             let said = format!("{named}, because {flag} replaces all its entries");

@@ -135,7 +135,10 @@ impl TimingArgs {
         let rules = self.rules(&changed)?;
         if !rules.is_empty() {
             // A new rule in place of the only one is a change, and no removal.
-            if changed.include.len() == 1 && !entries.keeps() {
+            if let [only] = &changed.include[..] {
+                if entries.keeps() && !rules.contains(only) {
+                    entries.note(format!("the new rule replaces {}: give both to have both", in_short(only)));
+                }
                 changed.include.clear();
             }
             entries.replace("a new rule of the timing", &mut changed.include, rules, in_short);
