@@ -7,7 +7,7 @@ from harness.python.times import seconds, until
 from hosts.cron.company import GIVE, TAKE, Company, Job, next_instant, side_by_side, sleep_until
 from hosts.cron.crontabs import Crontab
 from hosts.cron.hosts import Host
-from hosts.cron.timers import EXACT, INSTANT, Timer, enable, start, start_unit, write_unit
+from hosts.cron.timers import EXACT, Timer, enable, start, start_unit, write_unit
 
 # `look NAME` writes all that it sees to a file that is named after its scheduler.
 LOOK = """#!/bin/sh
@@ -165,15 +165,17 @@ def test_lines_that_come_back_or_change(company: Company) -> None:
         assert "belfry schedule delete cron/web-1-removed" in host.run(removed.command(TAKE), 1)
         assert not removed.drop_ins()
 
-    def has_a_new_command() -> None:
+    def has_a_new_service() -> None:
         upgraded.tell([TAKE])
-        host.run("sed -i 's/witness upgraded/& now/' /etc/systemd/system/upgraded.service && systemctl daemon-reload")
+        host.run("sed -i 's/=hello/=goodbye/' /etc/systemd/system/upgraded.service && systemctl daemon-reload")
         assert passes(upgraded.job)[1] == 0
         assert "or its service was edited" in host.run(upgraded.command(TAKE), 1)
-        upgraded.tell([GIVE, TAKE, INSTANT])
+        host.run(f"{upgraded.command(GIVE)} && systemctl disable upgraded.timer && {upgraded.command(TAKE)}")
+        host.run("systemctl enable upgraded.timer")
+        upgraded.job.wait_for(next_instant(upgraded.job.period), by_belfry=True)
 
     lines = (comes_back, is_copied, is_edited, has_a_new_variable, is_deleted, overlaps)
-    side_by_side({it.__name__: it for it in (*lines, starts_again, is_removed, has_a_new_command)})
+    side_by_side({it.__name__: it for it in (*lines, starts_again, is_removed, has_a_new_service)})
 
 
 def test_late_runs_look_at_their_lines(company: Company) -> None:
@@ -207,6 +209,23 @@ def test_late_runs_look_at_their_lines(company: Company) -> None:
         (schedule,) = company.schedules(f"-{job.name}")
         until(f"the refusal of {job.name}", partial(is_refused, company, schedule["name"]))
         assert job.instants().count(minute) == 1
+
+
+def test_a_late_run_after_a_copy_came_and_went(company: Company) -> None:
+    host = start(company)
+    crontab = Crontab(company, host, "shop", "/etc/cron.d/shop")
+    host.run("systemctl start cron")
+    start_unit(company, host)
+    crontab.move(TAKE)
+    host.run("systemctl stop belfry-cron")
+    copy = host.write("/etc/cron.d/copy", crontab.original)
+    minute = next_instant(60)
+    crontab.jobs[0].wait_for(minute, by_belfry=False)
+    sleep_until(minute + 3)
+    copy.unlink()
+    host.run("systemctl start belfry-cron")
+    until("the refusal", partial(is_refused, company, "web-1-witness-shop-a -N cron"))
+    assert crontab.jobs[0].instants().count(minute) == 1
 
 
 def test_a_give_back_names_owed_periods(company: Company) -> None:

@@ -105,16 +105,16 @@ def test_dormant_and_packaged_lines_stay(company: Company) -> None:
     host.run(command.replace("cron.d", "cron.d/misspelt"), 2)
 
 
-def test_lines_of_one_text_move_together(company: Company) -> None:
+def test_lines_of_one_text_must_differ_first(company: Company) -> None:
     host = start(company)
     start_executor(company, host)
     for site in ("north", "south", "ignored"):
         line = f"GREETING={site}\n0 0 1 1 * shop /usr/local/bin/witness site\n"
         host.write(f"/etc/cron.d/{site}", line, 0o664 if site == "ignored" else 0o644)
     command = f"belfry import crontab /etc/cron.d -N cron {TAKE} --yes --accept-changes"
-    assert "south line 2 has the same text" in host.run(command.replace("cron.d", "cron.d/north"), 1)
+    assert "south line 2 has the same text" in host.run(command, 1)
     assert not company.schedules()
-    host.run(command, 1)
+    host.run(f"sed -i '2s/$/ # 2/' /etc/cron.d/south && {command}", 1)
     for schedule in company.schedules():
         host.run(f"belfry schedule trigger {schedule['name']} --wait")
     assert len(Job(host, "site", "shop").starts()) == 2

@@ -36,8 +36,11 @@ pub(crate) fn objection(
     })
 }
 
-pub(crate) fn path_of(place: &str) -> Option<PathBuf> {
-    Some(Installed::at(place, installed::cron().unwrap_or(Cron::Debian))?.path())
+/// The file of a crontab, and the other files and the folders in which a copy of a user's line can have been.
+pub(crate) fn paths_around(place: &str, user: &str) -> (Option<PathBuf>, Vec<PathBuf>) {
+    let cron = installed::cron().unwrap_or(Cron::Debian);
+    let others = Installed::all_for(user, cron).map(|file| file.path()).chain(installed::folders());
+    (Installed::at(place, cron).map(|file| file.path()), others.collect())
 }
 
 /// The entries of a crontab, read from its file. `crontab -l` would write to the system's log for each run.
@@ -47,8 +50,12 @@ pub(super) fn stored_entries(file: &Installed, cron: Cron) -> Option<Vec<Entry>>
 }
 
 /// Reports whether cron runs a line with the text of this digest, whatever its variables are.
-pub(super) fn is_copy(entry: &Entry, digest: &str) -> bool {
-    entry.side == Side::Runs && entry.digest.split('-').next() == digest.split('-').next()
+fn is_copy(entry: &Entry, digest: &str) -> bool {
+    entry.side == Side::Runs && has_text(entry, digest)
+}
+
+pub(super) fn has_text(entry: &Entry, digest: &str) -> bool {
+    entry.digest.split('-').next() == digest.split('-').next()
 }
 
 /// The variables that cron gives each line of a user, or the reason why it runs none. Those of the crontab come on top.

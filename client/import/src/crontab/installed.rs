@@ -68,6 +68,10 @@ fn spool() -> &'static Path {
     SPOOLS.into_iter().map(Path::new).find(|spool| spool.is_dir()).unwrap_or(Path::new(SPOOLS[2]))
 }
 
+pub(super) fn folders() -> [PathBuf; 2] {
+    [SYSTEM_FOLDER.into(), spool().into()]
+}
+
 /// The cron that is installed.
 pub(super) fn cron() -> Result<Cron, ImportError> {
     let exists = |path: &str| Path::new(path).exists();

@@ -11,7 +11,7 @@ use belfry_timing::crontab::{self, Cron, CrontabEntry};
 use belfry_timing::format_time;
 use nix::unistd::User;
 
-use super::before_run::{is_copy, stored_entries};
+use super::before_run::{has_text, stored_entries};
 use super::installed::{self, Installed, Named};
 use super::marks::{self, Mark};
 use super::{CrontabArgs, ORIGIN, Reader, files, pam};
@@ -46,7 +46,6 @@ pub fn sources(namespace: &str, args: &CrontabArgs) -> Result<Sources, ImportErr
     let mut found = Found::default();
     let (mut all, mut read) = (Vec::<Box<dyn Source>>::new(), Vec::new());
     let is_one = files.len() == 1;
-    let moving: Vec<_> = files.iter().filter(|_| args.import.only.is_empty()).map(Installed::place).collect();
     for file in files {
         let is_unnamed = is_folder && args.hand_over.take_over && args.import.only.is_empty();
         if is_unnamed && file.is_packaged() && file.read().is_ok_and(|bytes| marks::read(&bytes).is_empty()) {
@@ -81,8 +80,10 @@ pub fn sources(namespace: &str, args: &CrontabArgs) -> Result<Sources, ImportErr
             own.map(|own| own.entry((*name).to_owned()).or_insert_with(|| (*value).to_owned()));
         }
         let user = user_of(draft);
-        draft.pause = if is_stopped { Some(STOPPED.to_owned()) } else { pam::refusal(user, now()) }
-            .or_else(|| all.iter().find_map(|source| refusal_of_twin(draft, &**source, &moving, cron)));
+        draft.pause =
+            if is_stopped { Some(STOPPED.to_owned()) } else { pam::refusal(user, now()) }.or_else(|| {
+                all.iter().find_map(|source| refusal_of_twin(draft, &**source, !import.only.is_empty(), cron))
+            });
         behave_as_cron(draft);
     }
     Ok(Sources {
@@ -116,15 +117,13 @@ fn user_of(draft: &Draft) -> &str {
     }
 }
 
-/// Refuses a line whose runs would not start beside a copy that stays with cron (HANDS-6), or that Belfry runs already.
-fn refusal_of_twin(draft: &Draft, source: &dyn Source, moving: &[String], cron: Cron) -> Option<String> {
+/// Refuses a line whose text stands twice, unless both lines move at once. No run starts beside a copy (HANDS-6).
+fn refusal_of_twin(draft: &Draft, source: &dyn Source, is_picked: bool, cron: Cron) -> Option<String> {
     let own = source.entries().iter().find(|it| it.place == draft.place)?;
     let twin_in = |file: Installed| {
-        let (stays, is_other) = (!moving.contains(&file.place()), file.place() != source.place());
-        stored_entries(&file, cron)?.into_iter().find(|it| match it.side {
-            Side::Marked(_) => is_other && it.digest == own.digest,
-            Side::Runs | Side::Stopped => stays && it.place != own.place && is_copy(it, &own.digest),
-        })
+        let is_apart = |it: &Entry| file.place() != source.place() || is_picked && it.side == Side::Runs;
+        let mut entries = stored_entries(&file, cron)?.into_iter();
+        entries.find(|it| it.place != own.place && has_text(it, &own.digest) && is_apart(it))
     };
     let twin = Installed::all_for(user_of(draft), cron).find_map(twin_in)?;
     Some(format!(

@@ -2,7 +2,7 @@
 //!
 //! - HANDS-5: a run starts only on the machine of its entry. A name is no proof, because clones share it.
 //! - HANDS-6: a run fails unstarted, and in doubt, if its entry has changed, is gone or runs again. The other scheduler may do that
-//!   work. So does a late run whose mark was written since its instant: the entry may have run in between. The runs from before a
+//!   work. So does a late run after an edit of its mark or of any crontab: the entry may have run in between. The runs from before a
 //!   give-back need no mark.
 //!
 //! The schedules of feature level 9 have only the name of their host.
@@ -89,27 +89,31 @@ fn look(run: &TakenOver, source: &str, digest: &str, user: &User) -> Result<(), 
         ));
     }
     let is_given_back = host::given_back_at(source).is_some_and(|at| run.nominal_at <= at);
-    let (objection, marked) = if is_timer {
-        (
-            if is_given_back { None } else { systemd::objection(source, digest) },
-            Some(systemd::drop_in_of(source)),
-        )
-    } else {
-        (crontab::objection(source, digest, &user.name, is_given_back), crontab::path_of(source))
+    let objection = match is_timer {
+        true if is_given_back => None,
+        true => systemd::objection(source, digest),
+        false => crontab::objection(source, digest, &user.name, is_given_back),
     };
     if let Some((why, command)) = objection {
         return Err(format!("{why}. On its host, run `{command} -N {} --take-over`", run.namespace));
     }
-    if run.is_unasked
-        && !is_given_back
-        && marked.and_then(|path| written_at(&path)).is_some_and(|at| at > looked_at)
-    {
-        let owner = if is_timer { "systemd" } else { "cron" };
-        return Err(format!(
-            "it is late, and {source} was written meanwhile, so {owner} may have done this work"
-        ));
+    if !run.is_unasked || is_given_back {
+        return Ok(());
     }
-    Ok(())
+    let (owner, (marked, others)) = match is_timer {
+        true => ("systemd", (Some(systemd::drop_in_of(source)), Vec::new())),
+        false => ("cron", crontab::paths_around(source, &user.name)),
+    };
+    // A hand-over of another crontab changes that one and its folder, and keeps a copy first.
+    let is_handing_over = written_at(&host::folder()).is_some_and(|at| at > run.nominal_at);
+    let mut paths = marked.into_iter().chain(others.into_iter().filter(|_| !is_handing_over));
+    match paths.find(|path| written_at(path).is_some_and(|at| at > looked_at)) {
+        Some(path) => Err(format!(
+            "it is late, and {} was written meanwhile, so {owner} may have done this work",
+            path.display()
+        )),
+        None => Ok(()),
+    }
 }
 
 /// The time of the last change of a file. Unlike the time of its content, no program can set it back.

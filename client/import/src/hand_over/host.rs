@@ -60,7 +60,7 @@ impl Host {
 }
 
 /// The folder for locks and copies.
-fn folder() -> PathBuf {
+pub(super) fn folder() -> PathBuf {
     match std::env::home_dir() {
         Some(home) if !Uid::effective().is_root() => home.join(".local/state/belfry-cron"),
         _ => PathBuf::from("/var/lib/belfry-cron"),

@@ -93,7 +93,7 @@ impl Words {
             }
             (Side::Runs, _) => return Ok(Step::Create(schedule)),
             (Side::Marked(_), Some((Stage::Active, schedule, name))) => {
-                if awaited_digest(schedule).is_none_or(|digest| digest == entry.digest) {
+                if awaited_digest(schedule).is_none_or(|digest| entry.digest.starts_with(digest)) {
                     return Ok(Step::None);
                 }
                 let edited =

@@ -20,8 +20,8 @@ pub(crate) fn objection(timer: &str, digest: &str) -> Option<(String, String)> {
         ("masked", _) => "masked",
         ("not-found", _) => "gone",
         _ if !drop_in_of(timer).exists() => "without its mark",
-        _ if shown.digest().is_ok_and(|present| present != digest) => {
-            "disabled, or has other times or another command"
+        _ if shown.digest().is_ok_and(|present| !present.starts_with(digest)) => {
+            "disabled, or has other times, variables or commands"
         }
         _stopped => return None,
     };

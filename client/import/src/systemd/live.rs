@@ -106,7 +106,7 @@ impl Shown {
         Some(format!("{civil}Z").parse::<jiff::Timestamp>().ok()?.as_millisecond())
     }
 
-    /// A word for the times and the command of a timer, and for whether it is enabled.
+    /// A word for the times, the command and the variables of a timer. It grows when the timer is enabled, which stops no run.
     pub(super) fn digest(&self) -> Result<String, String> {
         let service = Self::of(self.text("Unit"))?;
         let lines = [self.text("TimersCalendar"), self.text("TimersMonotonic"), service.text("ExecStart")];
@@ -115,7 +115,9 @@ impl Shown {
             line.split(" ; ")
                 .take_while(|part| !part.starts_with("next_elapse=") && !part.starts_with("ignore_errors="))
         });
-        Ok(hash(settings.chain([self.text("UnitFileState")]).collect::<Vec<_>>().join("\0").as_bytes()))
+        let settings: Vec<_> = settings.chain([service.text("Environment")]).collect();
+        let state = if self.text("UnitFileState") == "enabled" { "-enabled" } else { "" };
+        Ok(hash(settings.join("\0").as_bytes()) + state)
     }
 
     /// The time up to which a timer has had its instants.
