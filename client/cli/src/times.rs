@@ -155,7 +155,7 @@ impl Clock {
     pub(crate) fn away(&self, at: i64) -> String {
         match at - self.now {
             -999..=999 => "now".to_owned(),
-            ..0 => format!("{} ago", coarse(at - self.now)),
+            ..=-1000 => format!("{} ago", coarse(at - self.now)),
             _ => format!("in {}", coarse(at - self.now)),
         }
     }

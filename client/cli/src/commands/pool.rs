@@ -85,7 +85,7 @@ struct WhichArgs {
     /// The pool.
     #[arg(required_unless_present = "all")]
     name: Option<String>,
-    /// All pools. A resume lifts only the pauses with the newest reason, so that an earlier pause stays.
+    /// All pools. A resume needs the --reason of the pause that it ends.
     #[arg(long, conflicts_with_all = ["etag", "request_id"])]
     all: bool,
 }

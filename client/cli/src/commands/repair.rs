@@ -143,14 +143,11 @@ fn shown_for<'a>(context: &Context, args: &'a RepairArgs) -> &'a [String] {
     if context.printer.is_for_glance() { &args.names } else { &[] }
 }
 
-/// Asks for the reason, which is also the consent to the plan.
+/// Asks for the consent to the plan, and then for its reason.
 fn ask_for_reason() -> Result<String, Failure> {
-    let reason = ask("To start this plan, type a reason for the audit:")?;
-    // A single word may be a refusal, in any language.
-    let is_meant = reason.contains(' ')
-        || !reason.is_empty()
-            && ask(&format!("Start it, with the reason `{reason}`? [y/N]"))?.eq_ignore_ascii_case("y");
-    if is_meant { Ok(reason) } else { Err(Failure::usage("nothing was repaired")) }
+    let agrees = matches!(ask("Start this plan? [y/N]")?.to_lowercase().as_str(), "y" | "yes");
+    let reason = if agrees { ask("Reason, for the audit:")? } else { String::new() };
+    if reason.is_empty() { Err(Failure::usage("nothing was repaired")) } else { Ok(reason) }
 }
 
 /// Refuses a namespace or labels that no schedule has (SCOPE-1).

@@ -133,10 +133,10 @@ fn a_repair_of_a_mistyped_selection_is_no_success() {
     assert!(succeed(&dev, "export").stderr.contains("`belfry export -N -`"));
     succeed(&dev, "namespace set empty --description new");
     succeed(&dev, "repair -N empty --reason back --yes");
-    for refusal in ["\n", "nein\n\n"] {
+    for refusal in ["\n", "no thanks\n"] {
         assert!(dev.typed("repair billing/pay", 100, refusal).contains("nothing was repaired"));
     }
-    assert!(dev.typed("repair billing/pay", 100, "it is back\n").contains("The repair has started"));
+    assert!(dev.typed("repair billing/pay", 100, "y\nit is back\n").contains("The repair has started"));
 }
 
 #[belfry_limit::test]
