@@ -339,6 +339,9 @@ fn describe(builder: ExecutorBuilder, args: &ServeArgs) -> ExecutorBuilder {
 
 /// The default of the label `host`. An executor whose Hello has no room for it goes without.
 fn host_label(args: &ServeArgs) -> Option<String> {
+    if args.label.iter().any(|(key, _)| key == "host") {
+        return None;
+    }
     let host = args.name.clone().or_else(|| nix::unistd::gethostname().ok()?.into_string().ok())?;
     (host.len() <= LABEL_BYTES_MAX && !host.contains(char::is_control) && args.label.len() < LABELS_MAX - 1)
         .then_some(host)
