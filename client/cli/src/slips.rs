@@ -1,6 +1,6 @@
 //! Flags that do less than a person would think, and commands that people try and Belfry does not have.
 //!
-//! - SLIP-1: no flag is ignored unsaid. It gets a warning and no refusal, because released scripts may have it.
+//! - FLAG-1: no flag is ignored unsaid. It gets a warning and no refusal, because released scripts may have it.
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
@@ -31,7 +31,7 @@ pub(crate) fn advice(refusal: &str) -> Option<&'static str> {
         .map(|(_, advice)| *advice)
 }
 
-/// The warnings about a command line (SLIP-1).
+/// The warnings about a command line (FLAG-1).
 pub(crate) fn warnings(mut matches: &ArgMatches) -> Vec<&'static str> {
     let mut path = Vec::new();
     while let Some((name, sub)) = matches.subcommand() {
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn slip_1_a_flag_that_does_less_than_it_seems_names_the_one_that_was_meant() {
+    fn flag_1_a_flag_that_does_less_than_it_seems_names_the_one_that_was_meant() {
         for (line, meant) in [
             ("schedule create a --timeout 4h", "--attempt-timeout"),
             ("--timeout 4h schedule update a", "--attempt-timeout"),
