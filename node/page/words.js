@@ -49,7 +49,7 @@ const LOOKS = { GOOD: ["ok"], RUNNING: ["run"], WAITING: ["wait"], HELD: ["idle"
  * @param {Schedule} schedule
  * @returns {[tone: string, word: string, shape?: string][]}
  */
-export function health({ state = "", status = {} }) {
+export function health({ state = "ACTIVE", status = {} }) {
   const older = status.failing ? { tone: "BAD", text: "Needs attention" } : { tone: state === "PAUSED" ? "HELD" : "IDLE", text: capital(plain(state)) };
   return (status.words?.health ?? [older]).map(({ tone = "", text = "" }) => {
     const [colour, shape] = LOOKS[tone] ?? LOOKS.WAITING;
