@@ -1,6 +1,6 @@
 //! Times as people say them, and as they like to read them.
 //!
-//! - TIME-1: a command says how it has read a short form, such as `yesterday`. The reading depends on the zone and on the clock.
+//! - SPOKEN-1: a command says how it has read a short form, such as `yesterday`. The reading depends on the zone and on the clock.
 
 use belfry_timing::{TimeError, TimeZone, format_clock, format_local, format_time, parse_date, parse_time};
 
@@ -54,7 +54,7 @@ impl Clock {
         Self { zone: TimeZone::utc(), now: text::now_millis() }
     }
 
-    /// Reads a time in any form (TIME-1). A day stands for its start.
+    /// Reads a time in any form (SPOKEN-1). A day stands for its start.
     pub(crate) fn read(&self, typed: &str, toward: Toward) -> Result<i64, Failure> {
         let at = self.instant(typed, toward).map_err(|error| match error {
             TimeError::Malformed { .. } => {
