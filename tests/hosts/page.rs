@@ -669,7 +669,7 @@ async fn a_pause_and_a_resume_of_many_leave_the_hold_of_another_person() {
     site.press("Pause…").await;
     site.see("default/dunning · Paused by ben").await;
     site.confirm("deploy").await;
-    site.browser.wait("document.querySelectorAll('td.status [title*=deploy]').length === 2").await.unwrap();
+    site.browser.wait("document.querySelectorAll('td.status[title*=deploy]').length === 2").await.unwrap();
 
     // ACT-5
     site.press("Resume…").await;

@@ -36,7 +36,7 @@ fn the_first_minute_is_calm_and_as_the_readme_shows_it() {
     // Checks HEALTH-1.
     let list = dev.at_terminal("schedule list -N -", 120);
     for (name, state) in
-        [("shop/orders-to-erp", "No executor"), ("billing/payout", "Unknown"), ("data/load-orders", "2 owed")]
+        [("shop/orders-to-erp", "No executor"), ("billing/payout", "Unknown"), ("fin/post", "1 owed")]
     {
         for screen in [&list, &report] {
             assert!(
