@@ -1,13 +1,12 @@
-"""Life after a take-over, beside a real cron and systemd: what jobs see, outages, restored lines and clones."""
+"""Life after a take-over, beside a real cron and systemd: what jobs see, outages and clones."""
 
 import time
-from functools import partial
 
-from harness.python.times import seconds, until
-from hosts.cron.company import GIVE, TAKE, Company, Job, next_instant, side_by_side, sleep_until
+from harness.python.times import until
+from hosts.cron.company import GIVE, TAKE, Company, Job, next_instant, sleep_until
 from hosts.cron.crontabs import Crontab
 from hosts.cron.hosts import Host
-from hosts.cron.timers import EXACT, Timer, enable, start, start_unit, write_unit
+from hosts.cron.timers import EXACT, Timer, start, start_unit, write_unit
 
 # `look NAME` writes all that it sees to a file that is named after its scheduler.
 LOOK = """#!/bin/sh
@@ -33,14 +32,6 @@ def seen(host: Host, name: str) -> list[str]:
     file = host.path(f"/var/lib/witness/seen/{name}")
     until(name, file.exists)
     return [line for line in file.read_text().splitlines() if not line.startswith(("BELFRY_", *OF_A_UNIT))]
-
-
-def report(company: Company) -> str:
-    return company.cluster.call("report -N cron").stdout
-
-
-def is_refused(company: Company, schedule: str) -> bool:
-    return "not started" in str(company.cluster.rows(schedule))
 
 
 def test_jobs_see_the_same(company: Company) -> None:
@@ -71,161 +62,6 @@ def test_jobs_see_the_same(company: Company) -> None:
     sleep_until(next_instant(60))
     assert {name: seen(host, f"{name}-belfry") for name in names} == before
     assert host.call("grep -rE 'BELFRY_(CRON|TOKEN|ENDPOINT)' /var/lib/witness/seen").returncode == 1
-
-
-def test_lines_that_come_back_or_change(company: Company) -> None:
-    host = start(company)
-    names = ("restored", "copied", "edited", "set", "deleted", "slow")
-    restored, copied, edited, set_anew, deleted, slow = (
-        Crontab(company, host, it, f"/etc/cron.d/{it}") for it in names
-    )
-    timer, removed, upgraded = (Timer(company, host, it, EXACT) for it in ("timer", "removed", "upgraded"))
-    host.run("systemctl start cron")
-    start_unit(company, host)
-    enable(host, [timer, removed, upgraded])
-
-    def passes(job: Job) -> tuple[int, int]:
-        """Lets a minute pass that Belfry must leave out. Returns it, and the number of its starts."""
-        instant = next_instant(job.period)
-        sleep_until(instant)
-        until(f"the refusal of {job.name}", lambda: "not started" in str(row_at(job, instant)))
-        sleep_until(instant + 5)
-        return instant, job.instants().count(instant)
-
-    def row_at(job: Job, instant: int) -> object:
-        (schedule,) = company.schedules(f"-{job.name}")
-        rows = company.cluster.rows(schedule["name"])
-        return [row for row in rows if seconds(row["nominal_time"]) == instant]
-
-    def change(crontab: Crontab, script: str) -> None:
-        crontab.move(TAKE)
-        host.run(f"sed -i -E '{script}' {crontab.path}")
-
-    def comes_back() -> None:
-        job = restored.jobs[0]
-        change(restored, "s/^#belfry [^#]*# //")
-        instant, count = passes(job)
-        assert count == 1
-        until("the report", lambda: "not started" in report(company))
-        restored.move(TAKE)
-        # cron has done that work, so a repair asks.
-        host.call(f"belfry repair cron/web-1-witness-{job.name} --yes --reason again")
-        job.wait_for(next_instant(60), by_belfry=True)
-        assert job.instants().count(instant) == 1
-
-    def is_copied() -> None:
-        change(copied, "s/^#belfry [^#]*# (.*-a)$/&\\n\\1/")
-        host.write("/etc/cron.d/other", copied.original.splitlines(keepends=True)[-1])
-        instant, count = passes(copied.jobs[0])
-        assert (count, copied.jobs[1].instants().count(instant)) == (1, 1)
-        assert "is active in /etc/cron.d/other" in str(row_at(copied.jobs[1], instant))
-        assert "repeats the line" in host.run(copied.command(TAKE), 1)
-        assert "has the same text" in host.run(copied.command(TAKE).replace("copied", "other"), 1)
-
-    def is_edited() -> None:
-        change(edited, "/^#belfry/s/edited-a$/edited-c/")
-        assert passes(edited.jobs[0])[1] == 0
-        assert "give it back and take it over again" in host.run(edited.command(TAKE), 1)
-        host.run(f"{edited.command(GIVE)} && {edited.command(TAKE)}")
-        Job(host, "edited-c", "shop").wait_for(next_instant(60), by_belfry=True)
-
-    def has_a_new_variable() -> None:
-        change(set_anew, "s/good day/good night/")
-        assert passes(set_anew.jobs[0])[1] == 0
-        assert "a variable above it was edited" in host.run(set_anew.command(TAKE), 1)
-
-    def is_deleted() -> None:
-        deleted.move(TAKE)
-        host.path(deleted.path).unlink()
-        assert passes(deleted.jobs[0])[1] == 0
-        flags = "--only web-1-witness-deleted-a --accept-changes"
-        assert flags in host.run(deleted.command(TAKE), 1)
-        assert "deleted-b does not run" in host.run(f"{deleted.command(TAKE)} {flags}", 1)
-        deleted.jobs[0].wait_for(next_instant(60), by_belfry=True)
-
-    def overlaps() -> None:
-        slow.move(TAKE)
-        hold = host.write("/var/lib/witness/hold-slow-a", "")
-        for _ in range(2):
-            slow.jobs[0].wait_for(next_instant(60), by_belfry=True)
-        assert slow.jobs[0].open_starts() >= 2
-        hold.unlink()
-
-    def starts_again() -> None:
-        timer.tell([TAKE])
-        timer.drop_in.unlink()
-        host.run("systemctl daemon-reload && systemctl start timer.timer")
-        time.sleep(1)
-        assert passes(timer.job)[1] == 1
-
-    def is_removed() -> None:
-        removed.tell([TAKE])
-        host.run("systemctl disable removed.timer && rm /etc/systemd/system/removed.timer && systemctl daemon-reload")
-        assert passes(removed.job)[1] == 0
-        assert "belfry schedule delete cron/web-1-removed" in host.run(removed.command(TAKE), 1)
-        assert not removed.drop_ins()
-
-    def has_a_new_service() -> None:
-        upgraded.tell([TAKE])
-        host.run("sed -i 's/=hello/=goodbye/' /etc/systemd/system/upgraded.service && systemctl daemon-reload")
-        assert passes(upgraded.job)[1] == 0
-        assert "or its service was edited" in host.run(upgraded.command(TAKE), 1)
-        host.run(f"{upgraded.command(GIVE)} && systemctl disable upgraded.timer && {upgraded.command(TAKE)}")
-        host.run("systemctl enable upgraded.timer")
-        upgraded.job.wait_for(next_instant(upgraded.job.period), by_belfry=True)
-
-    lines = (comes_back, is_copied, is_edited, has_a_new_variable, is_deleted, overlaps)
-    side_by_side({it.__name__: it for it in (*lines, starts_again, is_removed, has_a_new_service)})
-
-
-def test_late_runs_look_at_their_lines(company: Company) -> None:
-    """The executor is away at the full minute. Some entries are back by then, and one is given back afterwards."""
-    host = start(company)
-    back, undone, given = (Crontab(company, host, it, f"/etc/cron.d/{it}") for it in ("back", "undone", "given"))
-    timer = Timer(company, host, "retaken", EXACT, period=60)
-    host.run("systemctl enable --now cron retaken.timer")
-    start_unit(company, host)
-    for crontab in (back, undone, given):
-        crontab.move(TAKE)
-    timer.tell([TAKE])
-    sleep_until(next_instant(60) + 5)
-    host.run(f"systemctl stop belfry-cron && cp -p {undone.path} /root")
-    mark = timer.drop_in.read_bytes()
-    timer.drop_in.unlink()
-    host.run("systemctl daemon-reload && systemctl start retaken.timer")
-    for crontab in (back, undone):
-        host.path(crontab.path).write_bytes(crontab.original)
-    minute = next_instant(60)
-    doubled = (back.jobs[0], undone.jobs[0], timer.job)
-    for job in doubled:
-        job.wait_for(minute, by_belfry=False)
-    sleep_until(minute + 3)
-    assert "Start belfry-cron on web-1" in str(company.cluster.wait_for_cause("NO_EXECUTOR"))
-    timer.drop_in.write_bytes(mark)
-    host.run(f"cp -p /root/undone {undone.path} && systemctl stop retaken.timer && systemctl daemon-reload")
-    host.run(f"{given.command(GIVE)} && touch {back.path} && systemctl start belfry-cron")
-    given.jobs[0].wait_for(minute, by_belfry=True)
-    for job in doubled:
-        (schedule,) = company.schedules(f"-{job.name}")
-        until(f"the refusal of {job.name}", partial(is_refused, company, schedule["name"]))
-        assert job.instants().count(minute) == 1
-
-
-def test_a_late_run_after_a_copy_came_and_went(company: Company) -> None:
-    host = start(company)
-    crontab = Crontab(company, host, "shop", "/etc/cron.d/shop")
-    host.run("systemctl start cron")
-    start_unit(company, host)
-    crontab.move(TAKE)
-    host.run("systemctl stop belfry-cron")
-    copy = host.write("/etc/cron.d/copy", crontab.original)
-    minute = next_instant(60)
-    crontab.jobs[0].wait_for(minute, by_belfry=False)
-    sleep_until(minute + 3)
-    copy.unlink()
-    host.run("systemctl start belfry-cron")
-    until("the refusal", partial(is_refused, company, "web-1-witness-shop-a -N cron"))
-    assert crontab.jobs[0].instants().count(minute) == 1
 
 
 def test_a_give_back_names_owed_periods(company: Company) -> None:

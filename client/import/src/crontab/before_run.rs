@@ -1,7 +1,6 @@
 //! The answers about a crontab that an executor needs before it runs a line of it.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use belfry_timing::crontab::Cron;
 use nix::unistd::User;
@@ -36,13 +35,6 @@ pub(crate) fn objection(
     })
 }
 
-/// The file of a crontab, and the other files and the folders in which a copy of a user's line can have been.
-pub(crate) fn paths_around(place: &str, user: &str) -> (Option<PathBuf>, Vec<PathBuf>) {
-    let cron = installed::cron().unwrap_or(Cron::Debian);
-    let others = Installed::all_for(user, cron).map(|file| file.path()).chain(installed::folders());
-    (Installed::at(place, cron).map(|file| file.path()), others.collect())
-}
-
 /// The entries of a crontab, read from its file. `crontab -l` would write to the system's log for each run.
 pub(super) fn stored_entries(file: &Installed, cron: Cron) -> Option<Vec<Entry>> {
     let all = entries_of(file, &belfry_files::read_bytes(&file.path()).ok()?, cron).ok()?;
@@ -55,7 +47,12 @@ fn is_copy(entry: &Entry, digest: &str) -> bool {
 }
 
 pub(super) fn has_text(entry: &Entry, digest: &str) -> bool {
-    entry.digest.split('-').next() == digest.split('-').next()
+    text_of(&entry.digest) == text_of(digest)
+}
+
+/// The part of a line's digest that stands for its text.
+pub(super) fn text_of(digest: &str) -> &str {
+    digest.split_once('-').map_or(digest, |(text, _variables)| text)
 }
 
 /// The variables that cron gives each line of a user, or the reason why it runs none. Those of the crontab come on top.

@@ -162,11 +162,21 @@ impl Installed {
         self.path().try_exists().is_ok_and(|exists| !exists)
     }
 
+    /// The crontabs that cron runs.
+    pub(super) fn all(cron: Cron) -> impl Iterator<Item = Self> {
+        Self::beside(input::entries_of(spool()).unwrap_or_default(), cron)
+    }
+
     /// The crontabs from which cron can run lines of a user.
     pub(super) fn all_for(user: &str, cron: Cron) -> impl Iterator<Item = Self> {
+        Self::beside(vec![spool().join(user)], cron)
+    }
+
+    /// The crontabs of the system, and those of some users.
+    fn beside(of_users: Vec<PathBuf>, cron: Cron) -> impl Iterator<Item = Self> {
         let folder = input::entries_of(Path::new(SYSTEM_FOLDER)).unwrap_or_default();
-        [SYSTEM_FILE.into(), spool().join(user)]
-            .into_iter()
+        std::iter::once(SYSTEM_FILE.into())
+            .chain(of_users)
             .chain(folder)
             .filter_map(move |path| Self::of_path(&path, cron).filter(|file| !file.is_ignored(cron)))
     }

@@ -14,7 +14,7 @@ use nix::unistd::User;
 use super::before_run::{has_text, stored_entries};
 use super::installed::{self, Installed, Named};
 use super::marks::{self, Mark};
-use super::{CrontabArgs, ORIGIN, Reader, files, pam};
+use super::{CrontabArgs, ORIGIN, Reader, edits, files, pam};
 use crate::apply::hash;
 use crate::hand_over::host::{self, Host};
 use crate::hand_over::{
@@ -95,6 +95,7 @@ pub fn sources(namespace: &str, args: &CrontabArgs) -> Result<Sources, ImportErr
         args: import,
         found,
         all,
+        stray_marks: Vec::new(),
     })
 }
 
@@ -255,6 +256,7 @@ impl LiveCrontab {
         let copy = format!("{}.{}", self.copies, now() / 1000);
         host::write(copy.as_ref(), &self.bytes, 0o600).map_err(NotMoved::Untouched)?;
         let bytes = marks::with(&self.bytes, marks);
+        edits::note_active_lines();
         self.file.replace(&self.bytes, &bytes, format!("{}.new", self.copies).as_ref())?;
         (self.bytes, self.read_at) = (bytes, now());
         Ok(copy)

@@ -1,6 +1,7 @@
 //! `belfry import crontab`: reads lines of crontabs as drafts.
 
 mod before_run;
+mod edits;
 mod encoding;
 mod files;
 mod installed;
@@ -14,7 +15,8 @@ use belfry_sdk::pb;
 use belfry_timing::crontab::{self, CrontabEntry};
 use clap::{Args, ValueEnum};
 
-pub(crate) use self::before_run::{objection, paths_around, variables};
+pub(crate) use self::before_run::{objection, variables};
+pub(crate) use self::edits::edit_since;
 use self::files::CrontabFile;
 pub use self::live::sources;
 use super::identity::{self, Identity};

@@ -8,8 +8,6 @@
 //! The schedules of feature level 9 have only the name of their host.
 
 use std::collections::BTreeMap;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
 use std::time::Duration;
 
 use belfry_executor::{TAKEN_FROM, TakenOver};
@@ -100,25 +98,19 @@ fn look(run: &TakenOver, source: &str, digest: &str, user: &User) -> Result<(), 
     if !run.is_unasked || is_given_back {
         return Ok(());
     }
-    let (owner, (marked, others)) = match is_timer {
-        true => ("systemd", (Some(systemd::drop_in_of(source)), Vec::new())),
-        false => ("cron", crontab::paths_around(source, &user.name)),
+    let (owner, edited) = match is_timer {
+        true => {
+            let mark = systemd::drop_in_of(source);
+            ("systemd", host::written_at(&mark).is_some_and(|at| at > looked_at).then_some(mark))
+        }
+        false => ("cron", crontab::edit_since(looked_at, source, digest, &user.name)),
     };
-    // A hand-over of another crontab changes that one and its folder, and keeps a copy first.
-    let is_handing_over = written_at(&host::folder()).is_some_and(|at| at > run.nominal_at);
-    let mut paths = marked.into_iter().chain(others.into_iter().filter(|_| !is_handing_over));
-    match paths.find(|path| written_at(path).is_some_and(|at| at > looked_at)) {
-        Some(path) => Err(format!(
+    edited.map_or(Ok(()), |path| {
+        Err(format!(
             "it is late, and {} was written meanwhile, so {owner} may have done this work",
             path.display()
-        )),
-        None => Ok(()),
-    }
-}
-
-/// The time of the last change of a file. Unlike the time of its content, no program can set it back.
-fn written_at(path: &Path) -> Option<i64> {
-    path.metadata().ok().map(|file| file.ctime() * 1000 + file.ctime_nsec() / 1_000_000)
+        ))
+    })
 }
 
 fn user_of(name: Option<&str>) -> Result<User, String> {

@@ -87,6 +87,7 @@ impl GiveBack {
             }
             Err(error) => return Err(error.into()),
         }
+        plan.sentences.extend(plan.sources.about_stray_marks());
         if plan.steps.iter().any(|own| own.is_restored) {
             let owner = plan.sources.owner;
             plan.sentences
@@ -182,6 +183,7 @@ impl GiveBack {
     /// Reports whether the plan changes anything.
     pub fn has_work(&self) -> bool {
         self.steps.iter().any(|own| own.is_restored || !own.retired.is_empty())
+            || !self.sources.stray_marks.is_empty()
     }
 
     /// Returns one source after the other. `say` gets lines of progress.
@@ -191,6 +193,7 @@ impl GiveBack {
         actor: &str,
         say: fn(&str),
     ) -> Result<(), ImportError> {
+        self.sources.remove_stray_marks()?;
         for (at, Steps { is_restored, returned, retired }) in
             std::mem::take(&mut self.steps).into_iter().enumerate()
         {

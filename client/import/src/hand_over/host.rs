@@ -59,8 +59,8 @@ impl Host {
     }
 }
 
-/// The folder for locks and copies.
-pub(super) fn folder() -> PathBuf {
+/// The folder for locks, copies and notes.
+pub(crate) fn folder() -> PathBuf {
     match std::env::home_dir() {
         Some(home) if !Uid::effective().is_root() => home.join(".local/state/belfry-cron"),
         _ => PathBuf::from("/var/lib/belfry-cron"),
@@ -79,6 +79,11 @@ pub(super) fn note_given_back(place: &str, at: i64) -> Result<(), String> {
 
 pub(super) fn given_back_at(place: &str) -> Option<i64> {
     fs::read_to_string(format!("{}.given-back", file_of(place))).ok()?.parse().ok()
+}
+
+/// The time of the last change of a file. Unlike the time of its content, no program can set it back.
+pub(crate) fn written_at(path: &Path) -> Option<i64> {
+    path.metadata().ok().map(|file| file.ctime() * 1000 + file.ctime_nsec() / 1_000_000)
 }
 
 /// A word for this machine. systemd asks programs not to pass its id itself on.

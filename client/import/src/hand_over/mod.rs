@@ -18,6 +18,8 @@ pub(crate) mod host;
 mod pairs;
 mod take_over;
 
+use std::fs;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -64,6 +66,8 @@ pub struct Sources {
     /// The entries that their scheduler runs, as drafts.
     pub(crate) found: Found,
     pub(crate) all: Vec<Box<dyn Source>>,
+    /// The marks of timers that are masked or gone. Each would keep a later timer of its name from starting.
+    pub(crate) stray_marks: Vec<PathBuf>,
 }
 
 /// One crontab or timer.
@@ -73,7 +77,7 @@ pub(crate) trait Source {
 
     fn entries(&self) -> &[Entry];
 
-    /// The reason why it has no entries, if it does not exist. Its schedules may have outlasted it.
+    /// The reason why it has no entries, if nothing of it is on the host. Its schedules may have outlasted it.
     fn absence(&self) -> Option<&str>;
 
     /// The reason why the scheduler cannot let go now. The new schedules have rows for the instants after `created_at`.
@@ -149,6 +153,22 @@ impl Sources {
         let mut unknown = self.all.iter().zip(pairs).filter(|(_, pairs)| pairs.others.is_empty());
         let why = unknown.find_map(|(source, _)| Some(format!("{}: {}", source.place(), source.absence()?)));
         why.map_or(Ok(()), |why| Err(ImportError::usage(why)))
+    }
+
+    /// The sentences of a plan about the stray marks.
+    fn about_stray_marks(&self) -> impl Iterator<Item = String> {
+        self.stray_marks.iter().map(|mark| format!("{} has no timer, and is removed.", mark.display()))
+    }
+
+    fn remove_stray_marks(&self) -> Result<(), ImportError> {
+        self.stray_marks.iter().try_for_each(|mark| {
+            fs::remove_file(mark).map_err(|error| {
+                ImportError::HandOver(format!("cannot remove {}: {error}", mark.display()))
+            })?;
+            // A folder with other drop-ins stays.
+            let _ = fs::remove_dir(mark.with_file_name(""));
+            Ok(())
+        })
     }
 
     /// The error of a hand-over that the same command can finish.

@@ -233,6 +233,7 @@ impl TakeOver {
                 (0..).zip(source.entries()).filter_map(|(at, entry)| Some((at, plan_of(entry)?))).collect();
         }
         let (Words { mut sentences, troubles }, owner) = (words, sources.owner);
+        sentences.extend(sources.about_stray_marks());
         let count: usize = steps.iter().map(|own| own.new.len()).sum();
         if count > 0 {
             if status.security.is_none_or(|it| it.mode() != pb::security::Mode::On) {
@@ -259,7 +260,9 @@ impl TakeOver {
         let has_work = |Steps { retired, finished, untied, new }: &Steps| {
             new.len() + finished.len() + untied.len() > 0 || !retired.iter().all(is_over)
         };
-        self.steps.iter().any(has_work) || !self.late_channels.is_empty()
+        self.steps.iter().any(has_work)
+            || !self.late_channels.is_empty()
+            || !self.sources.stray_marks.is_empty()
     }
 
     /// Moves one source after the other. `say` gets lines of progress.
@@ -269,6 +272,7 @@ impl TakeOver {
         actor: &str,
         say: fn(&str),
     ) -> Result<(), ImportError> {
+        self.sources.remove_stray_marks()?;
         for channel in &self.late_channels {
             channel.create(client, false).await?;
         }

@@ -43,10 +43,13 @@ pub fn sources(namespace: &str, args: &SystemdArgs) -> Result<Sources, ImportErr
         zone: machine_zone.as_ref().map(belfry_timing::TimeZone::name),
     };
     let (mut found, mut all) = (Found::default(), Vec::<Box<dyn Source>>::new());
-    let mut command = "belfry import systemd".to_owned();
+    let (mut command, mut stray_marks) = ("belfry import systemd".to_owned(), Vec::new());
     for given in &args.paths {
         let mut timer =
             LiveTimer::read(given, &mut host).map_err(|why| ImportError::usage(format!("{given}: {why}")))?;
+        if timer.is_stray() {
+            stray_marks.push(timer.drop_in());
+        }
         let units = if timer.absence.is_some() { Ok(Units::default()) } else { timer.units() };
         let units = units.map_err(ImportError::usage)?;
         let mut own = reader.read(units);
@@ -74,6 +77,7 @@ pub fn sources(namespace: &str, args: &SystemdArgs) -> Result<Sources, ImportErr
         args: import,
         found,
         all,
+        stray_marks,
     })
 }
 
@@ -161,9 +165,6 @@ impl LiveTimer {
             timing: None,
         };
         if this.absence.is_some() {
-            // The mark would outlast its schedule, and keep a later timer of this name from starting.
-            let _ = fs::remove_file(this.drop_in());
-            this.tidy();
             return Ok(this);
         }
         if shown.text("ActiveState") == "active" {
@@ -177,6 +178,11 @@ impl LiveTimer {
             this.entry[0].side = Side::Marked(schedule);
         }
         Ok(this)
+    }
+
+    /// Reports whether only its mark is left.
+    fn is_stray(&self) -> bool {
+        self.absence.is_some() && self.drop_in().exists()
     }
 
     fn drop_in(&self) -> PathBuf {
@@ -246,7 +252,7 @@ impl Source for LiveTimer {
     }
 
     fn absence(&self) -> Option<&str> {
-        self.absence.as_deref()
+        self.absence.as_deref().filter(|_| !self.is_stray())
     }
 
     fn keeps_hold(&self, created_at: i64) -> Result<Option<Wait>, String> {
