@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::FalseyValueParser;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
@@ -207,6 +208,13 @@ fn with_variable(arg: Arg) -> Arg {
         ArgAction::SetTrue => arg.value_parser(FalseyValueParser::new()),
         _other => arg,
     }
+}
+
+/// Reports whether a command line needs nothing but `--reason`.
+pub(crate) fn lacks_only_reason(error: &clap::Error) -> bool {
+    let Some(ContextValue::Strings(missing)) = error.get(ContextKind::InvalidArg) else { return false };
+    error.kind() == ErrorKind::MissingRequiredArgument
+        && matches!(&missing[..], [only] if only.starts_with("--reason "))
 }
 
 /// Turns an error of the command line into one line (EXIT-1): the finding, the first tip and a pointer to the

@@ -23,6 +23,7 @@ mod times;
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
 
+use clap::ArgMatches;
 use clap::error::ErrorKind;
 
 use crate::exit::{Exit, Failure};
@@ -37,7 +38,7 @@ const COMMIT: &str = env!("BELFRY_BUILT_FROM");
 
 fn main() -> ExitCode {
     belfry_server::release::set_commit(COMMIT);
-    let parsed = args::command().try_get_matches().and_then(|matches| {
+    let parsed = matches().and_then(|matches| {
         slips::warnings(&matches).into_iter().for_each(output::warning);
         args::Cli::read(&matches)
     });
@@ -51,6 +52,20 @@ fn main() -> ExitCode {
     };
     logs::flush();
     exit
+}
+
+/// Parses the command line. A person at a terminal is asked for a reason, if only that is missing.
+fn matches() -> Result<ArgMatches, clap::Error> {
+    let mut words: Vec<_> = std::env::args_os().collect();
+    args::command().try_get_matches_from(&words).or_else(|refusal| {
+        if !args::lacks_only_reason(&refusal) {
+            return Err(refusal);
+        }
+        let reason = commands::reason_from_person().ok_or(refusal)?;
+        let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+        words.insert(end, format!("--reason={reason}").into());
+        args::command().try_get_matches_from(words)
+    })
 }
 
 /// Prints help to stdout if the user asked for it, and reports a wrong command line as a failure.

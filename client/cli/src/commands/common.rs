@@ -54,6 +54,14 @@ pub(crate) fn reason(text: &str) -> Result<String, &'static str> {
     }
 }
 
+/// Asks for the reason of a command. `None` if no person has typed the command, or gives a reason.
+pub(crate) fn reason_from_person() -> Option<String> {
+    if !super::consequences::Consent::new(false, false).may_ask() {
+        return None;
+    }
+    ask("Reason, for the audit:").ok().filter(|reason| !reason.is_empty())
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct ActorArgs {
     /// Name to record as the author of the change. Default: the local user.

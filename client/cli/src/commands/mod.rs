@@ -50,6 +50,7 @@ use std::pin::Pin;
 use belfry_sdk::executor::{Executor, ExecutorBuilder};
 use belfry_sdk::{Client, ClientOptions, Credentials, CredentialsError, Signals};
 
+pub(crate) use self::common::reason_from_person;
 use crate::args::{Cli, Command, GlobalArgs};
 use crate::exit::{Exit, Failure};
 use crate::login::Login;

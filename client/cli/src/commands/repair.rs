@@ -146,8 +146,7 @@ fn shown_for<'a>(context: &Context, args: &'a RepairArgs) -> &'a [String] {
 /// Asks for the consent to the plan, and then for its reason.
 fn ask_for_reason() -> Result<String, Failure> {
     let agrees = matches!(ask("Start this plan? [y/N]")?.to_lowercase().as_str(), "y" | "yes");
-    let reason = if agrees { ask("Reason, for the audit:")? } else { String::new() };
-    if reason.is_empty() { Err(Failure::usage("nothing was repaired")) } else { Ok(reason) }
+    agrees.then(common::reason_from_person).flatten().ok_or_else(|| Failure::usage("nothing was repaired"))
 }
 
 /// Refuses a namespace or labels that no schedule has (SCOPE-1).
