@@ -10,12 +10,15 @@ use pb::account::Right;
 use super::common::{CheckArgs, RequestArgs};
 use super::documents::{self, ChangeArgs, DeleteArgs, PAGE_SIZE};
 use super::entries::{Entries, MergeArgs};
-use super::{Context, converse};
+use super::{Context, converse, scope};
 use crate::exit::{Exit, Failure};
 use crate::names::Noun;
 use crate::output::view::AccountView;
 use crate::output::{prose, warning};
 use crate::text::{self, Pair};
+
+const DASHBOARD: &str = "By default, the dashboard answers only on a node's own host: open http://127.0.0.1:7403 after \
+    `ssh -L 7403:127.0.0.1:7403 NODE`";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AccountCommand {
@@ -253,12 +256,33 @@ async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure> {
         client.put_account(request).await
     };
     let account = documents::change(change, read, edit, write).await?;
+    for namespace in [&args.view, &args.run, &args.edit].into_iter().flatten().filter(|it| *it != "*") {
+        if scope::has_schedule(&client, namespace, "").await.is_ok_and(|has| !has) {
+            prose(&format!("the namespace {namespace} has no schedule yet"));
+        }
+    }
     if let Some(issuer) = &args.login
         && account.login.is_some()
     {
         warn_of_unknown_issuer(&client, issuer).await;
     }
-    show(context, account)
+    let lacks_token = account.tokens.is_empty() && account.login.is_none();
+    show(context, account)?;
+    if lacks_token && context.printer.is_for_glance() && !change.check.dry_run {
+        tell_next_step(&client, &args.name).await;
+    }
+    Ok(())
+}
+
+/// Says how the owner of an account without a token gets in.
+async fn tell_next_step(client: &Client, name: &str) {
+    let Ok(status) = client.get_cluster_status(pb::GetClusterStatusRequest {}).await else { return };
+    prose(&match status.security.is_some_and(|it| !it.cluster_keys.is_empty()) {
+        true => format!("`belfry account token {name}` makes its token, for the CLI and the dashboard."),
+        false => format!(
+            "The cluster has no key, so nobody signs in, and these rights limit nobody. `belfry account token {name}` has the steps to a key. {DASHBOARD}"
+        ),
+    });
 }
 
 /// Warns of a login that cannot work yet. It is no error: the nodes may get the issuer later.
@@ -309,9 +333,7 @@ async fn token(context: &Context, args: &TokenArgs) -> Result<(), Failure> {
     let expires = text::token(&added, text::now_millis());
     prose(&format!("token {expires} of {}: keep it, it cannot be shown again", args.name));
     if context.printer.is_for_glance() {
-        prose(
-            "It is for `belfry login` and for the dashboard. By default, that answers only on a node's own host: open http://127.0.0.1:7403 after `ssh -L 7403:127.0.0.1:7403 NODE`",
-        );
+        prose(&format!("It is for `belfry login` and for the dashboard. {DASHBOARD}"));
     }
     if is_output_open_to_all() {
         warning("the token goes to a file that every user of this host can read: chmod 600 it");

@@ -647,6 +647,16 @@ mod tests {
     }
 
     #[test]
+    fn a_problem_of_more_schedules_than_it_names_counts_the_unclean_ones() {
+        let mut report = Report { now: samples::attention(), ..Report::default() };
+        report.now.concerns[0].schedule_count = 500;
+        report.take(Some(backup()), &args(Grouping::Schedule));
+        let screen = brief::screen(&Printer::new(Format::Table, true), &report, &clock());
+        assert!(screen.starts_with("3 problems need you.\n") && !screen.contains("backup"), "{screen}");
+        assert!(screen.contains("1 more schedule is not clean: `-o wide` names them"), "{screen}");
+    }
+
+    #[test]
     fn a_clean_report_names_its_missed_deadlines() {
         let args = args(Grouping::Schedule);
         let mut report = Report { clean: true, ..Report::default() };

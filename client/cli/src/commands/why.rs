@@ -265,6 +265,37 @@ mod tests {
     }
 
     #[test]
+    fn a_failure_hides_no_earlier_run_that_is_unknown() {
+        let text = "the run of 04:00 may have done its work";
+        let unknown = pb::Concern {
+            cause: pb::concern::Cause::UnknownOutcome.into(),
+            text: text.into(),
+            ..Default::default()
+        };
+        let answer = pb::RunExplanation {
+            run: Some(samples::failed_run()),
+            concerns: vec![samples::failing(), unknown],
+            ..Default::default()
+        };
+        let screen = brief::screen(&Printer::new(Format::Table, true), &answer, &clock());
+        assert!(screen.contains(text) && !screen.contains("FAILED"), "{screen}");
+    }
+
+    #[test]
+    fn a_first_attempt_has_a_line_only_if_its_run_has_waited() {
+        let late = Some(prost_types::Duration { seconds: 3000, nanos: 0 });
+        for (waited, has_line) in [(1, false), (600, true)] {
+            let facts = vec![
+                pb::Fact { time: ago(10 + waited), ..fact(Kind::Backfilled) },
+                pb::Fact { time: ago(10), attempt: 1, duration: late, ..fact(Kind::Begun) },
+            ];
+            let answer = pb::RunExplanation { run: Some(samples::failed_run()), facts, ..Default::default() };
+            let screen = brief::screen(&Printer::new(Format::Table, true), &answer, &clock());
+            assert_eq!(screen.contains("Attempt 1 began"), has_line, "{screen}");
+        }
+    }
+
+    #[test]
     fn the_progress_of_a_running_run_is_shown() {
         let run = pb::Run { progress: "ContainerCreating".into(), ..Default::default() };
         let text = screen(pb::RunExplanation { run: Some(run), ..Default::default() });

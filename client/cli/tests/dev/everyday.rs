@@ -32,6 +32,10 @@ fn the_first_minute_is_calm_and_as_the_readme_shows_it() {
     assert!(report.lines().count() <= 25, "{report}");
     let why = dev.at_terminal("why billing/invoice-mail", 100);
     assert!(why.lines().count() <= 15 && why.contains("\n\n  cannot send mail: the variable"), "{why}");
+    for name in ["fin/post", "data/load-orders", "billing/payout", "shop/orders-to-erp"] {
+        let why = dev.at_terminal(&format!("why {name}"), 100);
+        assert!(why.lines().count() <= 15, "{why}");
+    }
 
     // Checks HEALTH-1.
     let list = dev.at_terminal("schedule list -N -", 120);
@@ -185,7 +189,12 @@ fn a_day_is_run_again_by_the_clocks_of_its_schedule() {
     assert!(made.stderr.contains("`2026-03-01` is read as Sun 2026-03-01 00:00:00 JST"), "{}", made.stderr);
     succeed(&dev, "schedule resume nightly");
     succeed(&dev, &format!("backfill watch {}", made.stdout.trim()));
-    succeed(&dev, "run repeat nightly@2026-03-02 --reason again --wait");
+    for refusal in ["\n", "again\nn\n"] {
+        assert!(dev.typed("run repeat nightly@2026-03-02", 100, refusal).contains("error: "));
+    }
+    dev.check_refused(2, "error: the following required arguments", &["run", "repeat", "nightly@2026-03-02"]);
+    dev.typed("run repeat --wait -- nightly@2026-03-02", 100, "--the rates were wrong\ny\n");
+    assert!(succeed(&dev, "audit").stdout.contains("--the rates were wrong"));
     let past: Vec<_> = done().lines().filter(|at| at.starts_with("2026-0")).map(str::to_owned).collect();
     assert_eq!(past, ["2026-02-28T15:30:00Z", "2026-03-01T15:30:00Z", "2026-03-01T15:30:00Z"]);
     assert_eq!(
@@ -202,6 +211,17 @@ fn a_day_is_run_again_by_the_clocks_of_its_schedule() {
     let several = words(&dev, "run repeat twice@2026-03-01 --reason again");
     assert!(several.code == Some(2) && several.stderr.contains("--reprocess"), "{}", several.stderr);
     assert_eq!(words(&dev, "run repeat nightly@2026-02-01 --reason again").code, Some(3));
+}
+
+#[belfry_limit::test]
+fn an_account_says_that_it_limits_nobody_without_a_key() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    succeed(&dev, "schedule create billing/pay --by-hand --command true");
+    let said = dev.at_terminal("account set anna --view billing,biling", 400);
+    assert!(said.contains("these rights limit nobody") && said.contains("ssh -L"), "{said}");
+    assert!(said.contains("biling has no schedule") && !said.contains("billing has no"), "{said}");
+    assert!(words(&dev, "account token anna").stderr.contains("--set security.key_file=cluster.key"));
 }
 
 #[belfry_limit::test]

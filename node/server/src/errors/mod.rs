@@ -100,7 +100,11 @@ pub enum ApiError {
         id: String,
     },
     /// A token must name a cluster key, and there is none.
-    #[error("this cluster has no key yet: `belfry key new` makes one, for security.key_file of every node")]
+    #[error(
+        "this cluster has no key, so it has no tokens, and whoever reaches it may do everything. For a single `belfry node`, run \
+         `belfry key new cluster.key`, and restart it with `--set security.key_file=cluster.key`. For several, follow \
+         \"Secure a running cluster\" in the manual. `belfry dev` takes no key"
+    )]
     NoKey,
     /// The executor of a run is not connected.
     #[error(

@@ -10,7 +10,7 @@ has() { belfry schedule get "$1" 2>/dev/null; }
 create() { has "$1" || belfry schedule create "$@"; }
 run_since() {
     [ -n "$(belfry backfill list "$1" -o name)" ] ||
-        belfry backfill create "$1" --from "$2" --to "$now" --reason 'the past of the demo'
+        belfry backfill create "$1" --from "$2" --to "${3:-$now}" --reason 'the past of the demo'
 }
 
 # Two hours of the last day have failed. Only the cluster's first backfill fails, so a repeat or a repair succeeds.
@@ -44,7 +44,7 @@ create fin/close --after post --after rates --owes each --command 'sleep 0.5; ec
 create fin/statements --after close --after revalue --owes each --done-within 2h \
     --command 'sleep 0.5; echo "1204 statements sent"'
 # An expected end needs five earlier successes of each schedule.
-for branch in $(echo $branches | tr , ' '); do run_since "fin/post@$branch" "$six_days_ago"; done
+for branch in $(echo $branches | tr , ' '); do run_since "fin/post@$branch" "$six_days_ago" "$full_hour"; done
 for schedule in rates revalue close statements; do run_since "fin/$schedule" "$six_days_ago"; done
 
 create shop/stock-feed --every 10s --command 'echo "214 articles updated"'

@@ -25,7 +25,8 @@ pub(super) fn screen(printer: &Printer, answer: &pb::RunExplanation, clock: &Clo
     // The other problems of the schedule would repeat the error of this run.
     let has_cause =
         outcome.is_some() && (quote.is_some() || own.is_some_and(|run| run.state() == State::Unknown));
-    let story: Vec<_> = answer.facts.iter().filter_map(|fact| line(fact, outcome.is_some(), clock)).collect();
+    let told = answer.facts.iter().filter(|fact| !is_prompt_start(fact, &answer.facts));
+    let story: Vec<_> = told.filter_map(|fact| line(fact, outcome.is_some(), clock)).collect();
     let steps = answer.steps.iter().map(|step| pb::Step { text: clock.retimed(&step.text), ..step.clone() });
     paragraphs([
         text::printable(&outcome.clone().unwrap_or_else(|| clock.retimed(&answer.headline))),
@@ -84,6 +85,16 @@ fn quote(run: &pb::Run) -> String {
     text::printable(&text::shortened(rest.map_or(message, |rest| rest.trim_start_matches(": ")), QUOTED_MAX))
 }
 
+/// Reports whether a fact is a first attempt that began soon after its instant, or after the late creation of its run.
+fn is_prompt_start(fact: &pb::Fact, all: &[pb::Fact]) -> bool {
+    let at = |fact: &pb::Fact| fact.time.as_ref().map(text::millis);
+    let created =
+        all.iter().filter(|it| matches!(it.kind(), Kind::Recorded | Kind::Backfilled)).filter_map(at).max();
+    let late = fact.duration.as_ref().map_or(0, text::duration_millis);
+    let waited = at(fact).zip(created).map_or(late, |(begun, created)| late.min(begun - created));
+    fact.kind() == Kind::Begun && fact.attempt <= 1 && waited < LATE_MS
+}
+
 /// The time and the sentence of a fact. `None` for one that every run has, or that the first sentence has told.
 fn line(fact: &pb::Fact, is_told: bool, clock: &Clock) -> Option<(String, String)> {
     let late = fact.duration.as_ref().map_or(0, text::duration_millis);
@@ -94,7 +105,6 @@ fn line(fact: &pb::Fact, is_told: bool, clock: &Clock) -> Option<(String, String
         Kind::Held if fact.reason() == Reason::CatchUp => return None,
         Kind::NextInstant | Kind::AttemptDeadline | Kind::NeedsVerdict => return None,
         Kind::Ended if is_told && fact.run.is_empty() => return None,
-        Kind::Begun if fact.attempt <= 1 && late < LATE_MS => return None,
         Kind::Begun => format!("Attempt {} began, {} after its scheduled time.", fact.attempt, coarse(late)),
         _other => clock.retimed(&fact.sentence),
     };
