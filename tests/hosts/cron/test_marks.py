@@ -6,7 +6,7 @@ from functools import partial
 from harness.python.times import seconds, until
 from hosts.cron.company import GIVE, TAKE, Company, Job, next_instant, side_by_side, sleep_until
 from hosts.cron.crontabs import Crontab
-from hosts.cron.timers import EXACT, Timer, enable, start, start_unit
+from hosts.cron.timers import EXACT, PERSISTENT, Timer, enable, start, start_unit
 
 
 def report(company: Company) -> str:
@@ -25,9 +25,11 @@ def test_lines_that_come_back_or_change(company: Company) -> None:
     )
     timers = [Timer(company, host, it, EXACT) for it in ("timer", "removed", "upgraded", "disabled", "unmarked")]
     timer, removed, upgraded, disabled, unmarked = timers
+    masked = Timer(company, host, "masked", PERSISTENT, period=60)
+    host.run("mv /etc/systemd/system/masked.* /usr/lib/systemd/system")
     host.run("systemctl start cron")
     start_unit(company, host)
-    enable(host, timers)
+    enable(host, [*timers, masked])
 
     def passes(job: Job) -> tuple[int, int]:
         """Lets a minute pass that Belfry must leave out. Returns it, and the number of its starts."""
@@ -125,6 +127,16 @@ def test_lines_that_come_back_or_change(company: Company) -> None:
         unmarked.drop_in.unlink()
         assert passes(unmarked.job)[1] == 0
 
+    def is_masked_and_returns() -> None:
+        masked.tell([TAKE])
+        minute = next_instant(60)
+        masked.job.wait_for(minute, by_belfry=True)
+        assert "systemctl unmask" in host.run(f"systemctl mask masked.timer && {masked.command(TAKE)}", 1)
+        masked.drop_in.unlink()
+        host.run("systemctl unmask masked.timer && systemctl daemon-reload && systemctl start masked.timer")
+        time.sleep(3)
+        assert masked.job.instants().count(minute) == 1
+
     def has_a_new_service() -> None:
         upgraded.tell([TAKE])
         host.run("sed -i 's/=hello/=goodbye/' /etc/systemd/system/upgraded.service && systemctl daemon-reload")
@@ -135,7 +147,7 @@ def test_lines_that_come_back_or_change(company: Company) -> None:
         upgraded.job.wait_for(next_instant(upgraded.job.period), by_belfry=True)
 
     lines = (comes_back, is_copied, is_edited, has_a_new_variable, is_deleted, overlaps)
-    units = (starts_again, is_removed, is_disabled, loses_its_mark, has_a_new_service)
+    units = (starts_again, is_removed, is_disabled, loses_its_mark, is_masked_and_returns, has_a_new_service)
     side_by_side({it.__name__: it for it in (*lines, *units)})
 
 
@@ -162,9 +174,10 @@ def test_late_runs_look_at_their_lines(company: Company) -> None:
         job.wait_for(minute, by_belfry=False)
     sleep_until(minute + 3)
     assert "Start belfry-cron on web-1" in str(company.cluster.wait_for_cause("NO_EXECUTOR"))
+    given.move(GIVE)
     timer.drop_in.write_bytes(mark)
     host.run(f"cp -p /root/undone {undone.path} && systemctl stop retaken.timer && systemctl daemon-reload")
-    host.run(f"{given.command(GIVE)} && touch {back.path} && systemctl start belfry-cron")
+    host.run(f"touch {back.path} && systemctl start belfry-cron")
     given.jobs[0].wait_for(minute, by_belfry=True)
     for job in doubled:
         (schedule,) = company.schedules(f"-{job.name}")
@@ -198,12 +211,11 @@ def test_late_runs_after_edits_of_other_crontabs(company: Company) -> None:
     until("the refusal", partial(is_refused, company, "web-1-witness-copied-a -N cron"))
     assert copied.jobs[0].instants().count(minute) == 1
 
-    # Now the copy is gone before the hand-over can see it.
-    other.move(TAKE)
+    # Now cron ignores the copy before the hand-over can see it.
     copy.write_bytes(copied.original)
     minute = passes_without_the_executor()
-    copy.unlink()
-    other.move(GIVE)
+    copy.chmod(0o664)
+    host.run(copied.command(GIVE))
     host.run("systemctl start belfry-cron")
     until("the refusal", lambda: str(company.cluster.rows("web-1-witness-copied-a -N cron")).count("it is late") == 2)
     assert copied.jobs[0].instants().count(minute) == 1

@@ -1,6 +1,7 @@
 //! The answers about a crontab that an executor needs before it runs a line of it.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use belfry_timing::crontab::Cron;
 use nix::unistd::User;
@@ -33,6 +34,10 @@ pub(crate) fn objection(
     (!is_kept && !is_given_back).then(|| {
         (format!("its line in {place}, or a variable above it, was edited or deleted"), own.command())
     })
+}
+
+pub(crate) fn path_of(place: &str) -> Option<PathBuf> {
+    Some(Installed::at(place, installed::cron().unwrap_or(Cron::Debian))?.path())
 }
 
 /// The entries of a crontab, read from its file. `crontab -l` would write to the system's log for each run.

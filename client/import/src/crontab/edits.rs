@@ -19,8 +19,12 @@ const NOTE: &str = "active-lines.";
 /// Notes the lines that cron runs now. A missing note only leaves late runs in doubt.
 pub(super) fn note_active_lines() {
     let (cron, to) = (installed::cron().unwrap_or(Cron::Debian), now());
-    let files: Vec<_> = Installed::all(cron).collect();
-    let entries = files.iter().filter_map(|file| stored_entries(file, cron)).flatten();
+    let files: Vec<_> = Installed::present(None, cron).collect();
+    let entries = files
+        .iter()
+        .filter(|file| !file.is_ignored(cron))
+        .filter_map(|file| stored_entries(file, cron))
+        .flatten();
     let lines: Vec<_> =
         entries.filter(|it| it.side == Side::Runs).map(|it| text_of(&it.digest).to_owned()).collect();
     // The times are read last, so that they show an edit during the reading.
@@ -30,15 +34,12 @@ pub(super) fn note_active_lines() {
         host::write(&host::folder().join(format!("{NOTE}{from}-{to}")), lines.join("\n").as_bytes(), 0o600);
 }
 
-/// The file or folder whose edit may hide that cron ran a line at a time. `place` is the crontab of the line's mark.
-pub(crate) fn edit_since(time: i64, place: &str, digest: &str, user: &str) -> Option<PathBuf> {
-    let cron = installed::cron().unwrap_or(Cron::Debian);
-    let is_newer = |path: &PathBuf| written_at(path).is_some_and(|at| at > time);
-    let own = Installed::at(place, cron).map(|file| file.path()).filter(is_newer);
-    own.or_else(|| {
-        let mut others = Installed::all_for(user, cron).map(|file| file.path()).chain(installed::folders());
-        others.find(is_newer).filter(|_| !was_inactive(time, digest))
-    })
+/// The file or folder whose edit may hide that cron ran a copy of a user's line at a time.
+pub(crate) fn edit_since(time: i64, digest: &str, user: &str) -> Option<PathBuf> {
+    let files = Installed::present(Some(user), installed::cron().unwrap_or(Cron::Debian));
+    let mut paths = files.map(|file| file.path()).chain(installed::folders());
+    let edited = paths.find(|path| written_at(path).is_some_and(|at| at > time))?;
+    (!was_inactive(time, digest)).then_some(edited)
 }
 
 /// Reports whether a note shows that no crontab had a line at a time.

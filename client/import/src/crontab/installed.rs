@@ -162,27 +162,23 @@ impl Installed {
         self.path().try_exists().is_ok_and(|exists| !exists)
     }
 
-    /// The crontabs that cron runs.
-    pub(super) fn all(cron: Cron) -> impl Iterator<Item = Self> {
-        Self::beside(input::entries_of(spool()).unwrap_or_default(), cron)
+    /// The crontabs of the system, and that of one user or those of all. Cron may ignore some of them.
+    pub(super) fn present(user: Option<&str>, cron: Cron) -> impl Iterator<Item = Self> {
+        let entries = |folder: &Path| input::entries_of(folder).unwrap_or_default();
+        let of_users = user.map_or_else(|| entries(spool()), |user| vec![spool().join(user)]);
+        std::iter::once(SYSTEM_FILE.into())
+            .chain(of_users)
+            .chain(entries(Path::new(SYSTEM_FOLDER)))
+            .filter_map(move |path| Self::of_path(&path, cron))
     }
 
     /// The crontabs from which cron can run lines of a user.
     pub(super) fn all_for(user: &str, cron: Cron) -> impl Iterator<Item = Self> {
-        Self::beside(vec![spool().join(user)], cron)
-    }
-
-    /// The crontabs of the system, and those of some users.
-    fn beside(of_users: Vec<PathBuf>, cron: Cron) -> impl Iterator<Item = Self> {
-        let folder = input::entries_of(Path::new(SYSTEM_FOLDER)).unwrap_or_default();
-        std::iter::once(SYSTEM_FILE.into())
-            .chain(of_users)
-            .chain(folder)
-            .filter_map(move |path| Self::of_path(&path, cron).filter(|file| !file.is_ignored(cron)))
+        Self::present(Some(user), cron).filter(move |file| !file.is_ignored(cron))
     }
 
     /// Reports whether cron passes over it, because of its owner or its mode.
-    fn is_ignored(&self, cron: Cron) -> bool {
+    pub(super) fn is_ignored(&self, cron: Cron) -> bool {
         let forbidden = if cron == Cron::Debian { 0o022 } else { 0o133 };
         matches!(self, Self::System(path) if path.metadata().is_ok_and(|it| it.uid() != 0 || it.mode() & forbidden != 0))
     }

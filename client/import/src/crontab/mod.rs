@@ -15,7 +15,7 @@ use belfry_sdk::pb;
 use belfry_timing::crontab::{self, CrontabEntry};
 use clap::{Args, ValueEnum};
 
-pub(crate) use self::before_run::{objection, variables};
+pub(crate) use self::before_run::{objection, path_of, variables};
 pub(crate) use self::edits::edit_since;
 use self::files::CrontabFile;
 pub use self::live::sources;

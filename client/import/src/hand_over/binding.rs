@@ -95,22 +95,26 @@ fn look(run: &TakenOver, source: &str, digest: &str, user: &User) -> Result<(), 
     if let Some((why, command)) = objection {
         return Err(format!("{why}. On its host, run `{command} -N {} --take-over`", run.namespace));
     }
-    if !run.is_unasked || is_given_back {
+    if !run.is_unasked {
         return Ok(());
     }
+    let mark = if is_timer { Some(systemd::drop_in_of(source)) } else { crontab::path_of(source) };
+    let edited =
+        mark.filter(|mark| !is_given_back && host::written_at(mark).is_some_and(|at| at > looked_at));
     let (owner, edited) = match is_timer {
-        true => {
-            let mark = systemd::drop_in_of(source);
-            ("systemd", host::written_at(&mark).is_some_and(|at| at > looked_at).then_some(mark))
-        }
-        false => ("cron", crontab::edit_since(looked_at, source, digest, &user.name)),
+        true => ("systemd", edited),
+        false => ("cron", edited.or_else(|| crontab::edit_since(looked_at, digest, &user.name))),
     };
-    edited.map_or(Ok(()), |path| {
-        Err(format!(
+    if let Some(path) = edited {
+        return Err(format!(
             "it is late, and {} was written meanwhile, so {owner} may have done this work",
             path.display()
-        ))
-    })
+        ));
+    }
+    if is_timer && !is_given_back {
+        systemd::note_run(source);
+    }
+    Ok(())
 }
 
 fn user_of(name: Option<&str>) -> Result<User, String> {

@@ -66,7 +66,7 @@ pub struct Sources {
     /// The entries that their scheduler runs, as drafts.
     pub(crate) found: Found,
     pub(crate) all: Vec<Box<dyn Source>>,
-    /// The marks of timers that are masked or gone. Each would keep a later timer of its name from starting.
+    /// The marks of timers that are gone. Each would keep a later timer of its name from starting.
     pub(crate) stray_marks: Vec<PathBuf>,
 }
 

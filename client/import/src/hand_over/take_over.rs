@@ -136,8 +136,9 @@ impl Words {
                 self.sentences.push(format!("{name} will run without an entry in {place}."));
                 all.push(schedule.clone());
             } else {
+                let why = source.absence().map(|why| format!(" ({why})")).unwrap_or_default();
                 self.troubles.push(format!(
-                    "{name} does not run, because its entry in {place} is gone. If the job has ended, or has another entry now, run `belfry schedule delete {name} --dismiss`. To run it without one, add --only {} --accept-changes",
+                    "{name} does not run, because its entry in {place} is gone{why}. If the job has ended, or has another entry now, run `belfry schedule delete {name} --dismiss`. To run it without one, add --only {} --accept-changes",
                     names::last(&schedule.name)
                 ));
             }

@@ -47,7 +47,7 @@ pub fn sources(namespace: &str, args: &SystemdArgs) -> Result<Sources, ImportErr
     for given in &args.paths {
         let mut timer =
             LiveTimer::read(given, &mut host).map_err(|why| ImportError::usage(format!("{given}: {why}")))?;
-        if timer.is_stray() {
+        if timer.is_stray {
             stray_marks.push(timer.drop_in());
         }
         let units = if timer.absence.is_some() { Ok(Units::default()) } else { timer.units() };
@@ -135,6 +135,8 @@ struct LiveTimer {
     service: String,
     entry: [Entry; 1],
     absence: Option<String>,
+    /// True if only its mark is left.
+    is_stray: bool,
     /// The file that keeps the last trigger, which systemd may forget when the timer stops.
     memory: PathBuf,
     /// Its instants, if it follows the calendar.
@@ -146,8 +148,14 @@ impl LiveTimer {
         let name = given.rsplit('/').next().filter(|name| name.ends_with(".timer"));
         let shown = Shown::of(name.ok_or("name a timer, as in backup.timer")?)?;
         let state = shown.text("LoadState");
-        let absence = (state != "loaded")
-            .then(|| format!("it is {state} in systemd: `systemctl list-timers` has the names"));
+        let absence = match state {
+            "loaded" => None,
+            "not-found" => {
+                Some("it is not-found in systemd: `systemctl list-timers` has the names".to_owned())
+            }
+            "masked" => Some("it is masked: `systemctl unmask` undoes that".to_owned()),
+            _other => Some("systemd cannot load it: `systemctl status` says why".to_owned()),
+        };
         if shown.text("Transient") == "yes" {
             return Err("it is transient, so a stop would delete it: write its schedule by hand".to_owned());
         }
@@ -157,6 +165,7 @@ impl LiveTimer {
         let entry = Entry { place: name.clone(), digest, key: hash(name.as_bytes()), side: Side::Stopped };
         let memory = format!("{}.last", host::file_of(&name)).into();
         let mut this = Self {
+            is_stray: state == "not-found" && drop_in_of(&name).exists(),
             name,
             service: shown.text("Unit").to_owned(),
             entry: [entry],
@@ -178,11 +187,6 @@ impl LiveTimer {
             this.entry[0].side = Side::Marked(schedule);
         }
         Ok(this)
-    }
-
-    /// Reports whether only its mark is left.
-    fn is_stray(&self) -> bool {
-        self.absence.is_some() && self.drop_in().exists()
     }
 
     fn drop_in(&self) -> PathBuf {
@@ -252,7 +256,7 @@ impl Source for LiveTimer {
     }
 
     fn absence(&self) -> Option<&str> {
-        self.absence.as_deref().filter(|_| !self.is_stray())
+        if self.is_stray { None } else { self.absence.as_deref() }
     }
 
     fn keeps_hold(&self, created_at: i64) -> Result<Option<Wait>, String> {
@@ -314,11 +318,7 @@ impl Source for LiveTimer {
 
     fn take_back(&mut self, until: i64, say: fn(&str)) -> Result<(), NotMoved> {
         // The timer is persistent until the reload, so it goes on after the time of its stamp. It ignores a stamp of the future.
-        let stamp = Path::new(STAMPS).join(format!("stamp-{}", self.name));
-        let time = UNIX_EPOCH + Duration::from_millis(until.min(now()).unsigned_abs());
-        let stamped = fs::create_dir_all(STAMPS).and_then(|()| File::create(&stamp));
-        let stamped = stamped.and_then(|file| file.set_modified(time).and_then(|()| file.sync_all()));
-        stamped.map_err(|error| NotMoved::Untouched(format!("cannot write {}: {error}", stamp.display())))?;
+        write_stamp(&self.name, until.min(now())).map_err(NotMoved::Untouched)?;
         // A reload by another program between the removal of the mark and the start must leave the timer persistent.
         let (path, bridge) = (self.drop_in(), self.bridge());
         let bridged = fs::create_dir_all(bridge.with_file_name(""))
@@ -339,11 +339,23 @@ impl Source for LiveTimer {
             )));
         }
         if shown.text("Persistent") == "no" {
-            let _ = fs::remove_file(stamp);
+            let _ = fs::remove_file(stamp_of(&self.name));
         }
         say(&format!("{}: systemd has the instants after {}", self.name, format_time(until)));
         Ok(())
     }
+}
+
+/// The file whose time is the last trigger of a persistent timer.
+fn stamp_of(timer: &str) -> PathBuf {
+    Path::new(STAMPS).join(format!("stamp-{timer}"))
+}
+
+pub(super) fn write_stamp(timer: &str, at: i64) -> Result<(), String> {
+    let (stamp, time) = (stamp_of(timer), UNIX_EPOCH + Duration::from_millis(at.unsigned_abs()));
+    let stamped = fs::create_dir_all(STAMPS).and_then(|()| File::create(&stamp));
+    let stamped = stamped.and_then(|file| file.set_modified(time).and_then(|()| file.sync_all()));
+    stamped.map_err(|error| format!("cannot write {}: {error}", stamp.display()))
 }
 
 /// The file of a mark.

@@ -16,7 +16,7 @@ use belfry_sdk::pb;
 use belfry_timing::TimeZone;
 use clap::Args;
 
-pub(crate) use self::before_run::{is_timer, objection, variables};
+pub(crate) use self::before_run::{is_timer, note_run, objection, variables};
 pub(crate) use self::live::drop_in_of;
 pub use self::live::sources;
 use self::service::Unit;
