@@ -54,11 +54,13 @@ fn main() -> ExitCode {
     exit
 }
 
-/// Parses the command line. A person at a terminal is asked for a reason, if only that is missing.
+/// Parses the command line. A person at a terminal is asked for a reason, if only that is missing and no `--yes` forbids questions.
 fn matches() -> Result<ArgMatches, clap::Error> {
     let mut words: Vec<_> = std::env::args_os().collect();
     args::command().try_get_matches_from(&words).or_else(|refusal| {
-        if !args::lacks_only_reason(&refusal) {
+        let has_yes = words.iter().any(|word| word == "--yes" || word == "-y")
+            || std::env::var_os("BELFRY_YES").is_some();
+        if has_yes || !args::lacks_only_reason(&refusal) {
             return Err(refusal);
         }
         let reason = commands::reason_from_person().ok_or(refusal)?;

@@ -17,8 +17,8 @@ use crate::output::view::AccountView;
 use crate::output::{prose, warning};
 use crate::text::{self, Pair};
 
-const DASHBOARD: &str = "By default, the dashboard answers only on a node's own host: open http://127.0.0.1:7403 after \
-    `ssh -L 7403:127.0.0.1:7403 NODE`";
+const DASHBOARD: &str = "By default, the dashboard answers only on a node's own host. Unless the node has logged another \
+    port than 7403, open http://127.0.0.1:7403 after `ssh -L 7403:127.0.0.1:7403 NODE`";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AccountCommand {

@@ -162,7 +162,9 @@ pub(crate) fn question_about(verb: &str, names: &[String]) -> Result<String, Fai
 pub(crate) fn ask(question: &str) -> io::Result<String> {
     write!(io::stderr(), "{} ", crate::output::for_stderr(&text::printable(question)))?;
     let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
+    if io::stdin().read_line(&mut answer)? == 0 {
+        writeln!(io::stderr())?;
+    }
     Ok(answer.trim().to_owned())
 }
 

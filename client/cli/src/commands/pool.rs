@@ -216,12 +216,7 @@ async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), Failure> {
     if let Some(name) = &args.pools.name {
         return show(context, change(context, name, &args.change, edit).await?);
     }
-    let mut pauses = Vec::new();
-    each_page(&context.client()?, |pools| {
-        pauses.extend(pools.into_iter().filter_map(|pool| Some((pool.name, pool.pause?))));
-        Ok(())
-    })
-    .await?;
+    let pauses = pauses(&context.client()?).await?;
     // Only the reason tells the pause of all pools from that of a broken one.
     let Some(reason) = &args.reason else {
         let reasons: BTreeSet<_> = pauses.iter().map(|(_, pause)| resume_all(&pause.reason)).collect();
@@ -246,6 +241,17 @@ async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), Failure> {
         ));
     }
     Ok(())
+}
+
+/// The paused pools, each with its pause.
+pub(super) async fn pauses(client: &Client) -> Result<Vec<(String, pb::Verdict)>, Failure> {
+    let mut all = Vec::new();
+    each_page(client, |pools| {
+        all.extend(pools.into_iter().filter_map(|pool| Some((pool.name, pool.pause?))));
+        Ok(())
+    })
+    .await?;
+    Ok(all)
 }
 
 /// The flags of `pool resume` that end a pause of all pools.

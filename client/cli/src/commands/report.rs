@@ -161,6 +161,8 @@ struct Report {
     /// Every paused schedule, clean or not.
     #[serde(skip)]
     paused: Vec<String>,
+    #[serde(skip)]
+    paused_pools: Vec<String>,
     /// Every schedule that missed a deadline, with its lateness.
     #[serde(skip)]
     ended_late: Vec<String>,
@@ -199,6 +201,11 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
         let open = pb::ListRepairsRequest { parent, only_open: true, ..Default::default() };
         // An older node has no such list.
         report.repairs = client.list_repairs(open).await.unwrap_or_default().repairs;
+    }
+    if is_shortened && args.schedule.is_none() {
+        // This is only a remark, so a caller who may not list the pools gets none.
+        let pauses = super::pool::pauses(&client).await.unwrap_or_default();
+        report.paused_pools = pauses.iter().map(|(name, _)| text::short_name(name).to_owned()).collect();
     }
     let names: Vec<_> =
         report.schedules.iter().filter(|one| !one.is_clean()).map(|one| one.schedule.as_str()).collect();
@@ -423,7 +430,7 @@ fn notes(report: &Report) -> String {
         let (name, summary) = (crate::names::shown(&repair.name), text::printable(&repair.summary));
         text.push_str(&format!("Repair {name} is not over: {summary}\n\n"));
     }
-    text + &named("Paused", &report.paused)
+    text + &named("Paused", &report.paused) + &named("Paused pools", &report.paused_pools)
 }
 
 /// Reports whether a run has not succeeded although the counts show no bad instant.

@@ -161,6 +161,7 @@ fn a_pause_for_maintenance_delays_all_work_and_leaves_an_earlier_pause() {
     assert_eq!(paused.stdout, "pools/broken\npools/default\npools/erp\n");
     assert_eq!(words(&dev, "schedule trigger ops/work --wait --wait-timeout 1s").code, Some(8));
     assert!(!witness.exists());
+    assert!(dev.at_terminal("report", 100).contains("Paused pools: broken, default, erp"));
     assert!(paused.stderr.contains("`belfry pool resume --all --reason maintenance`"), "{}", paused.stderr);
     assert!(
         succeed(&dev, "pool pause later --reason disk").stderr.contains("no schedule uses the pool later")
@@ -192,6 +193,7 @@ fn a_day_is_run_again_by_the_clocks_of_its_schedule() {
     for refusal in ["\n", "again\nn\n"] {
         assert!(dev.typed("run repeat nightly@2026-03-02", 100, refusal).contains("error: "));
     }
+    assert!(!dev.typed("run repeat nightly@2026-03-02 --yes", 100, "\n").contains("Reason,"));
     dev.check_refused(2, "error: the following required arguments", &["run", "repeat", "nightly@2026-03-02"]);
     dev.typed("run repeat --wait -- nightly@2026-03-02", 100, "--the rates were wrong\ny\n");
     assert!(succeed(&dev, "audit").stdout.contains("--the rates were wrong"));
@@ -210,6 +212,7 @@ fn a_day_is_run_again_by_the_clocks_of_its_schedule() {
     succeed(&dev, "backfill create twice --from 2026-03-01 --to 2026-03-02 --reason past --wait");
     let several = words(&dev, "run repeat twice@2026-03-01 --reason again");
     assert!(several.code == Some(2) && several.stderr.contains("--reprocess"), "{}", several.stderr);
+    assert!(words(&dev, "run repeat default/twice --reason again").stderr.contains("Its newest is twice/20"));
     assert_eq!(words(&dev, "run repeat nightly@2026-02-01 --reason again").code, Some(3));
 }
 
@@ -230,6 +233,7 @@ fn a_job_goes_to_the_host_that_it_names() {
     let dev = Dev::start(folder.path());
     let created = succeed(&dev, "schedule create where --by-hand --executor-label host=web-3 --command true");
     assert!(created.stderr.contains("has the labels host=web-3"), "{}", created.stderr);
+    assert!(dev.at_terminal("schedule trigger where --dry-run", 200).contains("has the labels host=web-3"));
     let mut executor = Command::new(env!("CARGO_BIN_EXE_belfry"));
     let mut executor =
         executor.env_clear().args(["executor", "--name=web-3", "--endpoint", &dev.endpoint]).spawn().unwrap();

@@ -12,7 +12,9 @@ use crate::issuers::JwtError;
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum UnknownCaller {
     /// It came without TLS.
-    #[error("this cluster requires TLS and a token: `belfry login` for people, --token-file for executors")]
+    #[error(
+        "this cluster requires TLS and a token: `belfry login` for people, --token-file for executors, --key-file for the first account"
+    )]
     Plain,
     /// It shows no token.
     #[error("this call has no token: `belfry login` for people, --token-file for executors and programs")]

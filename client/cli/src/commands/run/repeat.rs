@@ -89,7 +89,10 @@ impl RepeatArgs {
         if matches!(again, Again::Run { unless_done: false, .. })
             && let Some(doubt) = doubt_about(&run)
         {
-            warning(&format!("the work of {} may be done twice: {doubt}", names::shown(&again.name())));
+            warning(&format!(
+                "the work of {} may be done twice. Its period: {doubt}",
+                names::shown(&again.name())
+            ));
         }
         common::tell_downstream(&run.downstream, &[]);
         Ok(run.into())

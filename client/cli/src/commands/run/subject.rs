@@ -51,15 +51,18 @@ pub(crate) async fn question(context: &Context, client: &Client, subject: &str) 
 /// The resource name of the one run that a person means.
 pub(super) async fn run_name(context: &Context, client: &Client, subject: &str) -> Result<String, Failure> {
     let as_run = context.run(subject);
-    // The id of a run has no `@`.
-    if as_run.is_ok() && !text::short_name(subject).contains('@') {
+    // NAMESPACE/NAME has the form of a run, too. The id of a run has no `@`.
+    if as_run.is_ok() && context.schedule(subject).is_err() && !text::short_name(subject).contains('@') {
         return as_run;
     }
     let Question { request, crowded_day } = question(context, client, subject).await?;
     let schedule = names::shown(&request.name);
     if request.at.is_empty() {
+        let newest = client.explain_run(request).await.ok().and_then(|answer| answer.run);
+        let newest =
+            newest.map(|run| format!(". Its newest is {}", names::shown(&run.name))).unwrap_or_default();
         return Err(Failure::usage(format!(
-            "say which run of {schedule}, as in {schedule}@yesterday or {schedule}@09:00"
+            "say which run of {schedule}, as in {schedule}@yesterday or {schedule}@09:00{newest}"
         )));
     }
     let again = |range: [i64; 2]| {

@@ -94,7 +94,7 @@ pub(crate) async fn create(context: &Context, args: &CreateArgs) -> Result<(), F
 }
 
 /// Warns if no executor has the labels of a schedule. A slip there would show only at the next run.
-async fn warn_of_unmet_labels(client: &Client, schedule: &pb::Schedule) {
+pub(super) async fn warn_of_unmet_labels(client: &Client, schedule: &pb::Schedule) {
     if schedule.executor_labels.is_empty() {
         return;
     }
