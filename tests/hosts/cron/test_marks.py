@@ -100,10 +100,12 @@ def test_lines_that_come_back_or_change(company: Company) -> None:
 
     def starts_again() -> None:
         timer.tell([TAKE])
+        before = next_instant(timer.job.period)
+        timer.job.wait_for(before, by_belfry=True)
         timer.drop_in.unlink()
         host.run("systemctl daemon-reload && systemctl start timer.timer")
         time.sleep(1)
-        assert passes(timer.job)[1] == 1
+        assert (passes(timer.job)[1], timer.job.instants().count(before)) == (1, 1)
 
     def is_removed() -> None:
         removed.tell([TAKE])

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belfry_schedule::text::quoted;
 use nix::unistd::User;
 
-use super::live::{Shown, drop_in_of, systemctl, write_stamp};
+use super::live::{Shown, drop_in_of, systemctl, write_bridge, write_stamp};
 use super::service::words;
 
 pub(crate) fn is_timer(place: &str) -> bool {
@@ -28,10 +28,10 @@ pub(crate) fn objection(timer: &str, digest: &str) -> Option<(String, String)> {
     Some((format!("{timer} is {state}"), format!("belfry import systemd {}", quoted(timer))))
 }
 
-/// Tells systemd of a run. A persistent timer that loses its mark would otherwise make up for the instants that Belfry has had.
+/// Tells systemd of a run. A timer that loses its mark would otherwise make up for the instants that Belfry has had.
 pub(crate) fn note_run(timer: &str) {
-    // An executor that is not root cannot write it, and its runs must start all the same.
-    let _ = write_stamp(timer, crate::hand_over::now());
+    // An executor that is not root cannot write these, and its runs must start all the same.
+    let _ = write_stamp(timer, crate::hand_over::now()).and_then(|()| write_bridge(timer));
 }
 
 /// The variables that systemd gives the service of a timer. Those of its `Environment=` come on top.

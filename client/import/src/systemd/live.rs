@@ -48,7 +48,7 @@ pub fn sources(namespace: &str, args: &SystemdArgs) -> Result<Sources, ImportErr
         let mut timer =
             LiveTimer::read(given, &mut host).map_err(|why| ImportError::usage(format!("{given}: {why}")))?;
         if timer.is_stray {
-            stray_marks.push(timer.drop_in());
+            stray_marks.extend([timer.drop_in(), timer.bridge()].into_iter().filter(|file| file.exists()));
         }
         let units = if timer.absence.is_some() { Ok(Units::default()) } else { timer.units() };
         let units = units.map_err(ImportError::usage)?;
@@ -210,9 +210,8 @@ impl LiveTimer {
         Ok(units)
     }
 
-    /// The drop-in that keeps the timer persistent during a give-back.
     fn bridge(&self) -> PathBuf {
-        format!("/run/systemd/system/{}.d/belfry-stamp.conf", self.name).into()
+        bridge_of(&self.name)
     }
 
     /// Removes what a give-back leaves beside a timer that has started. A folder with other drop-ins stays.
@@ -320,11 +319,8 @@ impl Source for LiveTimer {
         // The timer is persistent until the reload, so it goes on after the time of its stamp. It ignores a stamp of the future.
         write_stamp(&self.name, until.min(now())).map_err(NotMoved::Untouched)?;
         // A reload by another program between the removal of the mark and the start must leave the timer persistent.
-        let (path, bridge) = (self.drop_in(), self.bridge());
-        let bridged = fs::create_dir_all(bridge.with_file_name(""))
-            .and_then(|()| fs::write(&bridge, "[Timer]\nPersistent=true\n"));
-        bridged
-            .map_err(|error| NotMoved::Untouched(format!("cannot write {}: {error}", bridge.display())))?;
+        write_bridge(&self.name).map_err(NotMoved::Untouched)?;
+        let path = self.drop_in();
         fs::remove_file(&path)
             .map_err(|error| NotMoved::Untouched(format!("cannot remove {}: {error}", path.display())))?;
         host::sync_folder_of(&path).map_err(NotMoved::Halfway)?;
@@ -356,6 +352,18 @@ pub(super) fn write_stamp(timer: &str, at: i64) -> Result<(), String> {
     let stamped = fs::create_dir_all(STAMPS).and_then(|()| File::create(&stamp));
     let stamped = stamped.and_then(|file| file.set_modified(time).and_then(|()| file.sync_all()));
     stamped.map_err(|error| format!("cannot write {}: {error}", stamp.display()))
+}
+
+/// The drop-in that keeps a timer persistent without its mark, so that it goes on from its stamp. A boot removes it.
+fn bridge_of(timer: &str) -> PathBuf {
+    format!("/run/systemd/system/{timer}.d/belfry-stamp.conf").into()
+}
+
+pub(super) fn write_bridge(timer: &str) -> Result<(), String> {
+    let bridge = bridge_of(timer);
+    let bridged = fs::create_dir_all(bridge.with_file_name(""))
+        .and_then(|()| fs::write(&bridge, "[Timer]\nPersistent=true\n"));
+    bridged.map_err(|error| format!("cannot write {}: {error}", bridge.display()))
 }
 
 /// The file of a mark.
