@@ -213,6 +213,7 @@ fn a_day_is_run_again_by_the_clocks_of_its_schedule() {
     let several = words(&dev, "run repeat twice@2026-03-01 --reason again");
     assert!(several.code == Some(2) && several.stderr.contains("--reprocess"), "{}", several.stderr);
     assert!(words(&dev, "run repeat default/twice --reason again").stderr.contains("Its newest is twice/20"));
+    assert!(words(&dev, "run repeat twice/2026 --reason again").stderr.contains("is not the id of a run"));
     assert_eq!(words(&dev, "run repeat nightly@2026-02-01 --reason again").code, Some(3));
 }
 

@@ -58,7 +58,12 @@ pub(super) async fn run_name(context: &Context, client: &Client, subject: &str) 
     let Question { request, crowded_day } = question(context, client, subject).await?;
     let schedule = names::shown(&request.name);
     if request.at.is_empty() {
-        let newest = client.explain_run(request).await.ok().and_then(|answer| answer.run);
+        let newest = match client.explain_run(request).await {
+            Ok(answer) => answer.run,
+            // It is no schedule, so the node says what is wrong with it as a run.
+            Err(_) if as_run.is_ok() => return as_run,
+            Err(_) => None,
+        };
         let newest =
             newest.map(|run| format!(". Its newest is {}", names::shown(&run.name))).unwrap_or_default();
         return Err(Failure::usage(format!(
