@@ -53,11 +53,14 @@ fn block(checkpoint: u64, number: u64) -> Bytes {
 
 fn commit(state: &SledCheckpoint, checkpoint: u64) -> io::Result<()> {
     let head = Bytes::from(checkpoint.to_string());
-    let mut blocks = (0..BLOCKS).map(|number| (BlockKey { kind: 1, number }, block(checkpoint, number)));
+    let blocks = (0..BLOCKS).map(|number| (BlockKey { kind: 1, number }, block(checkpoint, number)));
     if checkpoint.is_multiple_of(REPLACED_EVERY) {
         state.replace(head, &mut blocks.map(Ok))
     } else {
-        state.commit(head, blocks.by_ref().map(|(key, block)| (key, Some(block))).collect())
+        state.commit(
+            head,
+            Box::new(blocks.map(|(key, block)| Ok((key, Some(block)))).collect::<Vec<_>>().into_iter()),
+        )
     }
 }
 

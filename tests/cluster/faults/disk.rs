@@ -136,8 +136,8 @@ fn after_a_failed_write_a_start_reads_what_the_disk_has() {
         told.recv().unwrap()
     };
     let commit = |state: &SledCheckpoint, number: u64| {
-        let block = |block| (BlockKey { kind: 1, number: block }, Some(noise(number, 40 * 1024).into()));
-        state.commit(number.to_string().into(), (0..10).map(block).collect())
+        let block = |block| Ok((BlockKey { kind: 1, number: block }, Some(noise(number, 40 * 1024).into())));
+        state.commit(number.to_string().into(), Box::new((0..10u32).map(u64::from).map(block)))
     };
     let held = |log: &WalLog, state: &SledCheckpoint| {
         let blocks = state.blocks().unwrap().collect::<Result<Vec<_>, _>>().unwrap();

@@ -25,6 +25,7 @@ use tokio::sync::watch;
 use super::convert;
 use super::loading::read_state;
 use super::snapshot::{self, SnapshotFile};
+use super::spool::{Spool, Spooled};
 use super::state_machine::{Cut, Replicated, Shared};
 use super::types::{LogId, StoredMembership};
 use crate::codec;
@@ -187,21 +188,29 @@ impl Checkpoints {
                 if shared.read(|state| state.has(Feature::CheckpointSteps)) {
                     this.port.allow_steps();
                 }
-                this.commit(shared.cut(|records| written(&records))?, &mut digests)
+                let mut spool = Spool::new(&this.folder);
+                let cut = shared.cut(|records| written(&records, &mut spool))?;
+                this.commit(cut, spool, &mut digests)
             })
             .await
     }
 
-    fn commit(&self, cut: Cut<Option<Written>>, digests: &mut BlockDigests) -> io::Result<Head> {
-        let mut changed = Vec::with_capacity(cut.blocks.len());
-        for (id, written) in cut.blocks {
-            let key = key_of(id);
-            digests.set(key, written.as_ref().map(|written| written.digest));
-            changed.push((key, written.map(|written| written.value)));
+    fn commit(
+        &self,
+        cut: Cut<Option<Written>>,
+        spool: Spool,
+        digests: &mut BlockDigests,
+    ) -> io::Result<Head> {
+        for (id, written) in &cut.blocks {
+            digests.set(key_of(*id), written.as_ref().map(|written| written.digest));
         }
+        // The spool goes with its last block, so that the store has its room on the disk.
+        let changed = cut.blocks.into_iter().map(move |(id, written)| {
+            Ok((key_of(id), written.map(|written| spool.take(written.value)).transpose()?))
+        });
         let (applied, membership) = (cut.applied, cut.membership);
         let head = Head { applied, membership, digest: digests.total };
-        self.port.commit(head.encode(), changed).map_err(failed("write the checkpoint"))?;
+        self.port.commit(head.encode(), Box::new(changed)).map_err(failed("write the checkpoint"))?;
         self.head.send_replace(Some(head.clone()));
         Ok(head)
     }
@@ -289,13 +298,13 @@ impl Checkpoints {
 /// A block as it is stored.
 struct Written {
     digest: Digest,
-    value: Bytes,
+    value: Spooled,
 }
 
 /// Encodes the records of a block. Returns `None` if the block is gone.
-fn written(records: &[Record]) -> Option<Written> {
+fn written(records: &[Record], spool: &mut Spool) -> Option<Written> {
     let is_gone = records.is_empty();
-    (!is_gone).then(|| Written { digest: digest_of(records), value: pack(records) })
+    (!is_gone).then(|| Written { digest: digest_of(records), value: spool.put(pack(records)) })
 }
 
 /// Encodes the records of a block as they lie on disk and in snapshots.

@@ -50,6 +50,7 @@ mod saving;
 mod service;
 mod snapshot;
 mod split_brain;
+mod spool;
 mod state_machine;
 mod status;
 mod stragglers;

@@ -1,7 +1,7 @@
 //! Packs the rows of ended runs, so that they take little memory (`belfry_core::State::pack_ended`).
 //!
-//! - PACK-1 a round waits for the end of a storm, as a checkpoint does (WRITE-4). After each slice it rests
-//!   for many times as long as the slice took, so that a log entry waits for one slice at most.
+//! - PACK-1 a round waits some seconds for the end of a storm (WRITE-4). After each slice it rests for many times as long
+//!   as the slice took, so that a log entry waits for one slice at most.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,8 @@ const REST: Duration = Duration::from_millis(3);
 pub(super) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::time::sleep(PACK_EVERY).await;
-        calm(|| shared.applied_bytes(), STORM_LOOK).await;
+        // A timeout is a storm that goes on.
+        let _ = tokio::time::timeout(PACK_EVERY, calm(|| shared.applied_bytes(), STORM_LOOK)).await;
         // Limit the time: steady readers must not keep the node from packing.
         let until = Instant::now() + PACK_EVERY;
         while Instant::now() < until

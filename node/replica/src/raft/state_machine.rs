@@ -56,6 +56,8 @@ const CUT_SLICE_BLOCKS: usize = 32;
 /// round is made only if fewer than half of the copied blocks have changed again: in a storm that changes all
 /// of them, it would leave as many.
 const CUT_ROUNDS_MAX: usize = 5;
+/// Records of that rest which are converted after entries go on: 30 MB of copies. Entries wait for the conversion of any others.
+const CUT_COPIES_MAX: usize = if cfg!(test) { 1000 } else { 128 << 10 };
 
 /// The live state, shared by openraft's state machine, readers and the checkpointer.
 pub(super) struct Shared {
@@ -185,7 +187,7 @@ impl Shared {
     ///
     /// # Errors
     /// An entry was applied in part (MACHINE-2).
-    pub(super) fn cut<T>(&self, keep: impl Fn(Vec<Record>) -> T) -> io::Result<Cut<T>> {
+    pub(super) fn cut<T>(&self, mut keep: impl FnMut(Vec<Record>) -> T) -> io::Result<Cut<T>> {
         let (mut blocks, mut copied_before) = (BTreeMap::new(), usize::MAX);
         for _ in 0..CUT_ROUNDS_MAX {
             let count = self.read(State::dirty_count);
@@ -195,8 +197,15 @@ impl Shared {
             copied_before = count;
             self.copy_dirty(|id, records| _ = blocks.insert(id, keep(records)));
         }
-        let (pause, mut rest) = (Pause::begin(&self.is_paused), Vec::new());
-        self.copy_dirty(|id, records| rest.push((id, records)));
+        let (pause, mut rest, mut copies) = (Pause::begin(&self.is_paused), Vec::new(), 0);
+        self.copy_dirty(|id, records| {
+            copies += records.len();
+            if copies <= CUT_COPIES_MAX {
+                rest.push((id, records));
+            } else {
+                blocks.insert(id, keep(records));
+            }
+        });
         let (applied, membership) = {
             let Ok(mut replicated) = self.replicated.write() else {
                 return Err(io::Error::other("a log entry was applied in part: nothing is stored of that"));
@@ -667,6 +676,25 @@ pub(super) mod tests {
             })
         });
         assert!(was_read);
+    }
+
+    #[test]
+    fn the_rest_of_a_cut_holds_few_copies_and_is_whole() {
+        let shared = Shared::new(Replicated::default(), usize::MAX);
+        (1..=SCHEDULES).for_each(|number| apply(&shared, number, &create(&name(number))));
+        let (storm, mut in_pause) = (std::sync::Once::new(), 0);
+        let change_all = || {
+            (SCHEDULES..2 * SCHEDULES).for_each(|index| apply(&shared, index + 1, &pause_or_resume(index)))
+        };
+        let keep = |records: Vec<Record>| {
+            storm.call_once(change_all);
+            in_pause += if *shared.is_paused.borrow() { records.len() } else { 0 };
+            records
+        };
+        let blocks = shared.cut(keep).unwrap().blocks;
+        assert!(in_pause >= SCHEDULES as usize - CUT_COPIES_MAX, "{in_pause}");
+        let restored = State::restore(blocks.into_values().flatten()).unwrap();
+        assert_eq!(restored.digest(), shared.read(State::digest));
     }
 
     #[test]

@@ -8,6 +8,10 @@ use bytes::Bytes;
 
 use super::*;
 
+pub(crate) fn changes(blocks: Vec<(BlockKey, Option<Bytes>)>) -> Changed<'static> {
+    Box::new(blocks.into_iter().map(Ok))
+}
+
 pub(super) fn id(term: u64, index: u64) -> LogId {
     LogId { term, node: 1, index }
 }
@@ -374,10 +378,10 @@ fn a_commit_changes_adds_and_removes_blocks() {
             (key(1, 2), Some(block("b"))),
             (key(0, u64::MAX), Some(block("c"))),
         ];
-        place.store().commit(block("head 1"), first).unwrap();
+        place.store().commit(block("head 1"), changes(first)).unwrap();
         let second =
             vec![(key(1, 300), None), (key(1, 2), Some(block("b2"))), (key(255, 0), Some(block("")))];
-        place.store().commit(block("head 2"), second).unwrap();
+        place.store().commit(block("head 2"), changes(second)).unwrap();
         place.crash();
         let expected =
             vec![(key(0, u64::MAX), block("c")), (key(1, 2), block("b2")), (key(255, 0), block(""))];
@@ -389,7 +393,7 @@ fn a_commit_changes_adds_and_removes_blocks() {
 fn a_replacement_leaves_nothing_of_before() {
     on_each_checkpoint(|place| {
         for round in 0..3 {
-            place.store().commit(block("old"), vec![(key(1, round), Some(block("old")))]).unwrap();
+            place.store().commit(block("old"), changes(vec![(key(1, round), Some(block("old")))])).unwrap();
             let blocks = vec![(key(2, 10 + round), block("new")), (key(3, 7), block("newer"))];
             place.store().replace(block("new"), &mut blocks.clone().into_iter().map(Ok)).unwrap();
             assert_eq!(content(place.store()), (Some(block("new")), blocks.clone()));
@@ -402,14 +406,14 @@ fn a_replacement_leaves_nothing_of_before() {
 #[test]
 fn a_replacement_whose_source_breaks_changes_nothing() {
     on_each_checkpoint(|place| {
-        place.store().commit(block("old"), vec![(key(1, 1), Some(block("old")))]).unwrap();
+        place.store().commit(block("old"), changes(vec![(key(1, 1), Some(block("old")))])).unwrap();
         let before = content(place.store());
         let mut broken =
             vec![Ok((key(2, 2), block("new"))), Err(io::ErrorKind::UnexpectedEof.into())].into_iter();
         let error = place.store().replace(block("new"), &mut broken).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
         assert_eq!(content(place.store()), before);
-        place.store().commit(block("newer"), vec![]).unwrap();
+        place.store().commit(block("newer"), changes(vec![])).unwrap();
         place.crash();
         assert_eq!(content(place.store()), (Some(block("newer")), before.1));
     });

@@ -13,7 +13,7 @@ use bytes::Bytes;
 
 use super::view::{Change, LogView};
 use super::{
-    BlockKey, Blocks, CheckpointPort, Durable, LogEntry, LogId, LogPort, LogState, StoreError, Vote,
+    BlockKey, Blocks, Changed, CheckpointPort, Durable, LogEntry, LogId, LogPort, LogState, StoreError, Vote,
 };
 
 /// [`LogPort`] in memory.
@@ -223,7 +223,8 @@ impl CheckpointPort for MemoryCheckpoint {
         Ok(Box::new(blocks.into_iter().map(Ok)))
     }
 
-    fn commit(&self, head: Bytes, changed: Vec<(BlockKey, Option<Bytes>)>) -> io::Result<()> {
+    fn commit(&self, head: Bytes, changed: Changed<'_>) -> io::Result<()> {
+        let changed: Vec<_> = changed.collect::<io::Result<_>>()?;
         let mut inner = self.writable()?;
         inner.head = Some(head);
         for (key, block) in changed {

@@ -24,7 +24,7 @@
 
 mod checkpoint;
 #[cfg(test)]
-mod conformance;
+pub(crate) mod conformance;
 mod disk_space;
 mod error;
 mod files;
@@ -148,6 +148,9 @@ pub struct BlockKey {
 /// The blocks of a checkpoint, read one by one.
 pub type Blocks<'a> = Box<dyn Iterator<Item = io::Result<(BlockKey, Bytes)>> + Send + 'a>;
 
+/// The blocks that a commit changes, read one by one. Each key comes once, and `None` removes its block.
+pub type Changed<'a> = Box<dyn ExactSizeIterator<Item = io::Result<(BlockKey, Option<Bytes>)>> + 'a>;
+
 /// Port: checkpoints of the replicated state, as blocks of records written behind.
 ///
 /// All calls block on the disk: keep them off the async threads. One writer at a time.
@@ -159,9 +162,9 @@ pub trait CheckpointPort: Send + Sync + 'static {
     /// nothing while reading.
     fn blocks(&self) -> io::Result<Blocks<'_>>;
 
-    /// Sets the head and changes the named blocks; `None` removes one. Either all of it happens or nothing,
-    /// and it is durable on return (STORE-4).
-    fn commit(&self, head: Bytes, changed: Vec<(BlockKey, Option<Bytes>)>) -> io::Result<()>;
+    /// Sets the head and changes the named blocks. Either all of it happens or nothing, and it is durable on
+    /// return (STORE-4).
+    fn commit(&self, head: Bytes, changed: Changed<'_>) -> io::Result<()>;
 
     /// Allows later commits to be written in steps, which needs less memory. Releases below feature level 8 cannot
     /// open a store that was left between two steps.

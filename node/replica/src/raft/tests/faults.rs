@@ -15,6 +15,7 @@ use super::cluster::Cluster;
 use super::site::Disk;
 use super::{create, eventually, until};
 use crate::codec::{decode_block, encode_block};
+use crate::store::conformance::changes;
 use crate::store::{BlockKey, Blocks, CheckpointPort, LogEntry, LogId, LogPort, StoreError};
 
 #[belfry_limit::test(threads = 2)]
@@ -75,7 +76,7 @@ async fn a_checkpoint_with_a_missing_block_is_refused() {
     let checkpoint = cluster.site(1).disk.twin_mut().checkpoint.clone();
     let head = checkpoint.head().unwrap().unwrap();
     // Remove the block of answers. No other record refers to them, so only the digest can tell.
-    checkpoint.commit(head, vec![(BlockKey { kind: 5, number: 0 }, None)]).unwrap();
+    checkpoint.commit(head, changes(vec![(BlockKey { kind: 5, number: 0 }, None)])).unwrap();
     let error = refused(&mut cluster).await;
     assert!(matches!(error, StartError::Checkpoint(_)) && error.to_string().contains("digest"), "{error}");
 }
@@ -86,7 +87,7 @@ async fn a_checkpoint_with_a_garbled_block_is_refused() {
     let checkpoint = cluster.site(1).disk.twin_mut().checkpoint.clone();
     let head = checkpoint.head().unwrap().unwrap();
     let garbled = Bytes::from_static(b"\xff\xff\xff\xff");
-    checkpoint.commit(head, vec![(BlockKey { kind: 2, number: 0 }, Some(garbled))]).unwrap();
+    checkpoint.commit(head, changes(vec![(BlockKey { kind: 2, number: 0 }, Some(garbled))])).unwrap();
     assert!(matches!(refused(&mut cluster).await, StartError::Checkpoint(_)));
 }
 
@@ -101,7 +102,7 @@ async fn a_checkpoint_that_cannot_be_read_is_refused_in_the_words_of_the_store()
         fn blocks(&self) -> io::Result<Blocks<'_>> {
             Ok(Box::new(std::iter::once(Err(self.0().into()))))
         }
-        fn commit(&self, _: Bytes, _: Vec<(BlockKey, Option<Bytes>)>) -> io::Result<()> {
+        fn commit(&self, _: Bytes, _: crate::store::Changed<'_>) -> io::Result<()> {
             unreachable!("it does not get so far")
         }
         fn replace(
@@ -149,13 +150,13 @@ async fn a_checkpoint_of_a_newer_release_is_refused_as_newer() {
     let newer = Record::Totals(Box::new(newer));
     let digest = head.digest.minus(Record::Totals(totals).digest()).plus(newer.digest());
     let raised = Head { digest, ..head.clone() };
-    checkpoint.commit(raised.encode(), vec![(key, Some(encode_block(&[newer])))]).unwrap();
+    checkpoint.commit(raised.encode(), changes(vec![(key, Some(encode_block(&[newer])))])).unwrap();
     let error = refused(&mut cluster).await;
     assert!(matches!(error, StartError::TooOld { .. }), "{error}");
 
     let mut wire = pb::CheckpointHead::decode(head.encode()).unwrap();
     wire.format = 3;
-    checkpoint.commit(wire.encode_to_vec().into(), vec![]).unwrap();
+    checkpoint.commit(wire.encode_to_vec().into(), changes(vec![])).unwrap();
     let error = refused(&mut cluster).await;
     assert!(matches!(error, StartError::NewerCheckpoint(_)), "{error}");
     assert!(error.to_string().contains("has format 3") && !error.to_string().contains("damaged"), "{error}");

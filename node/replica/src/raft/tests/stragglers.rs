@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::cluster::Cluster;
 use super::site::Disk;
 use super::{create, create_with, until};
-use crate::store::{BlockKey, Blocks, CheckpointPort, MemoryCheckpoint};
+use crate::store::{BlockKey, Blocks, Changed, CheckpointPort, MemoryCheckpoint};
 
 const KEPT_BYTES: u64 = 64 << 10;
 
@@ -57,7 +57,7 @@ impl CheckpointPort for Gated {
         self.store.blocks()
     }
 
-    fn commit(&self, head: Bytes, changed: Vec<(BlockKey, Option<Bytes>)>) -> io::Result<()> {
+    fn commit(&self, head: Bytes, changed: Changed<'_>) -> io::Result<()> {
         self.store.commit(head, changed)
     }
 

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use bytes::{Buf as _, Bytes};
 
 use super::codec;
-use crate::store::{BlockKey, StoreError, files};
+use crate::store::{BlockKey, Changed, StoreError, files};
 
 pub(super) const NAME: &str = "journal";
 
@@ -37,7 +37,7 @@ impl Journal {
         folder: &Path,
         former: Option<&[u8]>,
         head: &[u8],
-        changed: Vec<Change>,
+        changed: Changed<'_>,
     ) -> Result<(), StoreError> {
         files::write_whole_by(&folder.join(NAME), |out| {
             let mut frame = |number: u64, start: &[u8], rest: &[u8]| {
@@ -47,7 +47,8 @@ impl Journal {
             };
             frame(0, &[former.is_some().into()], former.unwrap_or_default())?;
             frame(1, &(changed.len() as u64).to_le_bytes(), head)?;
-            for ((key, block), number) in changed.into_iter().zip(2..) {
+            for (change, number) in changed.zip(2..) {
+                let (key, block) = change?;
                 let start = [&[key.kind][..], &key.number.to_le_bytes(), &[block.is_some().into()]].concat();
                 frame(number, &start, &block.unwrap_or_default())?;
             }

@@ -47,9 +47,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-use super::{BlockKey, Blocks, CheckpointPort, StoreError};
+use super::{BlockKey, Blocks, Changed, CheckpointPort, StoreError};
 use engine::{CHUNK_BYTES, Engine, StoredBlocks, Writes, fenced, fenced_as};
-use journal::{Change, Journal};
+use journal::Journal;
 
 /// Bytes of blocks in one batch of `sled`, which holds several times as much in memory until the batch ends.
 const STEP_BYTES: usize = 4 << 20;
@@ -124,7 +124,7 @@ impl CheckpointPort for SledCheckpoint {
         Ok(Box::new(blocks.map(|block| Ok(block?))))
     }
 
-    fn commit(&self, head: Bytes, changed: Vec<(BlockKey, Option<Bytes>)>) -> io::Result<()> {
+    fn commit(&self, head: Bytes, changed: Changed<'_>) -> io::Result<()> {
         Ok(self.write(|opened| opened.commit(&head, changed))?)
     }
 
@@ -194,7 +194,7 @@ impl Opened {
         Ok(opened)
     }
 
-    fn commit(&self, head: &[u8], changed: Vec<Change>) -> Result<(), StoreError> {
+    fn commit(&self, head: &[u8], changed: Changed<'_>) -> Result<(), StoreError> {
         let former = self.engine.read_head(&self.blocks)?;
         Journal::write(&self.engine.folder, former.as_deref(), head, changed)?;
         self.finish(self.commit_step_bytes)

@@ -3,8 +3,9 @@
 use std::cell::Cell;
 use std::fs;
 
+use super::journal::Change;
 use super::*;
-use crate::store::conformance::{content, key};
+use crate::store::conformance::{changes, content, key};
 use crate::store::wal::tests::copy_of;
 
 thread_local! {
@@ -44,7 +45,7 @@ fn store() -> (tempfile::TempDir, SledCheckpoint) {
 fn commit(store: &SledCheckpoint, number: u64, block_bytes: usize) {
     let text = |what: &str| Bytes::from(format!("{what} {number} ").repeat(1 + block_bytes / 10));
     let blocks = (0..10).map(|block| (key(1, block), Some(text("block")))).collect();
-    store.commit(text("head"), blocks).unwrap();
+    store.commit(text("head"), changes(blocks)).unwrap();
 }
 
 fn with_opened<T>(store: &SledCheckpoint, look: impl FnOnce(&mut Opened) -> T) -> T {
@@ -102,7 +103,7 @@ fn check_7_a_start_that_was_cut_off_leaves_a_store_that_opens() {
 fn a_block_that_shrinks_leaves_no_chunks_behind() {
     let (_folder, store) = store();
     let put = |block: Option<Vec<u8>>| {
-        store.commit(Bytes::new(), vec![(key(1, 1), block.map(Bytes::from))]).unwrap()
+        store.commit(Bytes::new(), changes(vec![(key(1, 1), block.map(Bytes::from))])).unwrap()
     };
     let stored = || with_opened(&store, |opened| opened.blocks.len() - 1);
     for (bytes, values) in [(0, 1), (CHUNK_BYTES, 1), (CHUNK_BYTES + 1, 2), (5 * CHUNK_BYTES, 5), (1, 1)] {
@@ -222,9 +223,9 @@ fn the_first_failed_write_is_final() {
     commit(&store, 1, 100);
     // The file has lost its name, so the commit cannot prove that it is durable.
     fs::rename(folder.path().join("db"), folder.path().join("elsewhere")).unwrap();
-    let first = store.commit(Bytes::from_static(b"head"), vec![]).unwrap_err();
+    let first = store.commit(Bytes::from_static(b"head"), changes(vec![])).unwrap_err();
     fs::rename(folder.path().join("elsewhere"), folder.path().join("db")).unwrap();
-    let later = store.commit(Bytes::from_static(b"head"), vec![]).unwrap_err();
+    let later = store.commit(Bytes::from_static(b"head"), changes(vec![])).unwrap_err();
     assert_eq!(first.to_string(), later.to_string());
     assert!(store.head().is_err());
 }
@@ -246,9 +247,9 @@ fn check_1_a_commit_that_is_torn_at_any_write_is_finished_by_the_next_start() {
     for step_bytes in [usize::MAX, 2 * CHUNK_BYTES] {
         let is_torn = |after: &usize| {
             let (folder, store) = store();
-            store.commit("1".into(), former.clone()).unwrap();
+            store.commit("1".into(), changes(former.clone())).unwrap();
             with_opened(&store, |opened| opened.commit_step_bytes = step_bytes);
-            let Some(error) = torn(*after, || store.commit("2".into(), changed.clone())) else {
+            let Some(error) = torn(*after, || store.commit("2".into(), changes(changed.clone()))) else {
                 return false;
             };
             assert!(error.contains("keep the data folder"), "{error}");
@@ -284,7 +285,7 @@ fn check_8_an_unfinished_journal_and_that_of_an_older_checkpoint_are_dropped() {
     commit(&store, 3, 100);
     let expected = content(&store);
     store.close().unwrap();
-    Journal::write(folder.path(), Some(b"1"), b"2", blocks_of(2, &[1])).unwrap();
+    Journal::write(folder.path(), Some(b"1"), b"2", changes(blocks_of(2, &[1]))).unwrap();
     let unfinished = folder.path().join("journal.new");
     fs::write(&unfinished, "half").unwrap();
     assert_eq!(content(&SledCheckpoint::open(folder.path()).unwrap()), expected);
@@ -294,7 +295,7 @@ fn check_8_an_unfinished_journal_and_that_of_an_older_checkpoint_are_dropped() {
 #[test]
 fn a_journal_that_is_cut_or_has_a_flipped_bit_is_damage() {
     let folder = tempfile::tempdir().unwrap();
-    Journal::write(folder.path(), None, b"1", blocks_of(1, &[1, 0])).unwrap();
+    Journal::write(folder.path(), None, b"1", changes(blocks_of(1, &[1, 0]))).unwrap();
     let path = folder.path().join(journal::NAME);
     let whole = fs::read(&path).unwrap();
     let read = |bytes: &[u8]| {
