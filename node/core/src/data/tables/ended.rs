@@ -138,7 +138,8 @@ impl EndedPage {
     ) -> impl DoubleEndedIterator<Item = &'a Run> + use<'a> {
         let unpacked = self.unpacked.get_or_init(|| {
             first();
-            self.unpack(number)
+            // The last success of a quiet schedule may be all that is left of its page.
+            self.unpack(number).into_iter().filter(|run| self.contains(run.id)).collect()
         });
         unpacked.iter().filter(|run| self.contains(run.id))
     }

@@ -11,8 +11,8 @@ use super::table::Table;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Run, Series};
 
-/// Number of rows up to which a list keeps them. Moving so few is no slower than a step in a tree.
-const FEW: usize = 16;
+/// Number of rows up to which a list keeps them. Moving so few is no slower than a step in a tree, whose nodes are half empty.
+const FEW: usize = 64;
 
 /// The identity of a row within its schedule. Rows are sorted by it.
 pub(crate) type Identity = (UnixMillis, Series);
@@ -52,6 +52,9 @@ impl RowIndex {
         match rows {
             RowsByIdentity::Few(few) => {
                 let Err(place) = place_of(few, identity) else { return false };
+                if few.len() == few.capacity() {
+                    few.reserve_exact(1 + few.len() / 4);
+                }
                 few.insert(place, (identity, id));
                 if few.len() > FEW {
                     *rows = RowsByIdentity::Many(few.drain(..).collect());
@@ -63,21 +66,24 @@ impl RowIndex {
     }
 
     pub(crate) fn remove(&mut self, schedule: ScheduleId, identity: Identity) {
-        let is_empty = match self.0.get_mut(&schedule) {
-            None => return,
-            Some(RowsByIdentity::Few(rows)) => {
-                if let Ok(place) = place_of(rows, identity) {
-                    rows.remove(place);
+        let Some(rows) = self.0.get_mut(&schedule) else { return };
+        match rows {
+            RowsByIdentity::Few(few) => {
+                if let Ok(place) = place_of(few, identity) {
+                    few.remove(place);
                 }
-                rows.is_empty()
+                if few.is_empty() {
+                    self.0.remove(&schedule);
+                } else if few.capacity() > 2 + few.len() * 3 / 2 {
+                    few.shrink_to_fit();
+                }
             }
-            Some(RowsByIdentity::Many(rows)) => {
-                rows.remove(&identity);
-                rows.is_empty()
+            RowsByIdentity::Many(many) => {
+                many.remove(&identity);
+                if many.len() <= FEW / 2 {
+                    *rows = RowsByIdentity::Few(std::mem::take(many).into_iter().collect());
+                }
             }
-        };
-        if is_empty {
-            self.0.remove(&schedule);
         }
     }
 
@@ -146,7 +152,7 @@ mod tests {
             1 => Just(Series::Manual),
             1 => (0..2u64).prop_map(|id| Series::Backfill(BackfillId(id))),
         ];
-        ((0..12i64).prop_map(UnixMillis), series)
+        ((0..40i64).prop_map(UnixMillis), series)
     }
 
     proptest! {
@@ -154,11 +160,14 @@ mod tests {
         /// none.
         #[test]
         fn it_is_a_map(
-            steps in prop::collection::vec((prop::bool::weighted(0.7), 0..3u64, identity()), 0..150),
+            steps in prop::collection::vec((prop::bool::weighted(0.7), 0..3u64, identity()), 0..900),
+            emptied in 0..40i64,
             (schedule, from, to) in (0..3u64, identity(), identity()),
         ) {
             let (mut index, mut map) = (RowIndex::default(), BTreeMap::new());
-            for (number, (insert, schedule, identity)) in (1..).zip(steps) {
+            let oldest = steps.iter().filter(|(_, _, (at, _))| at.0 < emptied);
+            let removals: Vec<_> = oldest.map(|(_, schedule, identity)| (false, *schedule, *identity)).collect();
+            for (number, (insert, schedule, identity)) in (1..).zip(steps.into_iter().chain(removals)) {
                 let schedule = ScheduleId(schedule);
                 if insert {
                     let is_new = !map.contains_key(&(schedule, identity));
