@@ -13,12 +13,15 @@ use super::methods::{Kind, Method, Needs};
 use crate::config::Limits;
 use crate::errors::ApiError;
 use crate::shares::pace::{Purse, Purses};
-use crate::shares::{NoPlace, Party, Place, Places, Stock};
+use crate::shares::{NoPlace, Party, Place, Places, Stock, Turn, Turns};
 
 /// Lists that are streamed at once. Each can hold a page in memory for a client that stopped reading.
 const LISTS_MAX: usize = 512;
-/// Bytes in transit, unless four of the largest messages are more.
-const BYTES_MAX: usize = 512 << 20;
+/// Bytes in transit, and their greatest part of the memory, unless four of the largest messages are more.
+const BYTES_MAX: u64 = 512 << 20;
+const MEMORY_PART: u64 = 8;
+/// Bytes of copies up to which a call needs no turn.
+const FREE_COPIES_BYTES: usize = 64 << 10;
 /// Largest message of a standard protocol. Strangers may check the health of a node.
 const STANDARD_BYTES_MAX: usize = 4096;
 
@@ -33,13 +36,16 @@ pub(super) struct Stocks {
     bytes: Places,
     /// Executors have bytes of their own, so that no caller can keep them from reporting.
     bytes_of_executors: Places,
+    /// A turn for each byte of the copies of large requests.
+    copies: Turns,
     message_bytes_max: usize,
     purses: Purses,
 }
 
 impl Stocks {
-    pub(super) fn new(limits: &Limits) -> Self {
-        let bytes = || Places::new(Stock::Bytes, BYTES_MAX.max(limits.message_bytes_max.saturating_mul(4)));
+    pub(super) fn new(limits: &Limits, memory_bytes: u64) -> Self {
+        let bytes_max = BYTES_MAX.min(memory_bytes / MEMORY_PART) as usize;
+        let bytes = || Places::new(Stock::Bytes, bytes_max.max(limits.message_bytes_max.saturating_mul(4)));
         Self {
             calls: Places::new(Stock::Calls, limits.request_concurrency_max),
             watches: Places::new(Stock::Watches, limits.watchers_max),
@@ -52,10 +58,17 @@ impl Stocks {
             ),
             bytes: bytes(),
             bytes_of_executors: bytes(),
+            copies: Turns::new(bytes_max as u32 / 4, bytes_max as u32 / 2),
             message_bytes_max: limits.message_bytes_max,
             purses: Purses::default(),
         }
     }
+}
+
+/// The size of the message of a call, and its room until this is dropped.
+pub(super) struct Received {
+    pub(super) size: usize,
+    _held: (Place, Option<Turn>),
 }
 
 /// The share of one caller, for one call.
@@ -86,8 +99,8 @@ impl Allowance {
         places.take(&self.party, 1)
     }
 
-    /// Puts the checks of messages before the body of a request. Returns the place and the size of a single message.
-    pub(super) async fn receive(&self, body: Body) -> Result<(Body, Option<(Place, usize)>), Status> {
+    /// Puts the checks of messages before the body of a request. Returns what a single message holds.
+    pub(super) async fn receive(&self, body: Body) -> Result<(Body, Option<Received>), Status> {
         let (stocks, method) = (&self.stocks, self.method);
         let messages = |bytes_max, places| Messages::new(body, method, bytes_max, (places, &self.party));
         if method.kind == Kind::Executor {
@@ -96,12 +109,17 @@ impl Allowance {
         if !method.is_of_callers() {
             return Ok((messages(STANDARD_BYTES_MAX, &stocks.bytes).into_body(), None));
         }
-        let Some((message, place)) = messages(stocks.message_bytes_max, &stocks.bytes).next().await? else {
+        let Some((message, place, copies)) = messages(stocks.message_bytes_max, &stocks.bytes).next().await?
+        else {
             return Ok((Body::empty(), None));
         };
         let size = message.len();
         self.purse.charge_message(size);
-        Ok((Body::new(Full::new(message)), Some((place, size))))
+        let turn = match copies > FREE_COPIES_BYTES {
+            true => Some(stocks.copies.turns(self.party.clone(), copies).await),
+            false => None,
+        };
+        Ok((Body::new(Full::new(message)), Some(Received { size, _held: (place, turn) })))
     }
 
     /// Runs work on a request of this size at the caller's pace.
@@ -130,5 +148,37 @@ impl Allowance {
     /// Ties an answer of the web listener to its place.
     pub(crate) fn hold(&self, answer: Bytes) -> Result<Bytes, Status> {
         messages::held(answer, self.method.is_change, (&self.stocks.bytes, &self.party))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use belfry_proto::v1 as pb;
+    use futures_util::FutureExt as _;
+    use prost::Message as _;
+
+    use super::*;
+    use crate::api::methods;
+
+    /// Sends a creation with so many items. `None` while it waits.
+    fn send(stocks: &Arc<Stocks>, account: &str, items: usize) -> Option<Received> {
+        let items = (0..items).map(|item| format!("t{item}")).collect();
+        let each = Some(Box::new(pb::Each { items, ..Default::default() }));
+        let schedule = Some(pb::Schedule { each, ..Default::default() });
+        let request = pb::CreateScheduleRequest { schedule, ..Default::default() }.encode_to_vec();
+        let framed = Bytes::from([&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat());
+        let method = methods::find("/belfry.v1.ScheduleService/CreateSchedule");
+        let allowance = Allowance::new(stocks, method, Party::Named(account.into()));
+        allowance.receive(Body::new(Full::new(framed))).now_or_never()?.unwrap().1
+    }
+
+    #[test]
+    fn bytes_1_a_large_call_waits_for_the_room_of_its_copies_and_holds_up_no_other_caller() {
+        let stocks = Arc::new(Stocks::new(&Limits::default(), 1 << 30));
+        let held: Vec<_> = std::iter::from_fn(|| send(&stocks, "anna", 10_000)).collect();
+        assert!((16..64).contains(&held.len()), "{}", held.len());
+        assert!(send(&stocks, "anna", 10).is_some() && send(&stocks, "ben", 10_000).is_some());
+        drop(held);
+        assert!(send(&stocks, "anna", 10_000).is_some());
     }
 }

@@ -69,9 +69,10 @@ impl Edge {
         loads: Loads,
         metrics: Metrics,
         traces: Traces,
-        limits: &Limits,
+        (limits, memory_bytes): (&Limits, u64),
     ) -> Self {
-        let (stocks, timeout_max) = (Arc::new(Stocks::new(limits)), limits.request_timeout_max.0);
+        let (stocks, timeout_max) =
+            (Arc::new(Stocks::new(limits, memory_bytes)), limits.request_timeout_max.0);
         let failures = Failures::default();
         let clients = RecentClients::default();
         let leader = OnceLock::new();
@@ -383,7 +384,7 @@ impl Call {
             Err(refusal) => return Ok(refusal.into_http()),
         };
         let work = inner.call(Request::from_parts(parts, body));
-        let size = received.as_ref().map_or(0, |(_place, size)| *size);
+        let size = received.as_ref().map_or(0, |received| received.size);
         let response = match self.method.kind {
             Kind::Executor => work.await?,
             Kind::Call | Kind::Probe => self.allowance.pace(size, work).await?,

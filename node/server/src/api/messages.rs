@@ -1,6 +1,7 @@
 //! Takes in the messages of requests and hands out those of answers, each within its caller's share of bytes.
 //!
-//! - BYTES-1: a message has its place before it is read, and is weighed before it is decoded.
+//! - BYTES-1: a message has its place before it is read, and is weighed before it is decoded. A large call then waits
+//!   until the node has room for the copies that its handler makes.
 //! - BYTES-2: the request and the answer of a plain call are taken whole at once. A caller that waits for its turn, or
 //!   does not read, therefore does not block the connection that a follower shares between all callers.
 //! - BYTES-3: an answer keeps its place until the connection has sent it.
@@ -19,6 +20,8 @@ use crate::shares::{Party, Place, Places, pace};
 
 /// The flag for compression and the length, before each message of gRPC.
 const HEAD_BYTES: usize = 5;
+/// Copies of a request while it is handled, such as its definition and its command. Half of them are decoded.
+const COPIES: usize = 4;
 /// Size from which reading a message takes long. The batches of executors stay below it.
 pub(super) const LARGE_BYTES: usize = 2 << 20;
 
@@ -43,8 +46,9 @@ impl Messages {
         Self { body, rest: Bytes::new(), method, bytes_max, places: places.clone(), party: party.clone() }
     }
 
-    /// Reads the next message with its head (BYTES-1). `None` at the end of the body.
-    pub(super) async fn next(&mut self) -> Result<Option<(Bytes, Place)>, Status> {
+    /// Reads the next message with its head, and gives its place and the bytes of its copies (BYTES-1). `None` at the end
+    /// of the body.
+    pub(super) async fn next(&mut self) -> Result<Option<(Bytes, Place, usize)>, Status> {
         let mut message = BytesMut::with_capacity(HEAD_BYTES);
         self.fill(&mut message, HEAD_BYTES).await?;
         if message.is_empty() {
@@ -58,15 +62,15 @@ impl Messages {
         message.reserve(length);
         self.fill(&mut message, HEAD_BYTES + length).await?;
         let check = || weight::check(self.method.path, &message[HEAD_BYTES..]).map_err(ApiError::from);
-        if length >= LARGE_BYTES { pace::aside(check) } else { check() }?;
-        Ok(Some((message.freeze(), place)))
+        let weight = if length >= LARGE_BYTES { pace::aside(check) } else { check() }?;
+        Ok(Some((message.freeze(), place, COPIES * (length + weight / 2))))
     }
 
     /// Returns a body with all messages. Each is checked when it comes.
     pub(super) fn into_body(self) -> Body {
         Body::new(StreamBody::new(stream::try_unfold(self, async |mut messages| {
             let next = messages.next().await?;
-            Ok::<_, Status>(next.map(|(message, _place)| (Frame::data(message), messages)))
+            Ok::<_, Status>(next.map(|(message, _place, _copies)| (Frame::data(message), messages)))
         })))
     }
 

@@ -110,7 +110,7 @@ use crate::leader::{ExecutorSessions, Leader};
 use crate::metrics::Metrics;
 use crate::notify::Notifier;
 use crate::raft::Replica;
-use crate::shares::LongReads;
+use crate::shares::Turns;
 use crate::timings::Timings;
 use crate::traces::Traces;
 use crate::transport::Dialer;
@@ -178,7 +178,8 @@ pub(crate) fn server<E: ExecutorService>(
     let forward = Forward::new(parts.replica.node_id(), leadership, parts.stop.clone(), parts.dialer.clone())
         .unless(parts.replica.standing_down());
     let (guard, loads) = (parts.guard.clone(), parts.replica.loads().clone());
-    let edge = Edge::new(forward, guard, loads, parts.metrics.clone(), parts.traces.clone(), &parts.limits);
+    let limits = (&parts.limits, parts.quota.memory_bytes);
+    let edge = Edge::new(forward, guard, loads, parts.metrics.clone(), parts.traces.clone(), limits);
     edge.tell(parts.leader.clone());
     // A forwarding node can send all executor streams and all calls through one connection. Beyond the
     // default of 200 streams, calls would wait without an error.
@@ -227,7 +228,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> (Ro
         proposals,
         reach: Arc::new(Semaphore::new(admission::REACH_MAX)),
         room,
-        long_reads: LongReads::default(),
+        long_reads: Turns::of_long_reads(),
         drafts: repair::Drafts::default(),
         catch_up_starts_per_second: parts.catch_up_starts_per_second,
         clients,
@@ -304,7 +305,7 @@ struct Shared {
     /// Permits for the schedules that those commands visit (ADMIT-1).
     reach: Arc<Semaphore>,
     room: room::Room,
-    long_reads: LongReads,
+    long_reads: Turns,
     drafts: repair::Drafts,
     /// The cluster's rate of catch-up, for plans.
     catch_up_starts_per_second: u32,

@@ -65,10 +65,11 @@ static SHAPES: LazyLock<Shapes> = LazyLock::new(|| {
     shapes
 });
 
-/// Checks a request of a method. The requests of standard protocols have no lists, and pass.
-pub(super) fn check(path: &str, message: &[u8]) -> Result<(), Violations> {
-    let Some(shape) = SHAPES.by_method.get(path) else { return Ok(()) };
-    let mut bytes_left = FREE_BYTES + TIMES * message.len();
+/// Checks a request of a method, and gives its weight. The requests of standard protocols have no lists, and pass.
+pub(super) fn check(path: &str, message: &[u8]) -> Result<usize, Violations> {
+    let Some(shape) = SHAPES.by_method.get(path) else { return Ok(0) };
+    let bytes_max = FREE_BYTES + TIMES * message.len();
+    let mut bytes_left = bytes_max;
     SHAPES.weigh(*shape, message, 0, &mut bytes_left).map_err(|Refusal { mut within, why }| {
         within.reverse();
         let field = if within.is_empty() { "request".to_owned() } else { within.join(".") };
@@ -80,7 +81,8 @@ pub(super) fn check(path: &str, message: &[u8]) -> Result<(), Violations> {
             RefusalReason::Malformed => "is not valid protobuf".to_owned(),
         };
         Violations::one(field, why, INVALID_FIELD)
-    })
+    })?;
+    Ok(bytes_max - bytes_left)
 }
 
 struct Refusal {

@@ -181,7 +181,7 @@ impl Site {
                 Loads::default(),
                 metrics.clone(),
                 Traces::default(),
-                &limits,
+                (&limits, u64::MAX),
             ))
             .add_service(RunServiceServer::new(stand_in.clone()))
             .add_service(ExecutorServiceServer::new(stand_in.clone()))
@@ -255,8 +255,14 @@ async fn ckpt_5_no_read_is_answered_that_a_load_may_have_disturbed() {
     let (_leadership, watched) = watch::channel(Leadership::Leader { term: 1 });
     let forward = Forward::new(NodeId(1), watched, CancellationToken::new(), Dialer::default());
     let (loads, limits) = (Loads::default(), crate::config::Limits::default());
-    let edge =
-        Edge::new(forward, Guard::default(), loads.clone(), Metrics::new(), Traces::default(), &limits);
+    let edge = Edge::new(
+        forward,
+        Guard::default(),
+        loads.clone(),
+        Metrics::new(),
+        Traces::default(),
+        (&limits, u64::MAX),
+    );
     let code = async |method: &str, meanwhile: Option<Result<(), ()>>| {
         let loads = loads.clone();
         let service = tower::service_fn(move |_request| {
@@ -285,10 +291,16 @@ async fn a_call_waits_for_a_leader_to_come() {
     let here =
         tower::service_fn(|_request| async { Ok::<_, Infallible>(Status::ok("here").into_http::<Body>()) });
     let request = http::Request::post("/belfry.v1.RunService/GetRun").body(Body::empty()).unwrap();
-    let answer =
-        Edge::new(forward, Guard::default(), Loads::default(), Metrics::new(), Traces::default(), &limits)
-            .layer(here)
-            .oneshot(request);
+    let answer = Edge::new(
+        forward,
+        Guard::default(),
+        Loads::default(),
+        Metrics::new(),
+        Traces::default(),
+        (&limits, u64::MAX),
+    )
+    .layer(here)
+    .oneshot(request);
     let elected = async {
         // The node is elected but not ready: it is no leader yet, and no other node is.
         leadership.send_replace(leader_at(1, "nowhere:1"));
@@ -449,9 +461,15 @@ async fn answer_within(leadership: Leadership) -> (Status, Metrics) {
     let silent =
         tower::service_fn(|_request| std::future::pending::<Result<http::Response<Body>, Infallible>>());
     let request = http::Request::post("/belfry.v1.RunService/GetRun").header("grpc-timeout", "50m");
-    let edge =
-        Edge::new(forward, Guard::default(), Loads::default(), metrics.clone(), Traces::default(), &limits)
-            .layer(silent);
+    let edge = Edge::new(
+        forward,
+        Guard::default(),
+        Loads::default(),
+        metrics.clone(),
+        Traces::default(),
+        (&limits, u64::MAX),
+    )
+    .layer(silent);
     let answer = edge.oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
     (Status::from_header_map(answer.headers()).unwrap(), metrics)
 }
@@ -498,9 +516,15 @@ async fn serve_1_executors_are_heard_while_the_threads_of_callers_are_busy() {
     let stand_in = StandIn { name: "one", ..StandIn::default() };
     let routes = tonic::service::Routes::new(RunServiceServer::new(stand_in.clone()));
     let routes = routes.add_service(ExecutorServiceServer::new(stand_in));
-    let service =
-        Edge::new(forward, Guard::default(), Loads::default(), Metrics::new(), Traces::default(), &limits)
-            .layer(routes.prepare());
+    let service = Edge::new(
+        forward,
+        Guard::default(),
+        Loads::default(),
+        Metrics::new(),
+        Traces::default(),
+        (&limits, u64::MAX),
+    )
+    .layer(routes.prepare());
     let callers = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let runtimes =
         Runtimes { callers: callers.handle().clone(), executors: tokio::runtime::Handle::current() };
