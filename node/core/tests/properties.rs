@@ -54,6 +54,7 @@ fn definition() -> impl Strategy<Value = Arc<Definition>> {
             vec![]
         };
         let mut timing = Timing::of("every second");
+        timing.is_one_off = delete && calendars.is_empty();
         timing.calendars = calendars;
         let target = Target { handler: "h".into(), payload: vec![payload].into() };
         let settings = Settings {

@@ -418,7 +418,8 @@ fn a_store_with_answers_about_what_is_lost_or_with_two_of_one_place_is_refused()
             Record::Schedule(schedule) => {
                 let mut again = schedule.clone();
                 (again.id, again.key) = (ScheduleId(id), ScheduleKey::new("default", name));
-                again.change_rare(|rare| rare.deleted_at = deleted_at);
+                again.deletion =
+                    deleted_at.map(|at| Box::new(belfry_core::schedule::Deletion { at, target: None }));
                 Some(Record::Schedule(again))
             }
             _ => None,

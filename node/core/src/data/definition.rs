@@ -7,11 +7,13 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};
+use std::num::NonZeroU64;
 use std::ops::{Deref, DerefMut};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::data::chain::{Chain, Link};
 use crate::data::digest::Canonical;
@@ -100,6 +102,17 @@ impl Definition {
     /// A definition with the default of every rule that has one.
     pub fn new(declaration: Declaration, timing: Timing, target: Target) -> Self {
         Self { declaration, timing, target, settings: Arc::default() }
+    }
+
+    /// The definition that all reminders share once they have let go of their own (REMIND-2). It declares nothing.
+    pub fn none() -> Arc<Self> {
+        static NONE: LazyLock<Arc<Definition>> = LazyLock::new(|| {
+            let target = Target { handler: String::new(), payload: Bytes::new() };
+            let mut none = Definition::new(Declaration::default(), Timing::of(Bytes::new()), target);
+            (none.timing.is_one_off, none.completion) = (true, CompletionAction::Delete);
+            Arc::new(none)
+        });
+        NONE.clone()
     }
 
     /// The schedules that its runs wait for.
@@ -261,6 +274,14 @@ pub struct Target {
     pub handler: String,
     /// Payload for the handler: the part of the declaration that it reads.
     pub payload: Bytes,
+}
+
+impl Target {
+    /// A hash of the handler and the payload. It is stored, so it must never change.
+    pub fn digest(&self) -> NonZeroU64 {
+        let hash = xxh3_64_with_seed(&self.payload, xxh3_64(self.handler.as_bytes()));
+        NonZeroU64::new(hash).unwrap_or(NonZeroU64::MIN)
+    }
 }
 
 /// Rank of a run among waiting runs: 1 to 9, the greatest first.
@@ -493,7 +514,7 @@ impl Retry {
         let millis = u64::try_from(base.as_millis()).unwrap_or(u64::MAX);
         let mut bytes = seed.to_le_bytes().to_vec();
         bytes.extend(attempt.to_le_bytes());
-        let jitter = xxhash_rust::xxh3::xxh3_64(&bytes) % (millis / 4 + 1);
+        let jitter = xxh3_64(&bytes) % (millis / 4 + 1);
         Duration::from_millis(millis.saturating_add(jitter))
     }
 }

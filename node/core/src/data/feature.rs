@@ -200,4 +200,8 @@ features! {
     Standstills = 10,
     /// An owner knows all sets that its processes declare, the handlers that they offer, and the digests of its dropped sets.
     Roles = 10,
+    /// A reminder lets go of its definition with its last row.
+    SmallReminders = 10,
+    /// The rows that wait, and those that are UNKNOWN, have a limit in the whole cluster. History gives way to schedules.
+    LimitsInAll = 10,
 }

@@ -1,6 +1,7 @@
 //! A schedule as the state machine keeps it.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use arcstr::ArcStr;
 use crate::data::chain::Judgement;
 use crate::data::coverage::{Coverage, Stretch, Window};
 use crate::data::deadline::LateEnds;
-use crate::data::definition::Definition;
+use crate::data::definition::{Definition, Target};
 use crate::data::ids::{DrawnId, Generation, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::owner::Ownership;
 
@@ -50,8 +51,19 @@ pub struct Schedule {
     pub timed_with: Revision,
     /// Counts of the endings of its runs.
     pub counters: CountersBox,
+    /// Its deletion. It stays for the rows and answers that name it.
+    pub deletion: Option<Box<Deletion>>,
     /// Rare data, without memory for schedules that have none (see [`Schedule::rare`]).
     rare: Option<Box<Rare>>,
+}
+
+/// The deletion of a schedule. It is no [rare data](Rare), because every reminder ends so.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Deletion {
+    /// Its instant.
+    pub at: UnixMillis,
+    /// The [digest](Target::digest) of its target, if it has let go of its definition (REMIND-2). Feature level 10.
+    pub target: Option<NonZeroU64>,
 }
 
 /// Data that few schedules have. It does not lie in the schedule, so that those that sleep are small.
@@ -90,8 +102,6 @@ pub struct Rare {
     pub left_out_until: Option<UnixMillis>,
     /// An edit has moved the next instant into a period that has had its run (SLIP-2).
     pub doubles_next: bool,
-    /// Instant of its deletion. It stays for the rows and answers that name it.
-    pub deleted_at: Option<UnixMillis>,
     /// Below feature level 7: the end of the time that successful runs stand for, under
     /// [`WindowPolicy::SinceSuccess`](crate::definition::WindowPolicy).
     pub covered_until: Option<UnixMillis>,
@@ -117,7 +127,6 @@ impl Rare {
             redefined_at: None,
             left_out_until: None,
             doubles_next: false,
-            deleted_at: None,
             covered_until: None,
         } if retired.is_empty()
             && occurrences.is_empty()
@@ -156,6 +165,7 @@ impl Schedule {
             updated_at: now,
             timed_with: Revision::default(),
             counters: CountersBox::default(),
+            deletion: None,
             rare: None,
         }
     }
@@ -179,7 +189,6 @@ impl Schedule {
             redefined_at: None,
             left_out_until: None,
             doubles_next: false,
-            deleted_at: None,
             covered_until: None,
         };
         self.rare.as_deref().unwrap_or(NOTHING)
@@ -273,7 +282,31 @@ impl Schedule {
 
     /// Reports whether it is deleted, and kept only for the rows and answers that name it.
     pub fn is_deleted(&self) -> bool {
-        self.rare().deleted_at.is_some()
+        self.deletion.is_some()
+    }
+
+    /// The instant of its deletion.
+    pub fn deleted_at(&self) -> Option<UnixMillis> {
+        Some(self.deletion.as_ref()?.at)
+    }
+
+    /// The digest of its target, if that is all that it keeps of its definition (REMIND-2).
+    pub fn former_target(&self) -> Option<NonZeroU64> {
+        self.deletion.as_ref()?.target
+    }
+
+    /// Reports whether it has this target, or had it until it let go of its definition.
+    pub fn has_target(&self, target: &Target) -> bool {
+        self.former_target()
+            .map_or_else(|| self.definition.target == *target, |digest| digest == target.digest())
+    }
+
+    /// Gives an answer the definition of its request, if the schedule has let go of its own.
+    pub fn or_defined_as(mut self, definition: &Arc<Definition>) -> Self {
+        if self.former_target().is_some() {
+            self.definition = definition.clone();
+        }
+        self
     }
 
     /// The definition that runs of `generation` were made from. A row that is over may have outlived its

@@ -172,6 +172,9 @@ fn render_schedule(schedule: &Schedule) -> String {
             write!(out, " skipped={}", pause.skipped).unwrap();
         }
     }
+    if *schedule.definition == *belfry_core::Definition::none() {
+        out.push_str(" without its definition");
+    }
     if schedule.catching_up {
         out.push_str(" catching up");
     }

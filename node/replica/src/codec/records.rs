@@ -1,6 +1,7 @@
 //! Records of checkpoints and snapshots.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use arcstr::ArcStr;
@@ -12,12 +13,12 @@ use belfry_core::run::{
     Blocked, Cancellation, Ending, Keys, Lease, OutputFile, Reason, Repeated, Report, Retrying, Run,
     RunState, Series, Trigger, Verdict,
 };
-use belfry_core::schedule::{Counters, Hold, HoldKind, LastRun, Pause, Rare, Schedule};
+use belfry_core::schedule::{Counters, Deletion, Hold, HoldKind, LastRun, Pause, Rare, Schedule};
 use belfry_core::state::{BlockKind, Record, Restore, Totals};
 use belfry_core::zones::{ZoneChange, ZoneData, ZoneMove};
 use belfry_core::{
-    AttemptNo, BackfillId, FencingToken, Generation, ObjectId, Revision, RunId, ScheduleId, ScheduleKey,
-    UnixMillis,
+    AttemptNo, BackfillId, Definition, FencingToken, Generation, ObjectId, Revision, RunId, ScheduleId,
+    ScheduleKey, UnixMillis,
 };
 use belfry_internal as pb;
 use bytes::Bytes;
@@ -190,7 +191,12 @@ impl BlockDecoder {
             self.namespace = schedule.namespace.into();
         }
         let (id, key) = (ScheduleId(schedule.id), ScheduleKey::new(self.namespace.clone(), schedule.name));
-        let definition = self.definitions.decode(&Stored::of(schedule.definition, schedule.declared))?;
+        let target = NonZeroU64::new(schedule.former_target);
+        let deletion = schedule.deleted_unix_ms.map(|at| Box::new(Deletion { at: UnixMillis(at), target }));
+        let definition = match deletion.is_some() && target.is_some() {
+            true => Definition::none(),
+            false => self.definitions.decode(&Stored::of(schedule.definition, schedule.declared))?,
+        };
         let mut retired = BTreeMap::new();
         for (generation, stored) in schedule.retired {
             retired.insert(generation, self.definitions.decode(&stored)?);
@@ -217,7 +223,6 @@ impl BlockDecoder {
             left_out_until: schedule.left_out_until_unix_ms.map(UnixMillis),
             doubles_next: schedule.doubles_next,
             absences: coverage::decode_stretches(&schedule.absences)?,
-            deleted_at: schedule.deleted_unix_ms.map(UnixMillis),
             covered_until: schedule.covered_until_unix_ms.map(UnixMillis),
         };
         let mut decoded = Schedule::new(id, schedule.uid.into(), key, definition, created_at);
@@ -229,6 +234,7 @@ impl BlockDecoder {
         decoded.catching_up = schedule.catching_up;
         decoded.pause = schedule.pause.map(decode_pause).map(Box::new);
         decoded.updated_at = UnixMillis(schedule.updated_unix_ms);
+        decoded.deletion = deletion;
         decoded.timed_with = Revision(schedule.timed_with_revision);
         let counters = schedule.counters;
         decoded.counters = Counters {
@@ -369,7 +375,8 @@ fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> 
         left_out_until_unix_ms: rare.left_out_until.map(|at| at.0),
         doubles_next: rare.doubles_next,
         absences: coverage::encode_stretches(&rare.absences),
-        deleted_unix_ms: rare.deleted_at.map(|at| at.0),
+        deleted_unix_ms: schedule.deleted_at().map(|at| at.0),
+        former_target: schedule.former_target().map_or(0, u64::from),
         timed_with_revision: schedule.timed_with.0,
         pruned_until_unix_ms: rare.pruned_until.map(|at| at.0),
         covered_until_unix_ms: rare.covered_until.map(|at| at.0),
@@ -432,6 +439,7 @@ struct StoredSchedule<'a> {
     updated_unix_ms: i64,
     counters: pb::Counters,
     deleted_unix_ms: Option<i64>,
+    former_target: u64,
     timed_with_revision: u64,
     pruned_until_unix_ms: Option<i64>,
     covered_until_unix_ms: Option<i64>,
@@ -494,6 +502,7 @@ impl<'a> StoredSchedule<'a> {
                 201 => read.left_out_until_unix_ms = Some(field.signed()?),
                 202 => read.doubles_next = field.flag()?,
                 203 => read.absences.push(field.message()?),
+                204 => read.former_target = field.unsigned()?,
                 22 => read.handed_after_ms = field.signed()?,
                 23 => read.coverage = Some(field.message()?),
                 80 => read.judgements.push(chains::decode_judgement(field.message()?)?),

@@ -437,7 +437,7 @@ fn read(
         timing: encode::Uncompiled::of(state, timings, schedule),
         time,
         created_at: schedule.created_at,
-        deleted_at: schedule.rare().deleted_at,
+        deleted_at: schedule.deleted_at(),
         retired_at: state.ownership(schedule).and_then(|ownership| ownership.retired_at),
         watermark: schedule.watermark,
         next_fire_at: state.next_instant(schedule),

@@ -368,15 +368,15 @@ impl Api {
     fn had_it(
         &self,
         update: &Update,
-        definition: &Definition,
+        definition: &Arc<Definition>,
         at: UnixMillis,
     ) -> Result<pb::Schedule, ApiError> {
         let key = &update.key;
         let fired = || Rejection::AlreadyFired { key: key.clone(), at };
         let found = self.0.replica.read(|state| {
-            let last = state.deleted_named(key).next()?.clone();
+            let last = state.deleted_named(key).next()?.clone().or_defined_as(definition);
             let had = state.namesake_that_had(key, at)?;
-            Some((last, ReminderState::of(state, had, at), had.definition.target != definition.target))
+            Some((last, ReminderState::of(state, had, at), !had.has_target(&definition.target)))
         });
         let (last, work, has_new_target) = found.ok_or_else(fired)?;
         if update.again && work == ReminderState::Deleted {

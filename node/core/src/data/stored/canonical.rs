@@ -178,6 +178,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             .unless_default(203, schedule.rare().absences.as_slice(), |out, all| {
                 out.each(all.iter(), write_stretch)
             })
+            .unless_default(204, schedule.former_target().map_or(0, u64::from), Canonical::number)
             .unless_default(130, schedule.rare().ownership.as_deref(), |out, it| {
                 out.option(it, write_ownership)
             })
@@ -478,7 +479,7 @@ fn write_schedule(out: Canonical, schedule: &Schedule, definitions: &mut Written
     .number(counters.not_started.into())
     .option(counters.last_success.get(), last)
     .option(counters.last_failure.get(), last)
-    .option(rare.deleted_at, |out, at| out.signed(at.0))
+    .option(schedule.deleted_at(), |out, at| out.signed(at.0))
     // Feature level 2: each field has a tag, and is written only where it differs from its default.
     .unless_default(1, schedule.pause.as_ref().and_then(|pause| pause.until), |out, until| {
         out.option(until, |out, until| out.signed(until.0))

@@ -163,8 +163,7 @@ impl Step<'_> {
         if first && series == Series::Timing {
             self.uncount_begun(schedule);
         }
-        let rare = self.state.slots[&schedule].schedule.rare();
-        let deleted = rare.deleted_at.map(|_| Reason::ScheduleDeleted);
+        let deleted = self.state.slots[&schedule].schedule.is_deleted().then_some(Reason::ScheduleDeleted);
         // The next backfill may have taken its place already.
         let is_abandoned =
             (first && self.state.is_abandoned(id)) || self.state.is_stopped(&self.state.runs[&id]);

@@ -75,6 +75,16 @@ impl State {
         if self.overlooks_signs() { 1 } else { NEAR_MAX }
     }
 
+    /// Reports whether only each namespace limits its waiting rows, only each schedule its UNKNOWN ones, and only settings the history.
+    pub(crate) fn has_no_limits_in_all(&self) -> bool {
+        !self.has(Feature::LimitsInAll)
+    }
+
+    /// Reports whether a deleted reminder keeps its definition for as long as its answers.
+    pub(crate) fn reminders_keep_definitions(&self) -> bool {
+        !self.has(Feature::SmallReminders)
+    }
+
     /// Reports whether punctual rows go before missed ones, whatever their schedule owes.
     pub(crate) fn passes_every_backlog(&self) -> bool {
         !self.has(Feature::OldestFirst)

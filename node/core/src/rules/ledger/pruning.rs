@@ -78,6 +78,7 @@ impl State {
             self.book_dropped_unknown(&run);
         }
         self.forget_deleted(run.schedule);
+        self.forget_definition(run.schedule);
         true
     }
 

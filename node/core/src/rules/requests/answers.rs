@@ -80,9 +80,12 @@ impl State {
     /// The answer to a repetition of the request that was answered with this record.
     fn repeat(&self, subject: Subject, action: &Action, id: &DrawnId) -> Result<Outcome, Rejection> {
         let outcome = match subject {
-            Subject::Schedule(id) => {
-                self.schedule(id).map(|found| Outcome::Schedule(Box::new(found.clone())))
-            }
+            Subject::Schedule(id) => self.schedule(id).cloned().map(|found| match action {
+                Action::CreateSchedule { definition, .. } | Action::UpdateSchedule { definition, .. } => {
+                    Outcome::Schedule(Box::new(found.or_defined_as(definition)))
+                }
+                _has_no_definition => Outcome::Schedule(Box::new(found)),
+            }),
             Subject::Run(id) => self.runs.get(&id).map(|found| Outcome::Run(Box::new(found.clone()))),
             Subject::Object(id) => match (self.objects.get(&id), action) {
                 (Some(found), _) => Some(Outcome::Object(Box::new(found.clone()))),

@@ -9,6 +9,7 @@ use crate::data::definition::Owes;
 use crate::data::feature::Feature;
 use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, RunEvent, RunState, Series};
+use crate::data::schedule::Deletion;
 use crate::data::stored::BlockId;
 use crate::rules::state::Sign;
 use crate::rules::{State, Step};
@@ -61,7 +62,7 @@ impl Step<'_> {
         let now = self.now;
         self.unwatch_links(id);
         let slot = self.state.slot_mut(id);
-        slot.schedule.change_rare(|rare| rare.deleted_at = Some(now));
+        slot.schedule.deletion = Some(Box::new(Deletion { at: now, target: None }));
         let key = slot.schedule.key.clone();
         let until = slot.schedule.pause.as_ref().and_then(|pause| pause.until);
         let active: Vec<_> = slot.lanes().active().collect();

@@ -67,7 +67,7 @@ impl Step<'_> {
         let slot = &self.state.slots[&schedule];
         let rare = slot.schedule.rare();
         let is_idle = !slot.is_active() || self.state.counts_delay(schedule, &slot.schedule.definition);
-        let is_over = slot.schedule.next_fire_at.is_none() && rare.deleted_at.is_none() && is_idle;
+        let is_over = slot.schedule.next_fire_at.is_none() && !slot.schedule.is_deleted() && is_idle;
         if !rare.retired.is_empty() {
             self.state.forget_former_definitions(schedule);
         }

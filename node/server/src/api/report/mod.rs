@@ -83,14 +83,11 @@ impl ReportQuery {
 
     /// Reports whether a schedule existed at some time of the range.
     fn has_life_of(&self, schedule: &Schedule) -> bool {
-        schedule.created_at < self.to && schedule.rare().deleted_at.is_none_or(|at| at >= self.from)
+        schedule.created_at < self.to && schedule.deleted_at().is_none_or(|at| at >= self.from)
     }
 
-    fn is_idle(&self, state: &State, schedule: &Schedule) -> bool {
-        // A report tells of dropped rows in its range, and the strict rules count them.
-        ledger::starts_at(state, schedule.id)
-            .is_none_or(|start| start <= self.from && !self.strictness.is_strict())
-            && range::is_idle(state, schedule, Window::of_range(self.from, self.to), self.now)
+    fn healthy(&self, state: &State, schedule: &Schedule, steps: &mut usize) -> Option<Healthy> {
+        Healthy::of(state, schedule, (Window::of_range(self.from, self.to), self.strictness), self.now, steps)
     }
 }
 
@@ -404,7 +401,7 @@ fn begin(
         uid: schedule.uid.clone(),
         definition: schedule.definition.clone(),
         created_at: schedule.created_at,
-        deleted_at: schedule.rare().deleted_at,
+        deleted_at: schedule.deleted_at(),
         paused: schedule.pause.is_some(),
         items_summary: belfry_diagnosis::items::counts(state, schedule).unwrap_or_default().summary,
         next_fire_at,
@@ -425,7 +422,7 @@ fn without_counts(group: &Schedule) -> pb::ScheduleReport {
         schedule: names::schedule_name(&group.key),
         schedule_uid: group.uid.to_string(),
         labels: group.definition.labels.clone(),
-        delete_time: group.rare().deleted_at.map(encode::timestamp),
+        delete_time: group.deleted_at().map(encode::timestamp),
         paused: group.pause.is_some(),
         ..Default::default()
     }

@@ -120,7 +120,7 @@ fn read(ending: Ending, words: &str) -> (Run, Schedule, Circumstances) {
             "own-pause" => {
                 schedule.pause = Some(Box::new(Pause { actor: BELFRY.into(), ..Pause::default() }))
             }
-            "deleted" => schedule.change_rare(|rare| rare.deleted_at = Some(at)),
+            "deleted" => schedule.deletion = Some(Box::new(crate::schedule::Deletion { at, target: None })),
             "failed-before" => fail(&mut schedule, 0),
             "failed-after" => fail(&mut schedule, 20),
             "dependents" => facts.has_dependents = true,
