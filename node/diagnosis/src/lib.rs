@@ -33,6 +33,7 @@ pub mod dropped;
 pub mod edits;
 mod error_pattern;
 pub mod fit;
+pub mod healthy;
 pub mod history;
 pub mod incidents;
 pub mod items;

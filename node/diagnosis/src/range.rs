@@ -15,10 +15,10 @@ use std::time::Duration;
 use belfry_core::command::Freeze;
 use belfry_core::coverage::{PeriodKind, Periods, Stretch, Window};
 use belfry_core::deadline::LateEnd;
-use belfry_core::liveness::{self, Fault, Judgement, START_GRACE, overdue_at};
+use belfry_core::liveness::{Fault, Judgement, START_GRACE, overdue_at};
 use belfry_core::run::{Ending, RunState, Series};
 use belfry_core::state::Merges;
-use belfry_core::{Feature, Run, Schedule, State, UnixMillis};
+use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 use pb::discrepancy::Kind;
@@ -384,32 +384,11 @@ impl ReportTally {
 
     /// Counts the lateness of a run, and returns it if its first attempt began late.
     fn count_lateness(&mut self, run: &Run) -> Option<Duration> {
-        let lease = run.state.lease()?;
-        lease.late.filter(|reason| !is_of_retry(*reason))?;
-        let lateness = lease.begun_at.since(run.scheduled_at);
+        let lateness = lateness(run)?;
         self.late += 1;
         self.lateness_max = self.lateness_max.max(lateness);
         Some(lateness)
     }
-}
-
-/// Reports whether a schedule certainly has nothing to report in a range, by the usual rules. This is a cheap shortcut, because most
-/// schedules of a large cluster are idle. False does not mean that anything is wrong.
-pub fn is_idle(state: &State, schedule: &Schedule, range: Window, now: UnixMillis) -> bool {
-    let id = schedule.id;
-    let has_row =
-        || state.rows_from(id, range.start.next()).next().is_some_and(|run| range.has(run.nominal_at));
-    let has_no_work =
-        || state.active_counts(id) == (0, 0) && state.unknown_run_ids(id).next().is_none() && !has_row();
-    state.has(Feature::Coverage)
-        && schedule.coverage().is_none()
-        && schedule.pause.is_none()
-        && schedule.late_ends().is_empty()
-        && schedule.counters.consecutive_failures == 0
-        && !schedule.is_group()
-        && state.next_instant(schedule).is_none_or(|next| next > now)
-        && (state.row_count(id) == 0 || has_no_work())
-        && liveness::judge(state, id, (now, Freeze::Open), &mut 0).is_well()
 }
 
 /// The current problems of a schedule, which need not lie in the range of the report.
@@ -552,7 +531,14 @@ fn with_steps(one: pb::Discrepancy, owed: &OwedWork) -> pb::Discrepancy {
     pb::Discrepancy { cause: owed.cause.into(), steps: steps::for_owed(owed), ..one }
 }
 
-fn start_grace(schedule: &Schedule) -> Duration {
+/// The delay of a run whose first attempt began late.
+pub(crate) fn lateness(run: &Run) -> Option<Duration> {
+    let lease = run.state.lease()?;
+    lease.late.filter(|reason| !is_of_retry(*reason))?;
+    Some(lease.begun_at.since(run.scheduled_at))
+}
+
+pub(crate) fn start_grace(schedule: &Schedule) -> Duration {
     schedule.definition.liveness.start_grace.unwrap_or(START_GRACE)
 }
 

@@ -1,18 +1,25 @@
 //! Many sleeping reminders on one node: its memory, the times of everyday commands and views, a snapshot, and restarts.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::ensure;
+use belfry_sdk::executor::Outcome;
 use belfry_tests::cluster::Cluster;
 use belfry_tests::creation::{creation, handler};
 use belfry_tests::{binary, usage};
 use clap::Args;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::{DAY, LONG, Neighbour, SHOP, client, create_all, key, memory, scattered, wait_until_stored};
+use super::{
+    DAY, LONG, Neighbour, SHOP, client, create_all, executor, key, memory, scattered, wait_until_stored,
+};
+use crate::now_ms;
 
 const ROUNDS: usize = 3;
+const CREATED_PER_SECOND_MIN: u64 = 5000;
 
 /// The commands of a usual day. The first one is that of a check by cron.
 const COMMANDS: [&str; 17] = [
@@ -56,6 +63,9 @@ pub(crate) struct AsleepOptions {
     /// In their place, schedules that all have one definition.
     #[arg(long)]
     alike: bool,
+    /// In their place, daily schedules that have each run once.
+    #[arg(long, conflicts_with = "alike")]
+    daily: bool,
     /// Time only the first command, and no view.
     #[arg(long)]
     brief: bool,
@@ -68,12 +78,19 @@ pub(crate) async fn run(options: AsleepOptions) -> anyhow::Result<()> {
     let late = || format!("another team was at most {} ms late", neighbour.take_latest_ms());
 
     let (begun, tomorrow) = (Instant::now(), SystemTime::now() + DAY);
-    let schedule = |number| match options.alike {
-        true => creation(SHOP, key(number), "0 0 29 2 *", handler("remind")),
-        false => scattered(number, tomorrow),
+    let due = now_ms() / 1000 + 10 + i64::try_from(options.reminders / CREATED_PER_SECOND_MIN)?;
+    let daily = format!("{} {} {} * * *", due % 60, due / 60 % 60, due / 3600 % 24);
+    let schedule = |number| match (options.alike, options.daily) {
+        (true, _) => creation(SHOP, key(number), "0 0 29 2 *", handler("remind")),
+        (_, true) => creation(SHOP, key(number), &daily, handler("remind")),
+        _reminders => scattered(number, tomorrow),
     };
     create_all(&client(&cluster)?, options.reminders, schedule).await?;
     println!("created in {:.1?}; {}", begun.elapsed(), late());
+    if options.daily {
+        ensure!(now_ms() / 1000 < due, "the schedules were created too slowly for their instant");
+        run_each(&cluster, options.reminders).await?;
+    }
     wait_until_stored(&cluster, 1).await?;
     println!(
         "memory {}; disk {} MiB; {}",
@@ -121,6 +138,22 @@ pub(crate) async fn run(options: AsleepOptions) -> anyhow::Result<()> {
         let taken = begun.elapsed();
         tokio::time::sleep(Duration::from_secs(3)).await;
         println!("restart after kill -9 in {taken:.2?}; memory {}", memory(&cluster)?);
+    }
+    Ok(())
+}
+
+/// Starts an executor, and waits until it has begun so many runs.
+async fn run_each(cluster: &Cluster, count: u64) -> anyhow::Result<()> {
+    let (started, begun) = (Arc::new(AtomicU64::new(0)), Instant::now());
+    let counted = started.clone();
+    let remind = move |_| {
+        counted.fetch_add(1, Ordering::Relaxed);
+        std::future::ready(Outcome::Succeeded)
+    };
+    tokio::spawn(executor(cluster)?.handler("remind", remind).build()?.run(std::future::pending()));
+    while started.load(Ordering::Relaxed) < count {
+        ensure!(begun.elapsed() < LONG, "only {started:?} runs have started");
+        tokio::time::sleep(Duration::from_millis(500)).await;
     }
     Ok(())
 }

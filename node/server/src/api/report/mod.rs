@@ -18,7 +18,8 @@ use belfry_core::run::Series;
 use belfry_core::{
     Definition, DrawnId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness,
 };
-use belfry_diagnosis::range::{self, CurrentProblems, ReportTally, Strictness, USUAL_RANGE};
+use belfry_diagnosis::healthy::Healthy;
+use belfry_diagnosis::range::{CurrentProblems, ReportTally, Strictness, USUAL_RANGE};
 use belfry_diagnosis::repairable::{self, Repairable};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
@@ -61,8 +62,8 @@ struct ReportQuery {
     timings: Timings,
     /// True if items are added to their schedules.
     sums: bool,
-    /// True if [idle](range::is_idle) schedules need no report of their own.
-    skips_idle: bool,
+    /// True if [`Healthy`] schedules need no report of their own.
+    sums_healthy: bool,
     /// The label by which they are counted.
     sum_label: String,
     /// The connected executors, if they are known here.
@@ -119,8 +120,8 @@ struct Draft {
     repairable: Option<Repairable>,
     /// For an item in a summary: the report of its schedule, without counts.
     group: Option<pb::ScheduleReport>,
-    /// In debug builds: another question would have passed over it.
-    is_idle: bool,
+    /// In debug builds: the counts that another question would have taken (REPORT-3).
+    shortcut: Option<Healthy>,
 }
 
 impl Api {
@@ -175,7 +176,7 @@ impl Api {
             is_current,
             timings,
             sums,
-            skips_idle: Clean::of(&request) != Clean::Listed,
+            sums_healthy: Clean::of(&request) != Clean::Listed,
             sum_label: request.sum_label.clone(),
             executors,
             own,
@@ -196,7 +197,7 @@ impl Api {
                 return Err(ApiError::ScheduleNotFound { name: request.parent });
             }
             steps += slice.steps;
-            slice.idle.into_iter().for_each(|(class, count)| page.add_idle(class, count));
+            slice.healthy.into_iter().for_each(|(class, sum)| page.add_healthy(class, sum));
             breathe().await;
             for done in slice.done {
                 page.add(done.repairable, encoded(done, &question).await);
@@ -293,8 +294,8 @@ pub(super) fn instant(time: &prost_types::Timestamp) -> UnixMillis {
 #[derive(Default)]
 struct Slice {
     done: Vec<Draft>,
-    /// The numbers of idle schedules that were passed over. Neighbours of one class share an entry.
-    idle: Vec<(Class, u64)>,
+    /// The schedules that need no draft. Neighbours of one class share an entry.
+    healthy: Vec<(Class, Healthy)>,
     unfinished: Option<Draft>,
     /// The position to continue at; `None` at the end.
     next: Option<Cursor>,
@@ -303,10 +304,10 @@ struct Slice {
 }
 
 impl Slice {
-    fn count_idle(&mut self, namespace: &str, value: Option<&String>) {
-        match self.idle.last_mut() {
-            Some((class, count)) if class.is(namespace, value) => *count += 1,
-            Some(_) | None => self.idle.push((Class::of(namespace, value), 1)),
+    fn count_healthy(&mut self, namespace: &str, value: Option<&String>, more: Healthy) {
+        match self.healthy.last_mut() {
+            Some((class, sum)) if class.is(namespace, value) => sum.add(more),
+            Some(_) | None => self.healthy.push((Class::of(namespace, value), more)),
         }
     }
 }
@@ -337,10 +338,14 @@ fn read(state: &State, question: &ReportQuery, cursor: Cursor, draft: Option<Dra
             continue;
         }
         let Some(schedule) = state.schedule(id).filter(|it| question.is_about(it)) else { continue };
-        if question.skips_idle && group.is_none() && here.is_none() && question.is_idle(state, schedule) {
+        if question.sums_healthy
+            && group.is_none()
+            && here.is_none()
+            && let Some(healthy) = question.healthy(state, schedule, &mut slice.steps)
+        {
             if question.has_life_of(schedule) {
-                slice
-                    .count_idle(&schedule.key.namespace, schedule.definition.labels.get(&question.sum_label));
+                let value = schedule.definition.labels.get(&question.sum_label);
+                slice.count_healthy(&schedule.key.namespace, value, healthy);
             }
             continue;
         }
@@ -358,7 +363,7 @@ fn read(state: &State, question: &ReportQuery, cursor: Cursor, draft: Option<Dra
             slice.steps += 1;
             if slice.steps >= STEPS_PER_SLICE {
                 slice.next = Some(Cursor { at, before: Some((run.nominal_at, run.series())) });
-                slice.unfinished = Some(current);
+                slice.unfinished = Some(Draft { shortcut: None, ..current });
                 return slice;
             }
         }
@@ -412,7 +417,11 @@ fn begin(
         repairable: if whole { tally.repairable(state, schedule, question.is_current) } else { None },
         tally,
         group: None,
-        is_idle: cfg!(debug_assertions) && question.is_idle(state, schedule),
+        shortcut: if cfg!(debug_assertions) && whole {
+            question.healthy(state, schedule, &mut 0)
+        } else {
+            None
+        },
     })
 }
 
@@ -449,11 +458,19 @@ async fn encoded(mut draft: Draft, question: &ReportQuery) -> pb::ScheduleReport
         ..Default::default()
     };
     let mut report = draft.tally.finish(draft.wrong_now, report);
-    debug_assert!(
-        !draft.is_idle
-            || (report.expected_count + report.discrepancy_count == 0 && draft.repairable.is_none()),
-        "an idle schedule has something to tell: {report:?}"
-    );
+    if let Some(shortcut) = draft.shortcut {
+        let pb::ScheduleReport { schedule, schedule_uid, labels, created_inside_time, delete_time, .. } =
+            report.clone();
+        let short = pb::ScheduleReport {
+            schedule,
+            schedule_uid,
+            labels,
+            created_inside_time,
+            delete_time,
+            ..shortcut.report()
+        };
+        assert_eq!((&report, draft.repairable.is_some()), (&short, false), "REPORT-3");
+    }
     let Some(mut group) = draft.group else { return report };
     if group.paused {
         for one in &mut report.discrepancies {
@@ -518,7 +535,7 @@ mod tests {
             is_current: true,
             timings: Timings::default(),
             sums: false,
-            skips_idle: false,
+            sums_healthy: false,
             sum_label: String::new(),
             executors: None,
             own: None,
@@ -554,7 +571,7 @@ mod tests {
             is_current: true,
             timings: Timings::default(),
             sums: false,
-            skips_idle: false,
+            sums_healthy: false,
             sum_label: String::new(),
             executors: None,
             own: None,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use belfry_diagnosis::healthy::Healthy;
 use belfry_diagnosis::repairable::Repairable;
 use belfry_diagnosis::report::add;
 use belfry_proto::v1 as pb;
@@ -83,11 +84,20 @@ impl Page {
         }
     }
 
-    /// Counts schedules that have nothing to add up.
-    pub(super) fn add_idle(&mut self, class: Class, count: u64) {
+    pub(super) fn add_healthy(&mut self, class: Class, healthy: Healthy) {
         if self.clean == Clean::Summed {
-            self.sum_of(class).schedule_count += count;
+            self.add_clean(class, healthy.schedules, healthy.report());
         }
+    }
+
+    /// Adds the report of some clean schedules to the sum of their class.
+    fn add_clean(&mut self, class: Class, count: u64, report: pb::ScheduleReport) {
+        let sum = self.sum_of(class);
+        sum.schedule_count += count;
+        let sum = sum.sum.get_or_insert_default();
+        let starts = sum.ledger_start_time.into_iter().chain(report.ledger_start_time);
+        sum.ledger_start_time = starts.max_by_key(|it| (it.seconds, it.nanos));
+        add(sum, report);
     }
 
     fn sum_of(&mut self, class: Class) -> &mut pb::CleanSum {
@@ -122,12 +132,7 @@ impl Page {
             Clean::LeftOut if last.discrepancy_count == 0 => {}
             Clean::Summed if last.discrepancy_count == 0 && !is_notable && !is_divided => {
                 let namespace = last.schedule.split('/').nth(1).unwrap_or_default();
-                let sum = self.sum_of(Class::of(namespace, last.labels.get(&self.sum_label)));
-                sum.schedule_count += 1;
-                let sum = sum.sum.get_or_insert_default();
-                let starts = sum.ledger_start_time.into_iter().chain(last.ledger_start_time);
-                sum.ledger_start_time = starts.max_by_key(|it| (it.seconds, it.nanos));
-                add(sum, last);
+                self.add_clean(Class::of(namespace, last.labels.get(&self.sum_label)), 1, last);
             }
             Clean::Listed | Clean::Summed | Clean::LeftOut => {
                 self.bytes += last.encoded_len();
