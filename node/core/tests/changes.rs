@@ -109,6 +109,7 @@ fn keep(changes_bytes_max: u64) -> Retention {
         changes_for: Duration::from_secs(3600),
         changes_bytes_max,
         quota: Quota::NONE,
+        gives_way: true,
     }
 }
 

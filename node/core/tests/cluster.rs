@@ -522,6 +522,7 @@ impl World {
             changes_for: Duration::ZERO,
             changes_bytes_max: 0,
             quota: Quota::NONE,
+            gives_way: true,
         };
         let (prune, cursor) = select(self.view(view), &keep, UnixMillis(self.now), self.cursor);
         let active = |state: &State| {

@@ -67,6 +67,10 @@ impl World {
 
     /// Makes one successful run of each schedule.
     fn succeed(&mut self, nominal: i64, count: u64) {
+        self.end(nominal, count, AttemptResult::Succeeded);
+    }
+
+    fn end(&mut self, nominal: i64, count: u64, result: AttemptResult) {
         let first = self.state.run_count() as u64 + 1;
         let runs = || (first..first + count).map(RunId);
         let fires = (1..=count)
@@ -84,7 +88,7 @@ impl World {
             ended_ago: Duration::ZERO,
             run,
             token: FencingToken(run.0),
-            result: AttemptResult::Succeeded,
+            result,
             report: Report::default(),
         };
         self.apply(nominal, None, Action::Complete(runs().map(done).collect()));
@@ -130,6 +134,7 @@ fn keep() -> Retention {
         changes_for: Duration::from_secs(3600),
         changes_bytes_max: u64::MAX,
         quota: Quota::NONE,
+        gives_way: true,
     }
 }
 
@@ -141,6 +146,39 @@ fn old_rows_go_and_last_words_stay() {
     world.succeed(20, 2);
     assert_eq!(world.round(3_600_015, &keep()), [1, 2]);
     assert_eq!(world.round(9_999_999, &keep()), [], "the last success of each stays");
+}
+
+#[test]
+fn quota_3_history_gives_way_to_schedules() {
+    let keep = Retention { quota: Quota { memory_bytes: 1 << 20, ..Quota::NONE }, ..keep() };
+    let mut world = World::new();
+    world.create(10);
+    (1..=150).for_each(|number| world.succeed(10 * number, 10));
+    assert!(!keep.is_overrun(&world.state));
+    assert_eq!(world.round(2000, &keep.clone().within_memory(&world.state)), []);
+
+    world.create_in("shop", 200, |_| History::default());
+    assert!(keep.is_overrun(&world.state));
+    let raised = Retention { gives_way: false, ..keep.clone() };
+    assert_eq!(world.round(2000, &raised.within_memory(&world.state)), []);
+    let rows_max = keep.rows_within_memory(&world.state);
+    let gone = world.round(2000, &keep.clone().within_memory(&world.state));
+    assert_eq!(gone, Vec::from_iter(1..=1500 - rows_max as u64));
+    assert!(rows_max > 500 && !keep.is_overrun(&world.state), "{rows_max}");
+}
+
+#[test]
+fn the_unknown_rows_of_a_namespace_have_a_limit_and_their_periods_stay_in_doubt() {
+    let mut world = World::new();
+    world.create(4000);
+    (1..=50).for_each(|number| world.end(10 * number, 4000, AttemptResult::Unknown));
+    let full = Retention { rows_max: 1000, ..keep() };
+    assert_eq!(select(&world.state, &full, UnixMillis(2000), Cursor::default()).0.runs, []);
+    world.end(510, 3, AttemptResult::Unknown);
+    world.round(2000, &full);
+    assert_eq!(world.state.unknown().len(), 200_000);
+    let first = world.state.periods_alone(ScheduleId(1)).state_at(UnixMillis(5));
+    assert_eq!(format!("{first:?}"), "Some(PossiblyDoneAndOwed)");
 }
 
 #[test]

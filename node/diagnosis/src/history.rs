@@ -71,6 +71,7 @@ mod tests {
             changes_for: Duration::ZERO,
             changes_bytes_max: 0,
             quota: Quota::NONE,
+            gives_way: true,
         };
         let history = History { keep_for: days.map(|days| Duration::from_secs(days * DAY)), keep_count };
         overruled(history, &keep, Some(Duration::from_secs(interval))).unwrap_or_default()

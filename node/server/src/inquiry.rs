@@ -234,7 +234,8 @@ impl Inquiry {
         self.replica.read(|state| {
             let seen =
                 state.archives_from(&ScheduleKey::new("", "")).filter(|(_, it)| sees(&it.key.namespace));
-            seen.filter_map(|archive| LateArchive::of(state, archive, self.retention.rows_max, now)).collect()
+            let rows_max = self.retention.rows_within_memory(state);
+            seen.filter_map(|archive| LateArchive::of(state, archive, rows_max, now)).collect()
         })
     }
 

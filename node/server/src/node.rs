@@ -430,7 +430,7 @@ impl Node {
                 totals,
                 clock: clock.clone(),
                 data: (&config.node.data).into(),
-                rows_max: config.retention.rows_max,
+                retention: config.retention(),
                 lists_schedules: config.liveness.list_schedules,
             };
             tasks.spawn(owner.task("admin HTTP", admin::serve(incoming, parts, peering.clone())));

@@ -8,6 +8,9 @@ use crate::data::schedule::{Pause, Schedule};
 
 /// Bytes of a schedule besides its name and its definition, with its place in the indexes.
 const SCHEDULE_BYTES: u64 = 400;
+/// Bytes that a schedule takes besides once it has fired: its counters, its last row, and the coverage that a failure leaves.
+/// No call adds those, so they cannot be refused later.
+pub(crate) const FIRED_BYTES: u64 = 800;
 /// Bytes of a row that is not over.
 pub(crate) const ROW_BYTES: u64 = 200;
 /// Bytes by which a schedule keeps a former definition, besides that definition.
@@ -23,24 +26,6 @@ const FREE_PAUSE_BYTES: u64 = 1200;
 
 /// Number of rows of a chain that may always wait beyond the limit of their policy.
 pub(crate) const APART_SCARCE: usize = 2;
-
-/// The most bytes of a reminder that [`relief_of`] takes off. A larger payload may lie in memory twice, during a checkpoint.
-const RELIEF_BYTES_MAX: u64 = 480;
-
-/// The bytes of a schedule that do not count toward the memory of a node. That has room for four times the stored bytes,
-/// because schedules bring rows again and again. A reminder has one row, and needs five thirds.
-pub(crate) fn relief_of(definition: &Definition) -> u64 {
-    if !definition.timing.is_one_off || definition.each.is_some() || definition.chain.is_some() {
-        return 0;
-    }
-    let relief = ((SCHEDULE_BYTES + ROW_BYTES + of_definition(definition)) * 7 / 12).min(RELIEF_BYTES_MAX);
-    // These may be each reminder's own, which then shares no settings with the others.
-    let may_differ = !definition.labels.is_empty()
-        || !definition.executor_labels.is_empty()
-        || !definition.params.is_empty()
-        || definition.policies.start_deadline.is_some();
-    if may_differ { relief / 2 } else { relief }
-}
 
 /// A schedule without its definitions.
 pub(crate) fn of_schedule(schedule: &Schedule) -> u64 {

@@ -14,7 +14,7 @@ use crate::data::owner::Declare;
 use crate::data::repair::Target;
 use crate::data::schedule::{Pause, Schedule};
 use crate::data::weight;
-use crate::data::weight::{RETIRED_BYTES, ROW_BYTES, SHORT_TEXT_BYTES};
+use crate::data::weight::{FIRED_BYTES, RETIRED_BYTES, ROW_BYTES, SHORT_TEXT_BYTES};
 use crate::questions::quota::Quota;
 use crate::rules::State;
 
@@ -28,11 +28,20 @@ pub struct Demand {
     pub namespace: ArcStr,
     /// The bytes for which that namespace must have room.
     pub bytes: u64,
+    /// Number of schedules and items that it adds.
+    pub schedules: usize,
+    /// Those bytes are of runs and backfills.
+    pub is_work: bool,
     /// Number of further schedules that its command may have to visit.
     pub reach: usize,
 }
 
 impl Demand {
+    /// The bytes by which the [load](State::load_bytes) of its namespace grows.
+    pub fn load_bytes(&self) -> u64 {
+        self.bytes + self.schedules as u64 * FIRED_BYTES
+    }
+
     /// The bytes of a repair whose targets have this [size](Target::size) in all.
     pub fn of_repair(size: usize, reason_bytes: usize) -> u64 {
         size as u64 * ((OBJECT_BYTES + reason_bytes) as u64 + ROW_BYTES)
@@ -48,6 +57,8 @@ impl State {
             return Demand {
                 namespace: namespace.clone(),
                 bytes: Demand::of_repair(reach, reason.len()),
+                schedules: 0,
+                is_work: true,
                 reach,
             };
         }
@@ -59,6 +70,8 @@ impl State {
             return Demand {
                 namespace: key.namespace.clone(),
                 bytes,
+                schedules: schedules_added(None, definition),
+                is_work: false,
                 reach: reach_of_new(listed(definition).len()),
             };
         }
@@ -106,16 +119,24 @@ impl State {
             (Action::TriggerSchedule { .. } | Action::PauseSchedule { .. }, None) => (0, 1),
             (_, None) => (0, 0),
         };
-        Demand { namespace: key.namespace.clone(), bytes, reach }
+        let schedules = match action {
+            Action::UpdateSchedule { definition, .. } => {
+                schedules_added(self.schedule_named(key), definition)
+            }
+            _adds_none => 0,
+        };
+        Demand { namespace: key.namespace.clone(), bytes, schedules, is_work: is_work(action), reach }
     }
 
     fn demand_of_set(&self, declare: &Declare) -> Demand {
         let former = self.owner(&declare.owner);
         let owner = declare.owner_after(former, Revision::default(), declare.set.declared_at);
         let mut bytes = weight::of_owner(&owner).saturating_sub(former.map_or(0, weight::of_owner));
+        let mut schedules = 0;
         for put in &declare.puts {
-            let key = declare.key_of(put);
-            let Some(schedule) = put.current.and_then(|(id, _)| self.schedule(id)) else {
+            let (key, current) = (declare.key_of(put), put.current.and_then(|(id, _)| self.schedule(id)));
+            schedules += schedules_added(current, &put.definition);
+            let Some(schedule) = current else {
                 bytes += self.creation_bytes(&key, &put.definition, put.pause.as_ref());
                 continue;
             };
@@ -131,16 +152,15 @@ impl State {
             }
         }
         let reach = declare.puts.len() + declare.leaving.len() + reach_of_new(self.items_changed_by(declare));
-        Demand { namespace: declare.owner.namespace.clone(), bytes, reach }
+        Demand { namespace: declare.owner.namespace.clone(), bytes, schedules, is_work: false, reach }
     }
 
     /// Number of executors that can still join a roster, by all limits.
     pub fn places_on_roster(&self, group: &Schedule, quota: Quota) -> usize {
         let Some(item) = group.definition.of_items() else { return 0 };
-        let namespace = &group.key.namespace;
-        let free = quota.of(self, namespace, 0).saturating_sub(self.stored_bytes(namespace));
         let each = self.item_bytes(group.key.name.len() + HOST_NAME_BYTES, item, group.pause.as_deref());
-        usize::try_from(free / each).unwrap_or(usize::MAX).min(self.room_on_roster(&group.key))
+        let places = quota.places(self, &group.key.namespace, each);
+        usize::try_from(places).unwrap_or(usize::MAX).min(self.room_on_roster(&group.key))
     }
 
     /// The schedule, calendar or channel that an action is about.
@@ -183,8 +203,7 @@ impl State {
         };
         let whole =
             |definition: &Definition| weight::of_definition(definition) + weight::of_waiting_rows(definition);
-        let lost_relief = weight::relief_of(former).saturating_sub(weight::relief_of(new));
-        let (mut added, mut freed) = (whole(new) + keeping * RETIRED_BYTES + lost_relief, whole(former));
+        let (mut added, mut freed) = (whole(new) + keeping * RETIRED_BYTES, whole(former));
         let (Some(item), Some(former_item)) = (new.of_items(), former.of_items()) else {
             let kept = if keeping > 0 { weight::of_definition(former) } else { 0 };
             return (added + kept).saturating_sub(freed);
@@ -228,6 +247,10 @@ fn reach_of_new(items: usize) -> usize {
     if items > ITEMS_MAX / 100 { ITEMS_MAX } else { items }
 }
 
+fn schedules_added(former: Option<&Schedule>, new: &Definition) -> usize {
+    (1 + listed(new).len()).saturating_sub(former.map_or(0, |former| 1 + listed(&former.definition).len()))
+}
+
 fn listed(definition: &Definition) -> &[ArcStr] {
     definition.each.as_ref().map_or(&[], |each| &each.items)
 }
@@ -237,6 +260,18 @@ fn relinks(former: &Definition, new: &Definition) -> bool {
     former.chain != new.chain
         || former.max_runs != new.max_runs
         || former.timing.time_zone != new.timing.time_zone
+}
+
+fn is_work(action: &Action) -> bool {
+    match action {
+        Action::Downstream(action) => is_work(action),
+        Action::TriggerSchedule { .. }
+        | Action::CreateBackfill { .. }
+        | Action::ResumeSchedule { .. }
+        | Action::RepeatRun { .. }
+        | Action::MakeUp { .. } => true,
+        _changes_definitions_or_texts => false,
+    }
 }
 
 /// The bytes that an action adds to one schedule. Stopping work with a short reason needs no room.

@@ -1,21 +1,44 @@
-//! The bytes that a namespace may store. Only proposers ask, so nodes may differ in their quotas.
+//! The division of a node's memory. Only proposers ask, so nodes may differ in their quotas.
 //!
-//! - QUOTA-1: the loads of all namespaces share a quarter of a node's memory. Each leaves half of what the others leave, but
-//!   no more than [a reserve](Quota::reserve). So on a large node, one team may have nine tenths.
+//! ```text
+//!   1 GiB │ the pool: 320 MiB                 │ 128 MiB   │ 576 MiB                                        │
+//!         │ loads of namespaces, request ids ─► ◄─ history │ log, checkpoint, requests, dispatch, allocator │
+//! ```
 //!
-//! The *load* of a namespace is the bytes that it stores, less [a relief](crate::data::weight::relief_of) for each reminder.
+//! - QUOTA-1: the [loads](State::load_bytes) of all namespaces share the pool. Each leaves half of what the others leave, but
+//!   no more than a reserve. So on a large node, one team may have nine tenths.
+//! - QUOTA-2: an account gets another request id while it has fewer than there is room for.
+//! - QUOTA-3: history gets the rest, and gives way when the pool fills.
+//! - QUOTA-4: a namespace beyond its share still has some room for runs, so that it can repair what it owes.
 
+use crate::data::weight::FIRED_BYTES;
 use crate::rules::State;
 
-/// The namespaces get this part of the memory. A storm or a checkpoint takes as much again, and the rest is for history.
-const MEMORY_PART: u64 = 4;
+/// The memory of a node, from which on the parts outside the pool no longer grow in proportion.
+const SMALL_NODE_BYTES: u64 = 1 << 30;
 
-/// A namespace may always have this part of their bytes, also if administrators have taken all of them.
-const LEAST_PART: u64 = 64;
-
-/// The reserve is this part of their bytes, and at least the half of them on a node of 1 GiB.
+/// The reserve is this part of the pool, and at least the second number.
 const RESERVE_PART: u64 = 10;
 const RESERVE_BYTES_MIN: u64 = 128 << 20;
+
+/// A namespace may have this part of the pool even if administrators have filled it. That holds for [`LEAST_COUNT`] namespaces
+/// of that size, or for more that are smaller.
+const LEAST_PART: u64 = 128;
+const LEAST_COUNT: u64 = 16;
+
+/// The runs that callers ask for share this part of the pool, whatever else it holds.
+const WORK_PART: u64 = 16;
+
+/// Bytes of a request id with its answer.
+const ID_BYTES: u64 = 100;
+/// The row of a trigger stays as long as its answer, and counts as so many further ids.
+const IDS_PER_ROW: u64 = 5;
+/// Request ids that an account may have, whatever the others do.
+const IDS_MIN: u64 = 10_000;
+/// Request ids that need no room in the pool, so that a full namespace can still be paused. History gives way to them.
+const IDS_BESIDE_POOL: u64 = 650_000;
+/// ANSWERS-2 needs fewer than 2^32 request ids.
+const IDS_MAX: u64 = 1 << 30;
 
 /// The limits on the bytes of a namespace.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,26 +53,62 @@ impl Quota {
     /// No limit, for a cluster that does not know its callers.
     pub const NONE: Quota = Quota { namespace_bytes_max: u64::MAX, memory_bytes: u64::MAX };
 
-    /// The bytes that a namespace may store now, if the others are about to store `coming` more.
-    pub fn of(self, state: &State, namespace: &str, coming: u64) -> u64 {
-        let relief = state.stored_bytes(namespace) - state.load_bytes(namespace);
-        (self.share(state, namespace, coming) + relief).min(self.namespace_bytes_max)
+    /// The greatest load of a namespace, if the others are about to add `coming` bytes to theirs (QUOTA-1).
+    pub fn share(self, state: &State, namespace: &str, coming: u64) -> u64 {
+        let share = self.beside(used(state) - state.load_bytes(namespace) + coming);
+        let least = self.pool() / LEAST_PART;
+        if share >= least {
+            return share;
+        }
+        let others = state.storing().filter(|other| *other != namespace);
+        let taken: u64 = others.map(|other| state.load_bytes(other).min(least)).sum();
+        share.max(least.min((least * LEAST_COUNT).saturating_sub(taken) / 2))
     }
 
-    fn share(self, state: &State, namespace: &str, coming: u64) -> u64 {
-        self.beside(state.load_bytes_in_all() - state.load_bytes(namespace) + coming)
+    /// Number of schedules or items that a namespace has room for, if each stores so many bytes.
+    pub(crate) fn places(self, state: &State, namespace: &str, bytes: u64) -> u64 {
+        let free = self.share(state, namespace, 0).saturating_sub(state.load_bytes(namespace));
+        (self.below_limit(state, namespace) / bytes).min(free / (bytes + FIRED_BYTES))
     }
 
-    /// The greatest load of a namespace beside the load of the others (QUOTA-1).
+    /// The bytes of further runs and backfills that a namespace has room for (QUOTA-4).
+    pub fn room_for_work(self, state: &State, namespace: &str) -> u64 {
+        let free = self.share(state, namespace, 0).saturating_sub(state.load_bytes(namespace));
+        self.below_limit(state, namespace).min(free.max(self.beyond_share(state, namespace)))
+    }
+
+    /// The part of that room which needs no share. Each namespace leaves half of what the others leave.
+    pub fn beyond_share(self, state: &State, namespace: &str) -> u64 {
+        let (own, in_all) = state.work_bytes(namespace);
+        ((self.pool() / WORK_PART).saturating_sub(in_all - own) / 2).saturating_sub(own)
+    }
+
+    fn below_limit(self, state: &State, namespace: &str) -> u64 {
+        self.namespace_bytes_max.saturating_sub(state.stored_bytes(namespace))
+    }
+
+    /// The greatest number of request ids of an account that has `own` of them (QUOTA-2).
+    pub fn request_ids(self, state: &State, own: u64) -> u64 {
+        let in_all = IDS_BESIDE_POOL + self.pool().saturating_sub(state.load_bytes_in_all()) / ID_BYTES;
+        (in_all.min(IDS_MAX).saturating_sub(ids(state).saturating_sub(own)) / 2).max(IDS_MIN)
+    }
+
+    /// The bytes that are left for ended rows, reports and changes (QUOTA-3).
+    pub(crate) fn history_bytes(self, state: &State) -> u64 {
+        let beside_pool = self.memory_bytes.min(SMALL_NODE_BYTES) / 8;
+        let taken = state.load_bytes_in_all() + state.answer_count() * ID_BYTES + state.stretches_bytes();
+        (self.pool() + beside_pool).saturating_sub(taken).max(beside_pool / 2)
+    }
+
+    /// Five sixteenths of the first GiB, and thirteen of the rest. `overload limits` and `overload quota` check these parts.
+    fn pool(self) -> u64 {
+        let first = self.memory_bytes.min(SMALL_NODE_BYTES);
+        first / 16 * 5 + (self.memory_bytes - first) / 16 * 13
+    }
+
     fn beside(self, of_others: u64) -> u64 {
-        let in_all = self.memory_bytes / MEMORY_PART;
-        let left = in_all.saturating_sub(of_others);
-        (left / 2).max(left.saturating_sub(self.reserve())).max(in_all / LEAST_PART)
-    }
-
-    /// The most that one namespace must leave to the others.
-    fn reserve(self) -> u64 {
-        (self.memory_bytes / MEMORY_PART / RESERVE_PART).max(RESERVE_BYTES_MIN)
+        let left = self.pool().saturating_sub(of_others);
+        (left / 2).max(left.saturating_sub((self.pool() / RESERVE_PART).max(RESERVE_BYTES_MIN)))
     }
 
     /// Reports whether a namespace is three quarters full. Retention takes some time, so it makes room from then on.
@@ -68,43 +127,42 @@ impl Quota {
     }
 }
 
+/// The bytes of the pool that are in use.
+fn used(state: &State) -> u64 {
+    state.load_bytes_in_all() + ids(state).saturating_sub(IDS_BESIDE_POOL) * ID_BYTES
+}
+
+/// The request ids of all accounts, with the rows that they keep.
+fn ids(state: &State) -> u64 {
+    state.answer_count() + state.answer_counts().len() as u64 * IDS_PER_ROW
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::data::command::Retime;
+    use crate::data::command::{RequestKey, TriggerOverlap};
     use crate::data::definition::{Declaration, Target, Timing};
     use crate::{Action, Command, Definition, LogPosition, Revision, ScheduleKey, UnixMillis};
 
-    const SMALL: Quota = Quota { memory_bytes: 8 << 20, ..Quota::NONE };
+    const SMALL: Quota = Quota { memory_bytes: 4 << 20, ..Quota::NONE };
 
-    /// A definition of the size that a payload of 100 bytes gives.
-    fn definition(is_one_off: bool) -> Definition {
+    /// Creates schedules with a payload of 100 bytes for as long as a namespace has room. Gives their number.
+    fn fill(state: &mut State, quota: Quota, namespace: &str) -> u64 {
         let declaration = Declaration { bytes: vec![0; 190].into(), former: None };
         let target = Target { handler: "h".into(), payload: Default::default() };
-        let mut definition = Definition::new(declaration, Timing::of("at"), target);
-        definition.timing.is_one_off = is_one_off;
-        definition
-    }
-
-    fn has_room(state: &State, quota: Quota, action: &Action) -> bool {
-        state.stored_bytes("shop") + state.demand(action).bytes <= quota.of(state, "shop", 0)
-    }
-
-    /// Creates schedules for as long as the quota has room.
-    fn filled(quota: Quota, definition: &Definition) -> State {
-        let mut state = State::default();
+        let definition = Definition::new(declaration, Timing::of("at"), target);
         loop {
             let name = format!("order-{:09}", state.schedule_count());
             let action = Action::CreateSchedule {
-                key: ScheduleKey::new("shop", name.as_str()),
+                key: ScheduleKey::new(namespace, name.as_str()),
                 uid: name.into(),
                 definition: definition.clone().into(),
                 next_fire_at: Some(UnixMillis(1)),
                 calendars: Revision(0),
                 pause: None,
             };
-            if !has_room(&state, quota, &action) {
-                return state;
+            if quota.places(state, namespace, state.demand(&action).bytes) == 0 {
+                return state.schedules_in(namespace);
             }
             let command = Command { now: UnixMillis(0), request: None, note: None, action };
             state.apply(LogPosition::default(), command).outcome.unwrap();
@@ -112,43 +170,64 @@ mod tests {
     }
 
     #[test]
-    fn reminders_get_more_of_the_memory_but_not_of_a_configured_limit() {
-        let mut labelled = definition(true);
-        labelled.labels.insert("order".into(), "1".into());
-        let all = [definition(false), definition(true), labelled];
-        let counts = |quota| all.each_ref().map(|definition| filled(quota, definition).schedule_count());
-        assert_eq!(counts(SMALL), [1302, 3038, 1571]);
-        assert_eq!(counts(Quota { namespace_bytes_max: 80_500, ..SMALL }), [100, 100, 88]);
+    fn a_schedule_that_has_yet_to_fire_counts_toward_the_memory_but_not_toward_a_configured_limit() {
+        assert_eq!(fill(&mut State::default(), SMALL, "shop"), SMALL.pool() / 2 / 1605);
+        assert_eq!(fill(&mut State::default(), Quota { namespace_bytes_max: 80_500, ..SMALL }, "shop"), 100);
     }
 
     #[test]
-    fn a_reminder_with_a_deadline_or_a_parameter_counts_like_one_with_a_label() {
-        let mut all = [definition(true), definition(true)];
-        all[0].policies.start_deadline = Some(std::time::Duration::from_secs(60));
-        all[1].params.push(crate::data::params::Param {
-            name: "order".into(),
-            default: None,
-            choices: Vec::new(),
-        });
-        for definition in all {
-            let state = filled(SMALL, &definition);
-            let tenths = state.load_bytes("shop") * 10 / state.stored_bytes("shop");
-            assert_eq!(tenths, 7);
-        }
+    fn quota_1_no_number_of_namespaces_takes_much_more_than_the_pool() {
+        let mut state = State::default();
+        (0..300).for_each(|team| _ = fill(&mut state, SMALL, &format!("team-{team}")));
+        assert!(state.load_bytes_in_all() <= SMALL.pool() / 8 * 9);
     }
 
     #[test]
-    fn a_full_namespace_may_move_a_reminder_but_not_make_it_repeat() {
-        let state = filled(Quota { namespace_bytes_max: 80_500, ..SMALL }, &definition(true));
-        let edit = |is_one_off| Action::UpdateSchedule {
-            key: ScheduleKey::new("shop", "order-000000000"),
-            expected: None,
-            definition: definition(is_one_off).into(),
-            retime: Retime::Keep,
-            calendars: Revision(0),
-            slip: None,
-        };
-        assert_eq!([true, false].map(|is_one_off| state.demand(&edit(is_one_off)).bytes), [0, 460]);
+    fn administrators_who_fill_the_pool_leave_a_little_to_teams_and_to_history() {
+        let mut state = State::default();
+        fill(&mut state, Quota { namespace_bytes_max: SMALL.memory_bytes, ..Quota::NONE }, "root");
+        assert_eq!(fill(&mut state, SMALL, "shop"), SMALL.pool() / LEAST_PART / 1605);
+        assert_eq!(SMALL.request_ids(&state, 0), IDS_BESIDE_POOL / 2);
+        assert_eq!(SMALL.history_bytes(&state), 256 << 10);
+    }
+
+    /// Triggers the schedules in turn, with a request id.
+    fn trigger(state: &mut State, number: u64) {
+        let name = format!("order-{:09}", number % state.schedules_in("shop"));
+        let (key, params) = (ScheduleKey::new("shop", name.as_str()), Default::default());
+        let request = Some(RequestKey { id: format!("anna/{number}").into(), fingerprint: 1 });
+        let action =
+            Action::TriggerSchedule { key, actor: "anna".into(), params, overlap: TriggerOverlap::Allow };
+        let command = Command { now: UnixMillis(number as i64), request, note: None, action };
+        state.apply(LogPosition::default(), command).outcome.unwrap();
+    }
+
+    #[test]
+    fn quota_2_the_rows_of_triggers_count_and_no_account_is_left_without_ids() {
+        let mut state = State::default();
+        fill(&mut state, Quota { namespace_bytes_max: SMALL.memory_bytes, ..Quota::NONE }, "shop");
+        trigger(&mut state, 0);
+        assert_eq!(SMALL.request_ids(&state, 0), (IDS_BESIDE_POOL - 6) / 2);
+        (1..110_000).for_each(|number| trigger(&mut state, number));
+        assert_eq!(SMALL.request_ids(&state, 0), IDS_MIN);
+    }
+
+    #[test]
+    fn quota_4_a_namespace_beyond_its_share_has_a_little_room_for_runs() {
+        let mut state = State::default();
+        fill(&mut state, Quota { namespace_bytes_max: SMALL.memory_bytes, ..Quota::NONE }, "shop");
+        assert_eq!(SMALL.room_for_work(&state, "shop"), SMALL.pool() / 32);
+        trigger(&mut state, 0);
+        let rooms = ["shop", "other"].map(|namespace| SMALL.room_for_work(&state, namespace));
+        assert_eq!(rooms, [200, 100].map(|taken| SMALL.pool() / 32 - taken));
+        assert_eq!(Quota { namespace_bytes_max: 1, ..SMALL }.room_for_work(&state, "shop"), 0);
+    }
+
+    #[test]
+    fn quota_2_request_ids_follow_the_memory() {
+        let ids =
+            |mib: u64| Quota { memory_bytes: mib << 20, ..Quota::NONE }.request_ids(&State::default(), 0);
+        assert_eq!([ids(1024), ids(8192)], [2_002_721, 32_537_254]);
     }
 
     fn shares<const N: usize>(memory_mib: u64, of_others_mib: [u64; N]) -> [u64; N] {
@@ -157,13 +236,8 @@ mod tests {
     }
 
     #[test]
-    fn quota_1_on_a_small_node_each_namespace_may_take_half_of_what_the_others_leave() {
-        assert_eq!(shares(1024, [0, 128, 192, 5000]), [128, 64, 32, 4]);
-    }
-
-    #[test]
-    fn quota_1_on_a_large_node_each_namespace_leaves_a_reserve() {
-        assert_eq!(shares(2048, [0, 384]), [384, 64]);
-        assert_eq!(shares(40_000, [0, 5000, 9000, 9500, 20_000]), [9000, 4000, 500, 250, 156]);
+    fn quota_1_each_namespace_leaves_a_reserve_or_half_of_what_the_others_leave() {
+        assert_eq!(shares(1024, [0, 192, 256, 5000]), [192, 64, 32, 0]);
+        assert_eq!(shares(18_944, [0, 5000, 12_880, 13_880]), [13_392, 8392, 1000, 500]);
     }
 }

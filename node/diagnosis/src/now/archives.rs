@@ -33,7 +33,7 @@ pub struct LateArchive {
 enum ArchiveTrouble {
     /// It has lost records.
     Loss,
-    /// Its runs that are not exported fill more than half of `retention.rows_max`.
+    /// Its runs that are not exported fill more than half of the ledger.
     Backlog,
     /// It has had no export for [`SILENCE_MAX`].
     Silence,
@@ -82,7 +82,7 @@ impl LateArchive {
                 )
             }
             ArchiveTrouble::Backlog => format!(
-                "Archive {name} is behind by half of retention.rows_max, and loses runs once the ledger is full. \
+                "Archive {name} is behind by half of the rows that the cluster keeps, and loses runs once the ledger is full. \
                  Its last export was at {exported}"
             ),
             ArchiveTrouble::Silence => {

@@ -24,6 +24,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use belfry_core::UnixMillis;
+use belfry_core::retention::Retention;
 use futures_util::StreamExt as _;
 use http::Request;
 use hyper::body::Incoming as IncomingBody;
@@ -70,8 +71,8 @@ pub struct AdminParts {
     pub clock: Arc<GuardedClock>,
     /// The data folder. The metrics show the free room on its disk.
     pub data: PathBuf,
-    /// Rows that the ledger keeps.
-    pub rows_max: usize,
+    /// The limits of the ledger.
+    pub retention: Retention,
     /// True if `/liveness` names schedules and runs.
     pub lists_schedules: bool,
 }
@@ -187,7 +188,7 @@ fn sample(parts: &AdminParts) -> Sample {
         disk: DiskRoom::read(data),
         schedules: schedules as u64,
         runs,
-        rows_max: parts.rows_max as u64,
+        rows_max: replica.read(|state| parts.retention.rows_within_memory(state)) as u64,
         ledger_behind_seconds: first_due.map_or(0.0, age),
         oldest_waiting_seconds: totals.waiting_since.into_iter().map(|(pool, at)| (pool, age(at))).collect(),
         schedules_by_state: vec![("active", totals.active), ("paused", totals.paused), ("idle", totals.idle)],

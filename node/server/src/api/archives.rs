@@ -215,7 +215,7 @@ impl Api {
     }
 
     fn encode_archive(&self, state: &State, object: &Object, archive: &Archive) -> pb::Archive {
-        let rows_max = self.0.inquiry.retention.rows_max;
+        let rows_max = self.0.inquiry.retention.rows_within_memory(state);
         let late = LateArchive::of(state, (object, archive), rows_max, self.0.clock.now());
         pb::Archive {
             name: names::archive_name(&archive.key),

@@ -14,16 +14,20 @@ use belfry_core::{DrawnId, State};
 
 use crate::errors::NoRoom;
 
-/// Request ids for each GiB of a node. An id takes about 100 bytes, so they fill a fifth of it.
-const IDS_IN_A_GIB: u64 = 2_000_000;
-
 /// The limits, and the room of the commands that are being proposed.
 pub(super) struct Room {
     pub(super) quota: Quota,
     /// 0 follows the memory.
     request_ids_max: u64,
-    /// Bytes by namespace. No entry is 0.
-    reserved: Mutex<BTreeMap<ArcStr, u64>>,
+    /// By namespace. No entry is 0.
+    reserved: Mutex<BTreeMap<ArcStr, Reserved>>,
+}
+
+/// The stored bytes and the load that commands will add.
+#[derive(Clone, Copy, Default)]
+struct Reserved {
+    stored: u64,
+    load: u64,
 }
 
 /// The room of one command, until this is dropped.
@@ -37,18 +41,6 @@ impl Room {
         Self { quota, request_ids_max, reserved: Mutex::default() }
     }
 
-    /// The limit on an account's request ids, while other accounts have so many. By default, all accounts share those that exceed
-    /// [`IDS_IN_A_GIB`].
-    fn request_ids_beside(&self, others: u64) -> u64 {
-        // ANSWERS-2 needs fewer than 2^32 of all accounts.
-        const GIB_MAX: u64 = 64;
-        let in_all = (self.quota.memory_bytes >> 30).min(GIB_MAX) * IDS_IN_A_GIB;
-        match self.request_ids_max {
-            0 => in_all.saturating_sub(others).max(IDS_IN_A_GIB),
-            set => set,
-        }
-    }
-
     /// Refuses a demand that exceeds a limit. Gives `None` if it needs no room.
     pub(super) fn reserve(
         &self,
@@ -60,7 +52,10 @@ impl Room {
             Some(id) if state.has_answered(id) => return Ok(None),
             Some(id) => {
                 let own = state.answers_beside(id);
-                let max = self.request_ids_beside(state.answer_count().saturating_sub(own));
+                let max = match self.request_ids_max {
+                    0 => self.quota.request_ids(state, own),
+                    set => set,
+                };
                 if own >= max {
                     return Err(NoRoom::RequestIds { max });
                 }
@@ -68,30 +63,35 @@ impl Room {
             None => {}
         }
         let (namespace, more) = (demand.namespace.clone(), demand.bytes);
-        if more == 0 {
+        if demand.load_bytes() == 0 {
             return Ok(None);
         }
         let mut reserved = self.reserved.lock().unwrap_or_else(PoisonError::into_inner);
-        let own = reserved.get(&namespace).copied().unwrap_or(0);
-        let stored = state.stored_bytes(&namespace) + own;
-        let max = self.quota.of(state, &namespace, reserved.values().sum::<u64>() - own);
-        if stored + more <= max {
-            *reserved.entry(namespace).or_default() += more;
-            Ok(Some(Reservation { room: self, demand }))
-        } else if max == self.quota.namespace_bytes_max {
-            Err(NoRoom::Namespace { namespace, stored, more, max })
-        } else {
-            Err(NoRoom::Memory { namespace, stored, more, max, memory_mib: self.quota.memory_bytes >> 20 })
+        let own = reserved.get(&namespace).copied().unwrap_or_default();
+        let (stored, max) = (state.stored_bytes(&namespace) + own.stored, self.quota.namespace_bytes_max);
+        if more > 0 && stored + more > max {
+            return Err(NoRoom::Namespace { namespace, stored, more, max });
         }
+        let (stored, more) = (state.load_bytes(&namespace) + own.load, demand.load_bytes());
+        let max =
+            self.quota.share(state, &namespace, reserved.values().map(|it| it.load).sum::<u64>() - own.load);
+        let is_spared = || demand.is_work && own.load + more <= self.quota.beyond_share(state, &namespace);
+        if stored + more > max && !is_spared() {
+            let memory_mib = self.quota.memory_bytes >> 20;
+            return Err(NoRoom::Memory { namespace, stored, more, max, memory_mib });
+        }
+        reserved.insert(namespace, Reserved { stored: own.stored + demand.bytes, load: own.load + more });
+        Ok(Some(Reservation { room: self, demand }))
     }
 }
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         let mut reserved = self.room.reserved.lock().unwrap_or_else(PoisonError::into_inner);
-        let bytes = reserved.get_mut(&self.demand.namespace).expect("every reservation is counted");
-        *bytes -= self.demand.bytes;
-        if *bytes == 0 {
+        let own = reserved.get_mut(&self.demand.namespace).expect("every reservation is counted");
+        own.stored -= self.demand.bytes;
+        own.load -= self.demand.load_bytes();
+        if own.load == 0 {
             reserved.remove(&self.demand.namespace);
         }
     }
@@ -102,11 +102,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_on_request_ids_follows_the_memory_unless_it_is_set() {
-        let room = |mib: u64, set| Room::new(Quota { memory_bytes: mib << 20, ..Quota::NONE }, set);
-        let limit = |mib, set| room(mib, set).request_ids_beside(0);
-        assert_eq!([limit(256, 0), limit(8192, 0), limit(8192, 7)], [2_000_000, 16_000_000, 7]);
-        let beside = |others| room(8192, 0).request_ids_beside(others);
-        assert_eq!([beside(10_000_000), beside(16_000_000)], [6_000_000, 2_000_000]);
+    fn items_need_room_without_further_bytes_and_runs_have_some_beyond_the_share() {
+        let (room, state) = (Room::new(Quota { memory_bytes: 1 << 20, ..Quota::NONE }, 0), State::default());
+        let demand =
+            |bytes, schedules, is_work| Demand { namespace: "a".into(), bytes, schedules, is_work, reach: 0 };
+        assert!(room.reserve(&state, None, demand(0, 1000, false)).is_err());
+
+        room.reserved.lock().unwrap().insert("b".into(), Reserved { stored: 0, load: 1 << 20 });
+        let is_taken = |bytes, is_work| room.reserve(&state, None, demand(bytes, 0, is_work)).is_ok();
+        assert_eq!(
+            [is_taken(5000, false), is_taken(5000, true), is_taken(20_000, true)],
+            [false, true, false]
+        );
     }
 }

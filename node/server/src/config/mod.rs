@@ -281,8 +281,8 @@ section! {
         /// One namespace's schedules, calendars, backfills and waiting runs, if the cluster has a key. Its share of a
         /// node's memory is a limit, too, and as a rule the lower one. Only administrators can exceed them. See docs/sharing.md.
         namespace_bytes_max: u64 = 1 << 40,
-        /// Request ids remembered per non-administrator account, for `retention.answers_for`. 0: two million, and more while
-        /// all accounts together have fewer than two million for each GiB of the node's memory.
+        /// Request ids remembered per non-administrator account, for `retention.answers_for`. 0: as many as the
+        /// node's memory has room for, which is two million on an empty node with 1 GiB.
         request_ids_max: u64 = 0,
         /// Shortest lease for a schedule: at least two keep-alives, since one may be lost.
         lease_min: Period = Period(belfry_schedule::Limits::DEFAULT.lease_min),
@@ -570,6 +570,7 @@ impl Config {
             changes_for: keep.changes_for.0,
             changes_bytes_max: keep.changes_bytes_max,
             quota: self.quota(),
+            gives_way: Retain::is_usual(keep.rows_max, keep.reports_bytes_max, keep.changes_bytes_max),
         }
     }
 

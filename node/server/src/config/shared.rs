@@ -91,6 +91,16 @@ impl Config {
     }
 }
 
+impl Retain {
+    /// Reports whether none of these limits exceeds its default. An operator who raises one has sized the nodes for it.
+    pub(super) fn is_usual(rows_max: usize, reports_bytes_max: u64, changes_bytes_max: u64) -> bool {
+        let usual = Self::default();
+        rows_max <= usual.rows_max
+            && reports_bytes_max <= usual.reports_bytes_max
+            && changes_bytes_max <= usual.changes_bytes_max
+    }
+}
+
 /// A number or a duration as it is written, and the digest of anything else. The order of a list does not count.
 fn told(value: &Value) -> String {
     let digest = |value: &Value| xxh3_64(value.to_string().as_bytes());
@@ -121,16 +131,20 @@ pub fn kept_by_all<'a>(own: &Retention, others: impl IntoIterator<Item = &'a Set
         };
         let mut quota = keep.quota;
         quota.namespace_bytes_max = quota.namespace_bytes_max.max(number("limits.namespace_bytes_max"));
+        let rows_max = keep.rows_max.max(usize::try_from(number("retention.rows_max")).unwrap_or(usize::MAX));
+        let reports_bytes_max = keep.reports_bytes_max.max(number("retention.reports_bytes_max"));
+        let changes_bytes_max = keep.changes_bytes_max.max(number("retention.changes_bytes_max"));
         Retention {
             rows_for: keep.rows_for.max(age("retention.rows_for")),
             rows_per_schedule_min: keep.rows_per_schedule_min.max(number("retention.rows_per_schedule_min")),
             rows_per_schedule_max: keep.rows_per_schedule_max.max(number("retention.rows_per_schedule_max")),
-            rows_max: keep.rows_max.max(usize::try_from(number("retention.rows_max")).unwrap_or(usize::MAX)),
-            reports_bytes_max: keep.reports_bytes_max.max(number("retention.reports_bytes_max")),
+            rows_max,
+            reports_bytes_max,
             answers_for: keep.answers_for.max(age("retention.answers_for")),
             changes_for: keep.changes_for.max(age("retention.changes_for")),
-            changes_bytes_max: keep.changes_bytes_max.max(number("retention.changes_bytes_max")),
+            changes_bytes_max,
             quota,
+            gives_way: Retain::is_usual(rows_max, reports_bytes_max, changes_bytes_max),
         }
     })
 }
@@ -156,6 +170,7 @@ mod tests {
         };
         assert_eq!(kept_by_all(&usual.retention(), [&usual.shared(), &more.shared()]), more.retention());
         assert_eq!(kept_by_all(&more.retention(), [&usual.shared()]), more.retention());
+        assert!(usual.retention().gives_way && !more.retention().gives_way);
     }
 
     #[test]

@@ -186,12 +186,12 @@ pub enum NoRoom {
     },
     /// The namespace stores as much as the memory of the nodes allows.
     #[error(
-        "namespace {namespace} stores {stored} bytes, and {more} more would exceed {max}, its share of a node's {memory_mib} MiB of memory: delete or shrink schedules and calendars, cancel waiting runs, or give the nodes more memory"
+        "namespace {namespace} needs {stored} bytes, and {more} more would exceed {max}, its share of a node's {memory_mib} MiB of memory: delete or shrink schedules and calendars, cancel waiting runs, or give the nodes more memory"
     )]
     Memory {
         /// The namespace.
         namespace: ArcStr,
-        /// The bytes that it stores.
+        /// Its load.
         stored: u64,
         /// The bytes that the call would add.
         more: u64,

@@ -40,5 +40,6 @@ pub(super) async fn run(shared: Arc<Shared>) {
         super::ticker::count_rows(&shared, &tally);
         // Leave time for the other namespaces, and for the slowest follower, which no commit waits for.
         sleep(began_at.elapsed().min(REST_MAX)).await;
+        super::housekeeping::let_catch_up(&shared).await;
     }
 }

@@ -1,6 +1,7 @@
 //! Retention: prunes old rows, reports and answers.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use belfry_core::State;
@@ -47,13 +48,24 @@ pub(super) async fn run(shared: Arc<Shared>) {
             let command = Command { now, request: None, note: None, action: Action::Prune(prune) };
             has_dropped_rows &= shared.propose("prune", &command).await.is_some();
         }
+        // Rows that cannot go are no reason to wait.
+        let is_behind = has_dropped_rows && shared.replica.read(|state| keep.is_overrun(state));
+        shared.is_retention_behind.store(is_behind, Ordering::Relaxed);
     }
 }
 
 /// The limits by which this leader prunes (EQUAL-1).
 fn in_force(shared: &Shared) -> Retention {
     let others = shared.replica.other_settings();
-    kept_by_all(&shared.limits.retention, others.iter().map(|settings| &**settings))
+    let keep = kept_by_all(&shared.limits.retention, others.iter().map(|settings| &**settings));
+    shared.replica.read(|state| keep.within_memory(state))
+}
+
+/// Lets retention catch up, if rows come so fast that they would exhaust the memory. Call it after a full batch of new rows.
+pub(super) async fn let_catch_up(shared: &Shared) {
+    if shared.is_retention_behind.load(Ordering::Relaxed) {
+        tokio::time::sleep(URGENT_PERIOD).await;
+    }
 }
 
 /// Waits for [`PERIOD`], or until rows, reports or changes have outgrown their limit.

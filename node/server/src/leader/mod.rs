@@ -54,6 +54,7 @@ pub(crate) mod upgrade;
 mod watchdog;
 mod zones;
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -168,6 +169,8 @@ struct Shared {
     marks: marks::Marks,
     /// The feature level that waits for a person.
     held_level: Mutex<Option<HeldLevel>>,
+    /// The last prune has dropped rows, and has left far too many.
+    is_retention_behind: AtomicBool,
 }
 
 impl Shared {
@@ -333,6 +336,7 @@ impl Leader {
             right_of_way: right_of_way::RightOfWay::default(),
             marks,
             held_level: Mutex::default(),
+            is_retention_behind: AtomicBool::new(false),
         });
         let (events, events_in) = mpsc::channel(EVENTS_MAX);
         let (begins, begins_in) = inbox::open();

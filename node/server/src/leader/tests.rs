@@ -49,6 +49,7 @@ fn shared(replica: Replica) -> Shared {
     Shared {
         marks: super::marks::Marks::new(&replica, None, (1, true_clock().now()), Some(true_clock().now())),
         held_level: Default::default(),
+        is_retention_behind: Default::default(),
         replica,
         clock: true_clock(),
         timings: Timings::default(),

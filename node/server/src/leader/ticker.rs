@@ -201,6 +201,7 @@ pub(super) async fn run(shared: Arc<Shared>, watchdog: Arc<Watchdog>, mut handov
             // A full batch means that more schedules are due, even if the limit makes it small.
             if is_full {
                 batch = batch.saturating_mul(4).min(batch_max);
+                super::housekeeping::let_catch_up(&shared).await;
             } else {
                 batch = FIRST_BATCH.min(batch_max);
                 pace.rest(size).await;

@@ -6,30 +6,38 @@ use arcstr::ArcStr;
 
 /// Numbers by name. A name without any has no entry.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(crate) struct Counts(BTreeMap<ArcStr, u64>);
+pub(crate) struct Counts {
+    by_name: BTreeMap<ArcStr, u64>,
+    sum: u64,
+}
 
 impl Counts {
     pub(crate) fn get(&self, name: &str) -> u64 {
-        self.0.get(name).copied().unwrap_or(0)
+        self.by_name.get(name).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn sum(&self) -> u64 {
+        self.sum
     }
 
     pub(crate) fn add(&mut self, name: &str, more: u64) {
-        match self.0.get_mut(name) {
+        self.sum += more;
+        match self.by_name.get_mut(name) {
             Some(count) => *count += more,
             None if more == 0 => {}
-            None => _ = self.0.insert(name.into(), more),
+            None => _ = self.by_name.insert(name.into(), more),
         }
     }
 
     pub(crate) fn take_away(&mut self, name: &str, fewer: u64) {
-        match self.0.get_mut(name) {
-            Some(count) if *count > fewer => *count -= fewer,
-            Some(_) | None => _ = self.0.remove(name),
+        match self.by_name.get_mut(name) {
+            Some(count) if *count > fewer => (*count, self.sum) = (*count - fewer, self.sum - fewer),
+            Some(_) | None => self.sum -= self.by_name.remove(name).unwrap_or(0),
         }
     }
 
     /// In order of name.
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&str, u64)> {
-        self.0.iter().map(|(name, count)| (&**name, *count))
+        self.by_name.iter().map(|(name, count)| (&**name, *count))
     }
 }

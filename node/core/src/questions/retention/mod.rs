@@ -5,6 +5,7 @@
 //! - RETAIN-1: a record that an archive has not confirmed goes only for a limit that protects the memory of the nodes.
 
 mod audit;
+mod memory;
 mod reports;
 mod rows;
 
@@ -44,6 +45,8 @@ pub struct Retention {
     /// A namespace that nears its quota makes room: it loses the rows of deleted schedules, and rows with long texts once
     /// they are as old as `answers_for`.
     pub quota: Quota,
+    /// The limits on rows, reports and changes fall while memory is short (QUOTA-3). False if an operator has raised one.
+    pub gives_way: bool,
 }
 
 /// Number of records that one command drops.

@@ -94,6 +94,11 @@ impl State {
         }
     }
 
+    /// The bytes of the stretches in all coverage.
+    pub(crate) fn stretches_bytes(&self) -> u64 {
+        (self.coverage.stretch_count * size_of::<Stretch>()) as u64
+    }
+
     /// Schedules that may have owed periods, in order of creation. No other schedule has any.
     pub fn unwell(&self) -> impl Iterator<Item = ScheduleId> + '_ {
         self.owing_until_6().chain(self.coverage.owing.iter().copied())

@@ -229,9 +229,9 @@ impl State {
     pub fn awaits_verdict(&self, run: &Run) -> bool {
         let newer =
             || self.ledger.unknown_of.range((run.schedule, run.id.next())..=(run.schedule, RunId(u64::MAX)));
-        run.state.is_unknown()
-            && !self.slots[&run.schedule].schedule.is_deleted()
-            && newer().nth(UNKNOWN_KEPT_MAX - 1).is_none()
+        let schedule = || &self.slots[&run.schedule].schedule;
+        let kept = || if self.has_many_unknown(&schedule().key.namespace) { 1 } else { UNKNOWN_KEPT_MAX };
+        run.state.is_unknown() && !schedule().is_deleted() && newer().nth(kept() - 1).is_none()
     }
 
     /// The rows of all schedules, by instant and series.

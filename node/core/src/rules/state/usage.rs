@@ -21,6 +21,7 @@ use crate::rules::firing::APART_MAX;
 /// Number of rows that wait for other schedules in one namespace, from which on each schedule keeps only
 /// [`APART_SCARCE`] beyond its policy: 60 MB. The older ones are skipped and owed.
 const HELD_ROWS_MAX: u64 = 200_000;
+const HELD_ROWS_IN_ALL_MAX: u64 = 2 * HELD_ROWS_MAX;
 
 /// The pool that every namespace may use, unless it names others.
 const DEFAULT_POOL: &str = "default";
@@ -30,9 +31,10 @@ const DEFAULT_POOL: &str = "default";
 pub(crate) struct Usage {
     /// Stored bytes by namespace.
     bytes: Counts,
-    /// The part of them that is no [load](crate::quota), by namespace.
-    relief: Counts,
-    load_in_all: u64,
+    /// The part of them that is of rows and backfills, by namespace.
+    work: Counts,
+    /// Unsettled UNKNOWN rows, by namespace.
+    unknown: Counts,
     /// Ended rows that count, by namespace.
     heavy_rows: Counts,
     /// Rows that wait for other schedules, by namespace.
@@ -65,18 +67,7 @@ impl Sign {
 
 impl Usage {
     fn bytes(&mut self, sign: Sign, namespace: &str, bytes: u64) {
-        self.relieved_bytes(sign, namespace, bytes, 0);
-    }
-
-    fn relieved_bytes(&mut self, sign: Sign, namespace: &str, bytes: u64, relief: u64) {
         sign.count(&mut self.bytes, namespace, bytes);
-        if relief > 0 {
-            sign.count(&mut self.relief, namespace, relief);
-        }
-        match sign {
-            Sign::Plus => self.load_in_all += bytes - relief,
-            Sign::Minus => self.load_in_all -= bytes - relief,
-        }
     }
 
     /// Counts a schedule. A deleted one counts for as long as it is kept.
@@ -92,7 +83,7 @@ impl Usage {
                 bytes += weight::of_definition(definition);
             }
         }
-        self.relieved_bytes(sign, namespace, bytes, weight::relief_of(&schedule.definition));
+        self.bytes(sign, namespace, bytes);
         if *schedule.definition.pool == **namespace {
             sign.count(&mut self.in_own_pool, namespace, 1);
         }
@@ -105,6 +96,10 @@ impl Usage {
         let bytes = weight::of_row(run);
         if bytes > 0 {
             self.bytes(sign, namespace(), bytes);
+            sign.count(&mut self.work, namespace(), bytes);
+        }
+        if run.state.is_unknown() {
+            sign.count(&mut self.unknown, namespace(), 1);
         }
         match run.state {
             RunState::Due { held: Some(Reason::After), .. } => sign.count(&mut self.held, namespace(), 1),
@@ -126,6 +121,7 @@ impl Usage {
             ObjectKind::Backfill(backfill) => {
                 let namespace = &slots[&backfill.schedule].schedule.key.namespace;
                 self.bytes(sign, namespace, kind.weight_bytes());
+                sign.count(&mut self.work, namespace, kind.weight_bytes());
             }
             ObjectKind::Namespace(namespace) => {
                 namespace.pools.iter().for_each(|pool| sign.count(&mut self.given, pool, 1));
@@ -161,14 +157,24 @@ impl State {
         self.usage.bytes.get(namespace)
     }
 
-    /// The part of those bytes that counts toward [the memory of a node](crate::quota).
-    pub(crate) fn load_bytes(&self, namespace: &str) -> u64 {
-        self.stored_bytes(namespace) - self.usage.relief.get(namespace)
+    /// The bytes that a namespace takes of [the memory of a node](crate::quota) once all its schedules have fired.
+    pub fn load_bytes(&self, namespace: &str) -> u64 {
+        self.stored_bytes(namespace) + self.schedules_in(namespace) * weight::FIRED_BYTES
     }
 
     /// The load of all namespaces together.
     pub(crate) fn load_bytes_in_all(&self) -> u64 {
-        self.usage.load_in_all
+        self.usage.bytes.sum() + self.schedule_count() as u64 * weight::FIRED_BYTES
+    }
+
+    /// The bytes of the rows and backfills of a namespace, and of all namespaces.
+    pub(crate) fn work_bytes(&self, namespace: &str) -> (u64, u64) {
+        (self.usage.work.get(namespace), self.usage.work.sum())
+    }
+
+    /// The namespaces that store anything.
+    pub(crate) fn storing(&self) -> impl Iterator<Item = &str> {
+        self.usage.bytes.iter().map(|(namespace, _)| namespace)
     }
 
     /// The namespaces with ended rows that count, because of their long texts.
@@ -178,13 +184,27 @@ impl State {
 
     /// Number of rows of a schedule that may wait for other schedules beyond the limit of its overlap policy.
     pub(crate) fn apart_max(&self, schedule: &Schedule) -> usize {
-        let is_scarce = self.usage.held.get(&schedule.key.namespace) > HELD_ROWS_MAX;
+        let is_scarce = self.has_too_many(&schedule.key.namespace, &[&self.usage.held]);
         if is_scarce { APART_SCARCE } else { APART_MAX }
     }
 
     /// Reports whether so many rows of a namespace wait that a schedule which merges none keeps only a few.
     pub(crate) fn has_long_queues(&self, namespace: &str) -> bool {
-        self.usage.held.get(namespace) + self.usage.queued.get(namespace) > HELD_ROWS_MAX
+        self.has_too_many(namespace, &[&self.usage.held, &self.usage.queued])
+    }
+
+    /// Reports whether so many rows of a namespace are UNKNOWN that retention leaves only the newest of each schedule alone.
+    pub(crate) fn has_many_unknown(&self, namespace: &str) -> bool {
+        self.has_too_many(namespace, &[&self.usage.unknown]) && !self.has_no_limits_in_all()
+    }
+
+    /// Reports whether these rows of a namespace exceed its own limit, or its equal share of the cluster's.
+    fn has_too_many(&self, namespace: &str, rows: &[&Counts]) -> bool {
+        let own: u64 = rows.iter().map(|counts| counts.get(namespace)).sum();
+        let in_all: u64 = rows.iter().map(|counts| counts.sum()).sum();
+        let holders: u64 = rows.iter().map(|counts| counts.iter().len() as u64).sum();
+        let exceeds_share = in_all > HELD_ROWS_IN_ALL_MAX && own * holders > HELD_ROWS_IN_ALL_MAX;
+        own > HELD_ROWS_MAX || (exceeds_share && !self.has_no_limits_in_all())
     }
 
     /// The pools that the editors of a namespace may use.
@@ -254,5 +274,20 @@ mod tests {
         assert_eq!(waiting_and_owed(FEATURE_LEVEL, "own", HELD_ROWS_MAX - 9), (3, 7));
         assert_eq!(waiting_and_owed(FEATURE_LEVEL, "other", HELD_ROWS_MAX + 1), (10, 0));
         assert_eq!(waiting_and_owed(7, "own", HELD_ROWS_MAX + 1), (10, 0));
+    }
+
+    #[test]
+    fn many_namespaces_share_a_limit_on_waiting_rows() {
+        let with_long_queues = |level| {
+            let mut state = State::default();
+            let action = Action::RaiseFeatureLevel(level);
+            let raise = Command { now: UnixMillis(0), request: None, note: None, action };
+            state.apply(LogPosition { term: 1, index: 1 }, raise).outcome.unwrap();
+            let queued = [("a", 190_000), ("b", 190_000), ("c", 30_000)];
+            queued.iter().for_each(|(namespace, rows)| state.usage.queued.add(namespace, *rows));
+            queued.map(|(namespace, _)| state.has_long_queues(namespace))
+        };
+        assert_eq!(with_long_queues(FEATURE_LEVEL), [true, true, false]);
+        assert_eq!(with_long_queues(9), [false; 3]);
     }
 }

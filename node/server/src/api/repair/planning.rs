@@ -330,9 +330,7 @@ impl Api {
     ) -> Result<Draft, Rejection> {
         let mut planner = Planner::new(request.clone());
         self.select(&mut planner, question, namespace).await?;
-        let room = |state: &State| {
-            self.0.room.quota.of(state, namespace, 0).saturating_sub(state.stored_bytes(namespace))
-        };
+        let room = |state: &State| self.0.room.quota.room_for_work(state, namespace);
         Ok(Draft::new(request, planner, self.0.replica.read(room)))
     }
 

@@ -89,6 +89,7 @@ impl Life {
             changes_for: day,
             changes_bytes_max: u64::MAX,
             quota: belfry_core::quota::Quota::NONE,
+            gives_way: true,
         };
         let (prune, _) = retention::select(self.state(), &keep, self.clock(), Cursor::default());
         for run in prune.runs.iter().filter_map(|run| self.world.state.run(*run)) {
