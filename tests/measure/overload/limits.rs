@@ -12,12 +12,15 @@ const LATE_MS: i64 = 2000;
 pub(super) struct LimitsOptions {
     /// The trials. By default all.
     trials: Vec<Trial>,
+    /// Run them on one cluster, each by a team of its own.
+    #[arg(long)]
+    together: bool,
 }
 
 pub(super) async fn run(options: LimitsOptions) -> anyhow::Result<()> {
     let trials = if options.trials.is_empty() { Trial::value_variants().to_vec() } else { options.trials };
     let mut failed = Vec::new();
-    for trial in trials {
+    for trial in trials.chunks(if options.together { trials.len() } else { 1 }) {
         match Box::pin(limits::run(trial, Scale::FULL)).await {
             Ok(Figures {
                 accepted,

@@ -1,8 +1,9 @@
-//! One team takes the limits of the manual to their maximum, alone and in pairs, beside a team that has a run each second.
+//! Teams take the limits of the manual to their maximum, alone and in pairs, beside a team that has a run each second.
 //!
-//! Each trial has a cluster of its own. Every request must be carried out, or refused with the name of a limit. Then the
-//! full namespace is read as people read it, a snapshot is saved, and a follower is killed and started again.
+//! Each team has one trial. Every request must be carried out, or refused with the name of a limit. Then the
+//! full namespaces are read as people read them, a snapshot is saved, and a follower is killed and started again.
 
+mod cap;
 mod team;
 mod trials;
 
@@ -10,8 +11,10 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
+use futures_util::future::try_join_all;
 
-use self::team::{RED, Team};
+use self::cap::Cap;
+use self::team::Team;
 pub use self::trials::Trial;
 use crate::cluster::{Cluster, Setup};
 use crate::creation::{creation, shell};
@@ -20,7 +23,7 @@ use crate::usage;
 const NODES: [u64; 3] = [1, 2, 3];
 
 /// The number by which all counts and the memory of the nodes are divided.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Scale(usize);
 
 impl Scale {
@@ -39,14 +42,14 @@ impl Scale {
     }
 }
 
-/// The result of a trial.
+/// The result of the trials on one cluster.
 #[derive(Debug)]
 pub struct Figures {
     /// Requests that were carried out.
     pub accepted: usize,
     /// Requests that a limit refused.
     pub refused: usize,
-    /// Runs that the team's executors began.
+    /// Runs that the teams' executors began.
     pub runs: usize,
     /// The longest wait of a second of the other team for its start.
     pub latest_ms: i64,
@@ -60,20 +63,31 @@ pub struct Figures {
     pub snapshot_bytes: u64,
 }
 
-/// Runs a trial. Fails for any error but the refusal by a limit, for missing or doubled work, and if a node ends.
-pub async fn run(trial: Trial, scale: Scale) -> anyhow::Result<Figures> {
+/// Runs the first trial, and then all others at once. What a team has stored stays, and goes on firing.
+///
+/// Fails for any error but the refusal by a limit, for missing or doubled work, and if a node ends. At the full scale,
+/// the kernel kills a node that exceeds its memory. That needs root.
+pub async fn run(trials: &[Trial], scale: Scale) -> anyhow::Result<Figures> {
     let receiver = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let hook = receiver.local_addr()?;
+    let mut tasks = tokio::task::JoinSet::new();
+    tasks.spawn(async { drop(axum::serve(receiver, axum::Router::new().fallback(async || "")).await) });
     let config = format!(
         "[dispatch]\nroll_back_after = \"3s\"\nfire_batch_max = {}\n[notify]\nhosts = [\"{hook}\"]",
         scale.of(4096)
     );
     let with_memory =
         |setup: Setup, node| setup.environment(node, "BELFRY_MEMORY_BYTES", scale.memory_bytes().to_string());
+    let cap = (scale == Scale::FULL).then(|| Cap::new(scale.memory_bytes()));
+    let hold = |cluster: &Cluster| cap.as_ref().map_or(Ok(()), |cap| cap.hold(cluster));
     let mut cluster =
         NODES.into_iter().fold(Setup::new(3).secured().config(&config), with_memory).start().await?;
     cluster.wait_for_level().await?;
-    let mut team = Team::new(&cluster, scale, receiver).await?;
+    hold(&cluster)?;
+    let mut teams = Vec::new();
+    for number in 0..trials.len() {
+        teams.push(Team::new(&cluster, format!("red{number}"), scale, hook).await?);
+    }
     let ticks = cluster.folder().join("ticks");
     cluster.start_executor("blue", 4)?;
     let command =
@@ -82,10 +96,14 @@ pub async fn run(trial: Trial, scale: Scale) -> anyhow::Result<Figures> {
     tick_after(&ticks, 0).await?;
     let first_term = term(&cluster).await?;
 
-    Box::pin(trial.run(&mut team))
-        .await
-        .with_context(|| format!("in the step `{}`", team.step_at(now_ms())))?;
-    team.read().await?;
+    let mut pending = trials.iter().zip(&mut teams).map(async |(trial, team)| {
+        let ended = Box::pin(trial.run(team)).await;
+        ended.with_context(|| format!("in the step `{}` of {trial:?}", team.step_at(now_ms())))
+    });
+    pending.next().context("there is no trial")?.await?;
+    try_join_all(pending).await?;
+    try_join_all(teams.iter().map(Team::read)).await?;
+    let team = &teams[teams.len() - 1];
     team.step("snapshot");
     let snapshot = cluster.folder().join("snapshot");
     cluster.cli(&NODES, &["cluster", "snapshot", "save", &snapshot.to_string_lossy()]).await?.ok()?;
@@ -93,6 +111,7 @@ pub async fn run(trial: Trial, scale: Scale) -> anyhow::Result<Figures> {
     let (before_restart, follower) = (peak_bytes(&cluster)?, cluster.wait_for_leader().await? % 3 + 1);
     cluster.kill_node(follower).await?;
     cluster.start_node(follower)?;
+    hold(&cluster)?;
     cluster.wait_until_ready(follower).await?;
 
     let starts = tick_after(&ticks, now_ms()).await?;
@@ -101,9 +120,9 @@ pub async fn run(trial: Trial, scale: Scale) -> anyhow::Result<Figures> {
         starts.array_windows().map(|[(former, _), (_, begun)]| (begun - former - 1000, former + 1000));
     let (latest_ms, at) = waits.max().context("the other team had one run")?;
     Ok(Figures {
-        accepted: team.accepted.get(),
-        refused: team.refused.get(),
-        runs: team.runs()?,
+        accepted: teams.iter().map(|team| team.accepted.get()).sum(),
+        refused: teams.iter().map(|team| team.refused.get()).sum(),
+        runs: teams.iter().map(Team::runs).sum::<anyhow::Result<_>>()?,
         latest_ms,
         latest_in: team.step_at(at),
         elections: term(&cluster).await? - first_term,
@@ -123,7 +142,7 @@ async fn tick_after(ticks: &Path, at_ms: i64) -> anyhow::Result<Vec<(i64, i64)>>
         if starts.last().is_some_and(|(nominal, _)| *nominal > at_ms) {
             return Ok(starts);
         }
-        ensure!(tokio::time::Instant::now() < end, "the team beside {RED} has no runs");
+        ensure!(tokio::time::Instant::now() < end, "the other team has no runs");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

@@ -1,7 +1,8 @@
-//! The team that goes to the limits: its account, its requests and its executors.
+//! A team that goes to the limits: its account, its requests and its executors.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -9,29 +10,28 @@ use anyhow::ensure;
 use belfry_sdk::executor::{Executor, Outcome, RunContext};
 use belfry_sdk::{Client, ClientError, ClientOptions, Credentials, pb};
 use futures_util::{StreamExt as _, stream};
-use tokio::net::TcpListener;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::{NODES, Scale, now_ms};
 use crate::cluster::{Cluster, PATIENCE};
 use crate::creation::noise;
 
-/// The name of its account, its namespace and its pool.
-pub(super) const RED: &str = "red";
-pub(super) const PARENT: &str = "namespaces/red";
-
-/// Its handlers: one succeeds, one fails, and one succeeds with as much output as a row keeps.
+/// Its handlers: one succeeds, one fails, one fails each second time, and one succeeds with as much output as a row keeps.
 pub(super) const WORKS: &str = "works";
 pub(super) const FAILS: &str = "fails";
+pub(super) const FALTERS: &str = "falters";
 pub(super) const TALKS: &str = "talks";
 
 /// Requests under way at once.
 const CONCURRENT: usize = 64;
 
 /// The reasons of the refusals that name a limit.
-const LIMITS: [&str; 3] = ["NAMESPACE_TOO_LARGE", "TOO_MANY_WAITING", "TOO_MANY_FOLLOWERS"];
+const LIMITS: [&str; 4] =
+    ["NAMESPACE_TOO_LARGE", "TOO_MANY_REQUEST_IDS", "TOO_MANY_WAITING", "TOO_MANY_FOLLOWERS"];
 
 pub(super) struct Team {
+    /// The name of its account, its namespace and its pool.
+    pub(super) name: String,
     pub(super) client: Client,
     pub(super) scale: Scale,
     /// The address of a webhook receiver.
@@ -47,25 +47,44 @@ pub(super) struct Team {
 }
 
 impl Team {
-    pub(super) async fn new(cluster: &Cluster, scale: Scale, receiver: TcpListener) -> anyhow::Result<Self> {
-        cluster.cli(&NODES, &["account", "set", RED, "--edit", RED, "--execute", RED]).await?.ok()?;
-        let token = cluster.cli(&NODES, &["account", "token", RED]).await?.ok()?.trim().to_owned();
+    pub(super) async fn new(
+        cluster: &Cluster,
+        name: String,
+        scale: Scale,
+        hook: SocketAddr,
+    ) -> anyhow::Result<Self> {
+        cluster.cli(&NODES, &["account", "set", &name, "--edit", &name, "--execute", &name]).await?.ok()?;
+        let token = cluster.cli(&NODES, &["account", "token", &name]).await?.ok()?.trim().to_owned();
         let mut options = ClientOptions::new(cluster.endpoints()).credentials(Credentials::token(&token)?);
         (options.timeout, options.try_timeout) = (PATIENCE, PATIENCE);
-        let (hook, mut tasks) = (format!("http://{}", receiver.local_addr()?), JoinSet::new());
-        tasks.spawn(async { drop(axum::serve(receiver, axum::Router::new().fallback(async || "")).await) });
         Ok(Self {
+            name,
             client: Client::connect(options)?,
             scale,
-            hook,
+            hook: format!("http://{hook}"),
             accepted: Cell::default(),
             refused: Cell::default(),
             endpoints: cluster.endpoints(),
             token,
             starts: Arc::default(),
             steps: RefCell::default(),
-            tasks,
+            tasks: JoinSet::new(),
         })
+    }
+
+    pub(super) fn parent(&self) -> String {
+        format!("namespaces/{}", self.name)
+    }
+
+    /// The resource name of a schedule.
+    pub(super) fn schedule(&self, id: &str) -> String {
+        format!("{}/schedules/{id}", self.parent())
+    }
+
+    fn creation(&self, mut schedule: pb::Schedule) -> pb::CreateScheduleRequest {
+        let schedule_id = std::mem::take(&mut schedule.name);
+        let schedule = Some(pb::Schedule { pool: self.name.clone(), ..schedule });
+        pb::CreateScheduleRequest { parent: self.parent(), schedule_id, schedule, ..Default::default() }
     }
 
     /// Notes the start of a step.
@@ -82,8 +101,8 @@ impl Team {
         let builder = Executor::builder()
             .endpoints(self.endpoints.clone())
             .credentials(Credentials::token(&self.token)?);
-        let mut builder = builder.pool(RED).display_name(name).slots(slots);
-        for handler in [WORKS, FAILS, TALKS] {
+        let mut builder = builder.pool(&self.name).display_name(name).slots(slots);
+        for handler in [WORKS, FAILS, FALTERS, TALKS] {
             let starts = self.starts.clone();
             builder = builder.handler(handler, move |run: RunContext| {
                 let mut starts = starts.lock().unwrap_or_else(PoisonError::into_inner);
@@ -91,7 +110,8 @@ impl Team {
                 if handler == TALKS {
                     run.output.write(noise(starts.len() as u64, 64 << 10).as_bytes());
                 }
-                std::future::ready(if handler == FAILS { Outcome::failed("no") } else { Outcome::Succeeded })
+                let fails = handler == FAILS || (handler == FALTERS && starts.len().is_multiple_of(2));
+                std::future::ready(if fails { Outcome::failed("no") } else { Outcome::Succeeded })
             });
         }
         let executor = builder.build()?;
@@ -108,16 +128,18 @@ impl Team {
         let builder = Executor::builder()
             .endpoints(self.endpoints.clone())
             .credentials(Credentials::token(&self.token)?);
-        let builder =
-            builder.pool(RED).namespace(RED).handler(handler, |_| std::future::ready(Outcome::Succeeded));
-        let executor = builder.declare(RED, schedules).build()?;
+        let builder = builder
+            .pool(&self.name)
+            .namespace(&self.name)
+            .handler(handler, |_| std::future::ready(Outcome::Succeeded));
+        let executor = builder.declare(&self.name, schedules).build()?;
         Ok(self.tasks.spawn(async { drop(executor.run(std::future::pending()).await) }))
     }
 
     /// Waits until a version of the team's owner is in force.
     pub(super) async fn until_version(&self, version: u64) -> anyhow::Result<()> {
         let (request, asked_at) =
-            (pb::GetOwnerRequest { name: format!("{PARENT}/owners/{RED}") }, Instant::now());
+            (pb::GetOwnerRequest { name: format!("{}/owners/{}", self.parent(), self.name) }, Instant::now());
         while !self.client.get_owner(request.clone()).await.is_ok_and(|owner| owner.version == version) {
             ensure!(asked_at.elapsed() < PATIENCE, "version {version} has not come into force");
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -186,8 +208,9 @@ impl Team {
         &self,
         schedules: impl IntoIterator<Item = pb::Schedule>,
     ) -> anyhow::Result<Vec<String>> {
-        let create =
-            async |schedule: &pb::Schedule| self.client.create_schedule(creation(schedule.clone())).await;
+        let create = async |schedule: &pb::Schedule| {
+            self.client.create_schedule(self.creation(schedule.clone())).await
+        };
         Ok(self.each("create", schedules, create).await?.into_iter().map(|schedule| schedule.name).collect())
     }
 
@@ -199,7 +222,7 @@ impl Team {
         self.step("create");
         let mut made = 0;
         loop {
-            let requests: Vec<_> = schedules.by_ref().take(100).map(creation).collect();
+            let requests: Vec<_> = schedules.by_ref().take(100).map(|it| self.creation(it)).collect();
             if requests.is_empty() {
                 return Ok(made);
             }
@@ -220,7 +243,7 @@ impl Team {
         values: pb::Schedule,
     ) -> anyhow::Result<usize> {
         let edit = async |id: &&String| {
-            let schedule = Some(pb::Schedule { name: name(id), ..values.clone() });
+            let schedule = Some(pb::Schedule { name: self.schedule(id), ..values.clone() });
             let update_mask = Some(prost_types::FieldMask { paths: vec![field.into()] });
             self.client
                 .update_schedule(pb::UpdateScheduleRequest {
@@ -235,13 +258,16 @@ impl Team {
     }
 
     pub(super) async fn pause(&self, ids: &[String], reason: &str) -> anyhow::Result<()> {
-        let request =
-            |id| pb::PauseScheduleRequest { name: name(id), reason: reason.into(), ..Default::default() };
+        let request = |id| pb::PauseScheduleRequest {
+            name: self.schedule(id),
+            reason: reason.into(),
+            ..Default::default()
+        };
         self.each("pause", ids, async |id| self.client.pause_schedule(request(id)).await).await.map(drop)
     }
 
     pub(super) async fn delete(&self, ids: &[String]) -> anyhow::Result<()> {
-        let request = |id| pb::DeleteScheduleRequest { name: name(id), ..Default::default() };
+        let request = |id| pb::DeleteScheduleRequest { name: self.schedule(id), ..Default::default() };
         let deleted =
             self.each("delete", ids, async |id| self.client.delete_schedule(request(id)).await).await?;
         ensure!(deleted.len() == ids.len(), "a deletion was refused");
@@ -250,10 +276,10 @@ impl Team {
 
     /// Asks the questions of the dashboard and of the report.
     pub(super) async fn read(&self) -> anyhow::Result<()> {
-        let (client, parent) = (&self.client, || PARENT.to_owned());
+        let (client, parent) = (&self.client, || self.parent());
         self.step("list");
         client.list_schedules(pb::ListSchedulesRequest { parent: parent(), ..Default::default() }).await?;
-        client.list_runs(pb::ListRunsRequest { parent: name("-"), ..Default::default() }).await?;
+        client.list_runs(pb::ListRunsRequest { parent: self.schedule("-"), ..Default::default() }).await?;
         self.step("attention");
         client.get_attention(pb::GetAttentionRequest { parent: parent(), ..Default::default() }).await?;
         self.step("timeline");
@@ -268,22 +294,9 @@ impl Team {
             })
             .await?;
         self.step("report");
-        client.report_runs(pb::ReportRunsRequest { parent: name("-"), ..Default::default() }).await?;
+        client
+            .report_runs(pb::ReportRunsRequest { parent: self.schedule("-"), ..Default::default() })
+            .await?;
         Ok(())
-    }
-}
-
-/// The resource name of a schedule.
-pub(super) fn name(id: &str) -> String {
-    format!("{PARENT}/schedules/{id}")
-}
-
-fn creation(mut schedule: pb::Schedule) -> pb::CreateScheduleRequest {
-    let schedule_id = std::mem::take(&mut schedule.name);
-    pb::CreateScheduleRequest {
-        parent: PARENT.into(),
-        schedule_id,
-        schedule: Some(schedule),
-        ..Default::default()
     }
 }

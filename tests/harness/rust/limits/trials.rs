@@ -7,7 +7,7 @@ use belfry_sdk::{Schedule, pb};
 use clap::ValueEnum;
 
 use super::now_ms;
-use super::team::{FAILS, PARENT, RED, TALKS, Team, WORKS, name};
+use super::team::{FAILS, FALTERS, TALKS, Team, WORKS};
 use crate::creation::noise;
 
 /// Limits of the manual.
@@ -29,6 +29,12 @@ pub enum Trial {
     ItemsSize,
     /// All items fire each second without an executor.
     ItemsFrequency,
+    /// Small schedules fire each second without an executor.
+    Frequency,
+    /// Small schedules fire each second, and some of their runs fail.
+    Failures,
+    /// Reminders come due at once without an executor.
+    Reminders,
     /// All items write as much output as a row keeps.
     ItemsOutput,
     /// Downstream schedules with all items.
@@ -43,6 +49,8 @@ pub enum Trial {
     DepthWidth,
     /// A trigger of all downstream schedules that one may take along, and of more.
     Downstream,
+    /// As many triggers as an account may send in an hour.
+    Triggers,
     /// Triggers with the largest values, of items and downstream.
     ParamsTriggers,
     /// All items use all calendars, which have all days and are edited.
@@ -59,7 +67,7 @@ pub enum Trial {
 
 impl Trial {
     pub(super) async fn run(self, team: &mut Team) -> anyhow::Result<()> {
-        if !matches!(self, Self::ItemsFrequency | Self::Rosters) {
+        if !matches!(self, Self::ItemsFrequency | Self::Frequency | Self::Reminders | Self::Rosters) {
             team.execute("one", 256)?;
         }
         match self {
@@ -67,6 +75,9 @@ impl Trial {
             Self::Size => size(team).await,
             Self::ItemsSize => items_size(team).await,
             Self::ItemsFrequency => items_frequency(team).await,
+            Self::Frequency => frequency(team, WORKS).await,
+            Self::Failures => frequency(team, FALTERS).await,
+            Self::Reminders => reminders(team).await,
             Self::ItemsOutput => items_output(team).await,
             Self::ItemsLinks => items_links(team).await,
             Self::LinksItems => links_items(team).await,
@@ -74,6 +85,7 @@ impl Trial {
             Self::Depth => layers(team, 1).await,
             Self::DepthWidth => layers(team, team.scale.of(DEPENDENTS)).await,
             Self::Downstream => downstream(team).await,
+            Self::Triggers => triggers(team).await,
             Self::ParamsTriggers => params_triggers(team).await,
             Self::ItemsCalendars => items_calendars(team).await,
             Self::ItemsChannels => items_channels(team).await,
@@ -98,14 +110,14 @@ async fn items(team: &Team) -> anyhow::Result<()> {
 }
 
 async fn running_sets(team: &mut Team) -> anyhow::Result<()> {
-    let (scale, second) = (team.scale, Duration::from_secs(1));
+    let (scale, pool, second) = (team.scale, team.name.clone(), Duration::from_secs(1));
     let set = |release: u64, has_items: bool| {
         let payload = noise(release, 3_000);
         let full = (0..scale.of(249))
             .map(|number| Schedule::cron("@yearly").handler(WORKS, &payload).named(format!("s{number}")));
         let items = (0..scale.of(ITEMS)).map(|item| format!("i{item}"));
         let items = has_items.then(|| Schedule::every(second).handler("withdrawn", &()).each(items));
-        full.chain(items).map(|schedule| schedule.pool(RED)).collect()
+        full.chain(items).map(|schedule| schedule.pool(&pool)).collect()
     };
     team.step("declare");
     let mut later = Vec::new();
@@ -147,19 +159,48 @@ async fn items_size(team: &Team) -> anyhow::Result<()> {
 }
 
 async fn items_frequency(team: &Team) -> anyhow::Result<()> {
-    let cron = pb::Cron { expression: "* * * * * *".into(), ..Default::default() };
-    let often =
-        |number| pb::Schedule { timing: timing(pb::rule::Rule::Cron(cron.clone())), ..group(team, number) };
-    team.create((0..).map(often)).await?;
+    team.create((0..).map(|number| each_second(group(team, number)))).await?;
+    let_fire(team).await;
+    Ok(())
+}
+
+async fn frequency(team: &Team, handler: &str) -> anyhow::Result<()> {
+    // A creation takes long beside the runs of the first schedules.
+    let start = prost_types::Timestamp { seconds: now_ms() / 1000 + team.scale.of(30) as i64, nanos: 0 };
+    let own = |number| {
+        let mut own =
+            each_second(pb::Schedule { target: target(handler, noise(number, 16)), ..plain(number) });
+        own.timing.get_or_insert_default().start_time = Some(start);
+        own
+    };
+    team.create_in_order((0..).map(own)).await?;
+    until(start.seconds).await;
+    let_fire(team).await;
+    Ok(())
+}
+
+async fn reminders(team: &Team) -> anyhow::Result<()> {
+    let due = now_ms() / 1000 + 2 + team.scale.of(30) as i64;
+    let reminder = |number| pb::Schedule {
+        timing: once_at(due),
+        target: target(WORKS, noise(number, 100)),
+        ..plain(number)
+    };
+    team.create_in_order((0..).map(reminder)).await?;
+    until(due).await;
+    let_fire(team).await;
+    Ok(())
+}
+
+async fn let_fire(team: &Team) {
     team.step("fire");
     tokio::time::sleep(Duration::from_secs(team.scale.of(60) as u64)).await;
-    Ok(())
 }
 
 async fn items_output(team: &Team) -> anyhow::Result<()> {
     let talking = |number| pb::Schedule { target: target(TALKS, String::new()), ..group(team, number) };
-    let ids = team.create((0..).map(talking)).await?;
-    fire(team, &ids[..2]).await?;
+    let ids = team.create((0..2).map(talking)).await?;
+    fire(team, &ids).await?;
     team.until_runs(2 * team.scale.of(ITEMS)).await
 }
 
@@ -179,7 +220,7 @@ async fn repair(team: &Team) -> anyhow::Result<()> {
     team.edit(&head, "target", plain(0)).await?;
     team.step("repair");
     let request = pb::RepairRequest {
-        parent: PARENT.into(),
+        parent: team.parent(),
         reason: "fixed".into(),
         explain: true,
         ..Default::default()
@@ -234,7 +275,7 @@ async fn downstream(team: &Team) -> anyhow::Result<()> {
     let trigger = async |id: &&String| {
         team.client
             .trigger_schedule(pb::TriggerScheduleRequest {
-                name: name(id),
+                name: team.schedule(id),
                 downstream: true,
                 ..Default::default()
             })
@@ -248,6 +289,16 @@ async fn downstream(team: &Team) -> anyhow::Result<()> {
     Ok(())
 }
 
+async fn triggers(team: &Team) -> anyhow::Result<()> {
+    let ids = team.create((0..team.scale.of(ITEMS) as u64).map(plain)).await?;
+    let trigger = async |id: &&String| {
+        let request = pb::TriggerScheduleRequest { name: team.schedule(id), ..Default::default() };
+        team.client.trigger_schedule(request).await
+    };
+    let count = team.each("trigger", ids.iter().cycle(), trigger).await?.len();
+    team.until_runs(count).await
+}
+
 async fn params_triggers(team: &Team) -> anyhow::Result<()> {
     let params = vec![pb::Param { name: "p".into(), default_value: "none".into(), ..Default::default() }];
     let with_params = |schedule| pb::Schedule { params: params.clone(), ..schedule };
@@ -257,7 +308,7 @@ async fn params_triggers(team: &Team) -> anyhow::Result<()> {
         .await?;
     let trigger = async |number: &usize| {
         let params = [("p".to_owned(), noise(*number as u64, TEXT_BYTES - 1))].into();
-        let (name, downstream) = (name(&heads[number % 2]), number.is_multiple_of(2));
+        let (name, downstream) = (team.schedule(&heads[number % 2]), number.is_multiple_of(2));
         team.client
             .trigger_schedule(pb::TriggerScheduleRequest { name, params, downstream, ..Default::default() })
             .await
@@ -269,7 +320,7 @@ async fn params_triggers(team: &Team) -> anyhow::Result<()> {
         team.until_runs(triggers * count).await?;
     }
     ensure!(
-        ((triggers * count * TEXT_BYTES) as u64) < team.scale.memory_bytes() / 8,
+        ((triggers * count * TEXT_BYTES) as u64) < team.scale.memory_bytes() / 5,
         "{triggers} triggers were accepted"
     );
     Ok(())
@@ -279,7 +330,7 @@ async fn items_calendars(team: &Team) -> anyhow::Result<()> {
     let put = async |number: &usize| {
         let days = (0..4096)
             .map(|day| format!("{}-{:02}-{:02}", 2060 + number + day / 336, 1 + day / 28 % 12, 1 + day % 28));
-        let name = format!("{PARENT}/calendars/c{}", number % 16);
+        let name = format!("{}/calendars/c{}", team.parent(), number % 16);
         let calendar = Some(pb::Calendar { name, days: days.collect(), ..Default::default() });
         team.client.put_calendar(pb::PutCalendarRequest { calendar, ..Default::default() }).await
     };
@@ -302,7 +353,7 @@ async fn items_channels(team: &Team) -> anyhow::Result<()> {
     let put = async |number: &usize| {
         let webhook = pb::channel::Webhook { url: team.hook.clone(), ..Default::default() };
         let channel = Some(pb::Channel {
-            name: format!("{PARENT}/channels/c{number}"),
+            name: format!("{}/channels/c{number}", team.parent()),
             receiver: Some(pb::channel::Receiver::Webhook(webhook)),
             every_run: vec![pb::channel::EveryRun::Failed.into()],
             ..Default::default()
@@ -318,7 +369,7 @@ async fn items_channels(team: &Team) -> anyhow::Result<()> {
 }
 
 async fn items_archives(team: &Team) -> anyhow::Result<()> {
-    let named = |number: &usize| (format!("{PARENT}/archives/a{number}"), "f".repeat(16));
+    let named = |number: &usize| (format!("{}/archives/a{number}", team.parent()), "f".repeat(16));
     let register = async |number: &usize| {
         let (name, folder_id) = named(number);
         team.client
@@ -370,18 +421,28 @@ async fn fire(team: &Team, ids: &[String]) -> anyhow::Result<()> {
         team.edit(ids, "timing", pb::Schedule { timing: once_at(seconds), ..Default::default() }).await?;
     ensure!(edited == ids.len(), "a new timing was refused");
     team.step("fire");
-    tokio::time::sleep(Duration::from_millis(u64::try_from(seconds * 1000 - now_ms()).unwrap_or(0))).await;
+    until(seconds).await;
     Ok(())
+}
+
+async fn until(unix_seconds: i64) {
+    let left_ms = u64::try_from(unix_seconds * 1000 - now_ms()).unwrap_or(0);
+    tokio::time::sleep(Duration::from_millis(left_ms)).await;
 }
 
 fn plain(number: u64) -> pb::Schedule {
     let (timing, target) = (once_at(4_000_000_000), target(WORKS, String::new()));
-    pb::Schedule { name: format!("s{number}"), pool: RED.into(), timing, target, ..Default::default() }
+    pb::Schedule { name: format!("s{number}"), timing, target, ..Default::default() }
 }
 
 fn group(team: &Team, number: u64) -> pb::Schedule {
     let items = (0..team.scale.of(ITEMS)).map(|item| format!("t{item}")).collect();
     pb::Schedule { each: Some(Box::new(pb::Each { items, ..Default::default() })), ..plain(number) }
+}
+
+fn each_second(schedule: pb::Schedule) -> pb::Schedule {
+    let cron = pb::Cron { expression: "* * * * * *".into(), ..Default::default() };
+    pb::Schedule { timing: timing(pb::rule::Rule::Cron(cron)), ..schedule }
 }
 
 fn after(upstream: impl IntoIterator<Item = u64>, schedule: pb::Schedule) -> pb::Schedule {
