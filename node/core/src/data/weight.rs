@@ -9,8 +9,9 @@ use crate::data::schedule::{Pause, Schedule};
 /// Bytes of a schedule besides its name and its definition, with its place in the indexes.
 const SCHEDULE_BYTES: u64 = 400;
 /// Bytes that a schedule takes besides once it has fired: its counters, its last row, and the coverage that a failure leaves.
-/// No call adds those, so they cannot be refused later.
 pub(crate) const FIRED_BYTES: u64 = 800;
+/// Further bytes of one that repeats and sometimes fails: its last failure beside its last success, and more coverage.
+pub(crate) const REPEATING_BYTES: u64 = 1200;
 /// Bytes of a row that is not over.
 pub(crate) const ROW_BYTES: u64 = 200;
 /// Bytes by which a schedule keeps a former definition, besides that definition.
@@ -26,6 +27,11 @@ const FREE_PAUSE_BYTES: u64 = 1200;
 
 /// Number of rows of a chain that may always wait beyond the limit of their policy.
 pub(crate) const APART_SCARCE: usize = 2;
+
+/// The bytes that the runs of a schedule or an item will leave. No call adds those, so they cannot be refused later.
+pub(crate) fn of_firing(definition: &Definition) -> u64 {
+    FIRED_BYTES + if definition.timing.is_one_off { 0 } else { REPEATING_BYTES }
+}
 
 /// A schedule without its definitions.
 pub(crate) fn of_schedule(schedule: &Schedule) -> u64 {

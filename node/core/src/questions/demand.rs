@@ -14,7 +14,7 @@ use crate::data::owner::Declare;
 use crate::data::repair::Target;
 use crate::data::schedule::{Pause, Schedule};
 use crate::data::weight;
-use crate::data::weight::{FIRED_BYTES, RETIRED_BYTES, ROW_BYTES, SHORT_TEXT_BYTES};
+use crate::data::weight::{RETIRED_BYTES, ROW_BYTES, SHORT_TEXT_BYTES};
 use crate::questions::quota::Quota;
 use crate::rules::State;
 
@@ -28,8 +28,8 @@ pub struct Demand {
     pub namespace: ArcStr,
     /// The bytes for which that namespace must have room.
     pub bytes: u64,
-    /// Number of schedules and items that it adds.
-    pub schedules: usize,
+    /// The bytes that the runs of its new schedules and items will leave.
+    pub firing: u64,
     /// Those bytes are of runs and backfills.
     pub is_work: bool,
     /// Number of further schedules that its command may have to visit.
@@ -39,7 +39,7 @@ pub struct Demand {
 impl Demand {
     /// The bytes by which the [load](State::load_bytes) of its namespace grows.
     pub fn load_bytes(&self) -> u64 {
-        self.bytes + self.schedules as u64 * FIRED_BYTES
+        self.bytes + self.firing
     }
 
     /// The bytes of a repair whose targets have this [size](Target::size) in all.
@@ -57,7 +57,7 @@ impl State {
             return Demand {
                 namespace: namespace.clone(),
                 bytes: Demand::of_repair(reach, reason.len()),
-                schedules: 0,
+                firing: 0,
                 is_work: true,
                 reach,
             };
@@ -70,7 +70,7 @@ impl State {
             return Demand {
                 namespace: key.namespace.clone(),
                 bytes,
-                schedules: schedules_added(None, definition),
+                firing: firing_added(None, definition),
                 is_work: false,
                 reach: reach_of_new(listed(definition).len()),
             };
@@ -119,23 +119,21 @@ impl State {
             (Action::TriggerSchedule { .. } | Action::PauseSchedule { .. }, None) => (0, 1),
             (_, None) => (0, 0),
         };
-        let schedules = match action {
-            Action::UpdateSchedule { definition, .. } => {
-                schedules_added(self.schedule_named(key), definition)
-            }
+        let firing = match action {
+            Action::UpdateSchedule { definition, .. } => firing_added(self.schedule_named(key), definition),
             _adds_none => 0,
         };
-        Demand { namespace: key.namespace.clone(), bytes, schedules, is_work: is_work(action), reach }
+        Demand { namespace: key.namespace.clone(), bytes, firing, is_work: is_work(action), reach }
     }
 
     fn demand_of_set(&self, declare: &Declare) -> Demand {
         let former = self.owner(&declare.owner);
         let owner = declare.owner_after(former, Revision::default(), declare.set.declared_at);
         let mut bytes = weight::of_owner(&owner).saturating_sub(former.map_or(0, weight::of_owner));
-        let mut schedules = 0;
+        let mut firing = 0;
         for put in &declare.puts {
             let (key, current) = (declare.key_of(put), put.current.and_then(|(id, _)| self.schedule(id)));
-            schedules += schedules_added(current, &put.definition);
+            firing += firing_added(current, &put.definition);
             let Some(schedule) = current else {
                 bytes += self.creation_bytes(&key, &put.definition, put.pause.as_ref());
                 continue;
@@ -152,14 +150,14 @@ impl State {
             }
         }
         let reach = declare.puts.len() + declare.leaving.len() + reach_of_new(self.items_changed_by(declare));
-        Demand { namespace: declare.owner.namespace.clone(), bytes, schedules, is_work: false, reach }
+        Demand { namespace: declare.owner.namespace.clone(), bytes, firing, is_work: false, reach }
     }
 
     /// Number of executors that can still join a roster, by all limits.
     pub fn places_on_roster(&self, group: &Schedule, quota: Quota) -> usize {
         let Some(item) = group.definition.of_items() else { return 0 };
         let each = self.item_bytes(group.key.name.len() + HOST_NAME_BYTES, item, group.pause.as_deref());
-        let places = quota.places(self, &group.key.namespace, each);
+        let places = quota.places(self, &group.key.namespace, each, weight::of_firing(item));
         usize::try_from(places).unwrap_or(usize::MAX).min(self.room_on_roster(&group.key))
     }
 
@@ -247,8 +245,10 @@ fn reach_of_new(items: usize) -> usize {
     if items > ITEMS_MAX / 100 { ITEMS_MAX } else { items }
 }
 
-fn schedules_added(former: Option<&Schedule>, new: &Definition) -> usize {
-    (1 + listed(new).len()).saturating_sub(former.map_or(0, |former| 1 + listed(&former.definition).len()))
+fn firing_added(former: Option<&Schedule>, new: &Definition) -> u64 {
+    let bytes =
+        |definition: &Definition| (1 + listed(definition).len() as u64) * weight::of_firing(definition);
+    bytes(new).saturating_sub(former.map_or(0, |former| bytes(&former.definition)))
 }
 
 fn listed(definition: &Definition) -> &[ArcStr] {

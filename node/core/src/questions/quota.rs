@@ -1,7 +1,7 @@
 //! The division of a node's memory. Only proposers ask, so nodes may differ in their quotas.
 //!
 //! ```text
-//!   1 GiB │ the pool: 320 MiB                 │ 128 MiB   │ 576 MiB                                        │
+//!   1 GiB │ the pool: 320 MiB                 │ 96 MiB    │ 608 MiB                                        │
 //!         │ loads of namespaces, request ids ─► ◄─ history │ log, checkpoint, requests, dispatch, allocator │
 //! ```
 //!
@@ -11,7 +11,6 @@
 //! - QUOTA-3: history gets the rest, and gives way when the pool fills.
 //! - QUOTA-4: a namespace beyond its share still has some room for runs, so that it can repair what it owes.
 
-use crate::data::weight::FIRED_BYTES;
 use crate::rules::State;
 
 /// The memory of a node, from which on the parts outside the pool no longer grow in proportion.
@@ -26,7 +25,7 @@ const RESERVE_BYTES_MIN: u64 = 128 << 20;
 const LEAST_PART: u64 = 128;
 const LEAST_COUNT: u64 = 16;
 
-/// The runs that callers ask for share this part of the pool, whatever else it holds.
+/// The runs and backfills that callers ask for may always take this part of the other load of their namespace.
 const WORK_PART: u64 = 16;
 
 /// Bytes of a request id with its answer.
@@ -65,22 +64,22 @@ impl Quota {
         share.max(least.min((least * LEAST_COUNT).saturating_sub(taken) / 2))
     }
 
-    /// Number of schedules or items that a namespace has room for, if each stores so many bytes.
-    pub(crate) fn places(self, state: &State, namespace: &str, bytes: u64) -> u64 {
+    /// Number of schedules or items that a namespace has room for, if each stores `bytes` and leaves `firing` more.
+    pub(crate) fn places(self, state: &State, namespace: &str, bytes: u64, firing: u64) -> u64 {
         let free = self.share(state, namespace, 0).saturating_sub(state.load_bytes(namespace));
-        (self.below_limit(state, namespace) / bytes).min(free / (bytes + FIRED_BYTES))
+        (self.below_limit(state, namespace) / bytes).min(free / (bytes + firing))
     }
 
     /// The bytes of further runs and backfills that a namespace has room for (QUOTA-4).
     pub fn room_for_work(self, state: &State, namespace: &str) -> u64 {
         let free = self.share(state, namespace, 0).saturating_sub(state.load_bytes(namespace));
-        self.below_limit(state, namespace).min(free.max(self.beyond_share(state, namespace)))
+        self.below_limit(state, namespace).min(free.max(Self::beyond_share(state, namespace)))
     }
 
-    /// The part of that room which needs no share. Each namespace leaves half of what the others leave.
-    pub fn beyond_share(self, state: &State, namespace: &str) -> u64 {
-        let (own, in_all) = state.work_bytes(namespace);
-        ((self.pool() / WORK_PART).saturating_sub(in_all - own) / 2).saturating_sub(own)
+    /// The part of that room which needs no share.
+    pub fn beyond_share(state: &State, namespace: &str) -> u64 {
+        let work = state.work_bytes(namespace);
+        ((state.load_bytes(namespace) - work) / WORK_PART).saturating_sub(work)
     }
 
     fn below_limit(self, state: &State, namespace: &str) -> u64 {
@@ -90,12 +89,15 @@ impl Quota {
     /// The greatest number of request ids of an account that has `own` of them (QUOTA-2).
     pub fn request_ids(self, state: &State, own: u64) -> u64 {
         let in_all = IDS_BESIDE_POOL + self.pool().saturating_sub(state.load_bytes_in_all()) / ID_BYTES;
-        (in_all.min(IDS_MAX).saturating_sub(ids(state).saturating_sub(own)) / 2).max(IDS_MIN)
+        // Any of the rows may be its own.
+        let rows = own.min(state.answer_counts().len() as u64) * IDS_PER_ROW;
+        let half = in_all.min(IDS_MAX).saturating_sub(ids(state).saturating_sub(own + rows)) / 2;
+        half.saturating_sub(rows).max(IDS_MIN)
     }
 
     /// The bytes that are left for ended rows, reports and changes (QUOTA-3).
     pub(crate) fn history_bytes(self, state: &State) -> u64 {
-        let beside_pool = self.memory_bytes.min(SMALL_NODE_BYTES) / 8;
+        let beside_pool = self.memory_bytes.min(SMALL_NODE_BYTES) / 32 * 3;
         let taken = state.load_bytes_in_all() + state.answer_count() * ID_BYTES + state.stretches_bytes();
         (self.pool() + beside_pool).saturating_sub(taken).max(beside_pool / 2)
     }
@@ -161,7 +163,8 @@ mod tests {
                 calendars: Revision(0),
                 pause: None,
             };
-            if quota.places(state, namespace, state.demand(&action).bytes) == 0 {
+            let demand = state.demand(&action);
+            if quota.places(state, namespace, demand.bytes, demand.firing) == 0 {
                 return state.schedules_in(namespace);
             }
             let command = Command { now: UnixMillis(0), request: None, note: None, action };
@@ -171,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_schedule_that_has_yet_to_fire_counts_toward_the_memory_but_not_toward_a_configured_limit() {
-        assert_eq!(fill(&mut State::default(), SMALL, "shop"), SMALL.pool() / 2 / 1605);
+        assert_eq!(fill(&mut State::default(), SMALL, "shop"), SMALL.pool() / 2 / 2805);
         assert_eq!(fill(&mut State::default(), Quota { namespace_bytes_max: 80_500, ..SMALL }, "shop"), 100);
     }
 
@@ -186,9 +189,9 @@ mod tests {
     fn administrators_who_fill_the_pool_leave_a_little_to_teams_and_to_history() {
         let mut state = State::default();
         fill(&mut state, Quota { namespace_bytes_max: SMALL.memory_bytes, ..Quota::NONE }, "root");
-        assert_eq!(fill(&mut state, SMALL, "shop"), SMALL.pool() / LEAST_PART / 1605);
+        assert_eq!(fill(&mut state, SMALL, "shop"), SMALL.pool() / LEAST_PART / 2805);
         assert_eq!(SMALL.request_ids(&state, 0), IDS_BESIDE_POOL / 2);
-        assert_eq!(SMALL.history_bytes(&state), 256 << 10);
+        assert_eq!(SMALL.history_bytes(&state), 192 << 10);
     }
 
     /// Triggers the schedules in turn, with a request id.
@@ -208,6 +211,7 @@ mod tests {
         fill(&mut state, Quota { namespace_bytes_max: SMALL.memory_bytes, ..Quota::NONE }, "shop");
         trigger(&mut state, 0);
         assert_eq!(SMALL.request_ids(&state, 0), (IDS_BESIDE_POOL - 6) / 2);
+        assert_eq!(SMALL.request_ids(&state, 1), IDS_BESIDE_POOL / 2 - 5);
         (1..110_000).for_each(|number| trigger(&mut state, number));
         assert_eq!(SMALL.request_ids(&state, 0), IDS_MIN);
     }
@@ -216,10 +220,9 @@ mod tests {
     fn quota_4_a_namespace_beyond_its_share_has_a_little_room_for_runs() {
         let mut state = State::default();
         fill(&mut state, Quota { namespace_bytes_max: SMALL.memory_bytes, ..Quota::NONE }, "shop");
-        assert_eq!(SMALL.room_for_work(&state, "shop"), SMALL.pool() / 32);
+        let room = state.load_bytes("shop") / 16;
         trigger(&mut state, 0);
-        let rooms = ["shop", "other"].map(|namespace| SMALL.room_for_work(&state, namespace));
-        assert_eq!(rooms, [200, 100].map(|taken| SMALL.pool() / 32 - taken));
+        assert_eq!(SMALL.room_for_work(&state, "shop"), room - 200);
         assert_eq!(Quota { namespace_bytes_max: 1, ..SMALL }.room_for_work(&state, "shop"), 0);
     }
 

@@ -75,7 +75,7 @@ impl Room {
         let (stored, more) = (state.load_bytes(&namespace) + own.load, demand.load_bytes());
         let max =
             self.quota.share(state, &namespace, reserved.values().map(|it| it.load).sum::<u64>() - own.load);
-        let is_spared = || demand.is_work && own.load + more <= self.quota.beyond_share(state, &namespace);
+        let is_spared = || demand.is_work && own.load + more <= Quota::beyond_share(state, &namespace);
         if stored + more > max && !is_spared() {
             let memory_mib = self.quota.memory_bytes >> 20;
             return Err(NoRoom::Memory { namespace, stored, more, max, memory_mib });
@@ -99,20 +99,32 @@ impl Drop for Reservation<'_> {
 
 #[cfg(test)]
 mod tests {
+    use belfry_core::definition::{Declaration, Target, Timing};
+    use belfry_core::{Action, Command, Definition, LogPosition, Revision, ScheduleKey, UnixMillis};
+
     use super::*;
 
     #[test]
-    fn items_need_room_without_further_bytes_and_runs_have_some_beyond_the_share() {
-        let (room, state) = (Room::new(Quota { memory_bytes: 1 << 20, ..Quota::NONE }, 0), State::default());
-        let demand =
-            |bytes, schedules, is_work| Demand { namespace: "a".into(), bytes, schedules, is_work, reach: 0 };
-        assert!(room.reserve(&state, None, demand(0, 1000, false)).is_err());
-
-        room.reserved.lock().unwrap().insert("b".into(), Reserved { stored: 0, load: 1 << 20 });
-        let is_taken = |bytes, is_work| room.reserve(&state, None, demand(bytes, 0, is_work)).is_ok();
-        assert_eq!(
-            [is_taken(5000, false), is_taken(5000, true), is_taken(20_000, true)],
-            [false, true, false]
-        );
+    fn beyond_its_share_a_namespace_gets_some_runs_but_no_items() {
+        let declaration = Declaration { bytes: vec![0; 1 << 20].into(), former: None };
+        let target = Target { handler: "h".into(), payload: Default::default() };
+        let action = Action::CreateSchedule {
+            key: ScheduleKey::new("a", "large"),
+            uid: "u".into(),
+            definition: Definition::new(declaration, Timing::of("at"), target).into(),
+            next_fire_at: None,
+            calendars: Revision(0),
+            pause: None,
+        };
+        let (room, mut state) =
+            (Room::new(Quota { memory_bytes: 1 << 20, ..Quota::NONE }, 0), State::default());
+        let command = Command { now: UnixMillis(0), request: None, note: None, action };
+        state.apply(LogPosition::default(), command).outcome.unwrap();
+        let is_taken = |bytes, firing, is_work| {
+            let demand = Demand { namespace: "a".into(), bytes, firing, is_work, reach: 0 };
+            room.reserve(&state, None, demand).is_ok()
+        };
+        assert!(is_taken(60_000, 0, true));
+        assert!(!is_taken(70_000, 0, true) && !is_taken(1, 0, false) && !is_taken(0, 1, false));
     }
 }

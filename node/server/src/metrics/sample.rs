@@ -91,7 +91,11 @@ impl Collector for Sample {
                 self.committed_index.saturating_sub(self.applied_index),
             ),
             ("schedules", "Schedules that are not deleted.", self.schedules),
-            ("rows_max", "Rows that the ledger keeps (retention.rows_max).", self.rows_max),
+            (
+                "rows_max",
+                "Rows that the ledger keeps (retention.rows_max, or as many as fit).",
+                self.rows_max,
+            ),
         ] {
             one(to, name, help, ConstGauge::new(gauge(value)))?;
         }

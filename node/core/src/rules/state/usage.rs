@@ -33,6 +33,8 @@ pub(crate) struct Usage {
     bytes: Counts,
     /// The part of them that is of rows and backfills, by namespace.
     work: Counts,
+    /// Schedules and items that are no one-offs, by namespace.
+    repeating: Counts,
     /// Unsettled UNKNOWN rows, by namespace.
     unknown: Counts,
     /// Ended rows that count, by namespace.
@@ -84,6 +86,9 @@ impl Usage {
             }
         }
         self.bytes(sign, namespace, bytes);
+        if !schedule.definition.timing.is_one_off {
+            sign.count(&mut self.repeating, namespace, 1);
+        }
         if *schedule.definition.pool == **namespace {
             sign.count(&mut self.in_own_pool, namespace, 1);
         }
@@ -159,17 +164,17 @@ impl State {
 
     /// The bytes that a namespace takes of [the memory of a node](crate::quota) once all its schedules have fired.
     pub fn load_bytes(&self, namespace: &str) -> u64 {
-        self.stored_bytes(namespace) + self.schedules_in(namespace) * weight::FIRED_BYTES
+        load(self.stored_bytes(namespace), self.schedules_in(namespace), self.usage.repeating.get(namespace))
     }
 
     /// The load of all namespaces together.
     pub(crate) fn load_bytes_in_all(&self) -> u64 {
-        self.usage.bytes.sum() + self.schedule_count() as u64 * weight::FIRED_BYTES
+        load(self.usage.bytes.sum(), self.schedule_count() as u64, self.usage.repeating.sum())
     }
 
-    /// The bytes of the rows and backfills of a namespace, and of all namespaces.
-    pub(crate) fn work_bytes(&self, namespace: &str) -> (u64, u64) {
-        (self.usage.work.get(namespace), self.usage.work.sum())
+    /// The bytes of the rows and backfills of a namespace.
+    pub(crate) fn work_bytes(&self, namespace: &str) -> u64 {
+        self.usage.work.get(namespace)
     }
 
     /// The namespaces that store anything.
@@ -218,6 +223,10 @@ impl State {
         let usual = if named.is_none() { [Some(DEFAULT_POOL), own] } else { [None, None] };
         named.into_iter().flatten().map(ArcStr::as_str).chain(usual.into_iter().flatten())
     }
+}
+
+fn load(stored_bytes: u64, schedules: u64, repeating: u64) -> u64 {
+    stored_bytes + schedules * weight::FIRED_BYTES + repeating * weight::REPEATING_BYTES
 }
 
 #[cfg(test)]
