@@ -128,6 +128,10 @@ with program nightly small-floods '.ci/suite long backlog hosts limits plans'
 for load in flood backlog teams limits repair asleep 'quota --memory-mib 2048' 'churn --seconds 600'; do
     with optimised nightly "overload-${load%% *}" "target/release/overload $load"
 done
+# The first team fills the history, and the others fill the memory that is left. Five teams take nearly all of it.
+for filler in items-frequency failures reminders; do
+    with optimised nightly "mix-$filler" "target/release/overload limits --together items-output $filler $filler $filler $filler $filler size"
+done
 with optimised nightly long-rolling 'target/release/rolling'
 with optimised nightly export-load 'BELFRY_BINARY=target/release/belfry tests/run tests/long/years/load.py --rounds 1'
 
@@ -157,6 +161,7 @@ group hand-overs cron-crashes cron-upgrade
 group years three-years power-cuts
 group floods small-floods overload-{flood,backlog,teams,repair}
 group limits overload-limits
+group mixes mix-{items-frequency,failures,reminders}
 group reminders overload-{asleep,quota}
 group endurance long-rolling
 group load overload-churn export-load
