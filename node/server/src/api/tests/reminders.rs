@@ -92,7 +92,7 @@ async fn a_reminder_keeps_its_labels_and_its_zone_without_its_row() {
         let alone = Alone::start().await;
         let mut schedule = pb::Schedule { labels, ..reminder(alone.clock.now().0 / 1000 + 5, "good") };
         schedule.timing.as_mut().unwrap().time_zone = zone.into();
-        let (create, made) = spend(&alone, schedule).await;
+        let (create, made) = Box::pin(spend(&alone, schedule)).await;
         let again = alone.schedules().create_schedule(create).await.unwrap().into_inner();
         assert_eq!((again.labels, again.timing), (made.labels, made.timing));
         alone.stop().await;
@@ -104,7 +104,7 @@ async fn a_reminder_keeps_its_labels_and_its_zone_without_its_row() {
 async fn a_reminder_without_its_definition_is_answered_as_before() {
     let alone = Alone::start().await;
     let at = alone.clock.now().0 / 1000 + 5;
-    let (create, made) = spend(&alone, reminder(at, "good")).await;
+    let (create, made) = Box::pin(spend(&alone, reminder(at, "good"))).await;
 
     let alone = alone.be_away_for(1).await;
     let kept = alone.replica().read(|state| state.schedule(ScheduleId(1)).cloned());
