@@ -70,7 +70,7 @@ impl State {
             return Demand {
                 namespace: key.namespace.clone(),
                 bytes,
-                firing: firing_added(None, definition),
+                firing: self.firing_added(None, definition),
                 is_work: false,
                 reach: reach_of_new(listed(definition).len()),
             };
@@ -120,7 +120,9 @@ impl State {
             (_, None) => (0, 0),
         };
         let firing = match action {
-            Action::UpdateSchedule { definition, .. } => firing_added(self.schedule_named(key), definition),
+            Action::UpdateSchedule { definition, .. } => {
+                self.firing_added(self.schedule_named(key), definition)
+            }
             _adds_none => 0,
         };
         Demand { namespace: key.namespace.clone(), bytes, firing, is_work: is_work(action), reach }
@@ -133,7 +135,7 @@ impl State {
         let mut firing = 0;
         for put in &declare.puts {
             let (key, current) = (declare.key_of(put), put.current.and_then(|(id, _)| self.schedule(id)));
-            firing += firing_added(current, &put.definition);
+            firing += self.firing_added(current, &put.definition);
             let Some(schedule) = current else {
                 bytes += self.creation_bytes(&key, &put.definition, put.pause.as_ref());
                 continue;
@@ -224,6 +226,16 @@ impl State {
         added.saturating_sub(freed)
     }
 
+    /// The growth of the bytes that the runs of a schedule and its items leave. An item that goes frees none at once.
+    fn firing_added(&self, former: Option<&Schedule>, new: &Definition) -> u64 {
+        let each = weight::of_firing(new);
+        let Some(former) = former else { return (1 + listed(new).len() as u64) * each };
+        let known: BTreeSet<_> = listed(&former.definition).iter().collect();
+        let joining = listed(new).iter().filter(|name| !known.contains(name)).count() as u64;
+        let growth = each.saturating_sub(weight::of_firing(&former.definition));
+        joining * each + (1 + self.item_count_of(former) as u64) * growth
+    }
+
     fn items_bytes<'a>(
         &self,
         group: &ScheduleKey,
@@ -243,12 +255,6 @@ impl State {
 /// Many new items count as all that a schedule may have, so that no other command is weighed while they are being added.
 fn reach_of_new(items: usize) -> usize {
     if items > ITEMS_MAX / 100 { ITEMS_MAX } else { items }
-}
-
-fn firing_added(former: Option<&Schedule>, new: &Definition) -> u64 {
-    let bytes =
-        |definition: &Definition| (1 + listed(definition).len() as u64) * weight::of_firing(definition);
-    bytes(new).saturating_sub(former.map_or(0, |former| bytes(&former.definition)))
 }
 
 fn listed(definition: &Definition) -> &[ArcStr] {

@@ -11,6 +11,7 @@
 //! - QUOTA-3: history gets the rest, and gives way when the pool fills.
 //! - QUOTA-4: a namespace beyond its share still has some room for runs, so that it can repair what it owes.
 
+use crate::data::ids::DrawnId;
 use crate::rules::State;
 
 /// The memory of a node, from which on the parts outside the pool no longer grow in proportion.
@@ -25,8 +26,10 @@ const RESERVE_BYTES_MIN: u64 = 128 << 20;
 const LEAST_PART: u64 = 128;
 const LEAST_COUNT: u64 = 16;
 
-/// The runs and backfills that callers ask for may always take this part of the other load of their namespace.
+/// The runs and backfills that callers ask for may always take this part of the other load of their namespace, and at least
+/// the second number.
 const WORK_PART: u64 = 16;
+const WORK_BYTES_MIN: u64 = 16 << 10;
 
 /// Bytes of a request id with its answer.
 const ID_BYTES: u64 = 100;
@@ -79,18 +82,17 @@ impl Quota {
     /// The part of that room which needs no share.
     pub fn beyond_share(state: &State, namespace: &str) -> u64 {
         let work = state.work_bytes(namespace);
-        ((state.load_bytes(namespace) - work) / WORK_PART).saturating_sub(work)
+        ((state.load_bytes(namespace) - work) / WORK_PART).max(WORK_BYTES_MIN).saturating_sub(work)
     }
 
     fn below_limit(self, state: &State, namespace: &str) -> u64 {
         self.namespace_bytes_max.saturating_sub(state.stored_bytes(namespace))
     }
 
-    /// The greatest number of request ids of an account that has `own` of them (QUOTA-2).
-    pub fn request_ids(self, state: &State, own: u64) -> u64 {
+    /// The greatest number of request ids of the account that sends this one (QUOTA-2).
+    pub fn request_ids(self, state: &State, id: &DrawnId) -> u64 {
         let in_all = IDS_BESIDE_POOL + self.pool().saturating_sub(state.load_bytes_in_all()) / ID_BYTES;
-        // Any of the rows may be its own.
-        let rows = own.min(state.answer_counts().len() as u64) * IDS_PER_ROW;
+        let (own, rows) = (state.answers_beside(id), state.rows_beside(id) * IDS_PER_ROW);
         let half = in_all.min(IDS_MAX).saturating_sub(ids(state).saturating_sub(own + rows)) / 2;
         half.saturating_sub(rows).max(IDS_MIN)
     }
@@ -136,7 +138,7 @@ fn used(state: &State) -> u64 {
 
 /// The request ids of all accounts, with the rows that they keep.
 fn ids(state: &State) -> u64 {
-    state.answer_count() + state.answer_counts().len() as u64 * IDS_PER_ROW
+    state.answer_count() + state.answered_row_count() * IDS_PER_ROW
 }
 
 #[cfg(test)]
@@ -190,7 +192,7 @@ mod tests {
         let mut state = State::default();
         fill(&mut state, Quota { namespace_bytes_max: SMALL.memory_bytes, ..Quota::NONE }, "root");
         assert_eq!(fill(&mut state, SMALL, "shop"), SMALL.pool() / LEAST_PART / 2805);
-        assert_eq!(SMALL.request_ids(&state, 0), IDS_BESIDE_POOL / 2);
+        assert_eq!(SMALL.request_ids(&state, &"ben/1".into()), IDS_BESIDE_POOL / 2);
         assert_eq!(SMALL.history_bytes(&state), 192 << 10);
     }
 
@@ -210,10 +212,10 @@ mod tests {
         let mut state = State::default();
         fill(&mut state, Quota { namespace_bytes_max: SMALL.memory_bytes, ..Quota::NONE }, "shop");
         trigger(&mut state, 0);
-        assert_eq!(SMALL.request_ids(&state, 0), (IDS_BESIDE_POOL - 6) / 2);
-        assert_eq!(SMALL.request_ids(&state, 1), IDS_BESIDE_POOL / 2 - 5);
+        assert_eq!(SMALL.request_ids(&state, &"ben/1".into()), (IDS_BESIDE_POOL - 6) / 2);
+        assert_eq!(SMALL.request_ids(&state, &"anna/1".into()), IDS_BESIDE_POOL / 2 - 5);
         (1..110_000).for_each(|number| trigger(&mut state, number));
-        assert_eq!(SMALL.request_ids(&state, 0), IDS_MIN);
+        assert_eq!(SMALL.request_ids(&state, &"ben/1".into()), IDS_MIN);
     }
 
     #[test]
@@ -223,13 +225,15 @@ mod tests {
         let room = state.load_bytes("shop") / 16;
         trigger(&mut state, 0);
         assert_eq!(SMALL.room_for_work(&state, "shop"), room - 200);
+        assert_eq!(SMALL.room_for_work(&state, "small"), WORK_BYTES_MIN);
         assert_eq!(Quota { namespace_bytes_max: 1, ..SMALL }.room_for_work(&state, "shop"), 0);
     }
 
     #[test]
     fn quota_2_request_ids_follow_the_memory() {
-        let ids =
-            |mib: u64| Quota { memory_bytes: mib << 20, ..Quota::NONE }.request_ids(&State::default(), 0);
+        let ids = |mib: u64| {
+            Quota { memory_bytes: mib << 20, ..Quota::NONE }.request_ids(&State::default(), &"ben/1".into())
+        };
         assert_eq!([ids(1024), ids(8192)], [2_002_721, 32_537_254]);
     }
 

@@ -53,7 +53,7 @@ impl Room {
             Some(id) => {
                 let own = state.answers_beside(id);
                 let max = match self.request_ids_max {
-                    0 => self.quota.request_ids(state, own),
+                    0 => self.quota.request_ids(state, id),
                     set => set,
                 };
                 if own >= max {

@@ -100,6 +100,7 @@ impl State {
     fn count_answer(&mut self, answer: &Answer) {
         if let Some(account) = account_of(&answer.id) {
             self.requests.answers_by_account.add(account, 1);
+            self.requests.rows_by_account.add(account, matches!(answer.subject, Subject::Run(_)).into());
         }
         let subject = answer.subject;
         match subject {
@@ -111,6 +112,9 @@ impl State {
     fn uncount_answer(&mut self, answer: &Answer) {
         if let Some(account) = account_of(&answer.id) {
             self.requests.answers_by_account.take_away(account, 1);
+            self.requests
+                .rows_by_account
+                .take_away(account, matches!(answer.subject, Subject::Run(_)).into());
         }
         let subject = answer.subject;
         match subject {
@@ -151,6 +155,16 @@ impl State {
     /// Number of answers that are kept for the account of a request id.
     pub fn answers_beside(&self, id: &DrawnId) -> u64 {
         account_of(id).map_or(0, |account| self.requests.answers_by_account.get(account))
+    }
+
+    /// Number of those answers that keep a row.
+    pub(crate) fn rows_beside(&self, id: &DrawnId) -> u64 {
+        account_of(id).map_or(0, |account| self.requests.rows_by_account.get(account))
+    }
+
+    /// Number of answers that keep a row, for all accounts.
+    pub(crate) fn answered_row_count(&self) -> u64 {
+        self.requests.rows_by_account.sum()
     }
 
     pub(crate) fn drop_answer(&mut self, sequence: u64) -> bool {

@@ -24,4 +24,6 @@ pub(crate) struct Requests {
     answered: BTreeMap<Subject, u32>,
     /// Number of answers by the account whose name stands before the request id.
     answers_by_account: Counts,
+    /// Those of them that are about a run.
+    rows_by_account: Counts,
 }

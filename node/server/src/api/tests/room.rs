@@ -127,6 +127,46 @@ async fn the_quota_counts_pauses_and_rosters_for_each_item() {
 }
 
 #[belfry_limit::test(paused)]
+async fn items_that_replace_others_or_begin_to_repeat_need_room_for_their_runs() {
+    let alone = Alone::start().await;
+    let each = Some(Box::new(pb::Each { items: vec!["x".into(), "y".into()], ..Default::default() }));
+    let at = pb::rule::Rule::AtTime(prost_types::Timestamp { seconds: 4_000_000_000, nanos: 0 });
+    let timing = Some(pb::Timing { include: vec![pb::Rule { rule: Some(at) }], ..Default::default() });
+    let schedule = Some(pb::Schedule { each, timing, ..schedule() });
+    alone
+        .schedules()
+        .create_schedule(pb::CreateScheduleRequest { schedule, ..creation("a", "list") })
+        .await
+        .unwrap();
+    let firing = |edit: fn(&mut belfry_core::Definition)| {
+        alone.replica().read(|state| {
+            let key = belfry_core::ScheduleKey::new("a", "list");
+            let mut definition = (*state.schedule_named(&key).unwrap().definition).clone();
+            edit(&mut definition);
+            let action = belfry_core::Action::UpdateSchedule {
+                key,
+                expected: None,
+                definition: definition.into(),
+                retime: belfry_core::command::Retime::Keep,
+                calendars: belfry_core::Revision(0),
+                slip: None,
+            };
+            state.demand(&action).firing
+        })
+    };
+    assert_eq!(firing(|_| ()), 0);
+    assert_eq!(firing(|it| it.timing.is_one_off = false), 3 * 1200);
+    assert_eq!(
+        firing(|it| it.each = Some(
+            belfry_core::each::Each { items: vec!["z".into()], ..(**it.each.as_ref().unwrap()).clone() }
+                .into()
+        )),
+        800
+    );
+    alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn a_command_is_weighed_with_the_items_that_came_while_it_waited() {
     const QUOTA: u64 = 20_000_000;
     let guarded = Guarded::start_by(|config| config.limits.namespace_bytes_max = QUOTA).await;
