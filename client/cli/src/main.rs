@@ -7,6 +7,7 @@
 //!                    └─────── exit       stderr: one line per failure (EXIT-1), and the code
 //! ```
 
+mod allocator;
 mod args;
 mod commands;
 mod exit;
@@ -28,11 +29,6 @@ use clap::error::ErrorKind;
 
 use crate::exit::{Exit, Failure};
 
-/// The allocator of the system took a sixth of the CPU time of a storm. That of musl, which static binaries
-/// have, is slower still.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// The commit that this program was built from. Empty if it is not known.
 const COMMIT: &str = env!("BELFRY_BUILT_FROM");
 
@@ -46,6 +42,9 @@ fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(refusal) => return refused(&refusal),
     };
+    if matches!(cli.command, args::Command::Node(_)) {
+        allocator::restart_with_short_purge_delay();
+    }
     let exit = match commands::run(cli) {
         Ok(()) => Exit::Ok.into(),
         Err(failure) => failed(&failure),

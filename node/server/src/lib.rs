@@ -24,7 +24,7 @@ pub mod keyring;
 mod layers;
 pub mod leader;
 pub mod liveness;
-mod memory;
+pub mod memory;
 pub mod metrics;
 pub mod node;
 pub mod notify;

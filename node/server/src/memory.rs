@@ -10,7 +10,7 @@ use nix::sys::resource::{Resource, getrlimit};
 const VARIABLE: &str = "BELFRY_MEMORY_BYTES";
 
 /// The least of the variable, the limits of this process and its control groups, and the memory of the machine.
-pub(crate) fn bytes_max() -> u64 {
+pub fn bytes_max() -> u64 {
     let of_process = getrlimit(Resource::RLIMIT_DATA).ok().map(|(soft, _hard)| soft);
     let of_system = of_system(|path| fs::read_to_string(path).ok());
     [declared(), of_process, of_system]
