@@ -22,7 +22,7 @@ persistence:
   accessMode: ReadWriteOncePod # ReadWriteOnce where the storage does not know it
   retentionPolicy: {}          # {whenScaled: Delete}
 # No limit of memory: all nodes hold the same state and would reach it together.
-# With a key, the quotas of teams follow from the memory: one namespace may have about 75 000 schedules in 1Gi (docs/reference/sharing.md).
+# With a key, the quotas of teams follow from the memory: one namespace may have about 65 000 schedules in 1Gi (docs/reference/sharing.md).
 resources:
   requests: {cpu: 250m, memory: 1Gi}
 updateStrategy: {}             # {rollingUpdate: {partition: 2}}: only belfry-2 and later get what is new

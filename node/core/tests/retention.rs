@@ -157,7 +157,7 @@ fn quota_3_history_gives_way_to_schedules() {
     assert!(!keep.is_overrun(&world.state));
     assert_eq!(world.round(2000, &keep.clone().within_memory(&world.state)), []);
 
-    world.create_in("shop", 100, |_| History::default());
+    world.create_in("shop", 70, |_| History::default());
     assert!(keep.is_overrun(&world.state));
     let raised = Retention { gives_way: false, ..keep.clone() };
     assert_eq!(world.round(2000, &raised.within_memory(&world.state)), []);

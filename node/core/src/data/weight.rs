@@ -11,7 +11,7 @@ const SCHEDULE_BYTES: u64 = 400;
 /// Bytes that a schedule takes besides once it has fired: its counters, its last row, and the coverage that a failure leaves.
 pub(crate) const FIRED_BYTES: u64 = 800;
 /// Further bytes of one that repeats and sometimes fails: its last failure beside its last success, and more coverage.
-pub(crate) const REPEATING_BYTES: u64 = 1200;
+pub(crate) const REPEATING_BYTES: u64 = 1600;
 /// Bytes of a row that is not over.
 pub(crate) const ROW_BYTES: u64 = 200;
 /// Bytes by which a schedule keeps a former definition, besides that definition.

@@ -26,8 +26,8 @@ const RESERVE_BYTES_MIN: u64 = 128 << 20;
 const LEAST_PART: u64 = 128;
 const LEAST_COUNT: u64 = 16;
 
-/// The runs and backfills that callers ask for may always take this part of the other load of their namespace, and at least
-/// the second number.
+/// The runs and backfills that callers ask for may always take this part of the other load of their namespace, and the
+/// second number while those of all namespaces take less than this part of the pool.
 const WORK_PART: u64 = 16;
 const WORK_BYTES_MIN: u64 = 16 << 10;
 
@@ -76,13 +76,14 @@ impl Quota {
     /// The bytes of further runs and backfills that a namespace has room for (QUOTA-4).
     pub fn room_for_work(self, state: &State, namespace: &str) -> u64 {
         let free = self.share(state, namespace, 0).saturating_sub(state.load_bytes(namespace));
-        self.below_limit(state, namespace).min(free.max(Self::beyond_share(state, namespace)))
+        self.below_limit(state, namespace).min(free.max(self.beyond_share(state, namespace)))
     }
 
     /// The part of that room which needs no share.
-    pub fn beyond_share(state: &State, namespace: &str) -> u64 {
-        let work = state.work_bytes(namespace);
-        ((state.load_bytes(namespace) - work) / WORK_PART).max(WORK_BYTES_MIN).saturating_sub(work)
+    pub fn beyond_share(self, state: &State, namespace: &str) -> u64 {
+        let (work, in_all) = state.work_bytes(namespace);
+        let least = if in_all < self.pool() / WORK_PART { WORK_BYTES_MIN } else { 0 };
+        ((state.load_bytes(namespace) - work) / WORK_PART).max(least).saturating_sub(work)
     }
 
     fn below_limit(self, state: &State, namespace: &str) -> u64 {
@@ -176,7 +177,7 @@ mod tests {
 
     #[test]
     fn a_schedule_that_has_yet_to_fire_counts_toward_the_memory_but_not_toward_a_configured_limit() {
-        assert_eq!(fill(&mut State::default(), SMALL, "shop"), SMALL.pool() / 2 / 2805);
+        assert_eq!(fill(&mut State::default(), SMALL, "shop"), SMALL.pool() / 2 / 3205);
         assert_eq!(fill(&mut State::default(), Quota { namespace_bytes_max: 80_500, ..SMALL }, "shop"), 100);
     }
 
@@ -191,7 +192,7 @@ mod tests {
     fn administrators_who_fill_the_pool_leave_a_little_to_teams_and_to_history() {
         let mut state = State::default();
         fill(&mut state, Quota { namespace_bytes_max: SMALL.memory_bytes, ..Quota::NONE }, "root");
-        assert_eq!(fill(&mut state, SMALL, "shop"), SMALL.pool() / LEAST_PART / 2805);
+        assert_eq!(fill(&mut state, SMALL, "shop"), SMALL.pool() / LEAST_PART / 3205);
         assert_eq!(SMALL.request_ids(&state, &"ben/1".into()), IDS_BESIDE_POOL / 2);
         assert_eq!(SMALL.history_bytes(&state), 192 << 10);
     }
@@ -226,6 +227,8 @@ mod tests {
         trigger(&mut state, 0);
         assert_eq!(SMALL.room_for_work(&state, "shop"), room - 200);
         assert_eq!(SMALL.room_for_work(&state, "small"), WORK_BYTES_MIN);
+        (1..500).for_each(|number| trigger(&mut state, number));
+        assert_eq!(SMALL.beyond_share(&state, "small"), 0);
         assert_eq!(Quota { namespace_bytes_max: 1, ..SMALL }.room_for_work(&state, "shop"), 0);
     }
 

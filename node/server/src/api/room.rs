@@ -75,7 +75,7 @@ impl Room {
         let (stored, more) = (state.load_bytes(&namespace) + own.load, demand.load_bytes());
         let max =
             self.quota.share(state, &namespace, reserved.values().map(|it| it.load).sum::<u64>() - own.load);
-        let is_spared = || demand.is_work && own.load + more <= Quota::beyond_share(state, &namespace);
+        let is_spared = || demand.is_work && own.load + more <= self.quota.beyond_share(state, &namespace);
         if stored + more > max && !is_spared() {
             let memory_mib = self.quota.memory_bytes >> 20;
             return Err(NoRoom::Memory { namespace, stored, more, max, memory_mib });

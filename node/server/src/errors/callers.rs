@@ -186,7 +186,7 @@ pub enum NoRoom {
     },
     /// The namespace stores as much as the memory of the nodes allows.
     #[error(
-        "namespace {namespace} needs {stored} bytes, and {more} more would exceed {max}, its share of a node's {memory_mib} MiB of memory: delete or shrink schedules and calendars, cancel waiting runs, or give the nodes more memory"
+        "namespace {namespace} needs {stored} bytes, and {more} more would exceed {max}, its share of a node's {memory_mib} MiB of memory: give the nodes more memory, cancel waiting runs, shrink schedules while they do not run, or delete some, which frees their room after an hour"
     )]
     Memory {
         /// The namespace.

@@ -172,9 +172,9 @@ impl State {
         load(self.usage.bytes.sum(), self.schedule_count() as u64, self.usage.repeating.sum())
     }
 
-    /// The bytes of the rows and backfills of a namespace.
-    pub(crate) fn work_bytes(&self, namespace: &str) -> u64 {
-        self.usage.work.get(namespace)
+    /// The bytes of the rows and backfills of a namespace, and of all namespaces.
+    pub(crate) fn work_bytes(&self, namespace: &str) -> (u64, u64) {
+        (self.usage.work.get(namespace), self.usage.work.sum())
     }
 
     /// The namespaces that store anything.

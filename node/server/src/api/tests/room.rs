@@ -155,7 +155,7 @@ async fn items_that_replace_others_or_begin_to_repeat_need_room_for_their_runs()
         })
     };
     assert_eq!(firing(|_| ()), 0);
-    assert_eq!(firing(|it| it.timing.is_one_off = false), 3 * 1200);
+    assert_eq!(firing(|it| it.timing.is_one_off = false), 3 * 1600);
     assert_eq!(
         firing(|it| it.each = Some(
             belfry_core::each::Each { items: vec!["z".into()], ..(**it.each.as_ref().unwrap()).clone() }
