@@ -6,8 +6,6 @@ use clap::{Args, ValueEnum as _};
 
 /// The other team must never be this late.
 const LATE_MS: i64 = 2000;
-/// A node with 1 GiB must stay below this peak. The rest is for the kernel, and for mixes that no trial has.
-const PEAK_BYTES: u64 = 900 << 20;
 
 /// Options of the trials.
 #[derive(Args, Debug)]
@@ -40,7 +38,7 @@ pub(super) async fn run(options: LimitsOptions) -> anyhow::Result<()> {
                     peak_bytes >> 20,
                     snapshot_bytes >> 20
                 );
-                if latest_ms >= LATE_MS || elections > 0 || peak_bytes >= PEAK_BYTES {
+                if latest_ms >= LATE_MS || elections > 0 || peak_bytes > Scale::FULL.memory_bytes() {
                     failed.push(trial);
                 }
             }

@@ -9,7 +9,8 @@
 //!   no more than a reserve. So on a large node, one team may have nine tenths.
 //! - QUOTA-2: an account gets another request id while it has fewer than there is room for.
 //! - QUOTA-3: history gets the rest, and gives way when the pool fills.
-//! - QUOTA-4: a namespace beyond its share still has some room for runs, so that it can repair what it owes.
+//! - QUOTA-4: a namespace beyond its share still has some room for runs, so that it can repair what it owes. A very small one
+//!   loses that room while others have many runs waiting.
 
 use crate::data::ids::DrawnId;
 use crate::rules::State;

@@ -186,7 +186,7 @@ pub enum NoRoom {
     },
     /// The namespace stores as much as the memory of the nodes allows.
     #[error(
-        "namespace {namespace} needs {stored} bytes, and {more} more would exceed {max}, its share of a node's {memory_mib} MiB of memory: give the nodes more memory, cancel waiting runs, shrink schedules while they do not run, or delete some, which frees their room after an hour"
+        "namespace {namespace} needs {stored} bytes, and {more} more would exceed {max}, its share of a node's {memory_mib} MiB of memory: give the nodes more memory, cancel waiting runs, shrink calendars or idle schedules, or delete some. A deleted schedule counts for another hour or more, by default"
     )]
     Memory {
         /// The namespace.
