@@ -119,7 +119,7 @@ async fn list(context: &Context) -> Result<(), Failure> {
     })
     .await?;
     if listing.end()? == 0 {
-        prose("no namespaces are declared: undeclared namespaces have no limits");
+        prose("no namespaces are declared: a namespace needs that only for limits of its own");
     }
     Ok(())
 }
