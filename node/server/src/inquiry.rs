@@ -337,8 +337,10 @@ impl Inquiry {
 
     /// Judges schedules, in slices so that no lock is held for long.
     fn suspects(&self, question: &Question<'_>, mut ids: BTreeSet<ScheduleId>) -> Vec<Suspect> {
-        let (mut suspects, obstacles) = (Vec::new(), self.obstacles());
+        let obstacles = self.obstacles();
         ids.extend(obstacles.keys());
+        // A suspect is large, and a list that grows would leave copies behind.
+        let mut suspects = Vec::with_capacity(ids.len());
         let mut chains = now::ChainSearch::for_many();
         while !ids.is_empty() {
             self.replica.read(|state| {

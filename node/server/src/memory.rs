@@ -1,7 +1,9 @@
-//! The memory that this node may use. Quotas follow from it.
+//! The memory that this node may use. Quotas follow from it, and so does the number of calls that work at once.
 
 use std::fs;
+use std::num::NonZero;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use nix::sys::resource::{Resource, getrlimit};
 
@@ -19,6 +21,22 @@ pub fn bytes_max() -> u64 {
         .filter(|bytes| *bytes > 0)
         .min()
         .unwrap_or(u64::MAX)
+}
+
+/// The memory of a node for each processor that works on calls. A judgement or a forecast of consequences takes up to 40 MiB, and
+/// the quotas were measured with two processors in 1 GiB.
+const BYTES_PER_PROCESSOR: u64 = 512 << 20;
+
+/// The number of processors that may work on calls. A small pod on a large host must not use them all.
+pub(crate) fn processors_for_calls() -> usize {
+    static COUNT: LazyLock<usize> = LazyLock::new(|| {
+        processors_within(bytes_max(), std::thread::available_parallelism().map_or(1, NonZero::get))
+    });
+    *COUNT
+}
+
+fn processors_within(bytes: u64, present: usize) -> usize {
+    present.min(usize::try_from(bytes / BYTES_PER_PROCESSOR).unwrap_or(usize::MAX).max(2))
 }
 
 fn declared() -> Option<u64> {
@@ -58,6 +76,12 @@ mod tests {
         of_system(|path| {
             Some(own.iter().chain(files).find(|(name, _)| Path::new(name) == path)?.1.to_owned())
         })
+    }
+
+    #[test]
+    fn a_small_node_on_a_large_host_works_on_few_calls_at_once() {
+        let sizes = [(256, 64), (1024, 64), (8192, 64), (8192, 4), (1024, 1)];
+        assert_eq!(sizes.map(|(mib, present)| processors_within(mib << 20, present)), [2, 2, 16, 4, 1]);
     }
 
     #[test]

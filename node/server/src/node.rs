@@ -204,7 +204,11 @@ struct OwnRuntime(Option<Runtime>);
 
 impl OwnRuntime {
     fn start() -> Result<Self, NodeError> {
-        let built = Builder::new_multi_thread().enable_all().thread_name("belfry-api").build();
+        let built = Builder::new_multi_thread()
+            .worker_threads(crate::memory::processors_for_calls())
+            .enable_all()
+            .thread_name("belfry-api")
+            .build();
         built.map(|runtime| Self(Some(runtime))).map_err(NodeError::Threads)
     }
 
@@ -506,7 +510,7 @@ impl Node {
 /// Connections of callers that are read from at the same time. They are enough for the threads of the API, so
 /// that no thread waits for a turn to be handed on.
 fn turns() -> usize {
-    2 * std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
+    2 * crate::memory::processors_for_calls()
 }
 
 /// Returns true for a node that has stored nothing yet.

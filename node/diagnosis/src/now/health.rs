@@ -1,6 +1,7 @@
 //! Says in a word or two how a schedule is, for lists and for the head of its page.
 //!
 //! - HEALTH-1: a schedule has the states of the cards that count it. So a list, the report and the dashboard agree.
+//!   The words can differ where a card joins like failures of schedules that are not judged together.
 
 use std::collections::BTreeMap;
 

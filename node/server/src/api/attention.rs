@@ -15,6 +15,7 @@ use crate::access::{Caller, Permit};
 use crate::errors::ApiError;
 use crate::inquiry::{Question, STEPS_PER_SLICE};
 use crate::names::{self, NameError};
+use crate::shares::pace::breathe;
 
 /// Schedules that an answer lists as firing next.
 const UPCOMING_MAX: usize = 5;
@@ -97,16 +98,27 @@ impl Api {
     }
 
     /// Fills in the health of schedules that the caller may view.
-    pub(super) fn add_health(&self, schedules: Vec<&mut pb::Schedule>, freshness: Freshness) {
-        let (mut ids, mut namespaces) = (BTreeSet::new(), BTreeSet::new());
-        for key in schedules.iter().filter_map(|it| names::parse_schedule(&it.name, usize::MAX).ok()) {
-            ids.extend(self.0.replica.read(|state| with_items(state, &key)).unwrap_or_default());
-            namespaces.insert(key.namespace.to_string());
+    ///
+    /// The facts about an item take over a kilobyte, and a page may stand for all items of a cluster. So it is judged in parts.
+    pub(super) async fn add_health(&self, schedules: Vec<&mut pb::Schedule>, freshness: Freshness) {
+        let mut rest = schedules.into_iter();
+        while rest.len() > 0 {
+            breathe().await;
+            let (mut part, mut ids, mut namespaces) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+            while ids.len() < STEPS_PER_SLICE
+                && let Some(schedule) = rest.next()
+            {
+                if let Ok(key) = names::parse_schedule(&schedule.name, usize::MAX) {
+                    ids.extend(self.0.replica.read(|state| with_items(state, &key)).unwrap_or_default());
+                    namespaces.insert(key.namespace.to_string());
+                }
+                part.push(schedule);
+            }
+            let is_about = |schedule: &Schedule| ids.contains(&schedule.id);
+            let question =
+                Question { namespaces: Some(namespaces), is_about: &is_about, now: self.0.clock.now() };
+            now::add_health(&self.facts(&question, ids.clone(), freshness).of_one_schedule(), part);
         }
-        let is_about = |schedule: &Schedule| ids.contains(&schedule.id);
-        let question =
-            Question { namespaces: Some(namespaces), is_about: &is_about, now: self.0.clock.now() };
-        now::add_health(&self.facts(&question, ids.clone(), freshness).of_one_schedule(), schedules);
     }
 
     /// The facts about one schedule, which may be deleted.

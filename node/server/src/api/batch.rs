@@ -82,9 +82,10 @@ impl Api {
         let recent = found.or(Some(recent))?;
         // Each item is judged by itself.
         self.barrier(&caller.is_known(), freshness).await?;
-        let (mut results, mut bytes) = (Vec::with_capacity(request.names.len()), 0);
+        let (mut results, mut bytes, mut turn) = (Vec::with_capacity(request.names.len()), 0, None);
         for name in request.names {
             breathe().await;
+            self.0.large_pages.grow_page(&mut turn, caller.party(), bytes).await;
             let read = self.get_with_recent(caller, &name, Freshness::Stale, recent).await;
             let result = item(read.map(|schedule| Item::Schedule(with_words(schedule, request.with_words))));
             bytes += result.encoded_len();
@@ -98,7 +99,7 @@ impl Api {
                 Some(Item::Schedule(schedule)) => Some(schedule),
                 _refused => None,
             });
-            self.add_health(schedules.collect(), freshness);
+            self.add_health(schedules.collect(), freshness).await;
         }
         Ok(pb::BatchSchedulesResponse { results })
     }

@@ -80,7 +80,11 @@ impl Api {
         let permit = caller.may(Right::View, &key.namespace)?;
         self.barrier(&permit, freshness).await?;
         let now = self.0.clock.now();
-        let judged = self.facts_of(caller, key, freshness);
+        // The facts about thousands of items are too large to keep while this call waits.
+        let (mut concerns, unjudged) = {
+            let facts = self.facts_of(caller, key, freshness);
+            (belfry_diagnosis::now::concerns(&facts), belfry_diagnosis::now::unjudged(&facts))
+        };
         let is_of_schedule = matches!(subject, Subject::Schedule(_)) && request.at.is_empty();
         let mut items = None;
         let reading = match subject {
@@ -114,9 +118,8 @@ impl Api {
             .item()
             .map(|_| self.0.replica.read(|state| items_of::paused_with(state, &reading.key)));
         let mut answer = self.explained(caller, reading, now).await;
-        let mut concerns = belfry_diagnosis::now::concerns(&judged);
         concerns.retain(|concern| is_of_schedule || story::bears_on(concern, &answer));
-        (answer.concerns, answer.unjudged) = (concerns, belfry_diagnosis::now::unjudged(&judged));
+        (answer.concerns, answer.unjudged) = (concerns, unjudged);
         self.0.replica.read(|state| story::complete_by(state, &mut answer));
         if let Some(paused) = paused_with {
             items_of::resume_instead(&mut answer.steps, &paused);

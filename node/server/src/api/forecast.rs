@@ -35,8 +35,10 @@ const SCHEDULES_PER_SLICE: usize = 2_000;
 const QUESTIONS_MAX: u32 = 5_000_000;
 /// The cost of reading a timing in questions, about.
 const QUESTIONS_PER_TIMING: usize = 50;
-/// Timings whose fires are kept while a forecast is made. A full cache is emptied.
-const KNOWN_MAX: usize = 65_536;
+/// Instants that are kept while a forecast is made, in 6 MiB. A full cache is emptied.
+const KNOWN_INSTANTS_MAX: usize = 250_000;
+/// The counts of a timing take the room of so many instants.
+const INSTANTS_PER_TIMING: usize = 16;
 /// Schedules from which on the answer for an hour is kept. Fewer are counted within some milliseconds.
 const KEPT_FROM: usize = 20_000;
 /// Answers that are kept. A full cache is emptied.
@@ -85,6 +87,7 @@ struct Forecast {
     pools: BTreeMap<String, Counts>,
     /// By declaration, and by namespace if the timing uses calendars.
     known: HashMap<(Bytes, ArcStr), Arc<Fires>>,
+    known_instants: usize,
     looked_at: usize,
     budget: Budget,
     is_partial: bool,
@@ -102,6 +105,7 @@ impl Api {
         let namespace = found.or(namespace)?;
         let (permit, own) = report::permit(caller, namespace)?;
         self.barrier(&permit, freshness).await?;
+        let _turn = self.0.long_reads.turn(caller.party()).await;
         let namespaces = match own {
             Some(own) => own.into_iter().map(Some).collect(),
             None => vec![namespace.map(str::to_owned)],
@@ -149,6 +153,7 @@ impl Forecast {
             names: vec![Default::default(); span.steps],
             pools: BTreeMap::new(),
             known: HashMap::new(),
+            known_instants: 0,
             looked_at: 0,
             budget: Budget::new(QUESTIONS_MAX),
             is_partial: false,
@@ -278,9 +283,11 @@ impl Forecast {
         let mut counts = [0; STEPS_MAX];
         instants.iter().for_each(|(at, _)| self.add(&mut counts, *at));
         let fires = Arc::new(Fires { instants, counts });
-        if self.known.len() >= KNOWN_MAX {
+        if self.known_instants >= KNOWN_INSTANTS_MAX {
             self.known.clear();
+            self.known_instants = 0;
         }
+        self.known_instants += INSTANTS_PER_TIMING + fires.instants.len();
         self.known.insert(key, fires.clone());
         Some(fires)
     }

@@ -75,6 +75,7 @@ impl Api {
         let now = self.0.clock.now();
         // Return the revision of the first slice: a watch from there also shows changes between the slices.
         let (mut revision, mut next, mut schedules, mut bytes) = (None, Some(from), Vec::new(), 0);
+        let mut turn = None;
         for _ in 0..SLICES_PER_PAGE {
             let Some(from) = next.take() else { break };
             if schedules.len() == size || bytes > pages::PAGE_BYTES_MAX {
@@ -90,6 +91,8 @@ impl Api {
             breathe().await;
             for view in slice.views {
                 breathe().await;
+                let declared = view.schedule.definition.declaration.bytes.len();
+                self.0.large_pages.grow_page(&mut turn, caller.party(), bytes + declared).await;
                 let schedule = encode::schedule(&view, now, NEXT_TIMES_IN_LIST);
                 let schedule = encode::with_words(schedule, request.with_words);
                 bytes += schedule.encoded_len();
@@ -101,7 +104,7 @@ impl Api {
             }
         }
         if request.with_words {
-            self.add_health(schedules.iter_mut().collect(), freshness);
+            self.add_health(schedules.iter_mut().collect(), freshness).await;
         }
         Ok(pb::ListSchedulesResponse {
             schedules,

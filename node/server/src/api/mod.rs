@@ -229,6 +229,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> (Ro
         reach: Arc::new(Semaphore::new(admission::REACH_MAX)),
         room,
         long_reads: Turns::of_long_reads(),
+        large_pages: Turns::of_large_pages(),
         drafts: repair::Drafts::default(),
         catch_up_starts_per_second: parts.catch_up_starts_per_second,
         clients,
@@ -306,6 +307,7 @@ struct Shared {
     reach: Arc<Semaphore>,
     room: room::Room,
     long_reads: Turns,
+    large_pages: Turns,
     drafts: repair::Drafts,
     /// The cluster's rate of catch-up, for plans.
     catch_up_starts_per_second: u32,

@@ -51,6 +51,7 @@ impl Api {
         let (permit, own) = report::permit(caller, namespace)?;
         self.barrier(&permit, freshness).await?;
         self.needs(Feature::Coverage, "a timeline")?;
+        let _turn = self.0.long_reads.turn(caller.party()).await;
         let namespaces = namespace.map(|only| BTreeSet::from([only.to_owned()])).or(own);
         let is_inside = |name: &str| namespaces.as_ref().is_none_or(|all| all.contains(name));
         let is_about = |state: &State, schedule: &Schedule| {

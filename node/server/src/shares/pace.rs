@@ -119,7 +119,7 @@ thread_local! {
 
 impl Default for Purses {
     fn default() -> Self {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let processors = crate::memory::processors_for_calls();
         Self { book: Arc::default(), processors: u32::try_from(processors).unwrap_or(1) }
     }
 }

@@ -1,7 +1,9 @@
 //! Turns for the calls that hold much memory while they work. The others wait before they allocate, until their deadline.
 //!
-//! - READS-1: a caller has at most [`READS_OF_ONE_MAX`] plans of repairs, reports and searches for concerns under way, and a
-//!   node four times as many.
+//! - READS-1: a caller has at most [`READS_OF_ONE_MAX`] plans of repairs, reports, timelines, forecasts and searches for concerns
+//!   under way, and a node four times as many.
+//! - READS-2: a caller builds at most as many large pages of schedules at once. A stream that is not read may keep its turn,
+//!   so callers do not compete for these.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -12,6 +14,11 @@ use super::Party;
 
 /// The plan for 10 000 items takes about 6 MiB. A dashboard loads a few of these reads at once.
 const READS_OF_ONE_MAX: u32 = 4;
+
+/// Bytes from which on a page of schedules is large.
+const LARGE_PAGE_BYTES: usize = 16 << 10;
+/// Large pages of all callers. Only a cluster without a key reaches this number.
+const LARGE_PAGES_MAX: u32 = 1024;
 
 /// The turns of a node.
 #[derive(Debug)]
@@ -38,6 +45,18 @@ impl Turns {
     /// The turns of long reads (READS-1). Three callers that use all of theirs leave some for the others.
     pub(crate) fn of_long_reads() -> Self {
         Self::new(READS_OF_ONE_MAX, 4 * READS_OF_ONE_MAX)
+    }
+
+    /// The turns of large pages (READS-2).
+    pub(crate) fn of_large_pages() -> Self {
+        Self::new(READS_OF_ONE_MAX, LARGE_PAGES_MAX)
+    }
+
+    /// Waits for a turn if a page of so many bytes is large, and has none yet.
+    pub(crate) async fn grow_page(&self, turn: &mut Option<Turn>, party: Party, bytes: usize) {
+        if turn.is_none() && bytes >= LARGE_PAGE_BYTES {
+            *turn = Some(self.turn(party).await);
+        }
     }
 
     /// Waits for a turn. A call that has one must not wait for a second.
@@ -72,6 +91,19 @@ mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
+
+    #[test]
+    fn reads_2_only_large_pages_wait_and_only_for_their_own_caller() {
+        let pages = Turns::of_large_pages();
+        let grow = |turn: &mut Option<Turn>, name: &str, bytes| {
+            pages.grow_page(turn, Party::Named(name.into()), bytes).now_or_never().is_some()
+        };
+        let mut turns: [Option<Turn>; 5] = Default::default();
+        let grown = turns.each_mut().map(|turn| grow(turn, "anna", LARGE_PAGE_BYTES));
+        assert_eq!(grown, [true, true, true, true, false]);
+        assert!(grow(&mut turns[0], "anna", 2 * LARGE_PAGE_BYTES));
+        assert!(grow(&mut None, "anna", LARGE_PAGE_BYTES - 1) && grow(&mut None, "ben", LARGE_PAGE_BYTES));
+    }
 
     #[test]
     fn reads_1_further_reads_wait() {

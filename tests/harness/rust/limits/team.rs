@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use belfry_sdk::executor::{Executor, Outcome, RunContext};
 use belfry_sdk::{Client, ClientError, ClientOptions, Credentials, pb};
+use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, stream};
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -24,6 +25,8 @@ pub(super) const TALKS: &str = "talks";
 
 /// Requests under way at once.
 const CONCURRENT: usize = 64;
+/// People of a team who list its schedules at once.
+const READERS: usize = 8;
 
 /// The reasons of the refusals that name a limit.
 const LIMITS: [&str; 4] =
@@ -278,7 +281,8 @@ impl Team {
     pub(super) async fn read(&self) -> anyhow::Result<()> {
         let (client, parent) = (&self.client, || self.parent());
         self.step("list");
-        client.list_schedules(pb::ListSchedulesRequest { parent: parent(), ..Default::default() }).await?;
+        let list = pb::ListSchedulesRequest { parent: parent(), with_words: true, ..Default::default() };
+        try_join_all((0..READERS).map(|_| client.list_schedules(list.clone()))).await?;
         client.list_runs(pb::ListRunsRequest { parent: self.schedule("-"), ..Default::default() }).await?;
         self.step("attention");
         client.get_attention(pb::GetAttentionRequest { parent: parent(), ..Default::default() }).await?;

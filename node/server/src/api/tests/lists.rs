@@ -85,6 +85,25 @@ async fn recent_runs_are_letters_with_the_newest_last() {
 }
 
 #[belfry_limit::test(paused)]
+async fn a_page_with_thousands_of_items_has_the_health_of_each_schedule() {
+    let alone = start().await;
+    for (id, count) in [("a", crate::inquiry::STEPS_PER_SLICE), ("b", 1), ("c", 1)] {
+        let items = (0..count).map(|number| number.to_string()).collect();
+        let each = Some(Box::new(pb::Each { items, ..Default::default() }));
+        let schedule = Some(pb::Schedule { each, ..super::schedule() });
+        let request = pb::CreateScheduleRequest { schedule, ..super::creation("shop", id) };
+        alone.schedules().create_schedule(request).await.unwrap();
+    }
+    alone.trigger("namespaces/shop/schedules/b@0").await;
+    let request = pb::ListSchedulesRequest { with_words: true, ..of("namespaces/shop", "") };
+    let listed = list(&alone, request).await.unwrap().schedules;
+    let health = |it: pb::Schedule| it.status.unwrap().words.unwrap().health.remove(0).tone();
+    let (good, waiting) = (pb::schedule_words::health::Tone::Good, pb::schedule_words::health::Tone::Waiting);
+    assert_eq!(listed.into_iter().map(health).collect::<Vec<_>>(), [good, waiting, good]);
+    alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn words_come_only_on_request() {
     let alone = start().await;
     let made = minutely(&alone, "shop", "backup", &[]).await;
