@@ -33,8 +33,8 @@ pub(super) struct BacklogOptions {
     /// Cron expression of each schedule.
     #[arg(long, default_value = "* * * * *")]
     cron: String,
-    /// Seconds of measurement once all runs are due. In the first half the node comes to rest.
-    #[arg(long, default_value_t = 180)]
+    /// Seconds of measurement once all runs are due. In the first half the node comes to rest, which takes two more instants.
+    #[arg(long, default_value_t = 300)]
     seconds: u64,
     /// Rows that the node keeps (`retention.rows_max`).
     #[arg(long, default_value_t = 1_000_000)]
