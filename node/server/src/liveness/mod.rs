@@ -45,7 +45,7 @@ const SLICE_PERIOD: Duration = Duration::from_millis(50);
 /// Longest sum of the pauses of a round. Millions of reminders must not delay the alert about another schedule.
 const PAUSES_MAX: Duration = Duration::from_secs(30);
 
-/// The first round after a start is this many times as fast. People wait for its result.
+/// The first round over a state is this many times as fast. People wait for its result.
 const FIRST_SPEED: u32 = 10;
 
 /// Shortest time from the start of a round to the next.
@@ -141,7 +141,9 @@ async fn sweep(parts: Arc<Parts>, told: mpsc::Sender<Transition>) {
         }
         parts.board.round_ended(parts.clock.now(), has_state);
         parts.totals.set(round);
-        speed = 1;
+        if has_state {
+            speed = 1;
+        }
         tokio::time::sleep_until(round_at + ROUND_PERIOD).await;
     }
 }

@@ -21,6 +21,14 @@ fn short(schedules: Vec<pb::Schedule>) -> Vec<String> {
     schedules.into_iter().map(|schedule| schedule.name.rsplit('/').next().unwrap().to_owned()).collect()
 }
 
+async fn create_with_items(alone: &Alone, id: &str, count: usize) {
+    let items = (0..count).map(|number| number.to_string()).collect();
+    let each = Some(Box::new(pb::Each { items, ..Default::default() }));
+    let schedule = Some(pb::Schedule { each, ..schedule() });
+    let request = pb::CreateScheduleRequest { schedule, ..creation("shop", id) };
+    alone.schedules().create_schedule(request).await.unwrap();
+}
+
 async fn pause(alone: &Alone, name: &str) {
     let pause = pb::PauseScheduleRequest { name: name.into(), reason: "x".into(), ..Default::default() };
     alone.schedules().pause_schedule(pause).await.unwrap();
@@ -88,11 +96,7 @@ async fn recent_runs_are_letters_with_the_newest_last() {
 async fn a_page_with_thousands_of_items_has_the_health_of_each_schedule() {
     let alone = start().await;
     for (id, count) in [("a", crate::inquiry::STEPS_PER_SLICE), ("b", 1), ("c", 1)] {
-        let items = (0..count).map(|number| number.to_string()).collect();
-        let each = Some(Box::new(pb::Each { items, ..Default::default() }));
-        let schedule = Some(pb::Schedule { each, ..super::schedule() });
-        let request = pb::CreateScheduleRequest { schedule, ..super::creation("shop", id) };
-        alone.schedules().create_schedule(request).await.unwrap();
+        create_with_items(&alone, id, count).await;
     }
     alone.trigger("namespaces/shop/schedules/b@0").await;
     let request = pb::ListSchedulesRequest { with_words: true, ..of("namespaces/shop", "") };
@@ -100,6 +104,19 @@ async fn a_page_with_thousands_of_items_has_the_health_of_each_schedule() {
     let health = |it: pb::Schedule| it.status.unwrap().words.unwrap().health.remove(0).tone();
     let (good, waiting) = (pb::schedule_words::health::Tone::Good, pb::schedule_words::health::Tone::Waiting);
     assert_eq!(listed.into_iter().map(health).collect::<Vec<_>>(), [good, waiting, good]);
+    alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_node_that_started_empty_hurries_through_its_first_schedules() {
+    let begun = tokio::time::Instant::now();
+    let alone = start().await;
+    for id in ["a", "b", "c"] {
+        create_with_items(&alone, id, 10_000).await;
+    }
+    assert_eq!(alone.concerns("shop").await, []);
+    // The second round begins after five seconds. At the usual pace, its pauses would add 700 ms.
+    assert!(begun.elapsed() < Duration::from_millis(5300), "{:?}", begun.elapsed());
     alone.stop().await;
 }
 
