@@ -1,4 +1,9 @@
-"""Belfry for Python: an executor for your functions, and a client for schedules and runs."""
+"""Belfry for Python: an executor for your functions, and a client for schedules and runs.
+
+Each attempt ends with one record on the logger ``belfry``: INFO for a success or a cancel, and otherwise ERROR.
+Formatters can use its ``belfry_run``, ``belfry_schedule`` and ``belfry_attempt``. Configure logging before an executor
+starts. Other threads write to the output of a run only if they get its context, as with :func:`asyncio.to_thread`.
+"""
 
 from belfry._command import CommandFailed
 from belfry.client import AsyncClient, Client, Triggered

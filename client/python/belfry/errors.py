@@ -6,7 +6,11 @@ from collections.abc import Sequence
 
 
 class Cancelled(BaseException):
-    """The run must stop. Clean up and let it pass: ``except Exception`` does not catch it."""
+    """The run must stop. Clean up and let it pass: ``except Exception`` does not catch it.
+
+    A function that still runs 10 seconds later, or 2 seconds after the schedule's ``cancel_grace`` at a cancel, gets it
+    wherever it is, even in a ``finally``. A call into C cannot be interrupted, and keeps its slot until it returns.
+    """
 
 
 class NoRetry(Exception):

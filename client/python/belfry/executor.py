@@ -75,6 +75,7 @@ class Executor:
 
     ``around`` is called with each run, and gives a context manager that goes around its attempt. For coroutines it may
     be an asynchronous one.
+    An exception in that hook fails the attempt even after a success, so catch errors of the cleanup.
     """
 
     def __init__(
@@ -165,6 +166,12 @@ class Executor:
 
         If the program has no handler for SIGTERM, that signal waits for them, too. An executor that declares
         schedules waits up to 5 seconds for the cluster's answer, and raises a refusal.
+
+        Call it after any fork, because an executor stays in the process that started it. Under gunicorn a draining
+        worker is replaced late at ``--max-requests``, so use several workers. Under uWSGI, prefer a separate process.
+        Otherwise use ``uwsgidecorators.postfork(executor.start)``, which only logs a refusal, and set
+        ``hook-master-start = unix_signal:15 gracefully_kill_them_all`` and systemd's ``KillMode=mixed``. Without them,
+        or after ``worker-reload-mercy``, runs can become UNKNOWN at a stop.
         """
         serving = self._make()
         _process.begin(serving, drains_at_exit=True)

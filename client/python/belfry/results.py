@@ -122,7 +122,8 @@ class ScheduleInfo(_Result):
     def settings(self) -> Settings:
         """The keywords of :meth:`belfry.Client.ensure` that declare it, with the defaults that the cluster filled in.
 
-        Settings that are unset or empty are left out. Each read gives a new dict.
+        Settings that are unset or empty are left out. Each read gives a new dict. Times are cut to milliseconds.
+        Compare definitions by this property, because ``==`` on a ScheduleInfo ignores it.
         """
         return from_rust(self._get("settings", {}))
 

@@ -1,4 +1,4 @@
-"""The services of docs/services.md, through deploys, a restart of the database and the loss of the leader.
+"""The services of docs/python.md, through deploys, a restart of the database and the loss of the leader.
 
 The services know nothing of the tests. A trigger on the table that their handlers write does two things:
 

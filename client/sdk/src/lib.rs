@@ -43,6 +43,11 @@
 //! # }
 //! ```
 //!
+//! # Dependencies
+//!
+//! The SDK does not change the `rustls` provider, the key order of `serde_json` or the time zone source of `jiff`. Any tokio
+//! runtime with `enable_all()` works. To serve the traits in [`pb`], add `tonic` with its default features.
+//!
 //! # Invariants
 //!
 //! - SDK-1: a mutation has one request id for all its tries, so that a repeated try is not a second write.

@@ -60,7 +60,10 @@ export interface Run extends Readonly<Facts> {
   readonly hide: (name: string, value: string) => void;
 }
 
-/** A hook around each attempt. It must call `work`, which runs the handler once however often it is called. */
+/**
+ * A hook around each attempt. It must call `work`, which runs the handler once however often it is called.
+ * An error in the hook fails the attempt even after a success, so catch errors of the cleanup.
+ */
 export type Around = (run: Run, work: () => Promise<void>) => unknown;
 
 /** The part of https://standardschema.dev that is used here. Schemas of zod, valibot and ArkType have it. */

@@ -6,6 +6,9 @@
 //!   others ran. A leader counts from its own beginning.
 //! - RUNNING-3: an executor counts once it has been connected for a sixth of the wait. So a release that crashes at each start
 //!   neither keeps its set in force nor brings it back, however its processes overlap.
+//!
+//! The wait is `dispatch.roll_back_after`. Executors that drain, or whose token has expired, do not count. Of several sets that run,
+//! the highest version follows. A set with a version of its own has no visible processes, so a roll-back to it needs `owner use`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

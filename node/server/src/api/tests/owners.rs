@@ -1,4 +1,4 @@
-//! Owners: the rules of docs/declare.md.
+//! Owners: declarations, renames and roll-backs.
 
 mod running;
 
