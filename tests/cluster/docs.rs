@@ -11,6 +11,7 @@
 //! | `<!-- run on Kubernetes -->` | is run by tests/hosts/kubernetes/test_manual.py, and not here |
 //! | `<!-- not run: … -->` | is not run, for this reason |
 //! | `<!-- output -->` | is the exact output of the block before it |
+//! | `<!-- like -->` | is that output but for its numbers and blanks, and `…` stands for any text |
 //!
 //! Two comments stand alone and are invisible to readers. `<!-- until: COMMAND -->` waits until the command prints something.
 //! `<!-- by hand: COMMAND -->` does something that the text asks of the reader, such as an edit of a file.
@@ -21,14 +22,18 @@
 //!   dashboard and for the messages of the program, too.
 //! - DOCS-4: every metric named is one that a node or an executor exports. That holds for the alerts and the dashboard, too.
 //! - DOCS-5: every link to a file of the repository leads to a file and, with `#…`, to a heading in it.
-//! - DOCS-6: the reference of the configuration is generated. `BLESS=1` writes it.
+//! - DOCS-6: the keys of the configuration, the fields of a schedule, its states and the metrics are [`generated`].
 //! - DOCS-7: every alert has a chapter of its name in the runbooks, and names it.
 //! - DOCS-8: the table of contents lists every page once. The site has only the pages that it lists.
-//! - DOCS-9: each page on the way from the README to a repaired job links to the next, and together they have at most 6000 words.
+//! - DOCS-9: each page on the way from the README to a repaired job links to the next.
+//! - DOCS-10: each page keeps to its budget in `docs/budgets.txt`, and all budgets together to 40 000 words.
+//! - DOCS-11: the pages and headings that released programs name stay.
 //!
-//! Needs curl, openssl and python3.
+//! Needs curl, openssl and python3. `BELFRY_PAGES=cron.md,each.md` checks only these pages.
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
+
+mod generated;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -38,7 +43,6 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use belfry_server::config::Config;
 use belfry_tests::binary;
 use belfry_tests::port::Port;
 use nix::sys::signal::{Signal, kill};
@@ -138,19 +142,29 @@ impl Page {
     }
 }
 
-/// The README, and the pages of docs/ and docs/reference/ in order of name.
+/// The README, and the pages of docs/ in order of name.
 fn manual() -> Vec<Page> {
-    let items = ["docs", "docs/reference"].map(|folder| fs::read_dir(root().join(folder)).unwrap());
-    let items = items.into_iter().flatten().map(|item| item.unwrap().path());
+    let items = fs::read_dir(root().join("docs")).unwrap().map(|item| item.unwrap().path());
     let pages: BTreeSet<_> = items.filter(|path| path.extension().is_some_and(|end| end == "md")).collect();
-    assert!(pages.len() >= 7, "{pages:?}");
-    std::iter::once(root().join("README.md")).chain(pages).map(Page::read).collect()
+    let pages = std::iter::once(root().join("README.md")).chain(pages).filter(|path| is_chosen(path));
+    let pages: Vec<_> = pages.map(Page::read).collect();
+    assert!(!pages.is_empty(), "BELFRY_PAGES names no page");
+    pages
+}
+
+fn is_chosen(path: &Path) -> bool {
+    std::env::var("BELFRY_PAGES").map_or(true, |names| names.split(',').any(|name| path.ends_with(name)))
+}
+
+fn are_all_chosen() -> bool {
+    std::env::var_os("BELFRY_PAGES").is_none()
 }
 
 /// The manual, and the pages for people who change Belfry.
 fn all_pages() -> Vec<Page> {
-    let others = ["ARCHITECTURE.md", "CONTRIBUTING.md", "deploy/README.md"];
-    manual().into_iter().chain(others.map(|path| Page::read(root().join(path)))).collect()
+    let others = ["ARCHITECTURE.md", "CONTRIBUTING.md", "deploy/README.md", "proto/executors.md", "tests/README.md"];
+    let others = others.map(|path| root().join(path)).into_iter().filter(|path| is_chosen(path));
+    manual().into_iter().chain(others.map(Page::read)).collect()
 }
 
 /// `belfry dev` with one node and its executor, ended when dropped.
@@ -234,12 +248,17 @@ impl Drop for Dev {
     }
 }
 
-/// The names of the metrics that a process exports.
-fn metrics_at(address: &str) -> BTreeSet<String> {
+fn scrape(address: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     write!(stream, "GET /metrics HTTP/1.0\r\nHost: {address}\r\n\r\n").unwrap();
     let mut text = String::new();
     stream.read_to_string(&mut text).unwrap();
+    text
+}
+
+/// The names of the metrics that a process exports.
+fn metrics_at(address: &str) -> BTreeSet<String> {
+    let text = scrape(address);
     let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     types.filter_map(|line| line.split(' ').next()).map(|name| family(name).to_owned()).collect()
 }
@@ -339,12 +358,32 @@ fn follow(page: &Page, folder: &Path, dev: &Dev, own: &BTreeMap<&str, String>) -
         let block = &page.blocks[number];
         panic!("{}: {status}: {}\n--- printed\n{}", page.at(block), block.text, read(number));
     }
-    for (number, block) in page.blocks.iter().enumerate().filter(|(_, block)| block.mark == "output") {
+    for (number, block) in
+        page.blocks.iter().enumerate().filter(|(_, block)| ["output", "like"].contains(&&*block.mark))
+    {
         let before = runs.iter().copied().rfind(|run| *run < number);
         let before = before.unwrap_or_else(|| panic!("{}: output of which block?", page.at(block)));
-        assert_eq!(block.text, read(before), "{}: this is not what is printed", page.at(block));
+        let printed = read(before);
+        let fits = if block.mark == "like" { is_like(&block.text, &printed) } else { block.text == printed };
+        assert!(fits, "{}: the page has\n{}--- printed\n{printed}", page.at(block), block.text);
     }
     runs.len()
+}
+
+/// Compares an example with real output, as the mark `like` does.
+fn is_like(example: &str, printed: &str) -> bool {
+    let plain = |text: &str| {
+        let chars = text.chars().filter(|c| !c.is_whitespace());
+        let mut chars: Vec<_> = chars.map(|c| if c.is_ascii_digit() { '0' } else { c }).collect();
+        chars.dedup_by(|a, b| (*a, *b) == ('0', '0'));
+        String::from_iter(chars)
+    };
+    let (example, printed) = (plain(example), plain(printed));
+    let mut parts = example.split('…');
+    let rest = printed.strip_prefix(parts.next().unwrap_or_default());
+    let Some(last) = parts.next_back() else { return rest == Some("") };
+    let rest = rest.and_then(|rest| rest.strip_suffix(last));
+    rest.and_then(|rest| parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1))).is_some()
 }
 
 #[test]
@@ -364,7 +403,7 @@ fn the_commands_of_the_pages_work() {
         }
         dev.stop();
     }
-    assert!(count >= 15, "only {count} blocks were run");
+    assert!(count >= 100 || !are_all_chosen(), "only {count} blocks were run");
 
     let mut named = 0;
     for page in manual() {
@@ -375,7 +414,7 @@ fn the_commands_of_the_pages_work() {
             named += 1;
         }
     }
-    assert!(named >= 8, "only {named} metrics are named");
+    assert!(named >= 8 || !are_all_chosen(), "only {named} metrics are named");
     for (file, least) in [("alerts.yaml", 20), ("grafana.json", 20), ("schedules.yaml", 5)] {
         let text = fs::read_to_string(root().join("deploy/observability").join(file)).unwrap();
         let unknown: BTreeSet<_> =
@@ -507,27 +546,45 @@ fn the_table_of_contents_lists_every_page() {
 }
 
 #[test]
-fn the_way_to_a_repaired_job_is_short() {
+fn the_first_pages_lead_to_a_repaired_job() {
     let mut text = fs::read_to_string(root().join("README.md")).unwrap();
-    let mut words = text.split_whitespace().count();
-    for next in ["concepts.md", "tutorial.md", "install.md", "channels.md", "repair.md"] {
+    for next in ["tutorial.md", "concepts.md", "install.md", "channels.md", "repair.md"] {
         assert!(text.contains(&format!("{next})")), "DOCS-9: the page before {next} does not link to it");
         text = fs::read_to_string(root().join("docs").join(next)).unwrap();
-        words += text.split_whitespace().count();
     }
-    assert!(words <= 6000, "DOCS-9: {words} words; move rules and exceptions to docs/reference");
 }
 
 #[test]
-fn the_reference_of_the_configuration_is_current() {
-    let path = root().join("docs/configuration.md");
-    let page = fs::read_to_string(&path).unwrap();
-    let (head, rest) = page.split_once("<!-- generated -->\n```toml\n").unwrap();
-    let (found, tail) = rest.split_once("```\n").unwrap();
-    let reference = Config::reference();
-    if std::env::var_os("BLESS").is_some() {
-        fs::write(&path, format!("{head}<!-- generated -->\n```toml\n{reference}```\n{tail}")).unwrap();
-    } else {
-        assert_eq!(found, reference, "DOCS-6: run this test with BLESS=1");
+fn each_page_keeps_to_its_budget() {
+    let text = fs::read_to_string(root().join("tests/cluster/docs/budgets.txt")).unwrap();
+    let lines = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(' '));
+    let budgets: BTreeMap<_, usize> =
+        lines.map(|(page, words)| (Path::new(page), words.parse().unwrap())).collect();
+    assert!(budgets.values().sum::<usize>() <= 40_000, "DOCS-10: take the words from another page");
+    let excess = |page: Page| {
+        let words = fs::read_to_string(root().join(&page.path)).unwrap().split_whitespace().count();
+        let budget = budgets.get(page.path.as_path()).copied().unwrap_or(0);
+        (words > budget)
+            .then(|| format!("{} has {words} words, and a budget of {budget}", page.path.display()))
+    };
+    let too_long: Vec<_> = manual().into_iter().filter_map(excess).collect();
+    assert!(too_long.is_empty(), "DOCS-10: {too_long:#?}");
+}
+
+#[test]
+fn the_pages_that_released_programs_name_stay() {
+    let named = "channels configuration history http kubernetes logins monitoring protocol rest security sharing sizing spring \
+                 operations#a-lost-or-damaged-disk disaster-recovery#a-lost-majority runbooks#a-command-crashes-all-nodes";
+    for link in named.split(' ') {
+        let (page, heading) = link.split_once('#').unwrap_or((link, ""));
+        let anchors = Page::read(root().join(format!("docs/{page}.md"))).anchors();
+        assert!(heading.is_empty() || anchors.contains(heading), "DOCS-11: {link}");
     }
+}
+
+#[test]
+fn output_is_like_its_example_but_for_numbers_blanks_and_gaps() {
+    assert!(is_like("run  at 04:00 took 5ms\n…\ndone\n", "run at 17:31 took 120ms\none\ntwo\ndone\n"));
+    assert!(is_like("…failed…", "it failed again") && is_like("done", "done\n"));
+    assert!(!is_like("done", "done twice") && !is_like("done", "not done") && !is_like("a … b", "a c"));
 }
