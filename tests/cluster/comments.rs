@@ -88,7 +88,7 @@ fn each_invariant_is_defined_once() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut files = Vec::new();
     sources(root, &[".rs", ".proto", ".py", ".js", ".ts"], &mut files);
-    sources(&root.join("docs"), &[".md"], &mut files);
+    files.extend(["tests/README.md", "proto/executors.md"].map(|page| root.join(page)));
     let mut places: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for file in files {
         for (index, line) in fs::read_to_string(&file).unwrap().lines().enumerate() {

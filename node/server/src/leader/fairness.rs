@@ -1,5 +1,9 @@
 //! Tests of DUE-2: nothing starves. The state machine and the dispatcher work together, second by second, and are judged
 //! by the order in which executors start their runs.
+//!
+//! The promise has limits. No slot is held for a run that cannot start at that moment, though the run keeps its place. With
+//! overlaps allowed, a round has up to the overlap limit of starts for each schedule. Catch-up runs, backfills and repeats get
+//! only the slots that on-time runs leave, until they hold up their own schedule.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

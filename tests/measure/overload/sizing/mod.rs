@@ -1,4 +1,7 @@
 //! Measures the figures of `docs/sizing.md`. All scenarios use the reminders of this file, and default settings.
+//!
+//! A reminder with a payload of 100 bytes takes about 190 bytes for its schedule, 385 for its definition, 90 in the indexes of
+//! names and instants, and 66 for its request id. Reminders share their other settings, so a label of its own makes each larger.
 
 pub(crate) mod asleep;
 pub(crate) mod churn;
