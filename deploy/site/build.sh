@@ -27,10 +27,9 @@ PATH=$tools/bin:$PATH
 rm -rf "$book" "$site"
 mkdir -p "$book"
 cp -r docs deploy/site/{book.toml,site.css} "$book"
-# mdBook renames README.md to index.html, but does not adjust the links to it.
-sed -i "s|](\.\./|](${sources%/}/|g; s|](README\.md|](index.md|g" "$book"/docs/*.md
-sed -i "s|](\.\./\.\./|](${sources%/}/|g; s|](\.\./README\.md|](../index.md|g" "$book"/docs/*/*.md
-cp docs/SUMMARY.md "$book/docs"
+sed -i "s|](\.\./README\.md|](index.md|g; s|](\.\./|](${sources%/}/|g" "$book"/docs/*.md
+# The README is the front page. Its links that have no scheme and do not lead into docs/ lead to the sources.
+sed -E "s|]\(([^:)#]+[#)])|](${sources%/}/\1|g; s|]\(${sources%/}/docs/|](|g; s|\[The manual]\(SUMMARY.md\)|The manual|" README.md >"$book/docs/index.md"
 
 said=$(mdbook-mermaid install "$book" 2>&1) || fail "$said"
 said=$(mdbook build "$book" --dest-dir "$site" 2>&1) || fail "$said"
@@ -38,4 +37,7 @@ said=$(mdbook build "$book" --dest-dir "$site" 2>&1) || fail "$said"
 [[ $said != *WARN* && $said != *ERROR* ]] || fail "$said"
 said=$(lychee --offline --include-fragments --no-progress --root-dir "$site" "$site/**/*.html" 2>&1) ||
     fail "$said" "fix these links in docs/, or add their pages to docs/SUMMARY.md"
+for word in troubleshooting RBAC 'high availability' dependency; do
+    grep -qi "$word" "$site"/searchindex*.js || fail "the search does not find \"$word\""
+done
 echo "$site/index.html"
