@@ -1,4 +1,4 @@
-//! The executor of the conformance suite on the Rust SDK: the handlers that `docs/protocol.md` describes.
+//! The executor of the conformance suite on the Rust SDK: the handlers that `proto/executors.md` describes.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -32,7 +32,7 @@ fn compute(millis: &str) -> Outcome {
     Outcome::Succeeded
 }
 
-/// Acts out a case of the table in `docs/reference/executors.md`.
+/// Acts out a case of the table in `proto/executors.md`.
 async fn act(run: &RunContext, mut case: &str) -> anyhow::Result<Outcome> {
     if let Some((_, then)) = case.split_once(':') {
         run.cancelled.cancelled().await;

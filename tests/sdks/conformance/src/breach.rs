@@ -7,7 +7,7 @@ use crate::rules;
 /// A broken rule, and the evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Breach {
-    /// The id of the rule in `docs/protocol.md`.
+    /// The id of the rule in `proto/executors.md`.
     pub rule: &'static str,
     /// The behaviour that the rule asks for, in this scenario.
     pub expected: String,

@@ -6,7 +6,7 @@
 //!                  └─────► book      everything that was said and done (pure)
 //! ```
 //!
-//! `docs/protocol.md` has the rules, and the handlers that the executor offers here.
+//! `proto/executors.md` has the rules, and the handlers that the executor offers here.
 
 mod book;
 mod breach;
@@ -47,7 +47,7 @@ pub enum CannotJudge {
         evidence: String,
     },
     /// A handler that scenarios need is missing.
-    #[error("the executor does not offer the handler {0:?}: docs/protocol.md has those that the judge needs")]
+    #[error("the executor does not offer the handler {0:?}: proto/executors.md lists the handlers to offer")]
     Handler(&'static str),
     /// The number of slots is not the one that scenarios need.
     #[error("the executor has {0} slots: give it {SLOTS} for the judge")]

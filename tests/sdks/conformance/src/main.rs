@@ -8,7 +8,7 @@ use belfry_conformance::{ALL, judge};
 use belfry_sdk::Signals;
 use clap::Parser;
 
-/// Starts an executor against a small leader, and says which rules of docs/protocol.md it breaks.
+/// Starts an executor against a small leader, and says which rules of proto/executors.md it breaks.
 #[derive(Parser)]
 struct Arguments {
     /// Play only the scenarios whose names contain this text. May be repeated

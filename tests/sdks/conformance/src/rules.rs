@@ -1,7 +1,7 @@
-//! The rules of `docs/protocol.md`. The page is their only source: this module finds the text of a rule by its id.
+//! The rules of `proto/executors.md`. The page is their only source: this module finds the text of a rule by its id.
 
 /// The page with the rules.
-const PAGE: &str = include_str!("../../../../docs/protocol.md");
+const PAGE: &str = include_str!("../../../../proto/executors.md");
 
 /// The id and the text of every rule, in the order of the page. Each is a row of a table: `| BEGIN-2 | text |`.
 pub fn all() -> impl Iterator<Item = (&'static str, &'static str)> {

@@ -120,7 +120,7 @@ async fn a_result_that_differs_from_the_table_is_noticed() {
     let scenario = ALL.iter().find(|scenario| scenario.name == "accepted_results").unwrap();
     let program = ["env", "-u", "BELFRY_CONFORMANCE_LATE_SUCCESS", SDK].map(str::to_owned);
     let breach = judge(scenario, &program).await.unwrap().breach.unwrap();
-    assert_eq!(breach.expected, "the case `accepted:return` of docs/reference/executors.md is SUCCEEDED");
+    assert_eq!(breach.expected, "the case `accepted:return` of proto/executors.md is SUCCEEDED");
 }
 
 #[tokio::test]
@@ -175,5 +175,5 @@ fn the_judge_knows_no_rule_that_the_page_does_not_have() {
     let sources = sources();
     let unknown: BTreeSet<_> =
         sources.split('"').filter(is_id).filter(|id| rules::text(id).is_none()).collect();
-    assert!(unknown.is_empty(), "not in docs/protocol.md: {unknown:?}");
+    assert!(unknown.is_empty(), "not in proto/executors.md: {unknown:?}");
 }

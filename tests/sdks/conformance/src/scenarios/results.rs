@@ -1,4 +1,4 @@
-//! The table "Results of handlers" of `docs/reference/executors.md`, which all SDKs follow. The page is its only source.
+//! The table "Results of handlers" of `proto/executors.md`, which all SDKs follow. The page is its only source.
 //!
 //! The name of a case is the payload of its run. Its first word says what the leader does meanwhile.
 
@@ -11,7 +11,7 @@ use crate::book::{AttemptId, words};
 use crate::breach::{Breach, check};
 use crate::stage::{Stage, millis};
 
-const PAGE: &str = include_str!("../../../../../docs/reference/executors.md");
+const PAGE: &str = include_str!("../../../../../proto/executors.md");
 /// The attempt timeout of late cases. On a loaded machine the code must still start within it.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The grace of a cancel, which no case uses up.
@@ -64,7 +64,7 @@ async fn play(stage: &mut Stage, handler: &str, part: Part) -> Result<(), Breach
     }
     assert!(!started.is_empty(), "the table has cases for each scenario");
     for (id, Case { name, end }) in started {
-        let expected = format!("the case `{name}` of docs/reference/executors.md is {end}");
+        let expected = format!("the case `{name}` of proto/executors.md is {end}");
         stage.until("RESULT-1", expected.clone(), |book| book.of(id).report().is_some()).await?;
         let report = stage.book.of(id).report().expect("it was just seen");
         let seen = end_of(report);

@@ -1,4 +1,4 @@
-//! An executor without an SDK, written from `docs/protocol.md`.
+//! An executor without an SDK, written from `proto/executors.md`.
 //!
 //! With the id of a rule as its argument it breaks that rule. So tests show that the judge notices.
 //!
