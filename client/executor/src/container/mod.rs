@@ -12,6 +12,9 @@
 //!                                     └─cancelled─► SIGTERM, passed on ──grace──► SIGKILL ──► rm
 //! ```
 //!
+//! A proxy in front of docker's socket must also allow `info` and `events`. Rootless podman needs ranges in `/etc/subuid`
+//! and `/etc/subgid`. docker creates a missing working directory, while podman fails unless it is a volume's target.
+//!
 //! - CONTAINER-1: the name of a container follows from the lease, and only one container can have it. So a
 //!   lease starts at most one container.
 //! - CONTAINER-2: the container is removed after the attempt, however it ended, and is killed first if it
