@@ -1,5 +1,6 @@
 <?php
 // Route /jobs and /jobs/status to this script. It needs PHP-FPM, and the work occupies one of its children.
+// The heartbeat needs `proc_open`, and the program `php` in PHP_BINDIR.
 
 function call(PDO $database, string $function, string ...$values): mixed
 {

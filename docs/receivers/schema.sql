@@ -28,7 +28,7 @@ CREATE FUNCTION take_run(period_key text, fencing_token text) RETURNS boolean LA
     WHERE id = period_key AND token = fencing_token::bigint AND queued AND state = 'running' RETURNING true
 $$;
 
--- The heartbeat. Call it every 5 seconds beside the work.
+-- The heartbeat. Call it every 5 seconds beside the work, on a connection that the work cannot hold up.
 CREATE FUNCTION renew_run(period_key text, fencing_token text) RETURNS boolean LANGUAGE sql AS $$
     UPDATE job_runs SET heartbeat_at = now(), polls = 0 WHERE id = period_key AND token = fencing_token::bigint RETURNING true
 $$;

@@ -11,6 +11,11 @@
 //! - SIGNED-2: polls go to the origin of the start, because they carry its secret headers. They go to another path, because
 //!   a receiver that ignores `type` would start the work at each poll.
 //!
+//! The payload is JSON with `url` and `key`, and optionally `headers`, `secret_headers` and `body`.
+//!
+//! An executor that stops hands the location on at the end of its grace. Another one polls there in a further attempt, which
+//! counts against the retries but is made even if none is left. A cancel between the two does not reach the receiver.
+//!
 //! Upholds STOCK-3: the start is sent once, by the client of the plain handler.
 
 mod follow;

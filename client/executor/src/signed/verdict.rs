@@ -1,4 +1,4 @@
-//! The meaning of a receiver's answers, as pure functions. docs/reference/http.md has them as a table.
+//! The meaning of a receiver's answers, as pure functions. docs/http.md has the common ones.
 
 use crate::status::{self, Meaning};
 use std::time::{Duration, SystemTime};
