@@ -52,7 +52,7 @@ impl Lineage {
         }
     }
 
-    /// True if a restore put this cluster in the place of `other`.
+    /// True if a restore put this cluster in the place of `other`. Of two restores of one cluster, the later one wins.
     pub(super) fn replaces(&self, other: &Self) -> bool {
         let is_later = self.origin == other.origin && self.restored_at > other.restored_at;
         is_later && self.cluster != other.cluster && !other.cluster.is_empty()

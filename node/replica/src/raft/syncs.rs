@@ -2,6 +2,8 @@
 //!
 //! - SYNCS-1 a disk is slow while three of its last five syncs were, or while one sync hangs. A sync counts once, however
 //!   many writes have waited for it.
+//! - SLOW-1 slow disks make runs late, not absent. The leader stays and leases hold, because neither heartbeats nor renewals
+//!   wait for a disk. Each schedule runs as often as the disks of a majority allow.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

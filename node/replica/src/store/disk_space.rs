@@ -1,4 +1,7 @@
 //! The free space on the disk of a node.
+//!
+//! A node needs room for its log, and for two to three times its checkpoint. A checkpoint has a few hundred bytes for each
+//! schedule and row before compression, plus the stored output.
 
 use std::path::Path;
 

@@ -2,6 +2,7 @@
 //!
 //! It copies the schedules into an empty [`State`](belfry_core::State), and plays leader and executors for it. So the
 //! state machine decides which instants merge, are skipped, expire, or wait for other schedules.
+//! It assumes that pools and namespaces have no limits and that no work is owed, and it ignores priorities.
 //!
 //! - SIM-1: each missed instant is counted once: it runs, is merged, skipped or expired, or still waits.
 //! - SIM-2: [bundles](instants) of instants give the same counts as single instants.
