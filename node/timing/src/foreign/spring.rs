@@ -7,6 +7,9 @@
 //! | one is open, and the other has no `L-3` | cron                  |
 //! | both are plain                         | Quartz                |
 //! | all others                             | calendar, without `W` |
+//!
+//! Two things differ from Spring. Daylight saving follows Belfry's rules. `nW` on a month's last day fires on the Friday
+//! before if that day is a Sunday, whereas Spring leaves the month out.
 
 use super::field::{HOUR, Item, Kind, MINUTE, MONTH, MONTH_DAY, SECOND};
 use crate::CALENDAR_TIMES_MAX;
