@@ -1,4 +1,4 @@
-//! The month-end closing of the manual, repaired from the dashboard. A file that the runs write is the judge.
+//! A month-end closing, repaired from the dashboard. A file that the runs write is the judge.
 
 use super::*;
 
@@ -67,10 +67,9 @@ async fn a_double_click_and_a_killed_leader_repair_each_period_once() {
     site.has_no_complaints().await;
 }
 
-/// Runs the first block of commands in the manual's page.
+/// Creates the calendar and the schedules of the closing.
 async fn create_example(site: &Site) {
-    let (_, rest) = include_str!("../../../docs/month-end.md").split_once("```sh\n").unwrap();
-    let (commands, _) = rest.split_once("```").unwrap();
+    let commands = include_str!("month_end.sh");
     let ended = tokio::process::Command::new("/bin/sh")
         .args(["-ec", &format!("belfry() {{ \"$0\" --timeout 60s \"$@\"; }}\n{commands}")])
         .arg(belfry_tests::binary::belfry().unwrap())
