@@ -1,4 +1,7 @@
 //! `belfry calendar import`: the events of an `.ics` file become the days and periods of a calendar.
+//!
+//! Dates become days, and so do times from midnight to midnight that have no zone or have Outlook's all-day mark. Other times
+//! become periods. Cancelled events and events without a length are left out.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
