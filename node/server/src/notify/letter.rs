@@ -65,7 +65,7 @@ impl Letter<'_> {
         json!({ "text": lines([format!("{text:.room$}"), link]), "unfurl_links": false, "unfurl_media": false })
     }
 
-    /// The body for a Workflows webhook of Microsoft Teams: an Adaptive Card.
+    /// The body for a Workflows webhook of Microsoft Teams: an Adaptive Card. A workflow can still fail after accepting it.
     pub(super) fn teams(&self) -> Value {
         let (advice, command) = self.advice_and_command();
         let parts = [
@@ -153,7 +153,8 @@ impl Letter<'_> {
         alert
     }
 
-    /// The kind of event and the body for a webhook.
+    /// The kind of event and the body for a webhook. `time` is that of the message, and `since` the start of its cause.
+    /// `schedules` has the first five of `schedule_count`. `url` is null without `web.public_url`.
     pub(super) fn webhook(&self) -> (&'static str, Value) {
         let notice = self.notice;
         let event = match notice.kind() {

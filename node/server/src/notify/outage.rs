@@ -1,4 +1,6 @@
 //! The message about an outage of the cluster. It belongs to no incident, because the outage is over when it is sent.
+//!
+//! The message is lost if the new leader dies before storing it. A single node that is suspended and continues reports no outage.
 
 use belfry_core::UnixMillis;
 use belfry_internal::notice::Kind;
