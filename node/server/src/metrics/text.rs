@@ -1,4 +1,5 @@
 //! The formats of a scrape. Samples have the same names, labels and values in both. Only OpenMetrics has exemplars.
+//! Prometheus keeps exemplars only with `--enable-feature=exemplar-storage`.
 
 use std::fmt::Write as _;
 
