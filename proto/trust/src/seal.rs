@@ -5,6 +5,9 @@
 //! ```
 //! Each key of the file seals a copy, so any of them opens the secret (TRUST-3). A cluster without a key stores no
 //! copies, and the secret itself behind the 0.
+//!
+//! After a restore with another key, append the old key to the key file until the leader logs that it has sealed the secrets
+//! again. The old key's tokens work meanwhile.
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, Salt};

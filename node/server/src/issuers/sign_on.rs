@@ -2,6 +2,9 @@
 //!
 //! - SSO-1: nodes remember nothing about a sign-on that is under way. State, nonce and verifier follow from one secret
 //!   that the browser holds. So any node can end a sign-on that another one began, and strangers fill no table.
+//!
+//! Claims come from the ID token and the UserInfo endpoint. If that endpoint fails, the person may have fewer rights until
+//! the next login. A logout leaves the provider's own session open.
 
 use std::time::Duration;
 
