@@ -74,12 +74,16 @@ func (c *Cron) AddFunc(name, spec string, work func(), settings ...Setting) {
 
 // Handle runs a handler on a schedule. Both get the name. The spec is an expression of robfig/cron v3, which the cluster
 // reads: five fields, six with seconds first, a macro or "@every 90s", with an optional "CRON_TZ=" in front.
+//
+// Append " *" to five fields from robfig/cron v1, which reads seconds first. "@every" counts from 1970, and not from the
+// start of the process.
 func (c *Cron) Handle(name, spec string, handler Handler, settings ...Setting) {
 	c.Register(name, handler)
 	c.Schedule(name, spec, Target{Handler: name}, settings...)
 }
 
 // Register adds a handler without a schedule, for reminders and for [Cron.Schedule]. See also [Typed].
+// To remove a schedule, replace [Cron.Handle] by Register for one deploy, so that its open runs can finish.
 func (c *Cron) Register(name string, handler Handler) {
 	defer c.change()()
 	switch {

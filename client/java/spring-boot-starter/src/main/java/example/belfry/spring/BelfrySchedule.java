@@ -14,7 +14,11 @@ import java.lang.annotation.Target;
 @Retention(RetentionPolicy.RUNTIME)
 @Target({ElementType.METHOD, ElementType.ANNOTATION_TYPE})
 public @interface BelfrySchedule {
-  /** The whole name of the schedule. The default is {@code application.Class.method}. */
+  /**
+   * The whole name of the schedule. The default is {@code application.Class.method}, with the
+   * bean's name in place of a class that has several beans. All services of a namespace share the
+   * names.
+   */
   String name() default "";
 
   /** The whole name that the schedule had before. It keeps its runs, owed periods and pause. */

@@ -30,7 +30,7 @@ class DialectTest {
   private static final List<String> ZONES =
       List.of("UTC", "Europe/Berlin", "America/New_York", "Asia/Kathmandu", "Australia/Sydney");
 
-  /** The refusals of valid expressions that docs/reference/timings.md lists. */
+  /** The known refusals of expressions that are valid in Spring. */
   private static final Pattern LISTED =
       Pattern.compile("version of Spring|month before|week from 1 to 5|`W` alone|times of day");
 
