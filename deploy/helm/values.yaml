@@ -1,4 +1,6 @@
 # Build the image with deploy/image/build.sh and push it to a registry that your machines reach.
+# The image trusts the certificate authorities of the machine that built it. Mount others with extraVolumes, and set SSL_CERT_FILE in extraEnv.
+# Its program is static, and looks up names only in /etc/passwd, /etc/group, /etc/hosts and DNS.
 image:
   repository: belfry
   tag: ""                      # the version of the chart
@@ -6,15 +8,36 @@ image:
 imagePullSecrets: []           # [{name: SECRET}]
 fullnameOverride: ""           # the name of the release
 
+# Argo CD and `helm template`: the output is deterministic, and contains no Secret. Your tool must run Helm's hooks first.
+# It must also prune, because each change to the executors' account creates a new Job. To run that Job again, delete it and sync.
+
 # Makes a cluster key and the executors' account and token, and lets a schedule make Jobs in its own namespace alone.
 # It needs executor.namespaces. Without a key, every program that reaches port 7400 may do everything.
+# The key is in the Secret belfry-key, and executors never get it. Their account belfry-executor may execute executor.pool and edit
+# executor.namespaces. Each upgrade resets those rights, and keeps a valid token in the Secret belfry-executor-token.
+# - To replace the token, revoke it and run `helm upgrade`. A new token takes up to two minutes to reach the pods.
+# - The token never expires. If you set security.token_lifetime_max, supply your own in security.executorSecret.
+# - To change the key (docs/security.md), update the Secret each time the key file changes. `helm upgrade` renews the executors' token.
+# - If you add a key without security.migrating, or leave it out of a later upgrade, the rollout stops at belfry-2. Use `helm rollback`.
 secure: false
 
 # Nodes. Three survive the loss of one, five of two.
 replicaCount: 3
-removeMembers: true            # a hook removes the members of the pods that a smaller number takes away
-holdFeatureLevel: false        # after an upgrade, `helm rollback` works until `belfry cluster raise-level`: docs/kubernetes.md
+# A hook removes the members of the pods that a smaller number takes away, also in a `helm rollback`.
+# - Without a leader, or with most remaining nodes down, it fails the upgrade and changes nothing.
+#   `kubectl logs -l app.kubernetes.io/component=hook` shows why.
+# - If Helm stops after the hook, the removed nodes stay up but are not ready. Repeat the command, or delete their pods so that they rejoin.
+# - `kubectl scale`, --no-hooks and `false` skip it. The missing pods remain members until it next runs. If they are half of the cluster
+#   or more, nothing runs until you scale up. After `kubectl scale`, Helm 4 needs --force-conflicts.
+removeMembers: true
+# After an upgrade, `helm rollback` works until `belfry cluster raise-level`: docs/kubernetes.md. A new installation is not held.
+# - Set it in the upgrade that brings the new image, or before. Without it, the level rises seconds after the last pod is ready.
+# - A rollback needs the old image under its old tag. After further upgrades, name the old release's last revision from `helm history`.
+# - A rollback after `raise-level` stops at belfry-2, and the other nodes go on. Roll back once more to return to the new release.
+holdFeatureLevel: false
 # More sections of node.toml, as in docs/configuration.md. The chart writes [node] and [cluster].
+# If pods have only IPv6 addresses, set api = "[::]:7400", peer = "[::]:7401" and admin = "[::]:7402" in [listen] here,
+# and BELFRY_LISTEN__WEB in extraEnv.
 config: ""
 persistence:
   size: 10Gi
@@ -22,12 +45,12 @@ persistence:
   accessMode: ReadWriteOncePod # ReadWriteOnce where the storage does not know it
   retentionPolicy: {}          # {whenScaled: Delete}
 # No limit of memory: all nodes hold the same state and would reach it together.
-# With a key, the quotas of teams follow from the memory: one namespace may have about 65 000 schedules in 1Gi (docs/reference/sharing.md).
+# With a key, the quotas of teams follow from the memory: one namespace may have about 65 000 schedules in 1Gi (docs/sharing.md).
 resources:
   requests: {cpu: 250m, memory: 1Gi}
 updateStrategy: {}             # {rollingUpdate: {partition: 2}}: only belfry-2 and later get what is new
 
-# For clients and executors.
+# For clients and executors. Executors outside Kubernetes need the type LoadBalancer, and networkPolicy.from.
 service:
   type: ClusterIP
   annotations: {}
@@ -37,15 +60,17 @@ security:
   migrating: false             # also takes callers without a token, until they have theirs
   issuers: []                  # identity providers, with the keys of docs/logins.md: [{name: company, url: …, audience: belfry, sso: true}]
   issuerSecret: ""             # a Secret with their files, which appear in /etc/belfry-issuers
-# With `secure`, or with a key and hosts, the dashboard has a Service. It speaks TLS.
+# With `secure`, or with a key and hosts, the dashboard has the Service belfry-dashboard. It speaks TLS on port 7403.
 dashboard:
   hosts: []                    # the names by which browsers reach it: [belfry.example.com]
   ingress:
     enabled: false
     className: ""
-    annotations: {}
+    annotations: {}            # the controller must reach the nodes by HTTPS; the chart arranges that for ingress-nginx
     tlsSecret: ""              # a Secret with the certificate for the hosts; without one, the controller's own
 # A CronJob saves snapshots to a claim that you have made in the namespace of the release.
+# `kubectl cp` cannot copy them, because the image has no tar. Belfry reports BACKUPS_STOPPED once the last one is two days old.
+# A paused restore raises the feature level. Leave restorePaused out with an image of level 8 or lower, or to go back to one.
 backup:
   claim: ""
   schedule: "17 2 * * *"       # in UTC
@@ -53,11 +78,15 @@ backup:
   restore: ""                  # `newest`, or the name of a file: restores it in place of running the nodes
   restorePaused: false         # the restored cluster starts no run until `belfry cluster resume`
 # A CronJob exports ended runs and the audit to a claim that you have made in the namespace of the release: docs/history.md.
+# It uses the cluster key, so the files also have the changes of accounts, pools and the cluster. Its pod requests executor.resources.
+# To read the files, mount the claim in a pod that has the group podSecurityContext.fsGroup.
+# If you replace the claim or turn the export off, run `belfry archive delete` for the old name, or retention keeps waiting for it.
 archive:
   claim: ""
   schedule: "*/5 * * * *"      # in UTC
   name: history                # in `belfry archive list`. It belongs to the claim: change both or neither
 # Belfry itself may reach port 7400, namespaces with the label belfry/client, and pods of this namespace with that label.
+# Port forwards bypass the policy.
 networkPolicy:
   enabled: true
   from: []                     # more of them: [{ipBlock: {cidr: 10.0.0.0/24}}]
@@ -74,7 +103,7 @@ podSecurityContext:
 nodeSelector: {}
 tolerations: []
 affinity: {}
-topologySpreadConstraints: []  # over machines and zones, where there are several
+topologySpreadConstraints: []  # over machines and zones, where there are several. To enforce that, give your own with DoNotSchedule
 priorityClassName: ""
 extraEnv: []                   # [{name: BELFRY_LOG__FORMAT, value: json}]
 extraVolumes: []               # secrets of webhooks, for example
@@ -84,7 +113,7 @@ extraVolumeMounts: []
 executor:
   enabled: true
   replicaCount: 2
-  pool: default
+  pool: default                # with `secure`, another pool must be allowed for each namespace: docs/sharing.md
   slots: 100                   # Jobs at once, of each executor
   namespaces: []               # where it may create Jobs: [shop, billing]. Without any, and without `secure`: in its own
   serviceAccountName: ""       # one that has the rights already; then the chart makes no roles

@@ -1,5 +1,52 @@
-# Three nodes of Belfry, and executors that run Kubernetes Jobs. docs/kubernetes.md leads through it.
+# Three nodes of Belfry, and executors that run Kubernetes Jobs. The base matches the chart's defaults, but has no hooks.
 # Take it as a base of your own kustomization: set `namespace`, `images` and patches there.
+#
+# Build and push the image as in docs/kubernetes.md. Then, in a checkout, write an overlay that lets the executors work only in `shop`:
+#     kubectl create namespace belfry
+#     mkdir -p site/shop
+#     cat > site/shop/kustomization.yaml <<'YAML'
+#     namespace: shop
+#     resources: [../../deploy/kubernetes/rights]
+#     YAML
+#     cat > site/kustomization.yaml <<'YAML'
+#     resources: [../deploy/kubernetes, shop]
+#     images: [{name: belfry, newName: registry.example/belfry}]
+#     patches:
+#       - target: {kind: Deployment, name: belfry-executor}
+#         patch: '- {op: add, path: /spec/template/spec/containers/0/args/-, value: --pair-namespace=shop}'
+#     components:
+#       - ../deploy/kubernetes/paired
+#     YAML
+#
+# Without a key, apply it, and you are done. Anyone who reaches port 7400 can then run any pod in `shop`.
+#     kubectl apply -k site
+#     kubectl -n belfry rollout status statefulset/belfry
+#
+# Without a key so far, begin a migration before you add one. It admits callers that have no token yet.
+#     echo '  - ../deploy/kubernetes/migrating' >> site/kustomization.yaml
+#
+# For a cluster with a key, create the key, and the executors' account and token:
+#     belfry key new site.key
+#     kubectl -n belfry create secret generic belfry-key --from-file=cluster.key=site.key
+#     echo '  - ../deploy/kubernetes/secured' >> site/kustomization.yaml
+#     kubectl apply -k site
+#     kubectl -n belfry rollout status statefulset/belfry
+#     kubectl -n belfry exec belfry-0 -- /belfry account set executors --execute default --edit shop
+#     token=$(kubectl -n belfry exec belfry-0 -- /belfry account token executors --expires never)
+#     kubectl -n belfry create secret generic belfry-executor --from-literal=token="$token"
+#     kubectl -n belfry rollout status deployment/belfry-executor
+#
+# Without a key at first, end the migration once all callers have tokens. Then review the accounts, because anyone could create one.
+#     sed -i /migrating/d site/kustomization.yaml
+#     kubectl apply -k site
+#     kubectl -n belfry rollout status statefulset/belfry
+#
+# Later changes:
+# - Before you lower `replicas` from 5 to 3, run `belfry cluster remove belfry-4 belfry-3`. Missing pods would remain members.
+# - To keep a rollback possible, patch BELFRY_HOLD_FEATURE_LEVEL="true" into the StatefulSet with the new image, or before it.
+# - For your own node.toml, add `configMapGenerator: [{name: belfry, behavior: merge, files: [node.toml]}]`.
+#
+# `deploy/kubernetes/try.sh CONTEXT IMAGE` tests the base on your cluster, and cleans up afterwards.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: belfry

@@ -1,4 +1,4 @@
-# Access by tokens, as docs/kubernetes.md leads through it: name this folder under `components` of your own kustomization.
+# Access by tokens, as ../kustomization.yaml shows: name this directory under `components` of your own kustomization.
 # It needs two Secrets: `belfry-key` with the file cluster.key, and `belfry-executor` with the executors' token under `token`.
 # Name `paired`, too. Without it the executors make Jobs in this namespace, so every editor of a schedule can read the key.
 apiVersion: kustomize.config.k8s.io/v1alpha1

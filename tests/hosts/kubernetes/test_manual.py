@@ -4,6 +4,9 @@ A block runs below `<!-- run on Kubernetes -->`. With ` with a key` or ` without
 only for that reader. The reader without a key leaves `secure=true` out of the installation. `<!-- on Kubernetes:
 COMMAND -->` provides something that the text assumes, or checks a result.
 
+The steps for Kustomize are the indented lines in the header of deploy/kubernetes/kustomization.yaml. A step whose
+sentence begins with "Without a key" runs only for that reader.
+
 There is no registry, so the two commands that build and push the image do nothing. The image is loaded under its name.
 """
 
@@ -25,6 +28,10 @@ exec 1>&2
 set -x
 """
 STEP = re.compile(r"^(?:<!-- (.*) -->\n)?```sh\n((?s:.*?))^```$|^<!-- on Kubernetes: (.*) -->$", re.MULTILINE)
+KUSTOMIZE_STEP = re.compile(r"^# (\S.*)\n((?:#     .*\n)+)", re.MULTILINE)
+RUN_THE_CRONJOB = """until kubectl -n belfry exec belfry-0 -- /belfry schedule get shop/report; do sleep 1; done
+kubectl -n belfry exec belfry-0 -- /belfry schedule trigger shop/report --wait
+"""
 
 
 def commands(text: str, reader: str) -> str:
@@ -36,14 +43,21 @@ def commands(text: str, reader: str) -> str:
     return script.replace("'secure=true,", "'") if reader == "without a key" else script
 
 
+def kustomize_commands(reader: str) -> str:
+    script = ""
+    for sentence, block in KUSTOMIZE_STEP.findall((ROOT / "deploy/kubernetes/kustomization.yaml").read_text()):
+        if reader == "without a key" or not sentence.startswith("Without a key"):
+            script += re.sub(r"(?m)^#     ", "", block)
+    return script + RUN_THE_CRONJOB
+
+
 @pytest.mark.long
 @pytest.mark.usefixtures("empty_cluster")
 @pytest.mark.parametrize("reader", ["with a key", "without a key"])
 @pytest.mark.parametrize("tool", ["helm", "kustomize"])
 def test_the_commands_of_the_manual(tool: str, reader: str, witness: Witness, tmp_path: Path) -> None:
     page = (ROOT / "docs/kubernetes.md").read_text()
-    with_helm, with_kustomize = page.split("\n## With Kustomize\n")
-    script = commands(with_helm if tool == "helm" else with_kustomize, reader)
+    script = commands(page, reader) if tool == "helm" else kustomize_commands(reader)
 
     cluster("image", re.findall(r"docker push (\S+)", page)[0], Path(os.environ["LAB"]) / "bin/belfry")
     shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
@@ -53,7 +67,7 @@ def test_the_commands_of_the_manual(tool: str, reader: str, witness: Witness, tm
     metadata: Json = {"namespace": "shop", "name": "report"}
     spec: Json = {"schedule": "0 3 29 2 *", "jobTemplate": {"spec": {"template": {"spec": witness.pod("say ran")}}}}
     if tool == "kustomize":
-        # This part of the page begins with a CronJob that asks for adoption already.
+        # These steps begin with a CronJob that asks for adoption already.
         metadata |= {"annotations": {"belfry/adopt": "true"}}
         spec |= {"suspend": True}
     apply({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": metadata, "spec": spec})
