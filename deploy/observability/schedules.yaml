@@ -1,5 +1,20 @@
 # Examples of alerts about single schedules, for `rule_files` of Prometheus. Copy them, and put in your names and times.
 # They need metrics.schedule_selector: see docs/monitoring.md. Every node has the lines, so each rule takes the newest time.
+#
+# An adopted CronJob is suspended, which breaks alerts that are based on kube-state-metrics.
+# Set the chart's metrics.schedules.selector=belfry/cronjob, and replace the metrics:
+#
+#   kube_cronjob_status_last_successful_time      belfry_schedule_last_success_timestamp_seconds
+#   kube_job_failed                               belfry_schedule_last_failure_timestamp_seconds
+#   kube_job_status_completion_time minus start   belfry_schedule_last_duration_seconds
+#   kube_job_status_start_time                    belfry_schedule_running_since_timestamp_seconds
+#   kube_cronjob_status_last_schedule_time        belfry_schedule_last_scheduled_timestamp_seconds
+#   kube_cronjob_next_schedule_time               belfry_schedule_next_scheduled_timestamp_seconds
+#   kube_cronjob_spec_suspend                     belfry_schedule_paused
+#   kube_cronjob_status_active                    belfry_schedule_running
+#   kube_cronjob_created                          belfry_schedule_created_timestamp_seconds
+#
+# The next due time advances even if nothing starts, so detect late runs with BelfryOverdue of alerts.yaml.
 groups:
   - name: belfry-single-schedules
     rules:
