@@ -78,7 +78,7 @@ put 755 "$here/package/secure.sh" usr/lib/belfry/secure
 put 755 "$here/package/subordinate-ids.sh" usr/lib/belfry/subordinate-ids
 
 # The manual, for hosts that reach no other, and the licences of everything in the program.
-for page in "$here"/../docs/{*.md,reference/*.md,pictures/*.svg}; do
+for page in "$here"/../docs/{*.md,pictures/*.svg}; do
     put 644 "$page" "usr/share/doc/belfry/${page##*/docs/}"
 done
 put 644 "$here/package/copyright" usr/share/doc/belfry/copyright
