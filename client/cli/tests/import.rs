@@ -227,7 +227,7 @@ fn entries_that_differ_in_their_settings_keep_their_schedules() {
     assert!(another.stderr.contains("before you resume this one"), "{}", another.stderr);
 }
 
-/// The procedure of docs/import.md: take an entry out of the crontab, resume its schedule, and go on with the
+/// The procedure of docs/cron.md: take an entry out of the crontab, resume its schedule, and go on with the
 /// next one.
 #[belfry_limit::test]
 fn entries_keep_their_schedules_while_others_are_taken_over() {

@@ -1,4 +1,5 @@
 //! The `MAILTO` of crontabs as channels: one for each list of addresses, with a label on the schedules below it.
+//! The sender is `mail.from` of the nodes, and not `MAILFROM`.
 //!
 //! - MAILTO-1: the name of a channel follows from its addresses, so files and machines with the same ones share it.
 //! - MAILTO-2: an import never changes a channel that exists. A channel that the cluster refuses is reported, and stops

@@ -245,6 +245,7 @@ impl Installed {
             }
             Self::OfUser(user) => {
                 // Through a pipe, `crontab` would install half of the text if this process were killed.
+                // `crontab` has no lock, so another edit in the milliseconds after the comparison is lost.
                 host::write(scratch, next, 0o600).map_err(NotMoved::Untouched)?;
                 is_unchanged()?;
                 let result = crontab_of(user, &scratch.to_string_lossy());

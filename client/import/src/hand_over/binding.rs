@@ -5,6 +5,9 @@
 //!   work. So does a late run after an edit of its mark or of any crontab: the entry may have run in between. The runs from before a
 //!   give-back need no mark.
 //!
+//! A run gets the variables of its scheduler. For a timer, these lack `INVOCATION_ID`, `JOURNAL_STREAM`, `SYSTEMD_EXEC_PID` and
+//! `TRIGGER_*`.
+//!
 //! The schedules of feature level 9 have only the name of their host.
 
 use std::collections::BTreeMap;

@@ -3,6 +3,9 @@
 //! systemd starts a service late by `AccuracySec=` and `RandomizedDelaySec=`. So its last trigger divides the instants, and
 //! not the time of the stop. The mark is a drop-in that keeps the timer from starting. Unlike `systemctl disable`, it also
 //! holds for a timer that a package or a playbook starts, and it leaves no link to restore.
+//!
+//! If the command is killed between the stop and the mark, and the host then boots, systemd has the timer again. It treats
+//! the time in between as an outage of its own.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
