@@ -1,4 +1,4 @@
-"""The commands of docs/history.md, with the real jq and DuckDB, on the year of stage.py and on `frozen/`.
+"""The commands of docs/history.md and the queries of deploy/history, on the year of stage.py and on `frozen/`.
 
 It needs jq, libfaketime, and the DuckDB of install.sh.
 """
@@ -24,6 +24,7 @@ from harness.python.times import PATIENCE, stamp
 
 HERE = Path(__file__).parent
 GUIDE = (ROOT / "docs/history.md").read_text()
+QUERIES = ROOT / "deploy/history"
 FROZEN = sorted(folder.name for folder in (HERE / "frozen").iterdir())
 TOOLS = ["jq", "duckdb"]
 
@@ -82,9 +83,10 @@ def ask(tool: str, archive: Path, month: str) -> list[tuple[str, ...]]:
 
 
 def ask_about(tool: str, archive: Path, schedule: str, instant: str) -> list[tuple[str, ...]]:
-    command = block("gzip" if tool == "jq" else tool).replace("history/", f"{archive.name}/")
+    command = block("gzip") if tool == "jq" else f"duckdb <<'SQL'\n{(QUERIES / 'period.sql').read_text()}SQL\n"
+    command = command.replace("history/", f"{archive.name}/").replace("period.jq", f"'{QUERIES}/period.jq'")
     command = command.replace("billing/schedules/payout", schedule).replace("2026-03-25T06:00:00", instant)
-    command = command.replace("duckdb", "duckdb -bail -init /dev/null -csv -noheader -nullvalue ''")
+    command = command.replace("duckdb", "duckdb -bail -init /dev/null -csv -noheader -nullvalue ''", 1)
     done = subprocess.run(
         ["bash", "-ec", command], cwd=archive.parent, capture_output=True, text=True, timeout=PATIENCE
     )
