@@ -1,6 +1,9 @@
 // Runs: the ledger of all schedules or of one, by state and time, and for each run whether its work is done by now.
 //
 // - QUERY-1: the address has the whole question, so it can be sent to others.
+//
+// An address is `#/runs?state=failed,timed_out&range=24h&filter=team=billing`. `state=owed` lists owed periods, even those
+// without rows. `from` and `to` replace `range`. `schedule` is `billing/mail`, or `billing/-` for a namespace.
 
 import { Refused, may, read, withQuery } from "./api.js";
 import { aside } from "./chart.js";
