@@ -25,7 +25,8 @@ use crate::outbound::decoded;
 /// Time limit of a call that asks for none. A person waits for the answer.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Headers that mean the same in both forms of the API.
+/// Headers that mean the same in both forms of the API. `belfry-consistency: stale` reads this node's own state, even
+/// without a leader. `grpc-timeout: 30S` replaces [`TIMEOUT`].
 const PASSED_ON: [&str; 6] =
     ["authorization", "belfry-consistency", LEVEL_HEADER, "grpc-timeout", "traceparent", "tracestate"];
 

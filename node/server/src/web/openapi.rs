@@ -1,5 +1,7 @@
 //! The description of the API for programs: OpenAPI 3.1, made from the contract with its comments.
 //!
+//! Clients are generated from this description. Protobuf's JSON mapping would not fit, because it encodes bytes differently.
+//!
 //! - OPENAPI-1: every path that is answered is in it, and every reference leads to a schema.
 //! - OPENAPI-2: `required` follows from the marks of the contract, and holds wherever a schema is used. So a message
 //!   has up to three schemas: `Schedule` in answers, `ScheduleInput` in requests, and `SchedulePartial`.
