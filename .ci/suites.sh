@@ -39,7 +39,7 @@ with build always rolling '.ci/suite long rolling'
 # Parts, with their files and those of their contract. The night tier finds a change of the node that breaks a part all the same.
 
 api='proto/proto proto/src'
-sdk="$api client/every-field.txt tests/sdks/conformance/src docs/protocol.md docs/reference/executors.md"
+sdk="$api client/every-field.txt tests/sdks/conformance/src proto/executors.md"
 rust_sdk='client/sdk/src client/sdk/Cargo.toml proto/trust node/schedule/src node/timing/src Cargo.lock'
 python_tools='client/python/requirements.txt client/python/pyproject.toml'
 harness="tests/harness/python tests/conftest.py tests/pyproject.toml tests/run $python_tools"
@@ -47,11 +47,11 @@ cli=client/cli/src/commands
 executor="client/executor/src client/sdk/src/executor $cli/executor"
 
 with program wheel part python 'client/python/check.sh newest' \
-    "$sdk $rust_sdk client/python client/cli/tests/data/calendars docs/python.md docs/reference/python.md docs/services.md $harness"
+    "$sdk $rust_sdk client/python client/cli/tests/data/calendars docs/python.md docs/services.md $harness"
 with program npm-package part typescript 'client/typescript/check.sh test' \
     "$sdk client/typescript tests/long/deploys/billing.mts deploy/release.sh"
 with program part go 'client/go/check.sh' "$sdk client/go docs/go.md docs/receivers/*.go tests/sdks/http/apps/*.go docs/services.md deploy/release.sh"
-with program host-tools part java 'client/java/check.sh' "$sdk client/java docs/spring.md docs/reference/timings.md"
+with program host-tools part java 'client/java/check.sh' "$sdk client/java docs/spring.md"
 with program tools part guest 'tests/sdks/guest/check.sh' \
     "Cargo.toml Cargo.lock proto client/sdk node/schedule node/timing tests/sdks/guest deploy/release.sh"
 with program part rust-examples '.ci/suite long examples' "$api client/sdk tests/long/upgrades/examples.rs tests/harness/rust/examples.rs"
@@ -59,12 +59,12 @@ with program wheel npm-package part clients 'tests/run tests/sdks/clients' \
     "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/sdks/clients $harness
     client/typescript/tests/serve.mts client/go client/java/pom.xml client/java/sdk"
 with program wheel part customers 'tests/run tests/sdks/http/test_customers.py' \
-    "$api $rust_sdk client/executor/src/signed client/python/belfry client/python/src tests/sdks/http docs/customers.md docs/receivers $harness"
+    "$api $rust_sdk client/executor/src/signed client/python/belfry client/python/src tests/sdks/http docs/customers.md docs/http.md docs/receivers $harness"
 
 with host-tools part dashboard 'node/page/check.sh' "$api node/page tests/hosts/provider tests/hosts/page"
 with program host-tools part browser '.ci/suite hosts page causes logins' \
     "$api node/page node/server/src/web node/server/src/issuers tests/hosts/page* tests/hosts/causes.rs tests/hosts/logins.rs
-    tests/harness/rust/browser.rs tests/harness/rust/prefix.rs tests/harness/rust/provider.rs tests/hosts/provider docs/month-end.md"
+    tests/harness/rust/browser.rs tests/harness/rust/prefix.rs tests/harness/rust/provider.rs tests/hosts/provider"
 with program host-tools part docker '.ci/suite hosts endings proxies users namespaces' \
     "$executor tests/hosts/endings.rs tests/hosts/proxies.rs tests/hosts/users.rs tests/hosts/namespaces.rs"
 with program host-tools part channels '.ci/suite hosts notify receivers' \
@@ -77,7 +77,7 @@ with program host-tools python-tools part cron 'tests/hosts/cron/run' \
     "client/import $cli/import $executor node/core/src/rules/schedules/hand_overs.rs node/diagnosis/src/now/cron_hosts.rs deploy/systemd deploy/package* docs/cron.md tests/hosts/cron
     $harness"
 with program tools python-tools part archive 'tests/cluster/archives/install.sh && tests/run tests/cluster/archives' \
-    "$api $cli/archive tests/cluster/archives docs/history.md $harness"
+    "$api $cli/archive tests/cluster/archives docs/history.md deploy/history $harness"
 with program host-tools part kubernetes 'tests/hosts/kubernetes/run' \
     "tests/hosts/kubernetes $harness deploy/helm deploy/kubernetes deploy/image client/kube client/import/src $executor
     $cli/kubernetes node/server/src/admin node/server/src/config

@@ -17,7 +17,7 @@ import (
 	"belfry.example/go/internal/link"
 )
 
-// docs/protocol.md sets this limit. Far above it, the refusal of a node reads like a passing overload.
+// proto/executors.md sets this limit. Far above it, the refusal of a node reads like a passing overload.
 const declarationBytesMax = 1 << 20
 
 // ErrUnreported is part of the error of [Cron.Run] if runs were still open at its end.

@@ -51,6 +51,7 @@ type Run struct {
 	Attempt     int
 	MaxAttempts int
 	// PeriodKey names the work. It is equal for all attempts, repairs and backfills of one period. Guard effects with it.
+	// A run for several periods has the key of the newest, so the schedule must owe each period.
 	PeriodKey string
 	// IdempotencyKey is equal for all attempts of this run.
 	IdempotencyKey string

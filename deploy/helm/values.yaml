@@ -100,6 +100,7 @@ podSecurityContext:
   fsGroup: 65532               # null on OpenShift
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
+# An image that you build has one architecture. In a mixed cluster, select it by kubernetes.io/arch, here and for the executors.
 nodeSelector: {}
 tolerations: []
 affinity: {}

@@ -162,7 +162,8 @@ fn are_all_chosen() -> bool {
 
 /// The manual, and the pages for people who change Belfry.
 fn all_pages() -> Vec<Page> {
-    let others = ["ARCHITECTURE.md", "CONTRIBUTING.md", "deploy/README.md", "proto/executors.md", "tests/README.md"];
+    let others =
+        ["ARCHITECTURE.md", "CONTRIBUTING.md", "deploy/README.md", "proto/executors.md", "tests/README.md"];
     let others = others.map(|path| root().join(path)).into_iter().filter(|path| is_chosen(path));
     manual().into_iter().chain(others.map(Page::read)).collect()
 }
@@ -414,7 +415,11 @@ fn the_commands_of_the_pages_work() {
             named += 1;
         }
     }
-    assert!(named >= 8 || !are_all_chosen(), "only {named} metrics are named");
+    // Some metrics appear only after the runs of other pages.
+    if !are_all_chosen() {
+        return;
+    }
+    assert!(named >= 8, "only {named} metrics are named");
     for (file, least) in [("alerts.yaml", 20), ("grafana.json", 20), ("schedules.yaml", 5)] {
         let text = fs::read_to_string(root().join("deploy/observability").join(file)).unwrap();
         let unknown: BTreeSet<_> =

@@ -151,7 +151,10 @@ class Run:
 
     @property
     def period_key(self) -> str:
-        """Names the work: equal for all attempts, repairs and backfills of one period. Guard effects with it."""
+        """Names the work: equal for all attempts, repairs and backfills of one period. Guard effects with it.
+
+        A run for several periods has the key of the newest, so the schedule must owe each period.
+        """
         return self._attempt.period_key
 
     @property

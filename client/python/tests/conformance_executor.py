@@ -1,4 +1,4 @@
-"""The executor of the conformance suite in Python: the handlers that docs/protocol.md describes."""
+"""The executor of the conformance suite in Python: the handlers that proto/executors.md describes."""
 
 import asyncio
 import os
@@ -123,7 +123,7 @@ ERRORS: dict[str, type[Exception]] = {
 
 @executor.handler("table")
 def table(run: belfry.Run, payload: bytes) -> None:
-    """Acts out a case of the table in docs/reference/executors.md."""
+    """Acts out a case of the table in proto/executors.md."""
     with told(run, payload):
         told_by, _, case = payload.decode().rpartition(":")
         while told_by and not run.cancelled:

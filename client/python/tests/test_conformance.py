@@ -1,4 +1,4 @@
-"""The rules of docs/protocol.md, as the conformance suite judges them."""
+"""The rules of proto/executors.md, as the conformance suite judges them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-// The executor of the conformance suite: the handlers that docs/protocol.md describes.
+// The executor of the conformance suite: the handlers that proto/executors.md describes.
 import { once } from "node:events";
 import { existsSync, writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -48,7 +48,7 @@ executor.handler("blocked", (run) => {
 const ERRORS = { error: Error, "no-retry": NoRetry, "not-started": NotStarted, unknown: ResultUnknown, unanswered: Unanswered };
 const errorOf = (name: string, cause?: Error) => new ERRORS[name as keyof typeof ERRORS](name, { cause });
 
-// Acts out a case of the table in docs/reference/executors.md.
+// Acts out a case of the table in proto/executors.md.
 executor.handler("table", told(async (payload, run) => {
   if (payload.includes(":") && !run.signal.aborted) await once(run.signal, "abort");
   const name = payload.replace(/.*:/, "");

@@ -1,4 +1,4 @@
-// The table of what an executor holds, by the rules of docs/protocol.md. It runs in the link thread.
+// The table of what an executor holds, by the rules of proto/executors.md. It runs in the link thread.
 //
 //   Grant ──► asked ──token──► running ──code has ended──► ended ──acknowledged──► (removed)
 //

@@ -12,7 +12,7 @@ import { type Address, backoff, proofOf } from "./nodes.js";
 import { refusalOf } from "./refusal.js";
 import { type LinkData, now, type ToLink, type ToMain } from "./threads.js";
 
-/** Times and counts of docs/protocol.md. */
+/** Times and counts of proto/executors.md. */
 const BACKOFF_MAX_MS = 5000;
 const SILENT_INTERVALS_MAX = 3;
 const COMPLAIN_AGAIN_MS = 60_000;

@@ -1,4 +1,4 @@
-// Learns from another node that the cluster has gone on without a silent one: "A silent leader" in docs/protocol.md.
+// Learns from another node that the cluster has gone on without a silent one: "A silent leader" in proto/executors.md.
 //
 // Upholds LOOKOUT-1: a late node is left only after another node has found a leader, and only if it does not serve itself.
 import type * as grpc from "@grpc/grpc-js";

@@ -25,7 +25,10 @@ export interface Facts {
   /** The number of this attempt, from 1. */
   attempt: number;
   maxAttempts: number;
-  /** Names the work: equal for all attempts, repairs and backfills of one period. Guard effects with it. */
+  /**
+   * Names the work: equal for all attempts, repairs and backfills of one period. Guard effects with it.
+   * A run for several periods has the key of the newest, so the schedule must owe each period.
+   */
   periodKey: string;
   /** Equal for all attempts of this run. A repair has another one, unless the result of this run is in doubt. */
   idempotencyKey: string;

@@ -6,7 +6,7 @@ const JUDGE = `${BELFRY}-conformance`;
 const names = (await exec(JUDGE, ["--list"])).stdout.match(/^\w+/gm) ?? [];
 
 // Most scenarios wait, so several judges play at once.
-test("the executor keeps all rules of docs/protocol.md", { concurrency: 4 }, async (t) => {
+test("the executor keeps all rules of proto/executors.md", { concurrency: 4 }, async (t) => {
   // `--only` plays each scenario whose name contains the text.
   const shortest = names.filter((name) => !names.some((other) => other !== name && name.includes(other)));
   assert.ok(shortest.length > 0);

@@ -1,6 +1,6 @@
 package attempt
 
-// This file follows the table "Results of handlers" in docs/reference/executors.md.
+// This file follows the table "Results of handlers" in proto/executors.md.
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-// Conformance is the executor for the conformance suite. It has the handlers that docs/protocol.md describes.
+// Conformance is the executor for the conformance suite. It has the handlers that proto/executors.md describes.
 package main
 
 import (
@@ -104,7 +104,7 @@ var marks = map[string]func(error) error{
 	"unanswered":  belfry.Unanswered,
 }
 
-// table acts out a case of the table in docs/reference/executors.md.
+// table acts out a case of the table in proto/executors.md.
 func table(ctx context.Context, run belfry.Run) error {
 	name := string(run.Payload)
 	if _, rest, ok := strings.Cut(name, ":"); ok {

@@ -1,4 +1,4 @@
-// Package link keeps the stream between an executor and the leader, by the rules of docs/protocol.md.
+// Package link keeps the stream between an executor and the leader, by the rules of proto/executors.md.
 package link
 
 import (
@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// docs/protocol.md sets these two.
+	// proto/executors.md sets these two.
 	backoffMax    = 5 * time.Second
 	complainEvery = time.Minute
 	// After the grace period, code has this time to end and to be reported. The manual's times for supervisors allow for it.

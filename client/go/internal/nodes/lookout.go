@@ -1,6 +1,6 @@
 package nodes
 
-// This file takes the steps of "A silent leader" in docs/protocol.md.
+// This file takes the steps of "A silent leader" in proto/executors.md.
 //
 // Upholds LOOKOUT-1: a late node is left only after another node has found a leader, and only if it does not serve itself.
 

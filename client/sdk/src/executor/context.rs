@@ -293,7 +293,8 @@ impl RunContext {
     /// The key that names the work. Pass it to a payment API, or store it in a unique column, and the work is done once.
     ///
     /// All runs for one period and item share it: attempts, repairs, repeats and backfills. Only a run that a person asks
-    /// for although the work is done has another.
+    /// for although the work is done has another. A run for several periods has the key of the newest, so rely on the key only
+    /// if the schedule owes each period.
     #[must_use]
     pub fn period_key(&self) -> &str {
         self.taken_over

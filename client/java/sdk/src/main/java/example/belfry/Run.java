@@ -48,6 +48,8 @@ public interface Run {
   /**
    * Returns the key of the work. It is equal for all attempts, repairs and backfills of one period.
    * Guard effects with it.
+   *
+   * <p>A run for several periods has the key of the newest, so the schedule must owe each period.
    */
   String periodKey();
 

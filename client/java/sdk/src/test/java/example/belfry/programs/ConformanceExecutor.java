@@ -20,7 +20,7 @@ import java.time.ZoneOffset;
 import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 
-/** The executor for the conformance suite. It has the handlers that docs/protocol.md describes. */
+/** The executor for the conformance suite. It has the handlers that proto/executors.md describes. */
 public final class ConformanceExecutor {
   private static final Map<String, Handler> HANDLERS =
       Map.of(
@@ -102,7 +102,7 @@ public final class ConformanceExecutor {
     }
   }
 
-  /** Acts out a case of the table in docs/reference/executors.md. */
+  /** Acts out a case of the table in proto/executors.md. */
   private static void table(Run run) throws Exception {
     String name = text(run);
     if (name.contains(":")) {

@@ -20,7 +20,7 @@ import java.util.function.Supplier;
 
 /**
  * The way in which code has ended, judged by the table "Results of handlers" in
- * docs/reference/executors.md.
+ * proto/executors.md.
  *
  * @param failure the exception or error, or null after a return
  * @param marks the facts that the failure says about its run

@@ -22,7 +22,7 @@ import java.util.Optional;
 
 /** Opens stream after stream, and keeps the facts that outlast one. The link's thread runs it. */
 final class Dialing {
-  // docs/protocol.md sets this time.
+  // proto/executors.md sets this time.
   private static final Duration BACKOFF_MAX = Duration.ofSeconds(5);
   // A dial has shorter limits of its own. This one ends the wait for a name server.
   private static final Duration DIAL_TIMEOUT = Duration.ofSeconds(10);

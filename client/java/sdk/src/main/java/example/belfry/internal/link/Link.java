@@ -17,7 +17,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The life of an executor, by the rules of docs/protocol.md: its start, its drain and its end. It
+ * The life of an executor, by the rules of proto/executors.md: its start, its drain and its end. It
  * owns one platform thread, which dials, writes and sends the keep-alives.
  */
 public final class Link {

@@ -22,7 +22,7 @@ import java.util.concurrent.ThreadPoolExecutor;
 final class Notices {
   // The newest lines are dropped beyond this. A declaration has at most 250 schedules.
   private static final int LINES_MAX = 1024;
-  // docs/protocol.md sets this time.
+  // proto/executors.md sets this time.
   private static final Duration COMPLAIN_EVERY = Duration.ofMinutes(1);
   private static final int NAMED_MAX = 10;
 

@@ -7,7 +7,7 @@ import java.util.concurrent.ThreadLocalRandom;
 
 /** The addresses of the nodes, and the credentials for them. */
 public final class Cluster {
-  // The first wait is twice this, as docs/protocol.md says.
+  // The first wait is twice this, as proto/executors.md says.
   private static final Duration BACKOFF_UNIT = Duration.ofMillis(25);
   // Ten doublings exceed each caller's longest wait.
   private static final int DOUBLINGS_MAX = 10;

@@ -12,7 +12,7 @@ import java.util.concurrent.Future;
 import java.util.function.Consumer;
 
 /**
- * Takes the steps of "A silent leader" in docs/protocol.md during one wait, until it is closed.
+ * Takes the steps of "A silent leader" in proto/executors.md during one wait, until it is closed.
  *
  * <p>Upholds LOOKOUT-1: a late node is left only after another node has found a leader, and only if
  * it does not serve itself.
