@@ -93,6 +93,7 @@ networkPolicy:
 podDisruptionBudget:
   enabled: true
 
+# Under a service mesh, the chart's own Jobs need a native sidecar, or none.
 podAnnotations: {}
 podLabels: {}
 podSecurityContext:

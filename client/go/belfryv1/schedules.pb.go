@@ -1003,7 +1003,7 @@ type Schedule struct {
 	Generation  uint64            `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
 	Labels      map[string]string `protobuf:"bytes,5,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Description string            `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"`
-	// Required, unless the schedule follows the first one of `after`.
+	// Required, unless the schedule takes the timing of `after[0]`.
 	Timing *Timing `protobuf:"bytes,7,opt,name=timing,proto3" json:"timing,omitempty"`
 	// Schedules of the same namespace whose work its runs wait for, at most 16. A schedule without rules in its timing
 	// follows the first one: it has the instants and windows of that one. An edit applies to waiting runs, too.
@@ -1018,7 +1018,7 @@ type Schedule struct {
 	Pool string `protobuf:"bytes,10,opt,name=pool,proto3" json:"pool,omitempty"`
 	// Output only.
 	State Schedule_State `protobuf:"varint,11,opt,name=state,proto3,enum=belfry.v1.Schedule_State" json:"state,omitempty"`
-	// Absent unless the schedule is paused: the longest of `status.holds`, with the start of the whole pause. In
+	// Set while the schedule is paused. It is the longest of `status.holds`, with the start of the whole pause. In
 	// CreateSchedule it starts the schedule paused, with this reason and actor. Updates ignore it.
 	Pause *Pause `protobuf:"bytes,12,opt,name=pause,proto3" json:"pause,omitempty"`
 	// Output only.
@@ -1028,7 +1028,7 @@ type Schedule struct {
 	// 1 to 9, greater first. 0: 5. It orders runs that wait for the same executors. Waiting raises it (aging),
 	// so nothing starves.
 	Priority uint32 `protobuf:"varint,16,opt,name=priority,proto3" json:"priority,omitempty"`
-	// Most runs of the timing in the schedule's life. After them it is COMPLETED. 0: no limit.
+	// The limit on scheduled runs, in total. After them it is COMPLETED. 0: no limit.
 	MaxRuns uint64 `protobuf:"varint,17,opt,name=max_runs,json=maxRuns,proto3" json:"max_runs,omitempty"`
 	// The action on the schedule when it is COMPLETED and its last run has ended.
 	CompletionAction CompletionAction `protobuf:"varint,18,opt,name=completion_action,json=completionAction,proto3,enum=belfry.v1.CompletionAction" json:"completion_action,omitempty"`
@@ -1038,7 +1038,7 @@ type Schedule struct {
 	Each *Each `protobuf:"bytes,50,opt,name=each,proto3" json:"each,omitempty"`
 	// The limits of its ledger. Unset fields: the cluster's `[retention]`.
 	History *History `protobuf:"bytes,20,opt,name=history,proto3" json:"history,omitempty"`
-	// The limits after which users are told that it does not run. Unset fields: the defaults.
+	// The limits for alerts about late or missing runs. Unset fields: the defaults.
 	Liveness      *Liveness `protobuf:"bytes,21,opt,name=liveness,proto3" json:"liveness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1382,7 +1382,7 @@ type Each struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At most 10 000 names of letters, digits, `-`, `_` and `.`. Exactly one of `items` and `executors` must be set.
 	Items []string `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
-	// The items are a roster of executors. An executor with a fixed name joins it when it is connected and fits the schedule.
+	// Each executor is an item. An executor with a fixed name joins this roster when it is connected and fits the schedule.
 	// DeleteSchedule of its item takes it off.
 	Executors bool `protobuf:"varint,2,opt,name=executors,proto3" json:"executors,omitempty"`
 	// With `executors`: an executor leaves the roster once it has missed runs for this long. Unset: it stays.

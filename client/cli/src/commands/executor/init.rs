@@ -4,6 +4,7 @@
 //! a place in the table of processes until process 1 asks for its exit status. An executor cannot ask for the
 //! status of every child: it would take the status of its commands away from itself. So process 1 only starts
 //! the executor, passes signals on, asks for exit statuses, and ends as the executor does.
+//! An executor built with an SDK lacks this, and needs `docker run --init` if it leaves child processes behind.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;

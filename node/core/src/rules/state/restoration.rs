@@ -11,6 +11,7 @@
 //! - RESTORE-3: tokens, and the handles of runs, schedules, objects and changes, jump to the time of the restore. So no
 //!   former cluster can have handed them out, not even one that was restored from the same snapshot. Idempotency keys
 //!   rest on this: they contain the handle of a backfill or a repeat, and the uid of an item follows from its handle.
+//!   A schedule's generation and a channel's `secret_version` go on from the snapshot and can repeat, so clients compare etags.
 //! - RESTORE-4: backfills are paused, because the former cluster may have gone on with them.
 //! - RESTORE-5: the feature level rises, so that only nodes that know these rules take part.
 //! - RESTORE-6: the state names its origin and the time of its restore. So nodes and executors can tell which of two
