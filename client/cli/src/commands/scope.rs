@@ -13,12 +13,14 @@ use crate::text;
 /// The failure for a scope without any schedule, or `None` if the user has named no scope (SCOPE-1).
 pub(crate) fn nothing_found(context: &Context, selector: &str, verb: &str) -> Option<Failure> {
     let namespace = Some(context.global.namespace.as_str()).filter(|_| context.global.names_namespace);
+    let namespace = namespace.filter(|name| *name != "-" || selector.is_empty());
     in_words(namespace, selector, verb).map(Failure::usage)
 }
 
 fn in_words(namespace: Option<&str>, selector: &str, verb: &str) -> Option<String> {
-    let (scope, slip) = match (namespace.filter(|name| *name != "-"), selector) {
+    let (scope, slip) = match (namespace, selector) {
         (None, "") => return None,
+        (Some("-"), "") => ("in any namespace".to_owned(), "--endpoint"),
         (Some(namespace), "") => (format!("of namespace {namespace}"), "the name, or write -N - for all"),
         (None, selector) => (format!("with the labels {selector}"), "-l, and -N"),
         (Some(namespace), selector) => {
@@ -103,8 +105,9 @@ mod tests {
 
     #[test]
     fn scope_1_a_scope_without_schedules_is_a_slip_if_the_user_has_named_it() {
-        assert_eq!([None, Some("-")].map(|all| in_words(all, "", "repair")), [None, None]);
+        assert_eq!(in_words(None, "", "repair"), None);
         for (namespace, selector, expected) in [
+            (Some("-"), "", "there is no schedule in any namespace to report on: check --endpoint"),
             (Some("ops"), "", "there is no schedule of namespace ops to report on: check the name"),
             (None, "team=billng", "there is no schedule with the labels team=billng to report on: check -l"),
             (Some("ops"), "a=b", "there is no schedule of namespace ops with the labels a=b to"),
