@@ -20,7 +20,9 @@ import java.time.ZoneOffset;
 import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 
-/** The executor for the conformance suite. It has the handlers that proto/executors.md describes. */
+/**
+ * The executor for the conformance suite. It has the handlers that proto/executors.md describes.
+ */
 public final class ConformanceExecutor {
   private static final Map<String, Handler> HANDLERS =
       Map.of(

@@ -19,8 +19,7 @@ import java.util.Set;
 import java.util.function.Supplier;
 
 /**
- * The way in which code has ended, judged by the table "Results of handlers" in
- * proto/executors.md.
+ * The way in which code has ended, judged by the table "Results of handlers" in proto/executors.md.
  *
  * @param failure the exception or error, or null after a return
  * @param marks the facts that the failure says about its run
