@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2016 # the executor expands the variables
 # A month-end closing, for month_end.rs. Each branch posts on the last working day. The closing waits for all branches and for the rates.
 belfry calendar set holidays --day '*-01-01,*-05-01,*-12-24,*-12-25,*-12-26,*-12-31'
 belfry schedule create rates --cron '0 17 * * *' --tz Europe/Berlin --command 'echo rates'
