@@ -193,7 +193,12 @@ async fn every_reader_names_the_same_cause() {
         for part in ["title", "state"] {
             let text = &concern["card"][part];
             assert!(text.is_string(), "{concern:#}");
-            browser.wait(&format!("{cards}.some(it => it.innerText.includes({text}))")).await.unwrap();
+            // Counts, as in "5 owed", grow while the browser starts.
+            let plain = r"replace(/\d+/g, '0')";
+            browser
+                .wait(&format!("{cards}.some(it => it.innerText.{plain}.includes({text}.{plain}))"))
+                .await
+                .unwrap();
         }
     }
 
