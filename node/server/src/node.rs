@@ -34,6 +34,7 @@ use crate::liveness::{self, Board, SecretError, Totals, Webhooks};
 use crate::metrics::Metrics;
 use crate::notify::Notifier;
 use crate::raft::{self, Addresses, Fault, Leadership, NodeId, RaftConfig, Replica, Stores, TransferError};
+use crate::shares::Turns;
 use crate::store::{
     DataFolder, FolderError, Identity, Offload, SledCheckpoint, StoreError, WalLog, WalOptions,
 };
@@ -253,6 +254,8 @@ pub struct Node {
     _callers: Option<OwnRuntime>,
     #[cfg(test)]
     pub(crate) notifier: Notifier,
+    #[cfg(test)]
+    pub(crate) long_reads: Arc<Turns>,
 }
 
 impl Node {
@@ -383,8 +386,10 @@ impl Node {
             is_open: keyring.as_ref().is_none_or(Keyring::takes_plain),
         };
         let notifier = Notifier::new(config, inquiry.clone(), clock.clone(), keyring.clone());
+        let long_reads = Arc::new(Turns::of_long_reads());
         let parts = api::ApiParts {
             quota: config.quota(),
+            long_reads: long_reads.clone(),
             catch_up_starts_per_second: config.dispatch.catch_up_starts_per_second,
             replica: replica.clone(),
             clock: clock.clone(),
@@ -449,6 +454,8 @@ impl Node {
             _callers: callers,
             #[cfg(test)]
             notifier,
+            #[cfg(test)]
+            long_reads,
         })
     }
 

@@ -283,13 +283,17 @@ impl Forecast {
         let mut counts = [0; STEPS_MAX];
         instants.iter().for_each(|(at, _)| self.add(&mut counts, *at));
         let fires = Arc::new(Fires { instants, counts });
+        self.remember(key, fires.clone());
+        Some(fires)
+    }
+
+    fn remember(&mut self, key: (Bytes, ArcStr), fires: Arc<Fires>) {
         if self.known_instants >= KNOWN_INSTANTS_MAX {
             self.known.clear();
             self.known_instants = 0;
         }
         self.known_instants += INSTANTS_PER_TIMING + fires.instants.len();
-        self.known.insert(key, fires.clone());
-        Some(fires)
+        self.known.insert(key, fires);
     }
 
     fn answer(self) -> pb::FireForecast {
@@ -309,5 +313,28 @@ impl Forecast {
             step: Some(belfry_schedule::duration(Duration::from_millis(self.span.step.unsigned_abs()))),
             steps: self.names.iter().map(step).collect(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Remembers so many different timings. Gives the most that were known at once.
+    fn known_at_most(timings: usize, instants_of_each: usize) -> usize {
+        let mut forecast = Forecast::from(UnixMillis(0), DAY);
+        let instants = vec![(UnixMillis(0), None); instants_of_each];
+        let fires = Arc::new(Fires { instants, counts: [0; STEPS_MAX] });
+        let known = (0..timings).map(|number| {
+            forecast.remember((number.to_string().into(), ArcStr::new()), fires.clone());
+            forecast.known.len()
+        });
+        known.max().unwrap()
+    }
+
+    #[test]
+    fn a_forecast_remembers_few_dense_timings_and_a_limited_number_of_sparse_ones() {
+        assert_eq!(known_at_most(100, 86_400), 3);
+        assert_eq!(known_at_most(100_000, 0), KNOWN_INSTANTS_MAX / INSTANTS_PER_TIMING);
     }
 }

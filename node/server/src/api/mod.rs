@@ -153,6 +153,8 @@ pub struct ApiParts<E = ExecutorSessions> {
     pub limits: Limits,
     /// Limits on the bytes of namespaces.
     pub quota: belfry_core::quota::Quota,
+    /// The turns of reads that hold much memory.
+    pub(crate) long_reads: Arc<Turns>,
     /// The cluster's rate of catch-up.
     pub catch_up_starts_per_second: u32,
     /// Ends forwarded streams and watches.
@@ -228,7 +230,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> (Ro
         proposals,
         reach: Arc::new(Semaphore::new(admission::REACH_MAX)),
         room,
-        long_reads: Turns::of_long_reads(),
+        long_reads: parts.long_reads,
         large_pages: Turns::of_large_pages(),
         drafts: repair::Drafts::default(),
         catch_up_starts_per_second: parts.catch_up_starts_per_second,
@@ -306,7 +308,7 @@ struct Shared {
     /// Permits for the schedules that those commands visit (ADMIT-1).
     reach: Arc<Semaphore>,
     room: room::Room,
-    long_reads: Turns,
+    long_reads: Arc<Turns>,
     large_pages: Turns,
     drafts: repair::Drafts,
     /// The cluster's rate of catch-up, for plans.

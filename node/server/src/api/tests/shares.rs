@@ -4,15 +4,17 @@ use belfry_proto::v1::account::Right;
 use belfry_proto::v1::backfill_service_client::BackfillServiceClient;
 use belfry_proto::v1::calendar_service_client::CalendarServiceClient;
 use bytes::Bytes;
-use futures_util::{StreamExt as _, stream};
+use futures_util::{FutureExt as _, StreamExt as _, stream};
 use http_body::Frame;
 use http_body_util::StreamBody;
+use tokio::time::timeout;
 use tonic::body::Body;
 use tower::ServiceExt as _;
 
 use super::access::Guarded;
 use super::*;
 use crate::api::encode::timestamp;
+use crate::shares::Party;
 
 const HOUR: i64 = 3_600_000;
 /// Half past midnight, UTC.
@@ -148,5 +150,28 @@ async fn schedules_with_costly_timings_fire_beside_the_ticker() {
         state.schedule_ids_from(Default::default()).map(of).collect::<Vec<Vec<_>>>()
     });
     assert_eq!(hours, vec![[2, 3, 4]; 5]);
+    alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn reads_1_long_reads_wait_while_all_turns_are_taken() {
+    let alone = Alone::start().await;
+    let (runs, parent) = (|| alone.runs(), || "namespaces/-".to_owned());
+    let answered = async || {
+        let timeline = pb::GetTimelineRequest { parent: parent(), ..Default::default() };
+        let forecast = pb::ForecastFiresRequest { parent: parent(), whole_day: true };
+        let attention = pb::GetAttentionRequest { parent: parent(), ..Default::default() };
+        let patience = std::time::Duration::from_secs(1);
+        [
+            timeout(patience, runs().get_timeline(timeline)).await.map(Result::unwrap).is_ok(),
+            timeout(patience, runs().forecast_fires(forecast)).await.map(Result::unwrap).is_ok(),
+            timeout(patience, runs().get_attention(attention)).await.map(Result::unwrap).is_ok(),
+        ]
+    };
+    let turn = || alone.node.long_reads.turn(Party::Anybody).now_or_never();
+    let all_turns: Vec<_> = std::iter::from_fn(turn).collect();
+    assert_eq!(answered().await, [false; 3]);
+    drop(all_turns);
+    assert_eq!(answered().await, [true; 3]);
     alone.stop().await;
 }
