@@ -1948,7 +1948,7 @@ type Rule_AtTime struct {
 }
 
 type Rule_AtLocalTime struct {
-	// One instant by the clocks of the zone: `2026-12-24T18:00`.
+	// One instant, as a local time in `time_zone`: `2026-12-24T18:00`.
 	AtLocalTime string `protobuf:"bytes,4,opt,name=at_local_time,json=atLocalTime,proto3,oneof"`
 }
 
@@ -2545,7 +2545,7 @@ type CommandTarget struct {
 	// Text for `/bin/sh -c`.
 	Shell       string            `protobuf:"bytes,2,opt,name=shell,proto3" json:"shell,omitempty"`
 	Environment map[string]string `protobuf:"bytes,3,rep,name=environment,proto3" json:"environment,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// A leading `~` is the home of the user that the command runs as. Empty: the folder in which the
+	// A leading `~` is the home of the user that the command runs as. Empty: the directory in which the
 	// executor was started.
 	WorkingDirectory string `protobuf:"bytes,4,opt,name=working_directory,json=workingDirectory,proto3" json:"working_directory,omitempty"`
 	// Unix user. The executor must be allowed to become it. Empty: the executor's own user.

@@ -103,11 +103,11 @@ section! {
     /// This node. No other section differs between nodes.
     Node {
         /// This node's number in `cluster.members`; a single node needs none. With `cluster.join`, the node
-        /// picks one and stores it in its data folder.
+        /// picks one and stores it in its data directory.
         id: u64 = 0,
         /// With `cluster.join`: the host at which other nodes reach this one, on the `listen` ports.
         host: String = String::new(),
-        /// Folder for the log and state. A node that loses it needs a new id.
+        /// Directory for the log and state. A node that loses it needs a new id.
         data: String = "data".to_owned(),
     }
 }
@@ -117,8 +117,8 @@ section! {
     Cluster {
         /// Display name. Clusters are distinguished by a generated id.
         name: String = "belfry".to_owned(),
-        /// Lets the lowest id, or the first node in `join`, create the cluster if its folder is empty and no
-        /// member knows of one. A single node always does.
+        /// Lets the lowest id, or the first node in `join`, create the cluster if its directory is empty and
+        /// no member knows of one. A single node always does.
         bootstrap: bool = false,
         /// Peer addresses of the founding nodes: `["node-1:7401", "node-2:7401", "node-3:7401"]`. New nodes,
         /// and those that lost their disk, join through them. Excludes `members`.
@@ -527,8 +527,8 @@ section! {
         /// Time that a leaderless node still serves accounts' stale reads and watches, unaware of revoked
         /// tokens.
         cut_off_for: Period = Period::from_secs(60),
-        /// Folder with `tls.crt` and `tls.key` from your own certificate authority, for callers that verify
-        /// host names. Nodes and tokens do not need it.
+        /// Directory with `tls.crt` and `tls.key` from your own certificate authority, for callers that
+        /// verify host names. Nodes and tokens do not need it.
         tls_dir: String = String::new(),
         /// Lets a new node without a key listen on addresses that other hosts can reach.
         insecure: bool = false,

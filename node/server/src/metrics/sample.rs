@@ -100,9 +100,9 @@ impl Collector for Sample {
             one(to, name, help, ConstGauge::new(gauge(value)))?;
         }
         if let Some(DiskRoom { free_bytes, size_bytes }) = self.disk {
-            let help = "Room left on the disk of the data folder.";
+            let help = "Free space on the disk of the data directory.";
             one(to, "data_free_bytes", help, ConstGauge::new(gauge(free_bytes)))?;
-            let help = "Size of the disk of the data folder.";
+            let help = "Size of the disk of the data directory.";
             one(to, "data_size_bytes", help, ConstGauge::new(gauge(size_bytes)))?;
         }
         if let Some(ahead) = self.clock_ahead_seconds {
