@@ -12,12 +12,13 @@
 //! - CPU-2: long steps leave the threads that serve calls. One caller has at most half as many of them under way as
 //!   there are processors.
 //! - CPU-3: on a runtime with one thread nothing is measured. A simulation must not depend on the speed of its machine.
+//! - CPU-4: a computation that cannot breathe holds much memory. So all callers together have no more of them under way than one may.
 
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
@@ -45,6 +46,8 @@ const SLOW_STEP: Duration = Duration::from_millis(10);
 const SLOW_FOR: Duration = Duration::from_secs(60);
 /// Time after which a turn passes on. A stream whose reader has stalled does not take its turn.
 const TURN_MAX: Duration = Duration::from_secs(1);
+/// Time between two tries of a computation that finds no place (CPU-4).
+const PLACE_TRIED_EVERY: Duration = Duration::from_millis(20);
 /// Purses from which on idle ones are forgotten.
 const SWEEP_FROM: usize = 1024;
 
@@ -303,15 +306,23 @@ pub(crate) async fn breathe() {
     .await;
 }
 
-/// Runs a computation that cannot breathe as a long step of its call: in its caller's turn, and aside (CPU-2).
+/// Runs a computation that cannot breathe as a long step of its call: in its caller's turn, and aside (CPU-2, CPU-4).
 pub(crate) async fn long<T>(work: impl FnOnce() -> T) -> T {
-    if let Some(step) = RUNNING.get() {
-        RUNNING.set(Some(Step { has_breathed: true, ..step }));
-        tokio::task::yield_now().await;
-        // The items of a batch share their steps.
-        breathe().await;
+    static PLACES: LazyLock<Semaphore> =
+        LazyLock::new(|| Semaphore::new(crate::memory::processors_for_calls().div_ceil(2)));
+    // The node's own work waits for no caller.
+    let Some(step) = RUNNING.get() else { return aside(work) };
+    RUNNING.set(Some(Step { has_breathed: true, ..step }));
+    tokio::task::yield_now().await;
+    // The items of a batch share their steps.
+    breathe().await;
+    // In a queue, a place could go to a call that must first wait for its caller's turn.
+    loop {
+        if let Ok(_place) = PLACES.try_acquire() {
+            return aside(work);
+        }
+        sleep(PLACE_TRIED_EVERY).await;
     }
-    aside(work)
 }
 
 /// Charges a command to the call that proposes it.
@@ -415,6 +426,23 @@ mod tests {
         };
         purse.pace(false, long(compute)).await;
         assert!(purse.standing(begun_at).1);
+    }
+
+    #[belfry_limit::test(threads = 1)]
+    async fn cpu_4_long_computations_of_different_callers_take_turns() {
+        let (purses, under_way) = (Purses::default(), Arc::new(()));
+        let places = purses.processors.div_ceil(2) as usize;
+        let call = |number| {
+            let (purse, under_way) = (named(&purses, &format!("team-{number}")), Arc::downgrade(&under_way));
+            let count = move || {
+                let _own = under_way.upgrade();
+                std::thread::sleep(Duration::from_millis(50));
+                under_way.strong_count() - 1
+            };
+            tokio::spawn(async move { purse.pace(false, long(count)).await })
+        };
+        let seen = futures_util::future::try_join_all((0..4 * places).map(call)).await.unwrap();
+        assert!(seen.iter().all(|count| *count <= places), "{seen:?}");
     }
 
     #[belfry_limit::test(threads = 1)]

@@ -97,10 +97,9 @@ impl Excerpt {
         timetable: &impl Timetable,
     ) -> Result<Forecast, Rejection> {
         let is_incomplete = self.is_incomplete();
-        let before = Play::new(self.into_state(), now);
+        let mut before = Play::new(self.into_state(), now);
         let mut with = before.clone();
-        let outcome = with.act(actions)?;
-        let state = with.state.clone();
+        with.act(actions)?;
         let mut without = before.clone();
         with.finish(timetable);
         without.finish(timetable);
@@ -111,7 +110,10 @@ impl Excerpt {
             consequences.work.retain(|(fate, _), _| !matches!(fate, Fate::Owes | Fate::Waits));
         }
         consequences.is_incomplete = is_incomplete || is_cut_short;
-        Ok(Forecast { outcome, state, consequences })
+        // Acting again saves a fourth copy of the excerpt.
+        drop((with, without));
+        let outcome = before.act(actions)?;
+        Ok(Forecast { outcome, state: before.state, consequences })
     }
 
     /// Applies actions in order, and does not play on. The forecast has no consequences.
