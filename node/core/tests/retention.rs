@@ -150,7 +150,7 @@ fn old_rows_go_and_last_words_stay() {
 
 #[test]
 fn quota_3_history_gives_way_to_schedules() {
-    let keep = Retention { quota: Quota { memory_bytes: 1 << 20, ..Quota::NONE }, ..keep() };
+    let keep = Retention { quota: Quota { memory_bytes: 1210 << 10, ..Quota::NONE }, ..keep() };
     let mut world = World::new();
     world.create(10);
     (1..=150).for_each(|number| world.succeed(10 * number, 10));

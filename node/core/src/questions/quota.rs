@@ -1,7 +1,7 @@
 //! The division of a node's memory. Only proposers ask, so nodes may differ in their quotas.
 //!
 //! ```text
-//!   1 GiB │ the pool: 320 MiB                 │ 96 MiB    │ 608 MiB                                        │
+//!   1 GiB │ the pool: 256 MiB                 │ 96 MiB    │ 672 MiB                                        │
 //!         │ loads of namespaces, request ids ─► ◄─ history │ log, checkpoint, requests, dispatch, allocator │
 //! ```
 //!
@@ -20,7 +20,7 @@ const SMALL_NODE_BYTES: u64 = 1 << 30;
 
 /// The reserve is this part of the pool, and at least the second number.
 const RESERVE_PART: u64 = 10;
-const RESERVE_BYTES_MIN: u64 = 128 << 20;
+const RESERVE_BYTES_MIN: u64 = 64 << 20;
 
 /// A namespace may have this part of the pool even if administrators have filled it. That holds for [`LEAST_COUNT`] namespaces
 /// of that size, or for more that are smaller.
@@ -106,10 +106,10 @@ impl Quota {
         (self.pool() + beside_pool).saturating_sub(taken).max(beside_pool / 2)
     }
 
-    /// Five sixteenths of the first GiB, and thirteen of the rest. `overload limits` and `overload quota` check these parts.
+    /// A quarter of the first GiB, and thirteen sixteenths of the rest. `overload limits` and `overload quota` check these parts.
     fn pool(self) -> u64 {
         let first = self.memory_bytes.min(SMALL_NODE_BYTES);
-        first / 16 * 5 + (self.memory_bytes - first) / 16 * 13
+        first / 4 + (self.memory_bytes - first) / 16 * 13
     }
 
     fn beside(self, of_others: u64) -> u64 {
@@ -238,7 +238,7 @@ mod tests {
         let ids = |mib: u64| {
             Quota { memory_bytes: mib << 20, ..Quota::NONE }.request_ids(&State::default(), &"ben/1".into())
         };
-        assert_eq!([ids(1024), ids(8192)], [2_002_721, 32_537_254]);
+        assert_eq!([ids(1024), ids(8192)], [1_667_177, 32_201_710]);
     }
 
     fn shares<const N: usize>(memory_mib: u64, of_others_mib: [u64; N]) -> [u64; N] {
@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn quota_1_each_namespace_leaves_a_reserve_or_half_of_what_the_others_leave() {
-        assert_eq!(shares(1024, [0, 192, 256, 5000]), [192, 64, 32, 0]);
-        assert_eq!(shares(18_944, [0, 5000, 12_880, 13_880]), [13_392, 8392, 1000, 500]);
+        assert_eq!(shares(1024, [0, 192, 224, 5000]), [192, 32, 16, 0]);
+        assert_eq!(shares(19_024, [0, 5000, 12_881, 13_881]), [13_392, 8392, 1000, 500]);
     }
 }

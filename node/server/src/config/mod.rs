@@ -282,7 +282,7 @@ section! {
         /// node's memory is a limit, too, and as a rule the lower one. Only administrators can exceed them. See docs/sharing.md.
         namespace_bytes_max: u64 = 1 << 40,
         /// Request ids remembered per non-administrator account, for `retention.answers_for`. 0: as many as the
-        /// node's memory has room for, which is two million on an empty node with 1 GiB.
+        /// node's memory has room for, which is 1.6 million on an empty node with 1 GiB.
         request_ids_max: u64 = 0,
         /// Shortest lease for a schedule: at least two keep-alives, since one may be lost.
         lease_min: Period = Period(belfry_schedule::Limits::DEFAULT.lease_min),
