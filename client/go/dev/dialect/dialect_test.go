@@ -51,6 +51,10 @@ func TestTheNodeReadsExpressionsAsRobfigDoes(t *testing.T) {
 		if theirErr == nil && theirs.Next(from).IsZero() {
 			theirErr = errors.New("it never fires")
 		}
+		// The same goes for a day field of commas alone, even if the other day field names a day.
+		if fields, ok := theirs.(*cron.SpecSchedule); ok && (fields.Dom == 0 || fields.Dow == 0) {
+			theirErr = errors.New("a field names no value")
+		}
 		if (err == nil) != (theirErr == nil) {
 			t.Errorf("%q: the node says %v, and robfig says %v", spec, err, theirErr)
 			continue

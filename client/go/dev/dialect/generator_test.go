@@ -11,6 +11,7 @@ var zones = []string{"UTC", "Europe/Berlin", "America/New_York", "Asia/Kathmandu
 
 // oddities has expressions that chance would seldom find.
 var oddities = []string{
+	"0 0 1 * ,", "0 0 , * 1",
 	"", " ", "@", "@every", "@every ", "@every 1", "@every 0", "@every 0s", "@every -5m", "@every +5m", "@every 1d", "@every 999ms",
 	"@every 1.5s", "@every .5h", "@every 1h 30m", "@every  1h", "@every 1h ", "@every 1µs", "@every 2562048h", "@EVERY 1h",
 	"@Daily", "@daily ", " @daily", "@reboot", "@by-hand", "@minutely",
