@@ -455,10 +455,12 @@ def test_the_probe_follows_the_executor(service: Service) -> None:
     service.start()
     service.works()
     assert service.request("GET", "/ready")[0] == 204
-    assert service.client.trigger("analyze").wait(PATIENCE).succeeded
+    analysis = service.client.trigger("analyze").wait(PATIENCE)
+    assert analysis.succeeded
     assert "19.90" in json.loads(service.request("GET", "/customers/Ada/invoices")[1])
-    for executor in service.cluster.ready_executors():
-        service.cluster.run("executor", "drain", executor)
+    executor = service.cluster.ask("run", "get", analysis.name)["executor"]
+    until("the leader lists the executor", lambda: executor in service.cluster.ready_executors())
+    service.cluster.run("executor", "drain", executor)
     until("the probe fails", lambda: service.request("GET", "/ready")[0] == 503)
 
 
