@@ -23,7 +23,7 @@ pub fn bytes_max() -> u64 {
         .unwrap_or(u64::MAX)
 }
 
-/// The memory of a node for each processor that works on calls. A judgement or a forecast of consequences takes up to 40 MiB, and
+/// The memory of a node for each processor that works on calls. A judgement or a forecast of consequences takes about 50 MiB, and
 /// the quotas were measured with two processors in 1 GiB.
 const BYTES_PER_PROCESSOR: u64 = 512 << 20;
 

@@ -15,7 +15,7 @@ use belfry_diagnosis::consequences::{
 };
 use belfry_proto::v1 as pb;
 use belfry_timing::Budget;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::propose::Patience;
 use super::{Api, Freshness, QUESTIONS_MAX};
@@ -175,7 +175,11 @@ impl Api {
         };
         let mut patience = Patience::new(self);
         loop {
-            let error = match pace::long(&try_once).await {
+            let tried = match deadline {
+                Some(deadline) => timeout_at(deadline, pace::long(&try_once)).await,
+                None => Ok(pace::long(&try_once).await),
+            };
+            let error = match tried.map_err(|_| ApiError::DeadlineExceeded)? {
                 Ok(forecast) => return Ok(forecast),
                 Err(error) => error,
             };

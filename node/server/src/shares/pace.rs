@@ -57,6 +57,10 @@ const MESSAGE_BYTE: Duration = Duration::from_nanos(5);
 const COMMAND: Duration = Duration::from_micros(30);
 const COMMAND_BYTE: Duration = Duration::from_nanos(50);
 
+/// The places of computations that cannot breathe (CPU-4).
+static PLACES: LazyLock<Semaphore> =
+    LazyLock::new(|| Semaphore::new(crate::memory::processors_for_calls().div_ceil(2)));
+
 /// The purses of all callers. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct Purses {
@@ -308,16 +312,14 @@ pub(crate) async fn breathe() {
 
 /// Runs a computation that cannot breathe as a long step of its call: in its caller's turn, and aside (CPU-2, CPU-4).
 pub(crate) async fn long<T>(work: impl FnOnce() -> T) -> T {
-    static PLACES: LazyLock<Semaphore> =
-        LazyLock::new(|| Semaphore::new(crate::memory::processors_for_calls().div_ceil(2)));
     // The node's own work waits for no caller.
     let Some(step) = RUNNING.get() else { return aside(work) };
     RUNNING.set(Some(Step { has_breathed: true, ..step }));
     tokio::task::yield_now().await;
-    // The items of a batch share their steps.
-    breathe().await;
     // In a queue, a place could go to a call that must first wait for its caller's turn.
     loop {
+        // The items of a batch share their steps.
+        breathe().await;
         if let Ok(_place) = PLACES.try_acquire() {
             return aside(work);
         }
@@ -443,6 +445,24 @@ mod tests {
         };
         let seen = futures_util::future::try_join_all((0..4 * places).map(call)).await.unwrap();
         assert!(seen.iter().all(|count| *count <= places), "{seen:?}");
+    }
+
+    #[belfry_limit::test(threads = 1)]
+    async fn items_that_have_waited_for_a_place_get_a_step_each() {
+        let purses = Purses::default();
+        let taken = PLACES.acquire_many(purses.processors.div_ceil(2)).await.unwrap();
+        let item = |_| {
+            long(|| {
+                std::thread::sleep(PLACE_TRIED_EVERY);
+                RUNNING.get().unwrap().begun_at
+            })
+        };
+        let batch = futures_util::future::join_all((0..4).map(item));
+        let purse = named(&purses, "anna");
+        let steps = tokio::spawn(async move { purse.pace(false, batch).await });
+        sleep(3 * PLACE_TRIED_EVERY).await;
+        drop(taken);
+        assert_eq!(std::collections::BTreeSet::from_iter(steps.await.unwrap()).len(), 4);
     }
 
     #[belfry_limit::test(threads = 1)]
