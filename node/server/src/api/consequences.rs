@@ -15,7 +15,7 @@ use belfry_diagnosis::consequences::{
 };
 use belfry_proto::v1 as pb;
 use belfry_timing::Budget;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::propose::Patience;
 use super::{Api, Freshness, QUESTIONS_MAX};
@@ -158,9 +158,6 @@ impl Api {
         narrow: impl Fn(Excerpt) -> Excerpt + Send + Sync,
     ) -> Result<Box<Forecast>, ApiError> {
         let try_once = || {
-            if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-                return Err(ApiError::DeadlineExceeded);
-            }
             let excerpt = narrow(self.0.replica.read(|state| state.excerpt(now, actions)));
             let timetable = LeaderTimetable {
                 timings: &self.0.timings,
@@ -175,11 +172,7 @@ impl Api {
         };
         let mut patience = Patience::new(self);
         loop {
-            let tried = match deadline {
-                Some(deadline) => timeout_at(deadline, pace::long(&try_once)).await,
-                None => Ok(pace::long(&try_once).await),
-            };
-            let error = match tried.map_err(|_| ApiError::DeadlineExceeded)? {
+            let error = match pace::long(deadline, &try_once).await.ok_or(ApiError::DeadlineExceeded)? {
                 Ok(forecast) => return Ok(forecast),
                 Err(error) => error,
             };

@@ -31,7 +31,7 @@ use super::Party;
 
 /// The processors are divided by this number for one caller's part (CPU-1).
 const PARTS: u32 = 4;
-/// Time for which a caller counts as active after its last call began.
+/// Time for which a caller counts as active after a call of its own began, breathed or waited for a place.
 const ACTIVE_FOR: Duration = Duration::from_secs(1);
 /// Idle time that a caller may save up, so that a page that loads ten things at once waits for none.
 const SAVED_MAX: Duration = Duration::from_millis(200);
@@ -72,7 +72,7 @@ pub(crate) struct Purses {
 struct BalanceSheet {
     balances: HashMap<Party, Balance>,
     sweep_at: usize,
-    /// The two callers that called last, the latest first.
+    /// The two callers that were active last, the latest first.
     active: [Option<(Party, Instant)>; 2],
 }
 
@@ -135,12 +135,7 @@ impl Purses {
     /// Returns the purse of a caller that begins a call.
     pub(crate) fn open(&self, party: &Party) -> Purse {
         let (now, mut book) = (Instant::now(), self.book());
-        if matches!(party, Party::Named(_)) {
-            if book.active[0].as_ref().is_some_and(|(latest, _)| latest != party) {
-                book.active.swap(0, 1);
-            }
-            book.active[0] = Some((party.clone(), now));
-        }
+        book.note_active(party, now);
         if book.balances.len() >= book.sweep_at.max(SWEEP_FROM) {
             book.balances
                 .retain(|_, it| Arc::strong_count(&it.line) > 1 || it.paid_at.max(it.slow_until) > now);
@@ -159,6 +154,15 @@ impl Purses {
 }
 
 impl BalanceSheet {
+    fn note_active(&mut self, party: &Party, now: Instant) {
+        if matches!(party, Party::Named(_)) {
+            if self.active[0].as_ref().is_some_and(|(latest, _)| latest != party) {
+                self.active.swap(0, 1);
+            }
+            self.active[0] = Some((party.clone(), now));
+        }
+    }
+
     fn has_company(&self, party: &Party, now: Instant) -> bool {
         self.active.iter().flatten().any(|(other, at)| other != party && now < *at + ACTIVE_FOR)
     }
@@ -288,7 +292,10 @@ impl Pacer {
         let _running = Running;
         let result = step();
         let ended = RUNNING.get().unwrap_or(begun);
-        self.is_long |= ended.has_breathed;
+        if ended.has_breathed {
+            self.is_long = true;
+            self.purse.of.book().note_active(&self.purse.party, Instant::now());
+        }
         if let Some(worked) = before.map(|before| thread_time().saturating_sub(before)) {
             self.purse.charge(worked + ended.caused, worked >= SLOW_STEP, Instant::now());
         }
@@ -301,7 +308,7 @@ impl Pacer {
 pub(crate) async fn breathe() {
     poll_fn(|cx| match RUNNING.get() {
         Some(step) if step.is_over() => {
-            RUNNING.set(Some(Step { has_breathed: true, ..step }));
+            note_long();
             cx.waker().wake_by_ref();
             Poll::Pending
         }
@@ -311,20 +318,34 @@ pub(crate) async fn breathe() {
 }
 
 /// Runs a computation that cannot breathe as a long step of its call: in its caller's turn, and aside (CPU-2, CPU-4).
-pub(crate) async fn long<T>(work: impl FnOnce() -> T) -> T {
+/// Returns `None` if it has not begun by the `deadline`.
+pub(crate) async fn long<T>(deadline: Option<tokio::time::Instant>, work: impl FnOnce() -> T) -> Option<T> {
+    let is_late = || deadline.is_some_and(|deadline| tokio::time::Instant::now() >= deadline);
     // The node's own work waits for no caller.
-    let Some(step) = RUNNING.get() else { return aside(work) };
-    RUNNING.set(Some(Step { has_breathed: true, ..step }));
+    if RUNNING.get().is_none() {
+        return (!is_late()).then(|| aside(work));
+    }
+    note_long();
     tokio::task::yield_now().await;
     // In a queue, a place could go to a call that must first wait for its caller's turn.
     loop {
         // The items of a batch share their steps.
         breathe().await;
-        if let Ok(_place) = PLACES.try_acquire() {
-            return aside(work);
+        if is_late() {
+            return None;
         }
+        if let Ok(_place) = PLACES.try_acquire() {
+            return Some(aside(work));
+        }
+        // The caller stays active while it waits, so that those who have the places get only their part (CPU-1).
+        note_long();
         sleep(PLACE_TRIED_EVERY).await;
     }
+}
+
+/// Makes the running call a long one, and keeps its caller active.
+fn note_long() {
+    RUNNING.set(RUNNING.get().map(|step| Step { has_breathed: true, ..step }));
 }
 
 /// Charges a command to the call that proposes it.
@@ -426,7 +447,7 @@ mod tests {
             let until = thread_time() + SLOW_STEP;
             while thread_time() < until {}
         };
-        purse.pace(false, long(compute)).await;
+        purse.pace(false, long(None, compute)).await;
         assert!(purse.standing(begun_at).1);
     }
 
@@ -441,7 +462,7 @@ mod tests {
                 std::thread::sleep(Duration::from_millis(50));
                 under_way.strong_count() - 1
             };
-            tokio::spawn(async move { purse.pace(false, long(count)).await })
+            tokio::spawn(async move { purse.pace(false, long(None, count)).await.unwrap() })
         };
         let seen = futures_util::future::try_join_all((0..4 * places).map(call)).await.unwrap();
         assert!(seen.iter().all(|count| *count <= places), "{seen:?}");
@@ -452,7 +473,7 @@ mod tests {
         let purses = Purses::default();
         let taken = PLACES.acquire_many(purses.processors.div_ceil(2)).await.unwrap();
         let item = |_| {
-            long(|| {
+            long(None, || {
                 std::thread::sleep(PLACE_TRIED_EVERY);
                 RUNNING.get().unwrap().begun_at
             })
@@ -463,6 +484,28 @@ mod tests {
         sleep(3 * PLACE_TRIED_EVERY).await;
         drop(taken);
         assert_eq!(std::collections::BTreeSet::from_iter(steps.await.unwrap()).len(), 4);
+    }
+
+    #[belfry_limit::test(threads = 1)]
+    async fn a_wait_for_a_place_ends_at_its_deadline() {
+        let purses = Purses::default();
+        let _taken = PLACES.acquire_many(purses.processors.div_ceil(2)).await.unwrap();
+        let deadline = tokio::time::Instant::now() + 3 * PLACE_TRIED_EVERY;
+        assert_eq!(named(&purses, "anna").pace(false, long(Some(deadline), || ())).await, None);
+    }
+
+    #[belfry_limit::test(threads = 1)]
+    async fn cpu_1_a_caller_that_waits_for_a_place_stays_active() {
+        let purses = Purses::default();
+        let _taken = PLACES.acquire_many(purses.processors.div_ceil(2)).await.unwrap();
+        let (anna, ben) = (named(&purses, "anna"), named(&purses, "ben"));
+        let _waits = tokio::spawn(async move { ben.pace(false, long(None, || ())).await });
+        for _ in 0..3 {
+            purses.book().active = [None, None];
+            while !purses.book().has_company(&anna.party, Instant::now()) {
+                sleep(PLACE_TRIED_EVERY).await;
+            }
+        }
     }
 
     #[belfry_limit::test(threads = 1)]
