@@ -20,6 +20,8 @@ const IN_FLIGHT: usize = 4;
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Longest time until all runs are due: the next minute, and the time to fire them.
 const DUE_WITHIN: Duration = Duration::from_secs(180);
+/// The schedules become overdue in the first half. The node keeps a record of each overdue one, which is no leak.
+const START_GRACE: Duration = Duration::from_secs(30);
 /// Number of runs from which memory is judged. With fewer, other memory of the process hides rows that are
 /// not freed.
 const MEMORY_SHOWS_FROM: u64 = 100_000;
@@ -33,8 +35,8 @@ pub(super) struct BacklogOptions {
     /// Cron expression of each schedule.
     #[arg(long, default_value = "* * * * *")]
     cron: String,
-    /// Seconds of measurement once all runs are due. In the first half the node comes to rest, which takes two more instants.
-    #[arg(long, default_value_t = 300)]
+    /// Seconds of measurement once all runs are due. In the first half the node comes to rest, which takes three more instants.
+    #[arg(long, default_value_t = 420)]
     seconds: u64,
     /// Rows that the node keeps (`retention.rows_max`).
     #[arg(long, default_value_t = 1_000_000)]
@@ -97,9 +99,14 @@ pub(super) async fn run(options: BacklogOptions) -> anyhow::Result<()> {
 
 async fn create(client: &Client, options: &BacklogOptions) -> anyhow::Result<()> {
     let all: Vec<_> = (0..options.due).collect();
+    let start_grace = Some(START_GRACE.try_into()?);
     let batches = all.chunks(BATCH).map(|numbers| async {
-        let request =
-            |number: &u64| creation("backlog", format!("s{number}"), &*options.cron, handler("nobody"));
+        let request = |number: &u64| {
+            let mut request = creation("backlog", format!("s{number}"), &*options.cron, handler("nobody"));
+            request.schedule.get_or_insert_default().liveness.get_or_insert_default().start_grace =
+                start_grace;
+            request
+        };
         let made = client.batch_create_schedules(numbers.iter().map(request).collect()).await?;
         made.into_iter().try_for_each(|one| one.map(drop))?;
         anyhow::Ok(())
