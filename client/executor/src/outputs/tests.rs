@@ -95,6 +95,11 @@ async fn logfile_1_a_disk_that_stands_still_holds_up_one_run_for_a_moment() {
         let _ = end.recv();
     });
     held.recv().unwrap();
+    // The paused clock must not run before the writer's thread has begun to write.
+    OutputFile::new(FileName::of(&run(FIRST).run, 2).unwrap(), &outputs).write(b"x");
+    while outputs.common.writing_since.lock().unwrap().is_none() {
+        thread::yield_now();
+    }
     let kept = keep(&outputs, FIRST, &[&[b'x'; 100_000][..]; 10]).await;
     assert_eq!(kept, None);
     assert!(outputs.common.stands_still());
