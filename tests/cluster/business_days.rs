@@ -30,6 +30,7 @@ async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
 async fn a_calendar_that_changes_pays_nobody_twice() {
     let mut cluster = Setup::new(3).secured().start().await.unwrap();
     cluster.wait_for_leader().await.unwrap();
+    cluster.wait_for_level().await.unwrap();
     cluster.start_executor("one", 4).unwrap();
     let witness = cluster.folder().join("paid");
     let paid = || {
