@@ -1,4 +1,4 @@
-# Publishes the release of a tag such as v0.4.0. Started by hand, it builds and tries the files, and publishes nothing.
+# Publishes the release of a tag such as v0.5.0. Started by hand, it builds and tries the files, and publishes nothing.
 # No job needs a stored secret, and each can be repeated. CONTRIBUTING.md lists the settings that the repository needs.
 name: release
 

@@ -6,7 +6,7 @@
   <!-- The group id is a reserved name, because the project has no public address. The modules inherit it. -->
   <groupId>example.belfry</groupId>
   <artifactId>belfry-parent</artifactId>
-  <version>0.4.0</version>
+  <version>0.5.0</version>
   <packaging>pom</packaging>
 
   <name>Belfry for Java</name>

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the container image, which holds one static binary and certificate authorities.
-#   deploy/image/build.sh registry.example/belfry:0.4.0           compiles the binary first
-#   deploy/image/build.sh registry.example/belfry:0.4.0 FILE      takes a static binary that is there
+#   deploy/image/build.sh registry.example/belfry:0.5.0           compiles the binary first
+#   deploy/image/build.sh registry.example/belfry:0.5.0 FILE      takes a static binary that is there
 # Its own build is not profile-guided. That of `deploy/release.sh image` is.
 # CARGO_BUILD_TARGET=aarch64-unknown-linux-gnu compiles for another machine, where a linker for it is installed.
 # SSL_CERT_FILE names the certificate authorities, in PEM. The default is those of this machine.

@@ -63,4 +63,4 @@ labels:
     includeSelectors: true
 images:
   - name: belfry
-    newTag: 0.4.0
+    newTag: 0.5.0

@@ -3,7 +3,7 @@
 #
 #   deploy/site/build.sh [SOURCES]
 #
-#   SOURCES   the address of the repository's files, such as https://HOST/OWNER/belfry/blob/v0.4.0. Links that leave docs/ lead
+#   SOURCES   the address of the repository's files, such as https://HOST/OWNER/belfry/blob/v0.5.0. Links that leave docs/ lead
 #             there. By default they lead to this checkout, and are checked, too.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

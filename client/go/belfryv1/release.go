@@ -7,4 +7,4 @@ package belfryv1
 const FeatureLevel = 10
 
 // Release is the version of Belfry that has this contract.
-const Release = "0.4.0"
+const Release = "0.5.0"

@@ -6,7 +6,7 @@
   <parent>
     <groupId>example.belfry</groupId>
     <artifactId>belfry-parent</artifactId>
-    <version>0.4.0</version>
+    <version>0.5.0</version>
   </parent>
   <artifactId>belfry-sdk</artifactId>
 

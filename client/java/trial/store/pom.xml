@@ -19,7 +19,7 @@
     <dependency>
       <groupId>example.belfry</groupId>
       <artifactId>belfry-spring-boot-starter-shaded</artifactId>
-      <version>0.4.0</version>
+      <version>0.5.0</version>
     </dependency>
   </dependencies>
 
