@@ -155,7 +155,7 @@ const EXPLAIN_LEVEL = 8;
 export const dryRun = async () => ({ validate_only: true, explain: await hasLevel(EXPLAIN_LEVEL) || undefined });
 
 /** The feature level of the contract that this page knows. A test compares it with the node's. */
-const LEVEL = "10";
+const LEVEL = "11";
 
 /** @param {string} method @param {string} path @param {object} [body] @param {Record<string, string>} [headers] */
 async function call(method, path, body, headers = {}, patience = PATIENCE) {

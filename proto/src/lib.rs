@@ -13,7 +13,7 @@ pub use codec::{Codec, RawCodec, decode};
 pub use marks::{level_of_value, marks};
 
 /// The feature level of this contract.
-pub const LEVEL: u32 = 10;
+pub const LEVEL: u32 = 11;
 
 /// The header in which a client states the feature level of its contract.
 pub const LEVEL_HEADER: &str = "belfry-level";

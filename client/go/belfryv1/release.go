@@ -4,7 +4,7 @@
 package belfryv1
 
 // FeatureLevel is the feature level of this contract.
-const FeatureLevel = 10
+const FeatureLevel = 11
 
 // Release is the version of Belfry that has this contract.
 const Release = "0.5.0"

@@ -13,7 +13,7 @@
 pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 
 /// The newest feature level that this build understands.
-pub const FEATURE_LEVEL: u32 = 10;
+pub const FEATURE_LEVEL: u32 = 11;
 
 /// Declares the features, each with its level.
 macro_rules! features {
@@ -172,8 +172,6 @@ features! {
     /// A resume can name the time at which another scheduler has let go. The triggers of a paused import are trials.
     HandOvers = 9,
 
-    // The levels above this line are released and frozen. A new rule needs the next level.
-
     /// Under `each`, an attempt that was killed and a trigger that may have done owed work leave doubts.
     SignsOfWork = 10,
     /// Under `each`, a period without a run of its own is owed: an edit or a removed item has left it out, or the former
@@ -204,4 +202,6 @@ features! {
     SmallReminders = 10,
     /// The rows that wait, and those that are UNKNOWN, have a limit in the whole cluster. History gives way to schedules.
     LimitsInAll = 10,
+
+    // The levels above this line are released and frozen. A new rule needs the next level.
 }

@@ -5,7 +5,7 @@ public final class Release {
   public static final String VERSION = "0.5.0";
 
   /** The feature level of the contract. */
-  public static final int FEATURE_LEVEL = 10;
+  public static final int FEATURE_LEVEL = 11;
 
   private Release() {}
 }
