@@ -95,7 +95,6 @@ fn lists_join_their_pages_and_select_by_label() {
     }
     let names = ok(&node, &["schedule", "list", "--page-size", "1", "-o", "name", "-l", "team=ops"]);
     assert_eq!(names, "namespaces/default/schedules/a\nnamespaces/default/schedules/c\n");
-    // This node knows no filter, as nodes of older releases.
     let found = ok(&node, &["schedule", "list", "C", "team=ops", "-o", "name"]);
     assert_eq!(found, "namespaces/default/schedules/c\n");
     let wrong = run(&node, &["schedule", "list", "state:broken"]);
@@ -132,7 +131,6 @@ fn a_pause_names_who_and_why_and_describe_repeats_it() {
         "At 03:00 every day in Europe/Berlin time.",
         "x/r2  FAILED",
         "belfry schedule resume x",
-        "belfry run get x/r2",
     ] {
         assert!(screen.contains(part), "{part} in\n{screen}");
     }

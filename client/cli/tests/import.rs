@@ -95,14 +95,15 @@ fn a_repeated_import_changes_nothing() {
         ("dkron", "dkron.json", &["--target", "handler=k"], 9),
     ] {
         let node = StandIn::start();
-        node.raise_feature_level(7);
         let flags = [flags, &["--apply", "--accept-changes", "-o", "json"]].concat();
         let first = import(Some(&node), source, file, &flags);
         assert_eq!(results(&first), vec!["created"; count], "{source}: {}", first.stderr);
         // An entry that cannot be imported is a failure each time.
         assert_eq!(first.code, Some(1), "{source}: {}", first.stderr);
-        // The stand-in has no channels, like the nodes of an older release.
-        assert_eq!(first.stderr.contains("no mail is sent: the nodes are older"), source == "crontab");
+        assert_eq!(
+            first.stderr.contains("no mail is sent: the nodes have no mail server"),
+            source == "crontab"
+        );
         let calls = node.calls();
         assert_eq!(calls.len(), count);
         let second = import(Some(&node), source, file, &flags);
@@ -152,7 +153,6 @@ fn a_dependent_job_is_created_after_its_parent_or_not_at_all() {
         + &job("b", r#""parent_job": "a""#)
         + &job("a", r#""schedule": "@daily""#);
     let node = StandIn::start();
-    node.raise_feature_level(7);
     // Without a zone, the meaning of the first job changes.
     let ended = import_bytes(Some(&node), "dkron", "a", jobs.as_bytes(), &["--apply", "-o", "json"]);
     assert_eq!(results(&ended), ["left_out"; 3], "{}", ended.stderr);

@@ -93,7 +93,6 @@ fn a_namespace_has_limits_and_a_share() {
 #[belfry_limit::test]
 fn deleting_a_namespace_says_which_pools_open_up() {
     let node = StandIn::start();
-    node.raise_feature_level(6);
     ok(&node, &["namespace", "set", "billing", "--pools", "reports,billing"]);
     for flags in [&["--dry-run"][..], &[]] {
         let said = run(&node, &[&["namespace", "delete", "billing"], flags].concat()).stderr;
@@ -210,23 +209,18 @@ fn executors_are_listed_by_pool() {
     assert!(run(&node, &["executor", "list"]).stderr.contains("no executors: runs wait"));
     node.connect(executor("01B", "web-2", "web"));
     node.connect(executor("01A", "db-1", "default"));
-    for is_older in [false, true] {
-        if is_older {
-            node.grow_older();
-        }
-        let table = ok(&node, &["executor", "list"]);
-        assert_eq!(
-            table,
-            "EXECUTOR  POOL     RUNNING  SLOTS  CREDITS  STATE  HANDLERS\n\
+    let table = ok(&node, &["executor", "list"]);
+    assert_eq!(
+        table,
+        "EXECUTOR  POOL     RUNNING  SLOTS  CREDITS  STATE  HANDLERS\n\
              db-1      default  2        8      6        ready  command=4,http\n\
              web-2     web      2        8      6        ready  command=4,http\n"
-        );
-        assert_eq!(ok(&node, &["executor", "list", "--pool", "web", "-o", "name"]), "01B\n");
-        let json = ok(&node, &["executor", "list", "--pool", "web", "-o", "json"]);
-        assert!(json.contains(r#""labels":{"zone":"eu-1"},"handler_slots":{"command":4}"#), "{json}");
-    }
+    );
+    assert_eq!(ok(&node, &["executor", "list", "--pool", "web", "-o", "name"]), "01B\n");
+    let json = ok(&node, &["executor", "list", "--pool", "web", "-o", "json"]);
+    assert!(json.contains(r#""labels":{"zone":"eu-1"},"handler_slots":{"command":4}"#), "{json}");
     node.lose_leader();
-    assert_eq!(run(&node, &["executor", "list"]).code, Some(6));
+    assert_eq!(run(&node, &["executor", "list", "--timeout", "1s"]).code, Some(6));
 }
 
 #[belfry_limit::test]
@@ -270,14 +264,9 @@ fn a_drained_executor_is_waited_for() {
 }
 
 #[belfry_limit::test]
-fn a_dry_run_of_a_handover_hands_nothing_over_to_whoever_does_not_know_it() {
+fn a_dry_run_of_a_handover_hands_nothing_over() {
     let node = StandIn::start();
     let dry = ["cluster", "transfer-leader", "--to", "2", "--dry-run"];
-    node.raise_feature_level(1);
-    let refused = run(&node, &dry);
-    assert_eq!(refused.code, Some(1), "{}", refused.stderr);
-    assert!(refused.stderr.contains("--dry-run would hand leadership over"), "{}", refused.stderr);
-    node.raise_feature_level(2);
     let ended = run(&node, &dry);
     assert_eq!(ended.stderr, "node 2 would lead\ndry run: nothing was changed\n");
     assert_eq!(node.calls().len(), 0);
@@ -395,7 +384,6 @@ fn an_outage_is_reckoned_from_the_schedules_of_the_cluster() {
     }
     let names = ok(&node, &[&outage[..], &["-l", "kind=hourly", "-N", "-", "-o", "name"]].concat());
     assert_eq!(names, "namespaces/default/schedules/hourly\n");
-    node.raise_feature_level(7);
     ok(&node, &["schedule", "create", "load", "--after", "hourly", "--label", "kind=load", "--command", "x"]);
     let screen = ok(&node, &[&outage[..], &["-l", "kind=load"]].concat());
     for part in ["1 of 1 miss instants", "13 missed: 1 run, 12 merged", "the last after 10s"] {
@@ -427,29 +415,4 @@ fn who_joins_a_herd_is_told() {
     assert!(herd.stdout.contains(r#"{"minute":"2100-01-01T00:00:00Z","count":20,"#), "{}", herd.stdout);
     assert!(herd.stderr.contains(notice), "{}", herd.stderr);
     assert!(ok(&node, &["schedule", "herd", "joining"]).contains("20 of 21 schedules"));
-}
-
-#[belfry_limit::test]
-fn a_resume_by_reason_leaves_another_pause_on_an_older_node() {
-    let node = StandIn::start();
-    node.raise_feature_level(6);
-    ok(&node, &["schedule", "create", "pay", "--cron", "@daily", "--command", "true"]);
-    ok(&node, &["schedule", "pause", "pay", "--reason", "incident"]);
-    let other = run(&node, &["schedule", "resume", "pay", "--reason", "deploy"]);
-    assert!(other.stderr.contains("pay stays paused by anna: incident"), "{}", other.stderr);
-    assert_eq!(node.calls(), ["create pay", "pause pay"]);
-    assert!(ok(&node, &["schedule", "resume", "pay", "--reason", "incident"]).contains("ACTIVE"));
-}
-
-#[belfry_limit::test]
-fn an_older_node_gets_no_repeat_unless_done() {
-    let node = StandIn::start();
-    node.raise_feature_level(6);
-    let ended = run(&node, &["run", "repeat", "pay/20270101T000000Z", "--unless-served", "--reason", "x"]);
-    assert!(
-        ended.stderr.contains("has 6: upgrade all nodes, or leave out --unless-done"),
-        "{}",
-        ended.stderr
-    );
-    assert_eq!((ended.code, node.calls().len()), (Some(1), 0));
 }

@@ -46,9 +46,6 @@ pub enum Outcome {
     NameTaken,
     /// The schedule would have another meaning here. It was not created.
     LeftOut,
-    /// The schedule exists, but the cluster did not keep all of it: an older node drops fields that it does
-    /// not know.
-    NotKept,
     /// The call for the schedule failed, or an earlier one did.
     Failed,
 }
@@ -141,7 +138,7 @@ async fn import(
         let plan = &mut *plans[index];
         let outcome = if is_new.binary_search(&index).is_ok() { Outcome::Created } else { Outcome::Updated };
         match after {
-            Ok(Some(kept)) => plan.result = Some(if_kept(&planned[index], &kept, origin, outcome)),
+            Ok(Some(_)) => plan.result = Some(outcome),
             Ok(None) => _ = failure.get_or_insert(ImportError::Conflict(plan.place.clone())),
             Err(error) => _ = failure.get_or_insert(ImportError::Write(plan.place.clone(), error)),
         }
@@ -160,12 +157,6 @@ fn left_alone(plan: &Plan, found: Option<State>, args: &ImportArgs) -> Option<Ou
         _ if !plan.is_same() && !args.accept_changes => Some(Outcome::LeftOut),
         _ => None,
     }
-}
-
-/// The outcome of a write, or `NotKept` if the answer lacks planned fields.
-fn if_kept(planned: &pb::Schedule, kept: &pb::Schedule, origin: &Origin, outcome: Outcome) -> Outcome {
-    let is_kept = declared(planned, origin) == declared(kept, origin);
-    if is_kept { outcome } else { Outcome::NotKept }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -233,15 +224,13 @@ pub(super) fn creation(
 
 /// A request that changes only the fields that the source and the flags decide. The pause and the users' own labels stay.
 fn change(planned: &pb::Schedule, existing: pb::Schedule, origin: &Origin) -> pb::UpdateScheduleRequest {
-    // Older nodes refuse a mask with a field that they do not know.
-    let is_plain = [planned, &existing].iter().all(|it| it.after.is_empty() && it.each.is_none());
-    let paths = origin.paths.iter().copied().filter(|path| !(is_plain && matches!(*path, "after" | "each")));
     let pool = is_in_another_pool(planned, &existing).then_some("pool");
     let bound = lacks_executor_labels(planned, &existing, origin).then_some("executor_labels");
     let mut labels = existing.labels;
     labels.remove(mailto::LABEL);
     labels.extend(planned.labels.clone());
-    let paths = paths.chain(pool).chain(bound).chain(["labels"]).map(str::to_owned).collect();
+    let paths =
+        origin.paths.iter().copied().chain(pool).chain(bound).chain(["labels"]).map(str::to_owned).collect();
     pb::UpdateScheduleRequest {
         schedule: Some(pb::Schedule { etag: existing.etag, labels, ..planned.clone() }),
         update_mask: Some(prost_types::FieldMask { paths }),
@@ -360,7 +349,6 @@ mod tests {
             ..Default::default()
         });
         assert_eq!(state(&planned, &existing, &ORIGIN), State::Same);
-        assert_eq!(if_kept(&planned, &existing, &ORIGIN, Outcome::Created), Outcome::Created);
         assert_eq!(fingerprint(&planned, &ORIGIN), fingerprint(&existing, &ORIGIN));
     }
 
@@ -373,15 +361,6 @@ mod tests {
         assert_eq!(state(&later, &touched, &ORIGIN), State::ChangedHere);
         let unlabelled = pb::Schedule { labels: Default::default(), ..existing };
         assert_eq!(state(&later, &unlabelled, &ORIGIN), State::Foreign);
-    }
-
-    #[test]
-    fn what_an_older_node_drops_is_noticed() {
-        let mut planned = schedule("0 3 * * *", "", "UTC");
-        let kept = planned.clone();
-        let timing = planned.timing.as_mut().unwrap();
-        timing.spread = Some(prost_types::Duration { seconds: 60, nanos: 0 });
-        assert_eq!(if_kept(&planned, &kept, &ORIGIN, Outcome::Created), Outcome::NotKept);
     }
 
     #[test]

@@ -7,7 +7,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belfry_schedule::holds;
 use belfry_schedule::{names, text};
 use belfry_sdk::{Client, ClientError, pb};
 use belfry_timing::crontab;
@@ -179,7 +178,7 @@ impl<'a> Existing<'a> {
         let is_waiting = schedule.pause.as_ref().is_some_and(|pause| {
             let mut all = schedule.status.iter().flat_map(|status| &status.holds);
             let longest = all.find(|hold| hold.reason == pause.reason).unwrap_or(pause);
-            matches!(holds::kind_of(longest), pb::pause::Kind::Import | pb::pause::Kind::TakeOver)
+            matches!(longest.kind(), pb::pause::Kind::Import | pb::pause::Kind::TakeOver)
         });
         let traits = Traits::of(schedule, key.unwrap_or_default(), imported);
         Self { schedule, traits, is_in_use: !is_waiting }
@@ -353,8 +352,8 @@ mod tests {
     /// A schedule as an import leaves it, or resumed if `state` is `ACTIVE`.
     fn imported(name: &str, time: &str, command: &str, state: &str) -> pb::Schedule {
         let schedule = labelled(&schedule(name, time, command), &ORIGIN);
-        let reason = holds::IMPORTED.to_owned();
-        let pause = (state != "ACTIVE").then(|| pb::Pause { reason, ..Default::default() });
+        let kind = pb::pause::Kind::Import.into();
+        let pause = (state != "ACTIVE").then(|| pb::Pause { kind, ..Default::default() });
         pb::Schedule { pause, ..schedule }
     }
 

@@ -178,9 +178,6 @@ impl Mailto {
     async fn try_to_create(&self, client: &Client, is_check: bool) -> Result<(Fate, String), ImportError> {
         let reason = match self.create(client, is_check).await {
             Ok(fate) => return Ok((fate, String::new())),
-            Err(error) if error.is_unknown_call() => {
-                "the nodes are older than this command, and have no channels".to_owned()
-            }
             Err(
                 ClientError::InvalidArgument(why)
                 | ClientError::FailedPrecondition(why)

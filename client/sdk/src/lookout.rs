@@ -207,7 +207,7 @@ async fn keeps_serving(connection: &Link) -> bool {
 /// The stream of a node's health.
 struct Health {
     statuses: Streaming<Bytes>,
-    /// The time at which the node found the leader of its first status. Nodes below level 8 do not tell it.
+    /// The time at which the node found the leader of its first status.
     leader_found_at: Option<Instant>,
 }
 

@@ -70,7 +70,7 @@ impl Run {
         Some(self.0.reason()).filter(|reason| *reason != RunReason::Unspecified)
     }
 
-    /// [`Run::reason`] in words. Empty without a reason, and from nodes of older releases.
+    /// [`Run::reason`] in words. Empty without a reason.
     #[must_use]
     pub fn reason_text(&self) -> &str {
         &self.0.reason_text

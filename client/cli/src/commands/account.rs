@@ -289,8 +289,7 @@ async fn tell_next_step(client: &Client, name: &str) {
 async fn warn_of_unknown_issuer(client: &Client, issuer: &String) {
     let Ok(status) = client.get_cluster_status(pb::GetClusterStatusRequest {}).await else { return };
     let issuers = status.security.unwrap_or_default().issuers;
-    // Older nodes do not name their issuers.
-    if status.feature_level >= 7 && !issuers.contains(issuer) {
+    if !issuers.contains(issuer) {
         let known = if issuers.is_empty() { "none".to_owned() } else { issuers.join(", ") };
         warning(&format!(
             "node {} has no issuer {issuer:?} (it has {known}): add it to security.issuers of every node, or this login will match no one",

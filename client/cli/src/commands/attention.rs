@@ -1,9 +1,8 @@
 //! Causes for which a person is needed now: the first part of `belfry report`.
 
-use belfry_sdk::{Client, ClientError, pb};
+use belfry_sdk::pb;
 use pb::concern::Cause;
 
-use crate::exit::Failure;
 use crate::names;
 use crate::output::Printer;
 use crate::output::view::{ConcernView, Instant};
@@ -11,19 +10,6 @@ use crate::text;
 
 /// Concerns on the screen: more than somebody can act on at once. Documents have all of them.
 const SHOWN_MAX: usize = 20;
-
-/// Asks the leader for the concerns. `None` from a node of an older release. A deleted schedule has none.
-pub(super) async fn read(
-    client: &Client,
-    request: pb::GetAttentionRequest,
-) -> Result<Option<pb::Attention>, Failure> {
-    match client.get_attention(request).await {
-        Ok(attention) => Ok(Some(attention)),
-        Err(ClientError::NotFound(_)) => Ok(Some(pb::Attention::default())),
-        Err(error) if error.is_unknown_call() => Ok(None),
-        Err(error) => Err(error.into()),
-    }
-}
 
 /// The concerns as a list; empty if there are none.
 pub(super) fn screen(printer: &Printer, concerns: &[ConcernView], now: i64) -> String {

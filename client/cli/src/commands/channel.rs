@@ -140,7 +140,7 @@ async fn list(context: &Context) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Reads the channels of a namespace, `namespaces/-` for all. Nodes of older releases have none.
+/// Reads the channels of a namespace, `namespaces/-` for all.
 pub(crate) async fn each_page(
     client: &Client,
     parent: &str,
@@ -148,10 +148,7 @@ pub(crate) async fn each_page(
 ) -> Result<(), Failure> {
     let fetch = async |page_token| {
         let request = pb::ListChannelsRequest { parent: parent.to_owned(), page_size: PAGE_SIZE, page_token };
-        match client.list_channels(request).await {
-            Err(error) if error.is_unknown_call() => Ok(Default::default()),
-            page => page.map(|page| (page.channels, page.next_page_token)),
-        }
+        client.list_channels(request).await.map(|page| (page.channels, page.next_page_token))
     };
     documents::pages(fetch, take).await
 }

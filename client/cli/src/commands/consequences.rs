@@ -1,7 +1,7 @@
 //! Prints what a change will do, and asks before one that redoes or drops work.
 //!
 //! At a terminal the change is checked first, and made after the answer. A script makes it at once, and gets the same
-//! sentences on stderr. A node of an older release gives no sentences.
+//! sentences on stderr.
 
 use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};

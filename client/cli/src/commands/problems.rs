@@ -33,7 +33,7 @@ impl Problem {
     }
 
     fn of(concern: &pb::Concern, deadline: Option<&pb::NextDeadline>, clock: &Clock) -> Self {
-        let card = concern.card.as_deref().cloned().unwrap_or_else(|| older_card(concern));
+        let card = concern.card.as_deref().cloned().unwrap_or_default();
         let title = match &concern.schedules[..] {
             _ if !card.schedule.is_empty() => names::shown(&card.schedule),
             [only] => names::shown(only),
@@ -51,8 +51,7 @@ impl Problem {
             concern.cause(),
             Cause::Failing | Cause::NotServed | Cause::UnknownOutcome | Cause::PausedByFailures
         );
-        let older = || vec![pb::Step { text: concern.remedy.clone(), ..Default::default() }];
-        let steps = if concern.steps.is_empty() { older() } else { concern.steps.clone() };
+        let steps = concern.steps.clone();
         Self {
             title,
             can_wait: concern.can_wait,
@@ -139,10 +138,4 @@ fn listed(schedules: &[String], count: u64) -> String {
         0 => names,
         more => format!("{names} and {more} more"),
     }
-}
-
-/// A node of an older release sends no card.
-fn older_card(concern: &pb::Concern) -> Card {
-    let state = concern.cause().as_str_name().to_owned();
-    Card { title: "-".to_owned(), state, text: concern.text.clone(), ..Card::default() }
 }

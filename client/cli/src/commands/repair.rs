@@ -328,7 +328,6 @@ fn widen(
             .for_each(|step| prose(&format!("The plan leaves out {}.", step.text)));
         let steps = pages.iter().flat_map(|page| &page.entries).flat_map(|entry| &entry.steps);
         let records: Vec<_> = steps.filter(|step| step.action() == pb::step::Action::RecordDone).collect();
-        // A node of an older release has no such steps.
         let answer = if kind == Kind::PossiblyDone && !records.is_empty() {
             ask_about_doubts(&records)?
         } else if matches!(ask(&format!("{} [y/N]", first.question))?.to_lowercase().as_str(), "y" | "yes") {

@@ -5,7 +5,6 @@ mod brief;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use belfry_diagnosis::report::{question_about_now, verdict};
 use belfry_diagnosis::words::{counted, discrepancy};
 use belfry_sdk::{Client, pb};
 use clap::Args;
@@ -199,7 +198,7 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
     if !context.printer.is_document() {
         let parent = format!("namespaces/{}", text::namespace_of(&request.parent));
         let open = pb::ListRepairsRequest { parent, only_open: true, ..Default::default() };
-        // An older node has no such list.
+        // This is only a remark, so its failure is not that of the report.
         report.repairs = client.list_repairs(open).await.unwrap_or_default().repairs;
     }
     if is_shortened && args.schedule.is_none() {
@@ -266,7 +265,7 @@ async fn read(
     let mut report = Report { is_shortened, ..Report::default() };
     // Hold the last schedule back, because the next page may continue it.
     let mut last: Option<ScheduleReportView> = None;
-    // Schedules with items come last. An older node reports on each item, some time after its schedule.
+    // Schedules with items come last.
     let mut groups = BTreeMap::<String, ScheduleReportView>::new();
     let mut has_restarted = false;
     let end = loop {
@@ -284,11 +283,6 @@ async fn read(
         report.to_time = Instant::of(page.to_time.as_ref());
         for mut next in std::mem::take(&mut page.schedules) {
             if let Some(group) = groups.get_mut(belfry_schedule::each::declared(&next.schedule)) {
-                if group.paused {
-                    for one in &mut next.discrepancies {
-                        belfry_diagnosis::items::resume_instead(&mut one.steps, &group.schedule);
-                    }
-                }
                 group.add(next.into());
                 continue;
             }
@@ -309,16 +303,8 @@ async fn read(
     };
     report.take(last, args);
     groups.into_values().for_each(|group| report.take(Some(group), args));
-    let (verdict, now) = match (end.verdict(), question_about_now(&request)) {
-        // An older node gives no verdict.
-        (Verdict::Unspecified, Some(question)) => {
-            let now = attention::read(client, question).await?;
-            (verdict(report.summary.discrepancies > 0, now.as_ref()), now)
-        }
-        (Verdict::Unspecified, None) => (verdict(report.summary.discrepancies > 0, None), None),
-        (given, _) => (given, end.attention),
-    };
-    let now = now.unwrap_or_default();
+    let verdict = end.verdict();
+    let now = end.attention.unwrap_or_default();
     report.repair = end.repair.as_ref().map(belfry_diagnosis::words::step);
     report.clean = verdict == Verdict::Clean;
     report.attention = now.concerns.iter().cloned().map(ConcernView::from).collect();

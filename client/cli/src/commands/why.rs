@@ -107,10 +107,6 @@ pub(crate) fn run(context: &Context, args: &WhyArgs) -> Result<(), Failure> {
         let client = context.client()?;
         let question = subject::question(context, &client, &args.subject).await?;
         let mut answer = client.explain_run(question.request).await?;
-        // An older node sends neither sentences nor steps.
-        if answer.headline.is_empty() {
-            belfry_diagnosis::run::complete(&mut answer);
-        }
         let printer = &context.printer;
         if printer.is_for_glance() {
             // An explanation has no output, and the error is in there.

@@ -7,9 +7,12 @@ use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use belfry_schedule::filter::{Filter, Subject};
+use belfry_schedule::names;
 use belfry_sdk::pb;
 use pb::backfill_service_server::BackfillServiceServer;
 use pb::calendar_service_server::CalendarServiceServer;
+use pb::channel_service_server::ChannelServiceServer;
 use pb::cluster_service_server::{ClusterService, ClusterServiceServer};
 use pb::namespace_service_server::NamespaceServiceServer;
 use pb::pool_service_server::PoolServiceServer;
@@ -72,8 +75,6 @@ struct State {
     revision: u64,
     interferes: bool,
     is_leaderless: bool,
-    is_of_an_older_release: bool,
-    feature_level: u32,
     resources: resources::Resources,
 }
 
@@ -96,6 +97,7 @@ impl StandIn {
             .add_service(RunServiceServer::new(node.clone()))
             .add_service(ClusterServiceServer::new(node.clone()))
             .add_service(CalendarServiceServer::new(node.clone()))
+            .add_service(ChannelServiceServer::new(node.clone()))
             .add_service(PoolServiceServer::new(node.clone()))
             .add_service(NamespaceServiceServer::new(node.clone()))
             .add_service(BackfillServiceServer::new(node.clone()))
@@ -121,16 +123,6 @@ impl StandIn {
     /// Changes the description of the next schedule that is read, right after it was read.
     pub(crate) fn interfere_once(&self) {
         self.node.state().interferes = true;
-    }
-
-    /// Sets the feature level of the cluster, which is 0 at first.
-    pub(crate) fn raise_feature_level(&self, level: u32) {
-        self.node.state().feature_level = level;
-    }
-
-    /// Forgets the calls that came after the first release.
-    pub(crate) fn grow_older(&self) {
-        self.node.state().is_of_an_older_release = true;
     }
 
     pub(crate) fn lose_leader(&self) {
@@ -202,6 +194,7 @@ fn as_made(mut schedule: pb::Schedule) -> pb::Schedule {
     });
     schedule.status = Some(pb::ScheduleStatus {
         next_times: fires.collect(),
+        holds: schedule.pause.iter().cloned().collect(),
         warnings: vec!["a stand-in never fires".to_owned()],
         ..Default::default()
     });
@@ -341,7 +334,12 @@ impl ScheduleService for Node {
         let size = usize::try_from(request.page_size).unwrap_or_default();
         let parent = request.parent.trim_end_matches('-');
         let all = state.schedules.values().filter(|schedule| schedule.name.starts_with(parent));
-        let mut rest = all.filter(|schedule| schedule.name > request.page_token).cloned();
+        let filter = Filter::parse(&request.filter).map_err(Status::invalid_argument)?;
+        let fits = |it: &pb::Schedule| {
+            let (namespace, name) = (names::namespace_of(&it.name), names::last(&it.name));
+            filter.fits(Subject { namespace, name, labels: &it.labels, state: it.state(), is_failing: false })
+        };
+        let mut rest = all.filter(|schedule| schedule.name > request.page_token && fits(schedule)).cloned();
         let schedules: Vec<_> = rest.by_ref().take(size).collect();
         let last = schedules.last().map(|schedule| schedule.name.clone()).unwrap_or_default();
         let next_page_token = if rest.next().is_some() { last } else { String::new() };
@@ -383,6 +381,8 @@ impl ScheduleService for Node {
                 "max_runs" => changed.max_runs = wanted.max_runs,
                 "completion_action" => changed.completion_action = wanted.completion_action,
                 "executor_labels" => changed.executor_labels.clone_from(&wanted.executor_labels),
+                "after" => changed.after.clone_from(&wanted.after),
+                "each" => changed.each.clone_from(&wanted.each),
                 policy if policy.starts_with("policies.") => {
                     changed.policies.clone_from(&wanted.policies);
                 }
@@ -414,6 +414,7 @@ impl ScheduleService for Node {
         schedule.set_state(pb::schedule::State::Paused);
         let pb::PauseScheduleRequest { reason, actor, until, .. } = request;
         schedule.pause = Some(pb::Pause { reason, actor, until, skipped_count: 3, ..Default::default() });
+        schedule.status.get_or_insert_default().holds = schedule.pause.iter().cloned().collect();
         Ok(Response::new(state.store(schedule, "pause", request.validate_only)))
     }
 
@@ -423,6 +424,7 @@ impl ScheduleService for Node {
         let mut schedule = state.found(&request.name, &request.etag)?.clone();
         schedule.set_state(pb::schedule::State::Active);
         schedule.pause = None;
+        schedule.status.get_or_insert_default().holds.clear();
         let verb = format!("resume {:?}", request.missed());
         Ok(Response::new(state.store(schedule, &verb, request.validate_only)))
     }
@@ -454,7 +456,7 @@ impl ScheduleService for Node {
     }
 
     async fn preview_timing(&self, _request: Request<pb::PreviewTimingRequest>) -> Answer<pb::TimingPreview> {
-        Err(Status::unimplemented("previews are tested with real nodes"))
+        Ok(Response::new(pb::TimingPreview::default()))
     }
 
     async fn trigger_schedule(&self, request: Request<pb::TriggerScheduleRequest>) -> Answer<pb::Run> {
@@ -483,7 +485,7 @@ impl RunService for Node {
     }
 
     async fn get_attention(&self, _request: Request<pb::GetAttentionRequest>) -> Answer<pb::Attention> {
-        Err(Status::unimplemented("attention is tested with real nodes"))
+        Ok(Response::new(pb::Attention::default()))
     }
 
     async fn get_timeline(&self, _request: Request<pb::GetTimelineRequest>) -> Answer<pb::Timeline> {
@@ -594,6 +596,7 @@ impl RunService for Node {
             next_page_token,
             from_time,
             to_time,
+            verdict: pb::report_runs_response::Verdict::Clean.into(),
             ..Default::default()
         }))
     }
@@ -613,7 +616,7 @@ impl ClusterService for Node {
             term: 3,
             writable: has_leader,
             executors: state.resources.connected(),
-            feature_level: state.feature_level,
+            feature_level: belfry_proto::LEVEL,
             ..Default::default()
         }))
     }
@@ -643,8 +646,7 @@ impl ClusterService for Node {
         &self,
         _request: Request<pb::ListMembersRequest>,
     ) -> Answer<pb::ListMembersResponse> {
-        let feature_level = self.state().feature_level;
-        Ok(Response::new(pb::ListMembersResponse { feature_level, ..Default::default() }))
+        Err(Status::unimplemented("members are tested with real nodes"))
     }
 
     async fn add_member(&self, _request: Request<pb::AddMemberRequest>) -> Answer<pb::AddMemberResponse> {
@@ -664,11 +666,13 @@ impl ClusterService for Node {
     ) -> Answer<pb::ListExecutorsResponse> {
         let pool = request.into_inner().pool;
         let mut state = self.state();
-        if state.is_of_an_older_release {
-            return Err(Status::unimplemented(""));
+        if state.is_leaderless {
+            let details = ErrorDetails::with_error_info("NO_LEADER", "belfry", []);
+            return Err(Status::with_error_details(Code::Unavailable, "no leader", details));
         }
         let mut executors = state.resources.connected();
         executors.retain(|executor| pool.is_empty() || executor.pool == pool);
+        executors.sort_by_key(|executor| (executor.pool.clone(), executor.display_name.clone()));
         Ok(Response::new(pb::ListExecutorsResponse { executors, refused: Vec::new() }))
     }
 

@@ -1,8 +1,9 @@
-//! Calendars, pools, namespaces, backfills and executors of the stand-in.
+//! Calendars, channels, pools, namespaces, backfills and executors of the stand-in.
 
 use belfry_sdk::pb;
 use pb::backfill_service_server::BackfillService;
 use pb::calendar_service_server::CalendarService;
+use pb::channel_service_server::ChannelService;
 use pb::namespace_service_server::NamespaceService;
 use pb::pool_service_server::PoolService;
 use tonic::{Request, Response, Status};
@@ -224,5 +225,32 @@ impl BackfillService for Node {
 
     async fn cancel_backfill(&self, request: Request<pb::ControlBackfillRequest>) -> Answer<pb::Backfill> {
         self.state().control(request.into_inner(), "cancel-backfill", pb::backfill::State::Cancelled)
+    }
+}
+
+/// The stand-in has no channel, and refuses each one as a node without a mail server does.
+#[tonic::async_trait]
+impl ChannelService for Node {
+    async fn put_channel(&self, _: Request<pb::PutChannelRequest>) -> Answer<pb::Channel> {
+        Err(Status::failed_precondition("the nodes have no mail server"))
+    }
+
+    async fn get_channel(&self, request: Request<pb::GetChannelRequest>) -> Answer<pb::Channel> {
+        Err(Status::not_found(request.into_inner().name))
+    }
+
+    async fn list_channels(&self, _: Request<pb::ListChannelsRequest>) -> Answer<pb::ListChannelsResponse> {
+        Ok(Response::new(pb::ListChannelsResponse::default()))
+    }
+
+    async fn delete_channel(&self, request: Request<pb::DeleteChannelRequest>) -> Answer<()> {
+        Err(Status::not_found(request.into_inner().name))
+    }
+
+    async fn test_channel(
+        &self,
+        request: Request<pb::TestChannelRequest>,
+    ) -> Answer<pb::TestChannelResponse> {
+        Err(Status::not_found(request.into_inner().name))
     }
 }

@@ -72,9 +72,6 @@ impl StepError {
                 | PermissionDenied(refusal)
                 | ResourceExhausted(refusal),
             ) => Some(refusal.to_string()),
-            Self::Belfry(error) if error.is_unknown_call() => {
-                Some("the nodes run an older release than the executors: upgrade them".to_owned())
-            }
             Self::Belfry(_) | Self::Kubernetes(_) | Self::Undecided => None,
         }
     }
@@ -230,12 +227,6 @@ impl Adoption {
         schedule: pb::Schedule,
         remarks: &[String],
     ) -> Result<String, StepError> {
-        // A leader of an older release would ignore `after_time`. It does not know this call either.
-        let probe = pb::GetCoverageRequest { name: schedule.name.clone(), ..Default::default() };
-        match self.client.get_coverage(probe).await {
-            Ok(_) | Err(ClientError::NotFound(_)) => {}
-            Err(error) => return Err(error.into()),
-        }
         let after = self.hand_over(cron_job, &schedule.name).await?;
         let after = if schedule.pause.is_none() { after } else { None };
         let request = belfry_apply::creation(schedule, &Mode::Write);

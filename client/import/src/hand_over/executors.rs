@@ -37,7 +37,7 @@ pub(super) async fn pool_of_host(client: &Client, sources: &Sources) -> Result<S
             format!("the executor of {host} does not take the namespace {namespace}: add -N {namespaces}")
         }
         ([], None) if named.iter().any(|it| takes(it, namespace)) => format!(
-            "the executor called {host} is of an older release, or of another machine: run `systemctl restart belfry-cron` here"
+            "the executor called {host} is of another machine, or does not name its machine: run `systemctl restart belfry-cron` here"
         ),
         ([], None) => format!(
             "no executor that you may use has the label {HOST_LABEL}={host}{}: name the users of the jobs in /etc/belfry/cron.env, as in BELFRY_CRON_USERS=shop,backup, and run `systemctl enable --now belfry-cron`",

@@ -1,7 +1,7 @@
 //! Decides which schedule belongs to which entry, and how far its hand-over has come.
 
 use belfry_schedule::words::timing;
-use belfry_schedule::{holds, instant, is_by_hand, names};
+use belfry_schedule::{instant, is_by_hand, names};
 use belfry_sdk::pb;
 
 use super::binding::{HOST_LABEL, MACHINE_LABEL};
@@ -25,7 +25,7 @@ impl Stage {
         let deletes_itself = schedule.completion_action() == pb::CompletionAction::Delete;
         match own_hold(schedule) {
             _ if deletes_itself && schedule.timing.as_ref().is_some_and(is_by_hand) => Self::Left,
-            Some(hold) if holds::kind_of(hold) == pb::pause::Kind::TakeOver => Self::Coming,
+            Some(hold) if hold.kind() == pb::pause::Kind::TakeOver => Self::Coming,
             Some(_) => Self::Leaving,
             None => Self::Active,
         }
@@ -37,7 +37,7 @@ fn all_holds(schedule: &pb::Schedule) -> impl Iterator<Item = &pb::Pause> {
 }
 
 fn is_hand_over(hold: &pb::Pause) -> bool {
-    matches!(holds::kind_of(hold), pb::pause::Kind::TakeOver | pb::pause::Kind::GiveBack)
+    matches!(hold.kind(), pb::pause::Kind::TakeOver | pb::pause::Kind::GiveBack)
 }
 
 /// The hold of a hand-over.
@@ -227,14 +227,13 @@ mod tests {
 
     #[test]
     fn only_a_later_hold_is_in_the_way() {
-        let hold = |reason: String, at| pb::Pause {
-            reason,
+        let hold = |kind: pb::pause::Kind, at| pb::Pause {
+            kind: kind.into(),
             pause_time: Some(belfry_schedule::timestamp(at)),
             ..Default::default()
         };
         for (at, expected) in [(1000, false), (3000, true)] {
-            let holds =
-                vec![hold(holds::of_hand_over("given back", "", ""), 2000), hold("audit".to_owned(), at)];
+            let holds = vec![hold(pb::pause::Kind::GiveBack, 2000), hold(pb::pause::Kind::Unspecified, at)];
             let held = pb::Schedule {
                 status: Some(pb::ScheduleStatus { holds, ..Default::default() }),
                 ..Default::default()

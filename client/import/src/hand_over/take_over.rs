@@ -15,8 +15,6 @@ use crate::mailto::{self, Mailto};
 use crate::plan::{Draft, Rejected};
 use crate::{Import, ImportError, Outcome, identity};
 
-/// The feature level from which a resume takes the time of a hand-over.
-const LEVEL: u32 = 9;
 const NO_KEY: &str = "the cluster asks for no token, so every user of this host could run commands as the users of these jobs. \
     If its node is the package's and alone, run /usr/lib/belfry/secure there. Otherwise follow \"Secure a running cluster\" in the manual";
 
@@ -151,12 +149,6 @@ impl TakeOver {
     /// Plans the take-over, and has the executor check each entry. Changes nothing.
     pub async fn plan(client: &Client, mut sources: Sources) -> Result<Self, ImportError> {
         let status = client.get_cluster_status(pb::GetClusterStatusRequest {}).await?;
-        if status.feature_level < LEVEL {
-            return Err(ImportError::usage(format!(
-                "--take-over needs feature level {LEVEL}, and the cluster has {}: upgrade it",
-                status.feature_level
-            )));
-        }
         let pool = executors::pool_of_host(client, &sources).await?;
         let pairs = cluster::pairs_of(client, &sources).await?;
         sources.refuse_absent(&pairs)?;

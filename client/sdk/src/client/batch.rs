@@ -113,8 +113,7 @@ impl Client {
         Box::pin(self.get_in_batches(names))
     }
 
-    /// Returns the consequences of at most 1000 deletions, and deletes nothing. Deletions that would be refused are left out,
-    /// and a node below feature level 8 gives none.
+    /// Returns the consequences of at most 1000 deletions, and deletes nothing. Deletions that would be refused are left out.
     pub fn explain_deletions(
         &self,
         mut requests: Vec<pb::DeleteScheduleRequest>,

@@ -5,9 +5,6 @@ use crate::error::ClientError;
 use crate::pb;
 use crate::schedule::Schedule;
 
-/// The feature level from which on nodes know owners.
-const OWNERS: u32 = 8;
-
 /// A declaration that has not been sent. Await it.
 #[derive(Debug)]
 #[must_use = "a declaration does nothing until it is awaited"]
@@ -44,12 +41,6 @@ impl Client {
         let request = pb::DeclareSchedulesRequest { name, version, explain: true, ..Default::default() };
         Declare { client: self, schedules: schedules.into_iter().collect(), request }
     }
-
-    /// Refuses a cluster that has no owners yet. The command line shares it.
-    #[doc(hidden)]
-    pub async fn needs_owners(&self) -> Result<(), ClientError> {
-        self.needs_level(OWNERS, "declaring schedules with an owner", "").await
-    }
 }
 
 impl Declare<'_> {
@@ -77,7 +68,6 @@ impl<'a> IntoFuture for Declare<'a> {
             for schedule in schedules {
                 request.schedules.push(schedule.into_declared(&client.namespace)?);
             }
-            client.needs_owners().await?;
             let declaration = client.declare_schedules(request).await?;
             let notes = declaration.consequences.iter().flat_map(|it| &it.notes);
             for warning in declaration.warnings.iter().chain(notes) {

@@ -56,7 +56,7 @@ pub struct ClientOptions {
     /// Nodes as `host:port` or `http://host:port`, tried in this order. Any node takes any call. One text may
     /// hold several nodes, separated by commas.
     pub endpoints: Vec<String>,
-    /// Limit of a call over all its tries. Default: 10 s. A request with a field of feature level 7 may be preceded by
+    /// Limit of a call over all its tries. Default: 10 s. A request with a field of the newest feature level may be preceded by
     /// two calls that ask for the level, each with this limit.
     pub timeout: Duration,
     /// Limit of one try while there is another node to ask: a node that hangs costs no more than this.

@@ -5,18 +5,11 @@ use std::ops::{Bound, RangeBounds};
 /// The outcome of a run that was UNKNOWN: it did its work, it began and failed, or it did nothing at all.
 pub use pb::resolve_run_request::Outcome as Resolution;
 
-use super::call::Repeat;
-use super::unary::Method;
 use super::{Call, Client};
 use crate::error::ClientError;
-use crate::run::{Run, RunState};
+use crate::run::Run;
 use crate::time::UnixMillis;
 use crate::{names, pb};
-
-/// The feature level from which on nodes know which periods are done.
-const COVERAGE: u32 = 7;
-/// The feature level from which on nodes can refuse to repeat an UNKNOWN run.
-const UNLESS_UNKNOWN: u32 = 8;
 
 impl Client {
     /// Records the outcome of an UNKNOWN run. `reason` is the evidence for it. Nothing runs: [`Client::repeat`] does that.
@@ -38,54 +31,14 @@ impl Client {
     /// to call twice. A run whose lost result the schedule's policy has turned into a failure is repeated.
     ///
     /// # Errors
-    /// [`ClientError::FailedPrecondition`] with the reason NOT_OWED if the work is done or another run holds it,
-    /// RUN_UNKNOWN if the run must be [settled](Client::resolve) first, and FEATURE_LEVEL if the cluster is too old to tell.
+    /// [`ClientError::FailedPrecondition`] with the reason NOT_OWED if the work is done or another run holds it, and
+    /// RUN_UNKNOWN if the run must be [settled](Client::resolve) first.
     pub fn repeat(&self, run: impl AsRef<str>, reason: impl Into<String>) -> Call<'_, Run> {
         let request = self.repetition(run.as_ref(), reason.into());
         Box::pin(async move {
-            let request = self.unless_done(request?, "force the repeat").await?;
+            let request = pb::RepeatRunRequest { unless_served: true, unless_unknown: true, ..request? };
             Ok(self.repeat_run(request).await?.into())
         })
-    }
-
-    /// Adds the conditions to a repeat under which no work is done twice. `override_by` is the caller's way to repeat anyway.
-    /// The command line shares it.
-    #[doc(hidden)]
-    pub async fn unless_done(
-        &self,
-        request: pb::RepeatRunRequest,
-        override_by: &str,
-    ) -> Result<pb::RepeatRunRequest, ClientError> {
-        let unless_unknown = self.level_below(UNLESS_UNKNOWN).await?.is_none();
-        if !unless_unknown {
-            self.check_repeat(&request.name, override_by).await?;
-        }
-        Ok(pb::RepeatRunRequest { unless_served: true, unless_unknown, ..request })
-    }
-
-    /// Refuses a repeat that the nodes of an older cluster would carry out although the work may be done.
-    #[doc(hidden)]
-    pub async fn check_repeat(&self, run: &str, override_by: &str) -> Result<(), ClientError> {
-        self.needs_level(
-            COVERAGE,
-            "a repeat that leaves out work that is done",
-            &format!(", or {override_by}"),
-        )
-        .await?;
-        if self.read_run(run.to_owned()).await?.state() == RunState::Unknown {
-            let why =
-                format!("{run} is UNKNOWN, so its work may be done: resolve it first, or {override_by}");
-            return Err(ClientError::precondition("RUN_UNKNOWN", why));
-        }
-        Ok(())
-    }
-
-    /// Sends a repeat even if the leader may be too old for its conditions. `belfry run repeat -l` works in such a cluster, and
-    /// an upgraded leader follows them there.
-    #[doc(hidden)]
-    pub fn repeat_at_any_level(&self, request: pb::RepeatRunRequest) -> Call<'_, pb::Run> {
-        let (request, repeat) = Repeat::mutation(request);
-        self.unary(Method { service: "RunService", name: "repeat_run" }, &request, None, repeat)
     }
 
     /// Makes a run again, even if its work is then done twice.
@@ -107,7 +60,6 @@ impl Client {
         Box::pin(async move {
             let request =
                 pb::DismissDebtRequest { name: name?, from_time, to_time, reason, ..Default::default() };
-            self.needs_level(COVERAGE, "dismissing owed periods", "").await?;
             Ok(self.dismiss_debt(request).await?.dismissed_count)
         })
     }

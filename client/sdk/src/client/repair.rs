@@ -6,8 +6,6 @@ use super::Client;
 use crate::error::ClientError;
 use crate::pb;
 
-/// The feature level from which on nodes can repair.
-const REPAIRS: u32 = 8;
 /// Shortest and longest wait between two looks at a repair.
 const CHECK_AFTER_MIN: Duration = Duration::from_millis(100);
 const CHECK_AFTER_MAX: Duration = Duration::from_secs(2);
@@ -29,7 +27,6 @@ impl Client {
         &self,
         request: pb::RepairRequest,
     ) -> Result<Vec<pb::RepairResponse>, ClientError> {
-        self.needs_level(REPAIRS, "a repair", ", or repeat the runs").await?;
         let mut asked =
             pb::RepairRequest { validate_only: true, request_id: String::new(), ..request.clone() };
         if asked.parent.is_empty() {

@@ -194,7 +194,7 @@ impl Client {
             all.extend(answer.item_runs.iter().cloned());
             return Ok(all.into_iter().collect());
         }
-        // An older node does not name them.
+        // The answer has no names if they would exceed a page.
         let id = belfry_schedule::names::last(&answer.name);
         let mut request = pb::ListRunsRequest {
             parent: declared(&answer.name).to_owned(),

@@ -32,8 +32,6 @@ pub(super) const ABORT_AFTER: Duration = Duration::from_secs(10);
 /// Longest wait for the copy of an output. With [`ABORT_AFTER`] it stays below the default lease, after which the
 /// leader gives up an attempt that has passed its timeout.
 const COPY_TIME_MAX: Duration = Duration::from_secs(10);
-/// Wait before a blocked run is handed back to a cluster that has no back-off for it.
-const HAND_BACK_AFTER: Duration = Duration::from_secs(1);
 /// Limit of a message in the contract.
 const MESSAGE_BYTES_MAX: usize = 1024;
 
@@ -80,10 +78,6 @@ pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
     completion.sequel = told.sequel().clone();
     if !told.is_left() {
         caught(|| ends::log(&run, attempt, &completion));
-    }
-    if completion.detail() == Detail::Blocked && !told.shared.knows_details.load(Ordering::Relaxed) {
-        // Only a cancel or the end of the executor cuts the wait short.
-        let _ = Box::pin(timeout(HAND_BACK_AFTER, told.stop.asked_to())).await;
     }
     if let Some(observed) = observed {
         let result = if told.is_left() { RunResult::Unspecified } else { completion.result() };
@@ -456,14 +450,11 @@ mod tests {
     }
 
     #[belfry_limit::test(paused)]
-    async fn a_blocked_run_waits_here_only_if_the_cluster_has_no_back_off() {
-        for (knows_details, waits_for) in [(true, Duration::ZERO), (false, HAND_BACK_AFTER)] {
-            let (lease, told) = lease(|_: RunContext| ready(Outcome::NotStarted { message: String::new() }));
-            told.shared.knows_details.store(knows_details, Ordering::Relaxed);
-            let began_at = Instant::now();
-            carry_out(lease, ABORT_AFTER, Span::none()).await;
-            assert_eq!(began_at.elapsed(), waits_for);
-        }
+    async fn a_blocked_run_is_handed_back_at_once() {
+        let (lease, told) = lease(|_: RunContext| ready(Outcome::NotStarted { message: String::new() }));
+        let began_at = Instant::now();
+        carry_out(lease, ABORT_AFTER, Span::none()).await;
+        assert_eq!((said(&told).detail(), began_at.elapsed()), (Detail::Blocked, Duration::ZERO));
     }
 
     #[belfry_limit::test]

@@ -380,7 +380,7 @@ impl RunContext {
     }
 
     /// The outcome of work that began and whose result is not known. The run becomes UNKNOWN, or what the schedule's
-    /// `--on-unknown` says. A cluster below feature level 7 takes it for a failure.
+    /// `--on-unknown` says.
     ///
     /// ```
     /// # use belfry_sdk::executor::{Outcome, RunContext};
@@ -468,8 +468,7 @@ impl RunContext {
     ///
     /// So the attempt timeout becomes the longest time between two calls, and stuck code is still
     /// ended. In all an attempt takes no longer than the cluster allows (24 hours). A run that was told
-    /// to end gets no more time. Neither does a run of a cluster whose release cannot extend it. Costs
-    /// next to nothing and never waits.
+    /// to end gets no more time. Costs next to nothing and never waits.
     ///
     /// ```
     /// # use belfry_sdk::executor::{Outcome, RunContext};

@@ -56,12 +56,7 @@ const REPLACED: &str = "this node belongs to a cluster that a restore has replac
 /// An event of the connection.
 pub(super) enum LinkEvent {
     /// A leader welcomed this executor. `outbound` takes the messages for it. One that `is_refused` gets no offers.
-    Opened {
-        outbound: mpsc::Sender<pb::ExecutorMessage>,
-        attempt_max_ms: u64,
-        knows_details: bool,
-        is_refused: bool,
-    },
+    Opened { outbound: mpsc::Sender<pb::ExecutorMessage>, attempt_max_ms: u64, is_refused: bool },
     /// The leader sent a message.
     Said(Reply),
     /// The keep-alive interval has passed.
@@ -144,7 +139,6 @@ struct Session {
     inbound: Streaming<pb::ExecutorReply>,
     /// The longest time that an attempt may take in all.
     attempt_max_ms: u64,
-    knows_details: bool,
     /// The reason why the leader makes no offers. Empty if it does.
     refusal: String,
     lineage: Lineage,
@@ -208,9 +202,8 @@ impl Link {
                         tracing::info!(address = %session.address, "connected to the leader");
                     }
                     let (outbound, attempt_max_ms) = (session.outbound.clone(), session.attempt_max_ms);
-                    let knows_details = session.knows_details;
                     self.state = LinkState::Up(Box::new(session));
-                    LinkEvent::Opened { outbound, attempt_max_ms, knows_details, is_refused }
+                    LinkEvent::Opened { outbound, attempt_max_ms, is_refused }
                 }
                 Err(lost) => LinkEvent::Lost(lost),
             },
@@ -453,7 +446,6 @@ async fn greet(address: &Address, connection: transport::Link, hello: pb::Hello)
         outbound,
         inbound,
         attempt_max_ms,
-        knows_details: welcome.knows_details,
         refusal: welcome.refusal,
         lineage: Lineage { origin: welcome.origin_cluster_id, restored_unix_ms: welcome.restored_unix_ms },
         mark,

@@ -240,8 +240,7 @@ impl Runtime {
 
     fn take(&mut self, event: LinkEvent) -> Result<(), ExecutorError> {
         match event {
-            LinkEvent::Opened { outbound, attempt_max_ms, knows_details, is_refused } => {
-                self.shared.knows_details.store(knows_details, Ordering::Relaxed);
+            LinkEvent::Opened { outbound, attempt_max_ms, is_refused } => {
                 self.summary.sessions += 1;
                 self.leases.reconnected(attempt_max_ms);
                 self.questions.forget();

@@ -35,8 +35,6 @@ pub(super) struct Shared {
     pub(super) noted: Notify,
     /// The longest time that an attempt may take in all, as the present leader allows it.
     pub(super) attempt_max: AttemptMax,
-    /// The present leader follows the details of completions.
-    pub(super) knows_details: AtomicBool,
     /// A success counts even after the attempt timeout.
     pub(super) accepts_late_success: AtomicBool,
     /// Ended attempts that the runtime has not taken: at most one for each slot.

@@ -127,7 +127,7 @@ impl Schedule {
     }
 
     /// Runs a corrected reminder once more if its run failed, timed out or was missed. Nothing runs after a success, or
-    /// beside a run that waits, is running or is UNKNOWN. Needs feature level 8.
+    /// beside a run that waits, is running or is UNKNOWN.
     pub fn again(mut self) -> Self {
         self.again = true;
         self

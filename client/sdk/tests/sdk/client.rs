@@ -365,16 +365,3 @@ async fn an_older_cluster_gets_no_request_with_a_field_that_it_would_drop() {
         results.iter().map(|result| result.as_ref().err().and_then(ClientError::reason)).collect();
     assert_eq!(reasons, [Some("FEATURE_LEVEL"), None, Some("FEATURE_LEVEL"), Some("SCHEDULE_EXISTS")]);
 }
-
-/// Nodes of feature level 6 ignore `unless_served`, and would repeat work that is done.
-#[belfry_limit::test(paused)]
-async fn an_older_cluster_gets_no_repeat_that_it_cannot_judge() {
-    let node = FakeNode::start([]).await;
-    let client = client(&[&node.endpoint]);
-    let repeat = client.repeat("backup/20261123T020000Z", "again").await.unwrap_err();
-    let dismissal = client.dismiss("backup", .., "not needed").await.unwrap_err();
-    for error in [repeat, dismissal] {
-        assert_eq!(error.reason(), Some("FEATURE_LEVEL"), "{error}");
-        assert!(error.to_string().contains("the cluster has 6: upgrade all nodes"), "{error}");
-    }
-}

@@ -102,7 +102,5 @@ pub(super) async fn diff(context: &Context, request: pb::DeclareSchedulesRequest
 }
 
 async fn send(context: &Context, request: pb::DeclareSchedulesRequest) -> Result<pb::Declaration, Failure> {
-    let client = context.client()?;
-    client.needs_owners().await?;
-    client.declare_schedules(request).await.map_err(repeatable)
+    context.client()?.declare_schedules(request).await.map_err(repeatable)
 }

@@ -6,7 +6,7 @@ pub(super) mod series;
 mod snapshot;
 
 use belfry_diagnosis::words::NOTHING_FIRES;
-use belfry_sdk::{Client, pb};
+use belfry_sdk::pb;
 use clap::{Args, Subcommand};
 
 use super::common::CheckArgs;
@@ -114,9 +114,6 @@ fn no_leader(view: &ClusterView) -> Failure {
 async fn transfer_leader(context: &Context, args: &TransferArgs) -> Result<(), Failure> {
     let client = context.client()?;
     let dry_run = args.check.dry_run;
-    if dry_run {
-        require_checks(&client).await?;
-    }
     let request = pb::TransferLeadershipRequest { to_node_id: args.to, validate_only: dry_run };
     let leader_id = client.transfer_leadership(request).await?.leader_id;
     let answer = serde_json::json!({ "leader_id": leader_id });
@@ -124,17 +121,4 @@ async fn transfer_leader(context: &Context, args: &TransferArgs) -> Result<(), F
     prose(&format!("node {leader_id} {}", if dry_run { "would lead" } else { "leads" }));
     args.check.remark("changed");
     Ok(())
-}
-
-/// The feature level from which all nodes can check a hand-over without doing it. An older node would ignore
-/// `--dry-run` and hand leadership over.
-const CHECKS_FROM_LEVEL: u32 = 2;
-
-async fn require_checks(client: &Client) -> Result<(), Failure> {
-    let level = client.get_cluster_status(pb::GetClusterStatusRequest {}).await?.feature_level;
-    if level >= CHECKS_FROM_LEVEL {
-        return Ok(());
-    }
-    let message = "--dry-run would hand leadership over: a node runs a release that does not support dry runs; upgrade it first";
-    Err(Failure::new(Exit::Failed, message))
 }

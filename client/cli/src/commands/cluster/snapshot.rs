@@ -8,7 +8,6 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use belfry_core::Feature;
 use belfry_sdk::pb;
 use belfry_server::offline::{
     self, Missed, OfflineError, RestoreOptions, Restored, RestoredAccount, SealedChannels,
@@ -242,9 +241,6 @@ async fn save_as(context: &Context, file: &Path, args: &SaveArgs) -> Result<(), 
 
 /// Tells the cluster that its snapshot is safe. A failure is only a warning, because the file is whole.
 async fn confirm(context: &Context, summary: &Summary) -> Result<(), Failure> {
-    if summary.contents.feature_level < Feature::Recovery.level() {
-        return Ok(());
-    }
     let request =
         pb::ConfirmSnapshotRequest { cluster_id: summary.info.cluster_id.clone(), validate_only: false };
     if let Err(error) = context.client()?.confirm_snapshot(request).await {
@@ -419,11 +415,6 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         args.node_id,
         args.data.display()
     ));
-    if args.paused && summary.contents.feature_level < Feature::Recovery.level() {
-        warning(
-            "--paused has raised the feature level: the program that saved the snapshot cannot start from this folder",
-        );
-    }
     if tally.is_paused {
         prose(
             "the cluster is paused: repeat the changes that came after the snapshot, then give `belfry cluster resume`",

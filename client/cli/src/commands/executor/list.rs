@@ -20,9 +20,7 @@ pub(super) struct ListArgs {
 pub(super) async fn run(context: &Context, args: &ListArgs) -> Result<(), Failure> {
     let pb::ListExecutorsResponse { executors, refused } =
         listed(context, args.pool.clone().unwrap_or_default()).await?;
-    let mut executors: Vec<_> = executors.into_iter().map(ExecutorView::from).collect();
-    // Nodes of older releases have no order.
-    executors.sort_by(|a, b| a.order().cmp(&b.order()));
+    let executors: Vec<_> = executors.into_iter().map(ExecutorView::from).collect();
     let mut listing = context.printer.listing::<ExecutorView>("executors", text::now_millis());
     listing.page(&executors)?;
     if listing.end()? == 0 {

@@ -1,7 +1,7 @@
 //! `belfry executor`: executes runs. Its subcommands list and drain executors.
 //!
-//! Only the leader knows the executors. Each node passes `ListExecutors` on to it. Nodes of older releases do not know
-//! that call. Then, and for a drain, which has to notice a new leader, the commands find the leader themselves.
+//! Only the leader knows the executors. Each node passes `ListExecutors` on to it. A drain has to notice a new leader,
+//! so it finds the leader itself.
 
 mod containers;
 mod drain;
@@ -55,15 +55,7 @@ pub(super) async fn connected(context: &Context) -> Result<Vec<pb::ExecutorStatu
 
 /// The connected and the refused executors of a pool, or of all pools if it is empty.
 async fn listed(context: &Context, pool: String) -> Result<pb::ListExecutorsResponse, Failure> {
-    let request = pb::ListExecutorsRequest { pool: pool.clone() };
-    match context.client()?.list_executors(request).await {
-        Err(error) if error.is_unknown_call() => {
-            let mut executors = Leader::find(context)?.executors().await?;
-            executors.retain(|executor| pool.is_empty() || executor.pool == pool);
-            Ok(pb::ListExecutorsResponse { executors, refused: Vec::new() })
-        }
-        answer => Ok(answer?),
-    }
+    Ok(context.client()?.list_executors(pb::ListExecutorsRequest { pool }).await?)
 }
 
 /// Asks the leader for the executors.

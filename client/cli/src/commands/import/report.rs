@@ -99,10 +99,6 @@ impl Report<'_> {
                 "whose name is taken by a schedule that was not imported: choose a --prefix, or --overwrite it",
             ),
             (
-                outcomes(Outcome::NotKept),
-                "that the cluster stored incompletely: are its nodes older than this command? They stay paused",
-            ),
-            (
                 outcomes(Outcome::ChangedHere),
                 "that were edited after the import, or have other executors: --overwrite changes them",
             ),
@@ -214,7 +210,6 @@ fn cell(outcome: Outcome) -> Cell {
         Outcome::ChangedHere => Cell::new("changed here", Tone::Bad),
         Outcome::NameTaken => Cell::new("name taken", Tone::Bad),
         Outcome::LeftOut => Cell::new("left out", Tone::Open),
-        Outcome::NotKept => Cell::new("not kept whole", Tone::Bad),
         Outcome::Failed => Cell::new("failed", Tone::Bad),
     }
 }

@@ -1,7 +1,6 @@
 //! `belfry run repeat`: makes runs again, named ones or those of an incident.
 
 use std::collections::BTreeSet;
-use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
 
 use belfry_sdk::{Client, ClientError, pb};
@@ -65,21 +64,18 @@ impl RepeatArgs {
                     .await
             }
             Again::Run { name, unless_done } => {
-                let (name, unless_done) = (name.clone(), *unless_done);
-                let mut request = pb::RepeatRunRequest {
-                    name,
+                let request = pb::RepeatRunRequest {
+                    name: name.clone(),
                     reason,
                     actor,
                     request_id,
                     validate_only,
-                    unless_served: unless_done,
-                    unless_unknown: false,
+                    unless_served: *unless_done,
+                    // A selection has UNKNOWN runs only if the user has asked for that state.
+                    unless_unknown: self.unless_done && !self.runs.is_empty(),
                     explain,
                 };
-                if self.unless_done && !self.runs.is_empty() {
-                    request = client.unless_done(request, "leave out --unless-done").await?;
-                }
-                client.repeat_at_any_level(request).await
+                client.repeat_run(request).await
             }
         }
     }
@@ -98,19 +94,9 @@ impl RepeatArgs {
         Ok(run.into())
     }
 
-    /// Asks at a terminal before work is redone. The period of a named run tells that on older nodes, too.
+    /// Asks at a terminal before work is redone.
     async fn consent(&self, client: &Client, chosen: &[Again]) -> Result<Flags, Failure> {
-        let mut consent = Consent::new(self.selection.yes, self.check.dry_run);
-        let is_forced = !self.runs.is_empty() && !self.unless_done;
-        if is_forced && io::stdin().is_terminal() && !self.selection.yes && !self.check.dry_run {
-            for name in chosen.iter().map(Again::name) {
-                let run = client.get_run(pb::GetRunRequest { name: name.clone() }).await;
-                if let Some(doubt) = run.ok().as_ref().and_then(doubt_about) {
-                    prose(&format!("the period of {}: {doubt}", names::shown(&name)));
-                    consent = consent.asking("Run it again?".to_owned());
-                }
-            }
-        }
+        let consent = Consent::new(self.selection.yes, self.check.dry_run);
         consent.obtain(chosen, async |again: &Again, flags| self.call(client, again, flags).await).await
     }
 
@@ -142,13 +128,16 @@ pub(super) async fn repeat(context: &Context, args: &RepeatArgs) -> Result<(), F
         let selected = args.selection.resolve(context, &client, args.check.dry_run).await?;
         return repeat_each(context, &client, args, selected).await;
     }
-    let mut named = Vec::with_capacity(names.len());
-    for name in names {
+    let named: Vec<_> = names.into_iter().map(|name| args.named(name)).collect();
+    if args.unless_done {
         // One UNKNOWN run stops the command before any other run is repeated.
-        if args.unless_done {
-            client.check_repeat(&name, "leave out --unless-done").await?;
+        for again in &named {
+            if let Err(error) = args.call(&client, again, Flags { validate_only: true, explain: false }).await
+                && error.reason() == Some("RUN_UNKNOWN")
+            {
+                return Err(error.into());
+            }
         }
-        named.push(args.named(name));
     }
     repeat_each(context, &client, args, named).await
 }

@@ -148,11 +148,11 @@ struct Selected {
 impl Selected {
     async fn read(client: &Client, mut request: pb::ListRunsRequest, max: usize) -> Result<Self, Failure> {
         let mut selected = Self::default();
-        let has_coverage = selected.read_periods(client, &request, max).await?;
+        selected.read_periods(client, &request, max).await?;
         loop {
             let page = client.list_runs(request.clone()).await?;
             for run in page.runs {
-                selected.add_run(client, run, has_coverage).await?;
+                selected.add_run(client, run).await?;
                 selected.check(max)?;
             }
             if page.next_page_token.is_empty() {
@@ -162,13 +162,13 @@ impl Selected {
         }
     }
 
-    /// Adds the owed periods. Returns false for a cluster that keeps no coverage yet.
+    /// Adds the owed periods.
     async fn read_periods(
         &mut self,
         client: &Client,
         runs: &pb::ListRunsRequest,
         max: usize,
-    ) -> Result<bool, Failure> {
+    ) -> Result<(), Failure> {
         let pb::ListRunsRequest { parent, selector, from_time, states, page_size, .. } = runs.clone();
         let mut request = pb::ListOwedPeriodsRequest {
             parent,
@@ -179,23 +179,20 @@ impl Selected {
             ..Default::default()
         };
         loop {
-            let page = match client.list_owed_periods(request.clone()).await {
-                Err(error) if is_too_old(&error) => return Ok(false),
-                page => page?,
-            };
+            let page = client.list_owed_periods(request.clone()).await?;
             for pb::Period { schedule, end_time, text, .. } in page.periods {
                 self.add(Again::Period { schedule, nominal_time: end_time }, end_time, text);
             }
             self.check(max)?;
             if page.next_page_token.is_empty() {
-                return Ok(true);
+                return Ok(());
             }
             request.page_token = page.next_page_token;
         }
     }
 
     /// Adds a run that the owed periods do not answer for: a trigger, or a run in a state that leaves nothing owed.
-    async fn add_run(&mut self, client: &Client, run: pb::Run, has_coverage: bool) -> Result<(), Failure> {
+    async fn add_run(&mut self, client: &Client, run: pb::Run) -> Result<(), Failure> {
         use pb::run::State::{Expired, Failed, Succeeded, TimedOut, Unknown};
         let state = run.state();
         let again = Again::Run { name: run.name.clone(), unless_done: state != Succeeded };
@@ -204,10 +201,8 @@ impl Selected {
             return Ok(());
         }
         let is_left = match state {
-            Failed | TimedOut | Expired if has_coverage && has_window => false,
-            _ if state == Succeeded || !has_coverage => {
-                run.repeated_by.is_empty() && is_left(client, &run).await?
-            }
+            Failed | TimedOut | Expired if has_window => false,
+            Succeeded => run.repeated_by.is_empty() && is_left(client, &run).await?,
             _ => is_left(client, &run).await?,
         };
         if is_left {
@@ -267,12 +262,8 @@ async fn is_left(client: &Client, run: &pb::Run) -> Result<bool, ClientError> {
         unless_served: run.state() != pb::run::State::Succeeded,
         ..Default::default()
     };
-    match client.repeat_at_any_level(request).await {
+    match client.repeat_run(request).await {
         Err(error) if error.reason().is_none() => Err(error),
         answer => Ok(!answer.is_err_and(|error| error.reason() == Some(NOT_OWED))),
     }
-}
-
-fn is_too_old(error: &ClientError) -> bool {
-    error.reason() == Some("FEATURE_LEVEL") || error.is_unknown_call()
 }

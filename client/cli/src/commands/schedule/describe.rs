@@ -89,27 +89,15 @@ async fn judgement(
 ) -> Result<(Vec<ConcernView>, Vec<String>), Failure> {
     let parent = schedule.name.clone();
     let request = pb::GetAttentionRequest { parent: parent.clone(), ..Default::default() };
-    let answer = attention::read(client, request).await?;
-    let is_older_node = answer.is_none();
-    let pb::Attention { concerns, unjudged, .. } = answer.unwrap_or_default();
+    let pb::Attention { concerns, unjudged, .. } = client.get_attention(request).await?;
     let concerns: Vec<_> = concerns.into_iter().map(ConcernView::from).collect();
     let mut lines: Vec<_> = concerns.iter().map(|concern| attention::item(concern, now)).collect();
     // The advice for a completed schedule is to delete it, which would dismiss its owed periods.
     let is_left_out = schedule.state() == pb::schedule::State::Completed && !lines.is_empty();
     let mut steps = if is_left_out { Vec::new() } else { belfry_diagnosis::schedule::steps(schedule) };
-    let last = runs.iter().find(|run| run.has_succeeded() || run.is_unsuccessful());
-    if is_older_node && let Some(last) = last {
-        let run = Some(pb::Run::clone(last));
-        let mut story = pb::RunExplanation { schedule: parent.clone(), run, ..Default::default() };
-        belfry_diagnosis::run::complete(&mut story);
-        steps.extend(story.steps);
-    }
     if let Some(run) = runs.iter().find(|run| run.is_due()) {
         let request = pb::ExplainRunRequest { name: run.name.clone(), at: String::new() };
-        let mut story = client.explain_run(request).await?;
-        if story.headline.is_empty() {
-            belfry_diagnosis::run::complete(&mut story);
-        }
+        let story = client.explain_run(request).await?;
         let waits = belfry_diagnosis::run::wait(&story.facts);
         lines.extend(waits.map(|waits| format!("{} {}", run.short_name(), waits.text)));
         steps.extend(story.steps);

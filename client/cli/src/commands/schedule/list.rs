@@ -1,6 +1,6 @@
 //! `belfry schedule list`.
 
-use belfry_schedule::filter::{Filter, Subject};
+use belfry_schedule::filter::Filter;
 use belfry_sdk::pb;
 use clap::Args;
 
@@ -48,10 +48,7 @@ async fn list<T: Row + From<pb::Schedule>>(context: &Context, args: &ListArgs) -
     };
     let mut pages = pages_of(&client, request);
     while let Some(page) = pages.next().await? {
-        // Nodes of older releases list all schedules.
-        let fitting = page
-            .into_iter()
-            .filter(|schedule| args.selector.fits(&schedule.labels) && filter.fits(subject(schedule)));
+        let fitting = page.into_iter().filter(|schedule| args.selector.fits(&schedule.labels));
         listing.page(&fitting.map(T::from).collect::<Vec<_>>())?;
     }
     let count = listing.end()?;
@@ -85,21 +82,6 @@ impl ListArgs {
             words.push(format!("{selector},"));
         }
         words.join(" ")
-    }
-}
-
-fn subject(schedule: &pb::Schedule) -> Subject<'_> {
-    Subject {
-        namespace: text::namespace_of(&schedule.name),
-        name: text::short_name(&schedule.name),
-        labels: &schedule.labels,
-        state: schedule.state(),
-        // It must keep all that a node has found failing.
-        is_failing: schedule.status.as_ref().is_some_and(|status| {
-            let [failure, success] = [status.last_failure_time, status.last_success_time]
-                .map(|time| time.as_ref().map(text::millis));
-            status.consecutive_failures > 0 || status.owed_count > 0 || failure > success
-        }),
     }
 }
 

@@ -9,7 +9,7 @@ use crate::text;
 /// Fires of the new timing to compare, and the most lines shown for either side.
 const COMPARED: i32 = 10;
 
-/// Asks for the effect of a checked edit. `None` if the node is of an older release, which cannot tell.
+/// Asks for the effect of a checked edit. `None` for a schedule that has the instants of another one.
 pub(super) async fn read(
     client: &Client,
     schedule: &pb::Schedule,
@@ -24,10 +24,7 @@ pub(super) async fn read(
         count: COMPARED,
         from_time: None,
     };
-    match client.preview_timing(request).await {
-        Err(error) if error.is_unknown_call() => Ok(None),
-        preview => Ok(Some(preview?)),
-    }
+    Ok(Some(client.preview_timing(request).await?))
 }
 
 /// Shows them like a patch, in order of time. Empty if the edit moves none.

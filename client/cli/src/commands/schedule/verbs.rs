@@ -334,15 +334,7 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
             missed_since,
             reason: reason.clone().unwrap_or_default(),
         };
-        let resumed = match client.resume_schedule(request.clone()).await {
-            // Below level 7 a schedule has one hold.
-            Err(error) if missed_since.is_some() => return Err(error),
-            Err(error) if error.reason() == Some("FEATURE_LEVEL") && stays => before.clone(),
-            Err(error) if error.reason() == Some("FEATURE_LEVEL") => {
-                client.resume_schedule(pb::ResumeScheduleRequest { reason: String::new(), ..request }).await?
-            }
-            other => other?,
-        };
+        let resumed = client.resume_schedule(request).await?;
         Ok::<_, ClientError>((resumed, before, missed))
     };
     let check = async |name: &String, flags| Ok(resume(name, flags).await?.0);
@@ -380,10 +372,8 @@ async fn newest_reason(client: &Client, names: &[String]) -> Option<String> {
     holds.max_by_key(|hold| hold.pause_time.as_ref().map(text::millis)).map(|hold| hold.reason)
 }
 
-/// An older node reports its one hold only as the pause.
 fn holds_of(schedule: &pb::Schedule) -> &[pb::Pause] {
-    let holds = schedule.status.as_ref().map(|status| &*status.holds);
-    holds.filter(|holds| !holds.is_empty()).unwrap_or(schedule.pause.as_slice())
+    schedule.status.as_ref().map_or(&[], |status| &status.holds)
 }
 
 fn say_holds<'a>(name: &str, verb: &str, holds: impl Iterator<Item = &'a pb::Pause>) {

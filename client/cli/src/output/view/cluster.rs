@@ -155,7 +155,7 @@ impl ClusterView {
     /// The way in which callers are known.
     fn callers(&self) -> Cell {
         use pb::security::Mode;
-        let Some(security) = &self.security else { return "of an older release".into() };
+        let Some(security) = &self.security else { return "-".into() };
         match security.mode() {
             Mode::On => match &security.next_token_expiry {
                 Some(at) => {

@@ -12,11 +12,6 @@ const COLUMN_MAX: usize = 60;
 impl Shown for pb::ExecutorStatus {}
 
 impl ExecutorView {
-    /// The order of lists.
-    pub(crate) fn order(&self) -> (&str, &str, &str) {
-        (&self.pool, &self.display_name, &self.executor_id)
-    }
-
     /// The handlers, with the number of slots for those that have their own: `command=2,http`.
     fn handlers_in_short(&self) -> String {
         let short = |handler: &String| match self.handler_slots.get(handler) {

@@ -33,24 +33,10 @@ pub(crate) struct OutcomesView {
 }
 
 impl OutcomesView {
-    /// Counts the outcomes by the states of the rows if an older node has not.
     fn of(report: &pb::ScheduleReport) -> Self {
-        let rows = |state: State| {
-            let of_state = report.states.iter().filter(|one| one.state == i32::from(state));
-            of_state.map(|one| one.count).sum::<u64>()
-        };
-        match report.outcomes {
-            Some(pb::schedule_report::Outcomes { succeeded, merged, skipped, open, bad }) => {
-                Self { succeeded, merged, skipped, open, bad }
-            }
-            None => Self {
-                succeeded: rows(State::Succeeded),
-                merged: rows(State::Merged),
-                skipped: rows(State::Skipped),
-                open: report.open_count,
-                bad: report.discrepancy_count,
-            },
-        }
+        let pb::schedule_report::Outcomes { succeeded, merged, skipped, open, bad } =
+            report.outcomes.unwrap_or_default();
+        Self { succeeded, merged, skipped, open, bad }
     }
 
     pub(crate) fn add(&mut self, other: Self) {
@@ -65,8 +51,6 @@ impl OutcomesView {
 impl From<pb::ScheduleReport> for ScheduleReportView {
     fn from(mut report: pb::ScheduleReport) -> Self {
         report.lateness_max.get_or_insert_default();
-        // An older node sends neither sentences nor steps.
-        belfry_diagnosis::range::complete(&mut report);
         let discrepancies = std::mem::take(&mut report.discrepancies);
         let discrepancies = discrepancies.into_iter().map(DiscrepancyView::from).collect();
         Self { outcomes: OutcomesView::of(&report), discrepancies, report }

@@ -84,11 +84,6 @@ impl RunView {
         self.state == i32::from(State::Succeeded)
     }
 
-    /// Returns true for a run that began and did not succeed.
-    pub(crate) fn is_unsuccessful(&self) -> bool {
-        matches!(State::try_from(self.state), Ok(State::Failed | State::TimedOut | State::Unknown))
-    }
-
     /// Returns true for a run that waits to begin.
     pub(crate) fn is_due(&self) -> bool {
         self.state == i32::from(State::Due)
@@ -376,7 +371,7 @@ mod tests {
         assert_eq!(view.cells(false, 14_250), expected);
         assert_eq!(RunView::headers(false)[BEGUN], "BEGUN");
         assert_eq!(view.log_cells(14_250), [&expected[..BEGUN], &expected[BEGUN + 1..]].concat());
-        assert!(view.has_ended() && view.is_unsuccessful() && !view.has_succeeded());
+        assert!(view.has_ended() && !view.has_succeeded());
     }
 
     #[test]

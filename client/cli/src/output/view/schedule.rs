@@ -53,7 +53,7 @@ impl ScheduleView {
         if self.is_paused() { None } else { self.status().freeze.as_ref() }
     }
 
-    /// The node's words on its health, if it was read with them. A node of an older release has only the state.
+    /// The node's words on its health, or its state if it was read without them.
     pub(crate) fn health_cell(&self) -> Cell {
         use pb::schedule_words::health::Tone as Health;
         let all = self.status().words.as_ref().map_or(&[][..], |words| &words.health);
@@ -75,10 +75,7 @@ impl ScheduleView {
         if self.freeze().is_some() {
             return Cell::new("FROZEN", Tone::Open);
         }
-        // A node of an older release does not send `by_hand`.
-        let is_by_hand =
-            self.status().by_hand || self.timing.as_ref().is_some_and(belfry_schedule::is_by_hand);
-        if is_by_hand && self.is_completed() {
+        if self.status().by_hand && self.is_completed() {
             return Cell::new("BY_HAND", Tone::Plain);
         }
         let tone = if self.is_paused() {

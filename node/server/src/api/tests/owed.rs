@@ -290,16 +290,12 @@ async fn the_words_of_a_pause_make_no_trigger_a_trial() {
 }
 
 #[test]
-fn nodes_and_clients_read_the_words_of_an_older_hold_alike() {
+fn a_stored_hold_without_a_kind_has_that_of_its_words() {
     let open = |state| belfry_schedule::holds::of_hand_over(state, "belfry import", "web-1");
     let reasons =
         ["audit".into(), "imported from crontab".into(), open("imported from crontab"), open("given back")];
     for (reason, number) in reasons.into_iter().zip(1..) {
         assert_eq!(belfry_core::schedule::HoldKind::by_words(&reason) as i32, number);
-        assert_eq!(
-            belfry_schedule::holds::kind_of(&pb::Pause { reason, ..Default::default() }) as i32,
-            number
-        );
     }
 }
 

@@ -514,20 +514,7 @@ mod tests {
         };
         assert_eq!(changed(&mut schedule, &["--image", "backup:3"]), container("backup:3", &command));
         let full = pb::CommandTarget { shell: "backup --full".to_owned(), ..command.clone() };
-        let seen_by_an_older_node = pb::HandlerTarget {
-            handler: "container".to_owned(),
-            payload: prost::Message::encode_to_vec(&pb::ContainerTarget {
-                image: "backup:3".to_owned(),
-                command: Some(command.clone()),
-                ..Default::default()
-            })
-            .into(),
-        };
-        let mut older = schedule.clone();
-        older.target = Some(pb::Target { target: Some(pb::target::Target::Handler(seen_by_an_older_node)) });
-        for schedule in [&mut schedule, &mut older] {
-            assert_eq!(changed(schedule, &["--command", "backup --full"]), container("backup:3", &full));
-        }
+        assert_eq!(changed(&mut schedule, &["--command", "backup --full"]), container("backup:3", &full));
         assert_eq!(changed(&mut schedule, &["--image", "none"]), pb::target::Target::Command(full));
         let image_alone = args(&["--every", "1h", "--image", "backup:3"]).new_schedule().unwrap();
         assert!(matches!(image_alone.target.unwrap().target, Some(pb::target::Target::Container(_))));

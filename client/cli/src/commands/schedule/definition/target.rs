@@ -119,10 +119,7 @@ impl TargetArgs {
         entries: &mut Entries,
     ) -> Result<bool, Failure> {
         use pb::target::Target;
-        let mut current = target.take().and_then(|target| target.target);
-        if self.kind() == Some(TargetKind::Command) || self.has_command_details() {
-            current = current.map(container_of_an_older_node);
-        }
+        let current = target.take().and_then(|target| target.target);
         if let Some((kind, former)) = self.kind().zip(current.as_ref())
             && kind != TargetKind::of(former)
         {
@@ -330,20 +327,6 @@ impl TargetKind {
             Target::Handler(_) => Self::Handler,
         }
     }
-}
-
-/// Turns the handler that an older node shows for a container back into the container. Otherwise a change
-/// would make it a command on the host.
-fn container_of_an_older_node(target: pb::target::Target) -> pb::target::Target {
-    use pb::target::Target;
-    if let Target::Handler(handler) = &target
-        && handler.handler == belfry_executor::CONTAINER
-        && let Ok(container) = pb::ContainerTarget::decode(handler.payload.clone())
-        && !container.image.is_empty()
-    {
-        return Target::Container(container);
-    }
-    target
 }
 
 fn content(argument: &str) -> Result<Vec<u8>, Failure> {

@@ -63,7 +63,6 @@ impl UpkeepArgs {
         let mut liveness = schedule.liveness.unwrap_or_default();
         if self.alarms(&mut liveness) {
             schedule.liveness = Some(liveness);
-            // Nodes of feature level 5 refuse the paths of single fields of `liveness` and `history`.
             paths.push("liveness");
         }
         paths
