@@ -58,7 +58,7 @@ async fn each_link_runs_once_after_a_repair_although_the_leader_dies_between_the
     until(&cluster, "run list rates", "SUCCEEDED").await;
     kill_the_leader(&mut cluster).await;
 
-    until(&cluster, "report", "6 schedules wait for it").await;
+    until(&cluster, "report -o wide", "6 schedules wait for it").await;
     let why = until(&cluster, "why tell", "through load, for extract, whose run is FAILED").await;
     assert!(why.contains("belfry repair extract --reason"), "{why}");
     cli(&cluster, "repair extract --reason repaired --yes").await.ok().unwrap();
@@ -199,7 +199,7 @@ async fn a_run_is_stale_after_its_input_is_redone_until_it_is_dismissed() {
     let run = until(&cluster, "run list post -o name", "post").await;
     cli(&cluster, &format!("run repeat {} --reason corrected", run.trim())).await.ok().unwrap();
 
-    until(&cluster, "report", "belfry repair default/close --stale").await;
+    until(&cluster, "report", "belfry repair close --stale").await;
     assert!(cli(&cluster, "report").await.ok().is_err());
     until(&cluster, "why close", "done, but stale").await;
     until(&cluster, "schedule coverage close", "done, but stale").await;

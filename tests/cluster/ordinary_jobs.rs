@@ -65,9 +65,8 @@ async fn end_timing(cluster: &Cluster, name: &str) {
 
 /// Gives the command that follows a text between backquotes, without its question.
 async fn follow(cluster: &Cluster, printed: &str, after: &str, flags: &str) -> Ended {
-    let printed = printed.split_whitespace().collect::<Vec<_>>().join(" ");
     let rest = printed.split_once(after).unwrap_or_else(|| panic!("no {after:?} in {printed}")).1;
-    let command = rest.split('`').nth(1).unwrap().strip_prefix("belfry ").unwrap();
+    let command = rest.split_once("belfry ").unwrap().1.split(['`', '\n']).next().unwrap();
     cli(cluster, &format!("{} {flags}", command.replace('…', "printed"))).await
 }
 
@@ -205,7 +204,8 @@ async fn a_success_that_contradicts_a_verdict_is_stored_and_reported() {
     cli(&cluster, "repair pay --reason early --yes --wait").await.ok().unwrap();
     cluster.wake_executor("host").unwrap();
 
-    let report = until(&cluster, "report", "twice").await;
+    until(&cluster, "report", "twice").await;
+    let report = cli(&cluster, "report").await.stdout;
     assert_eq!(Vec::from_iter(witness(&cluster, "paid").into_values()), [2], "both runs have one key");
     until(&cluster, &format!("run get {lost}"), "reported after the verdict").await;
     follow(&cluster, &report, "dismiss the mark", "--yes").await.ok().unwrap();

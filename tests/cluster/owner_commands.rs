@@ -50,9 +50,9 @@ async fn files_are_declared_renamed_and_rolled_back() {
         &["pay was renamed to payments"],
     )
     .await;
-    check(cluster, "schedule list", 0, &["payments ACTIVE", "tidy RETIRED"]).await;
+    check(cluster, "schedule list", 0, &["payments OK", "tidy Retired"]).await;
     check(cluster, "schedule describe payments", 0, &["Owner shop", "Formerly pay"]).await;
-    check(cluster, "schedule describe tidy", 0, &["Retired 20"]).await;
+    check(cluster, "schedule describe tidy", 0, &["): its owner no longer declares it"]).await;
     check(cluster, "owner get shop", 0, &["payments declared priority", "tidy retired"]).await;
 
     check(cluster, "owner use shop 1 --reset", 0, &["pay renamed from payments", "tidy restored"]).await;

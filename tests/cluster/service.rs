@@ -113,7 +113,7 @@ async fn a_quartz_rule_fires_and_is_kept_by_edits_documents_and_restarts() {
     std::fs::write(&file, cli(&["export"]).await).unwrap();
     cli(&["schedule", "delete", "invoice"]).await;
     cli(&["apply", "-f", file.to_str().unwrap()]).await;
-    let listed = cli(&["schedule", "list"]).await;
+    let listed = cli(&["schedule", "list", "-o", "wide"]).await;
     assert!(
         listed.contains(&format!("quartz {sundays}")) && listed.contains("2099-01-04T00:00:00Z"),
         "{listed}"

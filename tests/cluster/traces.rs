@@ -9,10 +9,10 @@ use belfry_tests::cluster::Cluster;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 
-/// The id of the trace in the output of `belfry why`.
+/// The id of the trace in the output of `belfry why -o wide`.
 async fn trace_of(cluster: &Cluster, schedule: &str) -> String {
-    let told = cluster.cli(&[1], &["why", schedule]).await.unwrap().ok().unwrap();
-    let line = told.lines().find_map(|line| line.strip_prefix("Trace "));
+    let told = cluster.cli(&[1], &["why", schedule, "-o", "wide"]).await.unwrap().ok().unwrap();
+    let line = told.lines().find_map(|line| line.strip_prefix("Trace  "));
     line.unwrap_or_else(|| panic!("no trace in {told}")).to_owned()
 }
 

@@ -1,6 +1,7 @@
 //! The end of a command: the exit codes, and the messages on stderr after a failure.
 //!
-//! - EXIT-1: a failure is one line per finding on stderr, beginning with `error: ` and saying what to do.
+//! - EXIT-1: a failure is one line per finding on stderr, beginning with `error: ` and saying what to do. A mistake in
+//!   an expression is marked below that line.
 //! - EXIT-2: a reader that closes the pipe early is no failure.
 
 use std::fmt;
@@ -125,11 +126,11 @@ impl Failure {
         &self.refused_fields
     }
 
-    /// The text for stderr. On a terminal it includes the picture.
-    pub(crate) fn report(&self, is_terminal: bool) -> String {
+    /// The text for stderr.
+    pub(crate) fn report(&self) -> String {
         let mut report: String =
             self.messages.iter().map(|message| format!("error: {}\n", one_line(message))).collect();
-        if let (true, Some(picture)) = (is_terminal, &self.picture) {
+        if let Some(picture) = &self.picture {
             report.push_str(picture);
             report.push('\n');
         }
@@ -229,17 +230,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_is_one_line_and_a_picture_for_people() {
+    fn a_failure_is_one_line_and_a_picture() {
         let failure = Failure::usage("column 3: `25` is\nout of range").with_caret("0 25 * * *", 3);
-        assert_eq!(failure.report(false), "error: column 3: `25` is out of range\n");
-        assert_eq!(failure.report(true), "error: column 3: `25` is out of range\n    0 25 * * *\n      ^\n");
+        assert_eq!(failure.report(), "error: column 3: `25` is out of range\n    0 25 * * *\n      ^\n");
         assert_eq!(failure.about("x").to_string(), "x: column 3: `25` is\nout of range");
     }
 
     #[test]
     fn a_closed_pipe_is_no_failure() {
         let failure = Failure::from(io::Error::from(io::ErrorKind::BrokenPipe));
-        assert_eq!((failure.exit(), failure.report(true)), (Exit::Ok, String::new()));
+        assert_eq!((failure.exit(), failure.report()), (Exit::Ok, String::new()));
     }
 
     #[test]
@@ -259,7 +259,7 @@ mod tests {
             cause: "connection refused".to_owned(),
         });
         assert_eq!(failure.exit(), Exit::NoLeader);
-        let report = failure.report(false);
+        let report = failure.report();
         assert!(report.contains("http://a:1, http://b:1") && report.contains("BELFRY_ENDPOINT"), "{report}");
         assert_eq!(report.lines().count(), 1);
     }

@@ -21,7 +21,6 @@ mod slips;
 mod text;
 mod times;
 
-use std::io::IsTerminal as _;
 use std::process::ExitCode;
 
 use clap::ArgMatches;
@@ -81,7 +80,7 @@ fn refused(refusal: &clap::Error) -> ExitCode {
 }
 
 fn failed(failure: &Failure) -> ExitCode {
-    let report = failure.report(std::io::stderr().is_terminal());
+    let report = failure.report();
     // The other lines show a text with a mark under its mistake, and must stay aligned.
     let fitted =
         |line: &str| if line.starts_with("error: ") { output::for_stderr(line) } else { line.to_owned() };

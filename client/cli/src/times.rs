@@ -50,6 +50,11 @@ impl Clock {
         Ok(Self { zone, now: text::now_millis() })
     }
 
+    /// The clock in the zone of a schedule, or in UTC if this program does not know that zone.
+    pub(crate) fn of_schedule(schedule: &belfry_sdk::pb::Schedule) -> Self {
+        Self::of(belfry_schedule::after::zone(schedule)).unwrap_or_else(|_| Self::utc())
+    }
+
     pub(crate) fn utc() -> Self {
         Self { zone: TimeZone::utc(), now: text::now_millis() }
     }

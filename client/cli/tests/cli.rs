@@ -43,7 +43,9 @@ fn check_refused(words: &[&str], expected: &str) {
     let ended = run(words);
     assert_eq!(ended.code, Some(2), "{words:?}");
     assert_eq!(ended.stdout, "", "{words:?}");
-    assert_eq!(ended.stderr.lines().count(), 1, "{words:?}: {}", ended.stderr);
+    // A mistake in an expression is marked on two further lines.
+    let lines = if ended.stderr.ends_with("^\n") { 3 } else { 1 };
+    assert_eq!(ended.stderr.lines().count(), lines, "{words:?}: {}", ended.stderr);
     assert!(
         ended.stderr.starts_with("error: ") && ended.stderr.contains(expected),
         "{words:?}: {}",

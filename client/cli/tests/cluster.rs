@@ -31,7 +31,7 @@ fn a_schedule_is_created_and_shown_with_its_next_fires() {
     let lines: Vec<&str> = ended.stdout.lines().collect();
     assert!(lines[0].starts_with("NAME  STATE   TIMING    ZONE  NEXT FIRES"), "{}", ended.stdout);
     assert!(
-        lines[1].starts_with("poll  ACTIVE  every 1h  UTC   2100-01-01T00:00:00Z (in "),
+        lines[1].starts_with("poll  ACTIVE  every 1h  UTC   2100-01-01 00:00 UTC (in "),
         "{}",
         ended.stdout
     );
@@ -370,7 +370,7 @@ fn a_report_of_clean_schedules_exits_with_0() {
     let node = StandIn::start();
     ok(&node, &["schedule", "create", "backup", "--every", "1h", "--command", "x"]);
     let report = ok(&node, &["report", "backup", "--from", "2026-11-23T00:00", "--tz", "Europe/Berlin"]);
-    assert!(report.contains("\nClean: no instant was expected. "), "{report}");
+    assert!(report.starts_with("Clean: no instant was expected.\n"), "{report}");
     let ended = run(&node, &["report", "--from", "23.11.2026"]);
     assert_eq!(ended.code, Some(2), "{}", ended.stderr);
 }

@@ -189,6 +189,7 @@ fn the_demo_has_its_troubles_once_and_they_can_be_repaired() {
     let schedules = dev.json(&["schedule", "list", "-N", "-"]).to_string();
     assert!(schedules.contains("MAIL_RELAY") && !schedules.contains(folder.path().to_str().unwrap()));
     check_widths(&dev);
+    check_pipes(&dev);
     check_closing_of_the_demo(&dev);
 }
 
@@ -214,9 +215,41 @@ fn check_widths(dev: &Dev) {
     assert!(wide.is_empty(), "{wide:#?}");
 }
 
+/// Checks OUT-7 with the troubles of the demo.
+fn check_pipes(dev: &Dev) {
+    // Times pass between two commands, and the widths of columns and the units of ages change with them.
+    let layout = |screen: &str| -> Vec<String> {
+        let is_fixed = |word: &&str| {
+            !word.contains(|letter: char| letter.is_ascii_digit())
+                && !["yesterday", "tomorrow"].contains(word)
+        };
+        screen
+            .lines()
+            .map(|line| line.split_whitespace().filter(is_fixed).collect::<Vec<_>>().join(" "))
+            .collect()
+    };
+    dev.json(&["schedule", "create", "say", "--by-hand", "--command", "echo hello"]);
+    for (line, beginning) in [
+        ("report -N fin", "1 problem needs you"),
+        ("report -N fin --by namespace", "1 problem needs you"),
+        ("report -N fin -o wide", "1 problem needs you"),
+        ("schedule list -N fin", "NAME "),
+        ("schedule describe fin/close", "Schedule "),
+        ("why fin/post@lyon", "The run of "),
+        ("repair fin/post --dry-run", "SCHEDULE "),
+        ("schedule create trial --at 2100-01-01T00:00:00Z --command true --dry-run", "dry run"),
+        ("schedule trigger say --wait 2> /dev/null", "hello\nSucceeded in "),
+        ("schedule next '0 25 * * *'", "error: "),
+    ] {
+        let (seen, piped) = (dev.at_terminal(line, 1000), dev.at_terminal(&format!("2>&1 {line} | cat"), 40));
+        assert!(piped.starts_with(beginning), "{line}: {piped}");
+        assert_eq!(layout(&piped), layout(&seen), "{line}");
+    }
+}
+
 /// Checks that one item holds up a deadline, and that one repair ends that.
 fn check_closing_of_the_demo(dev: &Dev) {
-    let report = dev.run(&["report", "-N", "fin"]).stdout;
+    let report = dev.run(&["report", "-N", "fin", "-o", "wide"]).stdout;
     for text in ["7 of 8 done, 1 owed: lyon", "2 schedules wait for it", "will miss that without help"] {
         assert!(report.contains(text), "{text}: {report}");
     }
@@ -232,7 +265,7 @@ fn check_closing_of_the_demo(dev: &Dev) {
 }
 
 #[belfry_limit::test]
-fn a_terminal_gets_the_sum_of_many_clean_schedules() {
+fn the_report_has_the_sum_of_many_clean_schedules() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(&folder.path().join("data"));
     let document = |number: u32| {
@@ -250,7 +283,7 @@ fn a_terminal_gets_the_sum_of_many_clean_schedules() {
     let screen = dev.at_terminal("report", 200);
     assert!(screen.starts_with("Clean") && screen.contains("2000 schedules"), "{screen}");
     assert!(!screen.contains("idle-"), "{screen}");
-    assert_eq!(dev.run(&["report"]).stdout.matches("idle-").count(), 2000);
+    assert_eq!(dev.run(&["report", "-o", "wide"]).stdout.matches("idle-").count(), 2000);
     let halves = dev.at_terminal("report --by label=half", 200);
     for half in ["h0", "h1"] {
         assert!(halves.lines().any(|line| line.split_whitespace().take(2).eq([half, "1000"])), "{halves}");
@@ -263,7 +296,7 @@ fn logs_shows_the_newest_run_of_a_schedule_that_runs_by_hand() {
     let dev = Dev::start(folder.path());
     let created = dev.json(&["schedule", "create", "say", "--by-hand", "--command", "echo $BELFRY_RUN"]);
     assert_eq!(created["state"], "COMPLETED");
-    assert!(dev.run(&["schedule", "list"]).stdout.contains("BY_HAND"));
+    assert!(dev.run(&["schedule", "list"]).stdout.contains("By hand"));
     dev.check_refused(3, "error: say has no run with output", &["logs", "say"]);
     dev.check_refused(3, "error: not found: no schedule", &["logs", "nothing"]);
 

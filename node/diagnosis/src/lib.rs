@@ -18,8 +18,7 @@
 //! - The *contract* is the public API, `pb`. Its *resource name* `namespaces/ops/schedules/pay` has the *short name* `ops/pay`.
 //!
 //! Everything here is a pure function: no clock, no I/O, no Raft. A parameter `looked_at` counts the rows that were read, so that the
-//! caller can limit its time under the lock. [`run::complete`] and [`range::complete`] need only messages of the contract, so the
-//! command line can add the sentences to the answers of an older node.
+//! caller can limit its time under the lock.
 
 pub mod audit;
 pub mod calendar_change;

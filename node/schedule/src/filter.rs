@@ -1,6 +1,6 @@
 //! Filters of schedules, as people type them: `backup team=billing state:paused`.
 //!
-//! The API lists schedules by them. The CLI filters once more, because nodes of older releases list all.
+//! The API lists schedules by them.
 
 use std::collections::BTreeMap;
 

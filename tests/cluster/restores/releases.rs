@@ -122,10 +122,10 @@ async fn check_that_doubts_and_stops_hold(cluster: &mut Cluster) {
     let owner = cli(cluster, "owner get dawn/billing -o json").await;
     assert!(owner.contains(r#""version":1,"highest_version":2"#), "{owner}");
     assert!(owner.contains(r#""follows_executors":true"#), "{owner}");
-    until_at(cluster, &[1], "schedule list -N dawn", "report ACTIVE 0 7 1 1 *").await;
+    until_at(cluster, &[1], "schedule get dawn/report", "report ACTIVE 0 7 1 1 *").await;
 
     // Both schedules were handed over. Cron had the first instant of `false`.
-    until_at(cluster, &[1], "schedule list -N dawn", "recorder-true ACTIVE").await;
+    until_at(cluster, &[1], "schedule get dawn/recorder-true", "recorder-true ACTIVE").await;
     let coverage = "schedule coverage dawn/false --from 2024-01-01T00:00:00Z --to 2024-01-02T00:00:00Z";
     until_at(cluster, &[1], coverage, "2024-01-01T00:01:00Z POSSIBLY DONE").await;
 
@@ -218,7 +218,7 @@ async fn a_restore_names_the_key_of_channels_and_gives_no_exact_count_of_possibl
     let warnings = restore(&cluster, "").await;
     assert!(warnings.contains(&format!("cluster key {}: default/team.", key.trim())), "{warnings}");
     cluster.start_node(1).unwrap();
-    until_at(&cluster, &[1], "report publish", "has at least 1 owed period").await;
+    until_at(&cluster, &[1], "report publish -o wide", "has at least 1 owed period").await;
     let coverage = cluster.cli(&[1], &["schedule", "coverage", "publish", "--since", "1h"]).await.unwrap();
     assert!(coverage.stderr.contains("owes at least 1 period: possibly done"), "{coverage:?}");
 }

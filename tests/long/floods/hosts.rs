@@ -40,7 +40,7 @@ pub(crate) async fn of_500_hosts_the_one_that_is_away_is_named_and_runs_late() {
     let create = "schedule create rotate --at 2099-01-01T00:00:00Z --each-executor --executor-label role=web \
         --start-grace 1s --handler rotate";
     cli(&cluster, create).await.ok().unwrap();
-    until(&cluster, "schedule list", "(0/500 done)").await;
+    until(&cluster, "schedule list -o wide", " 0/500 done").await;
     let (stop, stopped) = hosts.swap_remove(7);
     stop.cancel();
     stopped.await.unwrap();
@@ -48,9 +48,9 @@ pub(crate) async fn of_500_hosts_the_one_that_is_away_is_named_and_runs_late() {
     let soon = belfry_sdk::UnixMillis(belfry_tests::scenario::now_ms() / 1000 * 1000 + 2000);
     let schedule = belfry_sdk::Schedule::at(soon).handler("rotate", &()).allow_past();
     cluster.client().unwrap().ensure(schedule).await.unwrap();
-    until(&cluster, "schedule list", "(499/500 done)").await;
+    until(&cluster, "schedule list -o wide", "499/500 done").await;
     let named = "rotate waits for an executor that is away: web-007. Items of default/rotate: 499 of 500 done, 1 waiting";
-    let report = until(&cluster, "report", named).await;
+    let report = until(&cluster, "report -o wide", named).await;
     assert!(
         report.contains("belfry executor forget web-007") && report.contains("rotate 500 499"),
         "{report}"
@@ -65,12 +65,12 @@ pub(crate) async fn of_500_hosts_the_one_that_is_away_is_named_and_runs_late() {
     futures_util::future::join_all(hosts.into_iter().map(|(_, stopped)| stopped)).await;
     cluster.lead(leader % 3 + 1).await.unwrap();
     let _back = host(cluster.endpoints(), name(7), &witness);
-    until(&cluster, "report rotate", "Items of rotate: 500 of 500 done").await;
+    until(&cluster, "report rotate -o wide", "Items of rotate: 500 of 500 done").await;
     assert_eq!(lines(&witness), worked(&mut (0..HOSTS)));
 
     until(&cluster, "executor list", "web-007").await;
     assert!(cli(&cluster, "executor forget web-007").await.stderr.contains("stop it first"));
     cli(&cluster, "executor forget web-001 web-002").await.ok().unwrap();
-    until(&cluster, "schedule list", "(498/498 done)").await;
+    until(&cluster, "schedule list -o wide", "498/498 done").await;
     until(&cluster, "run list rotate@web-001", "CANCELLED").await;
 }

@@ -1,4 +1,4 @@
-"""A script that was written for a release gets the same exit codes, JSON, names and columns from this checkout.
+"""A script that was written for a release gets the same exit codes, JSON and names from this checkout.
 
 Each program runs the script against a cluster of its own.
 
@@ -71,10 +71,6 @@ def differences(path: str, old: Any, new: Any) -> list[str]:
     return [] if old == new else [f"{path}: {old!r} became {new!r}"]
 
 
-def headers(table: str) -> list[str]:
-    return re.split(r"  +", table.partition("\n")[0])
-
-
 def story(program: str | None) -> dict[str, Any]:
     answers: dict[str, Any] = {}
     with tempfile.TemporaryDirectory() as folder, closing(DevCluster(Path(folder), 1, program)) as cluster:
@@ -83,10 +79,6 @@ def story(program: str | None) -> dict[str, Any]:
             answer = {"exit": done.returncode, "json": [json.loads(one) for one in done.stdout.splitlines()]}
             if line in QUESTIONS:
                 answer["names"] = cluster.call(f"-o name {line}").stdout
-            if line in QUESTIONS and " list" in line:
-                answer["columns"] = {str(place): name for place, name in enumerate(headers(cluster.call(line).stdout))}
-            if line.startswith("report"):
-                answer["verdict"] = cluster.call(line).stdout.splitlines()[-1].split(". ")[0]
             answers[f"{step} `{line}`"] = answer
     return answers
 

@@ -268,7 +268,7 @@ async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure> {
     }
     let lacks_token = account.tokens.is_empty() && account.login.is_none();
     show(context, account)?;
-    if lacks_token && context.printer.is_for_glance() && !change.check.dry_run {
+    if lacks_token && context.printer.is_table() && !change.check.dry_run {
         tell_next_step(&client, &args.name).await;
     }
     Ok(())
@@ -331,7 +331,7 @@ async fn token(context: &Context, args: &TokenArgs) -> Result<(), Failure> {
     }
     let expires = text::token(&added, text::now_millis());
     prose(&format!("token {expires} of {}: keep it, it cannot be shown again", args.name));
-    if context.printer.is_for_glance() {
+    if context.printer.is_table() {
         prose(&format!("It is for `belfry login` and for the dashboard. {DASHBOARD}"));
     }
     if is_output_open_to_all() {

@@ -3,7 +3,6 @@
 pub(crate) mod account;
 pub(crate) mod apply;
 pub(crate) mod archive;
-mod attention;
 pub(crate) mod audit;
 pub(crate) mod backfill;
 pub(crate) mod bench;

@@ -1,4 +1,4 @@
-//! The problems of `report` and `describe` at a terminal: a row for each card of the node, and the steps that help.
+//! The problems of `report` and `describe`: a row for each card of the node, and the steps that help.
 
 use belfry_sdk::pb;
 use pb::concern::{Card, Cause};
@@ -26,10 +26,19 @@ pub(super) struct Problem {
 }
 
 impl Problem {
-    /// The problems of a judgement. A deadline that its causes explain stands in their rows.
-    pub(super) fn all(attention: &pb::Attention, clock: &Clock) -> Vec<Self> {
-        let own = attention.concerns.iter().filter(|it| it.card.as_ref().is_none_or(|card| !card.redundant));
-        own.map(|concern| Self::of(concern, attention.next_deadline.as_ref(), clock)).collect()
+    /// The problems of a judgement. A deadline that its causes explain stands in their rows. `-o wide` gives it a row, too,
+    /// and adds the node's whole sentence to each row.
+    pub(super) fn all(attention: &pb::Attention, clock: &Clock, is_wide: bool) -> Vec<Self> {
+        let is_shown = |it: &&pb::Concern| is_wide || it.card.as_ref().is_none_or(|card| !card.redundant);
+        let problem = |concern: &pb::Concern| {
+            let mut problem = Self::of(concern, attention.next_deadline.as_ref(), clock);
+            let sentence = clock.retimed(&concern.text);
+            if is_wide && !problem.details.iter().any(|known| known.contains(&sentence)) {
+                problem.details.push(sentence);
+            }
+            problem
+        };
+        attention.concerns.iter().filter(is_shown).map(problem).collect()
     }
 
     fn of(concern: &pb::Concern, deadline: Option<&pb::NextDeadline>, clock: &Clock) -> Self {

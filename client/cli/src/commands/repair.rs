@@ -111,7 +111,7 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
             started?;
         }
         // A person who waits is following the repair already.
-        if !(args.wait && context.printer.is_for_glance()) {
+        if !(args.wait && context.printer.is_brief()) {
             pages.iter().for_each(name_repairs);
         }
         if args.wait {
@@ -138,9 +138,9 @@ pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
     })
 }
 
-/// The schedules in whose zone the plan is shown. Only a terminal gets local times.
+/// The schedules in whose zone the plan is shown. Documents have UTC.
 fn shown_for<'a>(context: &Context, args: &'a RepairArgs) -> &'a [String] {
-    if context.printer.is_for_glance() { &args.names } else { &[] }
+    if context.printer.is_table() { &args.names } else { &[] }
 }
 
 /// Asks for the consent to the plan, and then for its reason.
@@ -383,7 +383,7 @@ fn show(context: &Context, clock: &Clock, pages: &[pb::RepairResponse]) -> Resul
     for page in pages {
         prose(&about(pages, page, &page.summary));
         let mut forecast = page.consequences.clone().unwrap_or_default();
-        if context.printer.is_for_glance() {
+        if context.printer.is_brief() {
             // The table has these runs.
             forecast.effects.retain(|it| !matches!(it.kind(), Effect::Starts | Effect::Releases));
         }
@@ -397,8 +397,7 @@ fn screen(printer: &Printer, clock: &Clock, entries: &[&pb::repair_response::Ent
         return String::new();
     }
     let max = if printer.is_wide() { usize::MAX } else { SHOWN_MAX };
-    let time = |at: Instant| if printer.is_for_glance() { clock.show(at.0) } else { at.to_string() };
-    let rows: Vec<_> = entries.iter().take(max).map(|entry| cells(entry, time)).collect();
+    let rows: Vec<_> = entries.iter().take(max).map(|entry| cells(entry, clock)).collect();
     let table = printer.lay_out(&mut Table::new(vec!["SCHEDULE", "TIME", "PLAN"]), &rows);
     let more = match entries.len() - rows.len() {
         0 => String::new(),
@@ -406,19 +405,14 @@ fn screen(printer: &Printer, clock: &Clock, entries: &[&pb::repair_response::Ent
     };
     let mut steps: Vec<_> = entries.iter().flat_map(|entry| &entry.steps).take(max).cloned().collect();
     steps.dedup_by_key(|step| names::step(step));
-    let left = match steps.is_empty() {
-        true => String::new(),
-        false if printer.is_for_glance() => format!("\n{}", printer.steps(&steps)),
-        false => {
-            format!("\nLeft for you\n{}", printer.items(&steps.iter().map(names::step).collect::<Vec<_>>()))
-        }
-    };
+    let left = if steps.is_empty() { String::new() } else { format!("\n{}", printer.steps(&steps)) };
     format!("{table}{more}{left}\n")
 }
 
-fn cells(entry: &pb::repair_response::Entry, time: impl Fn(Instant) -> String) -> Vec<Cell> {
+fn cells(entry: &pb::repair_response::Entry, clock: &Clock) -> Vec<Cell> {
     let ends = [entry.first_time, entry.last_time];
-    let mut times: Vec<_> = ends.iter().filter_map(|at| Instant::of(at.as_ref()).map(&time)).collect();
+    let mut times: Vec<_> =
+        ends.iter().filter_map(|at| Instant::of(at.as_ref()).map(|at| clock.show(at.0))).collect();
     times.dedup();
     let tone = if entry.steps.is_empty() { Tone::Plain } else { Tone::Bad };
     vec![names::shown(&entry.schedule).into(), times.join(" to ").into(), Cell::new(&entry.text, tone)]
@@ -433,7 +427,7 @@ async fn wait(context: &Context, client: &Client, pages: &[pb::RepairResponse]) 
     {
         let mut told_at = std::time::Instant::now();
         let tell = |progress: &pb::RepairProgress| {
-            if progress.is_over || !context.printer.is_for_glance() || told_at.elapsed() >= TELL_EVERY {
+            if progress.is_over || !context.printer.is_brief() || told_at.elapsed() >= TELL_EVERY {
                 told_at = std::time::Instant::now();
                 prose(&about(pages, page, &progress.summary));
             }

@@ -1,31 +1,29 @@
 //! `belfry report`: lists schedules that did not run as they should, with reasons and advice.
 
-mod brief;
+mod screen;
+mod tables;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use belfry_diagnosis::words::{counted, discrepancy};
+use belfry_diagnosis::words::counted;
 use belfry_sdk::{Client, pb};
 use clap::Args;
 use pb::report_runs_response::Verdict;
 use serde::Serialize;
 
 use super::range::RangeArgs;
-use super::{Context, attention, converse, scope};
+use super::{Context, converse, scope};
 use crate::exit::{Exit, Failure};
-use crate::output::view::{ConcernView, DiscrepancyView, Instant, OutcomesView, ScheduleReportView};
-use crate::output::{Cell, Printer, Table, Tone, warning};
+use crate::output::view::{ConcernView, Instant, OutcomesView, ScheduleReportView};
+use crate::output::warning;
 use crate::text;
+use crate::times::Clock;
 
 /// The length of a range whose start is not given.
 const USUAL_RANGE_MS: i64 = 24 * 3_600_000;
 /// Schedules per call.
 const PAGE_SIZE: i32 = 500;
-/// Kinds of discrepancies shown per schedule. `-o wide` shows all that nodes report.
-const WAYS_SHOWN: usize = 3;
-/// Schedules with advice: as many as a person reads.
-const ADVISED_MAX: usize = 12;
 /// Longest wait for a complete answer. A new leader needs 5 seconds, and a rolling deploy has several in a row.
 const COMPLETE_WITHIN: Duration = Duration::from_secs(30);
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
@@ -39,7 +37,7 @@ pub(crate) struct ReportArgs {
     /// Report only on schedules with these labels: `team=billing,tier!=test,owned,!legacy`.
     #[arg(short = 'l', long, value_name = "SELECTOR", default_value = "", hide_default_value = true)]
     selector: String,
-    /// Leave clean schedules out.
+    /// Leave clean schedules and groups out of counts and documents.
     #[arg(long)]
     only_discrepancies: bool,
     /// Count pauses, freezes, open runs, late starts, missed deadlines and dropped rows as not clean, too.
@@ -65,14 +63,6 @@ impl Grouping {
             None if text == "namespace" => Ok(Self::Namespace),
             Some(("label", key)) if !key.is_empty() => Ok(Self::Label(key.to_owned())),
             Some(_) | None => Err("write schedule, namespace or label=KEY".to_owned()),
-        }
-    }
-
-    fn header(&self) -> &'static str {
-        match self {
-            Self::Schedule => "SCHEDULE",
-            Self::Namespace => "NAMESPACE",
-            Self::Label(_) => "LABEL",
         }
     }
 
@@ -123,20 +113,6 @@ impl Sum {
         self.add(sum);
         self.schedules = schedules;
     }
-
-    /// The headers of [`Self::cells`].
-    const HEADERS: [&'static str; 8] =
-        ["EXPECTED", "SUCCEEDED", "MERGED", "SKIPPED", "OPEN", "BAD", "LATE", "BY"];
-
-    fn cells(&self) -> Vec<Cell> {
-        let OutcomesView { succeeded, merged, skipped, open, bad } = self.outcomes;
-        let tone = if bad > 0 { Tone::Bad } else { Tone::Plain };
-        let late_max = if self.late > 0 { text::rough(self.lateness_max_ms) } else { "-".to_owned() };
-        let counts = [self.expected, succeeded, merged, skipped, open];
-        let mut cells: Vec<Cell> = counts.iter().map(|count| count.to_string().into()).collect();
-        cells.extend([Cell::new(bad.to_string(), tone), self.late.to_string().into(), late_max.into()]);
-        cells
-    }
 }
 
 /// The whole report.
@@ -173,7 +149,7 @@ struct Report {
     now: pb::Attention,
     #[serde(skip)]
     repair_step: Option<pb::Step>,
-    /// True if the clean schedules are left out, as at a terminal.
+    /// True if the clean schedules are left out, as in the usual table.
     #[serde(skip)]
     is_shortened: bool,
     /// The latest time before which a schedule has dropped rows, listed or not.
@@ -188,33 +164,33 @@ pub(crate) fn run(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
 async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
     let request = request(context, args).await?;
     let client = context.client()?;
-    let is_shortened = context.printer.is_for_glance();
+    let is_shortened = context.printer.is_brief();
     let give_up_at = tokio::time::Instant::now() + COMPLETE_WITHIN;
     let mut report = read(&client, args, request.clone(), is_shortened).await?;
     while !report.incomplete.is_empty() && tokio::time::Instant::now() < give_up_at {
         tokio::time::sleep(ASK_AGAIN_AFTER).await;
         report = read(&client, args, request.clone(), is_shortened).await?;
     }
-    if !context.printer.is_document() {
+    if context.printer.is_table() {
         let parent = format!("namespaces/{}", text::namespace_of(&request.parent));
         let open = pb::ListRepairsRequest { parent, only_open: true, ..Default::default() };
         // This is only a remark, so its failure is not that of the report.
         report.repairs = client.list_repairs(open).await.unwrap_or_default().repairs;
     }
-    if is_shortened && args.schedule.is_none() {
+    if context.printer.is_table() && args.schedule.is_none() {
         // This is only a remark, so a caller who may not list the pools gets none.
         let pauses = super::pool::pauses(&client).await.unwrap_or_default();
         report.paused_pools = pauses.iter().map(|(name, _)| text::short_name(name).to_owned()).collect();
     }
     let names: Vec<_> =
         report.schedules.iter().filter(|one| !one.is_clean()).map(|one| one.schedule.as_str()).collect();
-    let is_brief = context.printer.is_for_glance() && args.by == Grouping::Schedule;
-    let clock =
-        if is_brief { Some(args.range.clock(context, args.schedule.as_slice()).await?) } else { None };
-    context.printer.one(&report, &names.join("\n"), |printer| match &clock {
-        Some(clock) => brief::screen(printer, &report, clock),
-        None => screen(printer, &report, args, text::now_millis()),
-    })?;
+    let clock = match context.printer.is_table() {
+        true => args.range.clock(context, args.schedule.as_slice()).await?,
+        false => Clock::utc(),
+    };
+    context
+        .printer
+        .one(&report, &names.join("\n"), |printer| screen::screen(printer, &report, args, &clock))?;
     if report.summary.schedules == 0
         && let Some(nothing) = scope::nothing_found(context, &args.selector, "report on")
     {
@@ -248,7 +224,7 @@ async fn request(context: &Context, args: &ReportArgs) -> Result<pb::ReportRunsR
         strict: args.strict,
         page_token: String::new(),
         summarize: true,
-        sum_clean: args.only_discrepancies || context.printer.is_for_glance(),
+        sum_clean: args.only_discrepancies || context.printer.is_brief(),
         sum_label: match &args.by {
             Grouping::Label(key) => key.clone(),
             Grouping::Schedule | Grouping::Namespace => String::new(),
@@ -281,7 +257,7 @@ async fn read(
         };
         report.from_time = Instant::of(page.from_time.as_ref());
         report.to_time = Instant::of(page.to_time.as_ref());
-        for mut next in std::mem::take(&mut page.schedules) {
+        for next in std::mem::take(&mut page.schedules) {
             if let Some(group) = groups.get_mut(belfry_schedule::each::declared(&next.schedule)) {
                 group.add(next.into());
                 continue;
@@ -361,219 +337,14 @@ impl Report {
     }
 }
 
-/// The whole report, for pipes and `-o wide`. Its last line has the verdict.
-fn screen(printer: &Printer, report: &Report, args: &ReportArgs, now: i64) -> String {
-    let mut text = report.repair.as_ref().map_or_else(String::new, |repair| format!("{repair}\n\n"));
-    text.push_str(&attention::screen(printer, &report.attention, now));
-    let (headers, rows) = counts(report, args);
-    if !rows.is_empty() {
-        text.push_str(
-            &printer
-                .lay_out(&mut Table::new(headers).with_optional(&["BY", "LATE", "MERGED", "SKIPPED"]), &rows),
-        );
-        if report.schedules.iter().any(has_uncounted_run) {
-            text.push_str(
-                "These counts leave out triggers, repeats and backfills. Their failures are listed below.\n",
-            );
-        }
-        text.push('\n');
-    }
-    let mut unclean: Vec<_> = report.schedules.iter().filter(|one| !one.is_clean()).collect();
-    // Show unknown outcomes first, so that the limit does not cut them off.
-    unclean
-        .sort_by_key(|one| one.most_urgent().is_none_or(|urgent| urgent.state() != pb::run::State::Unknown));
-    if !unclean.is_empty() {
-        let rows: Vec<_> = unclean.iter().flat_map(|one| findings(one, printer.is_wide())).collect();
-        let headers = vec!["NOT CLEAN", "COUNT", "WHAT", "NEWEST", "WHY"];
-        text.push_str(&printer.lay_out(&mut Table::new(headers).with_optional(&["NEWEST"]), &rows));
-        text.push('\n');
-        unclean.retain(|one| !one.advice().is_empty() && !is_told(one, &report.attention));
-        if !unclean.is_empty() {
-            text.push_str("What to do\n");
-        }
-        for one in unclean.iter().take(ADVISED_MAX) {
-            text.push_str(&printer.items(&[format!("{}: {}", one.shown(), one.advice())]));
-        }
-        if unclean.len() > ADVISED_MAX {
-            text.push_str(&format!("  - and so on, for {} more\n", unclean.len() - ADVISED_MAX));
-        }
-        if !unclean.is_empty() {
-            text.push('\n');
-        }
-    }
-    for one in report.schedules.iter().filter(|one| !one.items_summary.is_empty()) {
-        text.push_str(&format!("Items of {}: {}\n\n", one.shown(), one.items_summary));
-    }
-    let missed = report.schedules.iter().filter(|one| one.success_missed_time.is_some());
-    text.push_str(&named("Success missed", &missed.map(ScheduleReportView::shown).collect::<Vec<_>>()));
-    text + &notes(report) + &summary(report)
-}
-
-/// The things that are worth knowing although they keep no report from being clean.
-fn notes(report: &Report) -> String {
-    let mut text = named("Deadline missed", &report.ended_late);
-    for repair in report.repairs.iter().take(ADVISED_MAX) {
-        let (name, summary) = (crate::names::shown(&repair.name), text::printable(&repair.summary));
-        text.push_str(&format!("Repair {name} is not over: {summary}\n\n"));
-    }
-    text + &named("Paused", &report.paused) + &named("Paused pools", &report.paused_pools)
-}
-
-/// Reports whether a run has not succeeded although the counts show no bad instant.
-fn has_uncounted_run(report: &ScheduleReportView) -> bool {
-    let has_failed = |one: &DiscrepancyView| one.kind() == pb::discrepancy::Kind::NotSucceeded;
-    report.outcomes.bad == 0 && report.discrepancies.iter().any(has_failed)
-}
-
-/// Reports whether the remedy for the most urgent discrepancy of a schedule, or for another in the same state, stands among
-/// the concerns already.
-fn is_told(report: &ScheduleReportView, concerns: &[ConcernView]) -> bool {
-    let state = report.most_urgent().map(|urgent| urgent.state());
-    let has_it = |concern: &ConcernView| {
-        let alike = report.discrepancies.iter().filter(|one| Some(one.state()) == state);
-        alike.filter_map(|one| one.steps.first()).any(|step| {
-            concern.remedy.contains(if step.command.is_empty() { &step.text } else { &step.command })
-        })
-    };
-    concerns.iter().any(|concern| concern.schedules.contains(&report.schedule) && has_it(concern))
-}
-
-/// The table of counts: a row for each schedule, or for each group of them.
-fn counts(report: &Report, args: &ReportArgs) -> (Vec<&'static str>, Vec<Vec<Cell>>) {
-    let mut headers = vec![args.by.header()];
-    let with_first = |first: Vec<Cell>, sum: &Sum| first.into_iter().chain(sum.cells()).collect::<Vec<_>>();
-    let rows = match args.by {
-        Grouping::Schedule => {
-            let row = |one: &ScheduleReportView| {
-                let mut sum = Sum::default();
-                sum.add(one);
-                with_first(vec![one.shown().into()], &sum)
-            };
-            report.schedules.iter().map(row).collect()
-        }
-        Grouping::Namespace | Grouping::Label(_) => {
-            headers.push("SCHEDULES");
-            let wanted = |sum: &Sum| !args.only_discrepancies || sum.discrepancies > 0;
-            let groups = report.groups.iter().filter(|(_, sum)| wanted(sum));
-            let row = |(group, sum): (&String, &Sum)| {
-                with_first(vec![group.into(), sum.schedules.to_string().into()], sum)
-            };
-            groups.map(row).collect()
-        }
-    };
-    headers.extend(Sum::HEADERS);
-    (headers, rows)
-}
-
-/// A line with the names of schedules, or an empty text if there are none.
-fn named(label: &str, names: &[String]) -> String {
-    if names.is_empty() {
-        return String::new();
-    }
-    let more = match names.len().saturating_sub(ADVISED_MAX) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    format!("{label}: {}{more}\n\n", names[..names.len().min(ADVISED_MAX)].join(", "))
-}
-
-/// The kinds of discrepancies of a schedule, each with its count and its newest instant.
-fn ways(report: &ScheduleReportView) -> Vec<(usize, &DiscrepancyView)> {
-    let way = |one: &DiscrepancyView| (one.kind, one.state, one.reason);
-    let mut ways: Vec<(usize, &DiscrepancyView)> = Vec::new();
-    for discrepancy in &report.discrepancies {
-        match ways.iter_mut().find(|(_, first)| way(first) == way(discrepancy)) {
-            Some((count, _)) => *count += 1,
-            None => ways.push((1, discrepancy)),
-        }
-    }
-    ways
-}
-
-fn findings(report: &ScheduleReportView, is_wide: bool) -> Vec<Vec<Cell>> {
-    let shown = report.shown();
-    let ways = ways(report);
-    let untold = usize::try_from(report.discrepancy_count).unwrap_or(usize::MAX) - report.discrepancies.len();
-    let limit = if is_wide { usize::MAX } else { WAYS_SHOWN };
-    let hidden: usize = ways.iter().skip(limit).map(|(count, _)| count).sum::<usize>() + untold;
-    let mut rows: Vec<Vec<Cell>> = Vec::new();
-    for (count, newest) in ways.into_iter().take(limit) {
-        rows.push(vec![
-            if rows.is_empty() { shown.as_str().into() } else { "".into() },
-            count.to_string().into(),
-            Cell::new(discrepancy::what(newest), Tone::Bad),
-            Instant::of(newest.nominal_time.as_ref())
-                .map_or_else(|| "-".to_owned(), |at| at.to_string())
-                .into(),
-            text::shortened(&discrepancy::why(newest), if is_wide { 200 } else { 70 }).into(),
-        ]);
-    }
-    if hidden > 0 {
-        let first = if rows.is_empty() { shown.as_str() } else { "" };
-        let what = if untold > 0 && report.discrepancies.is_empty() {
-            "not in the ledger any more"
-        } else {
-            "older ones"
-        };
-        rows.push(vec![first.into(), hidden.to_string().into(), what.into(), "".into(), "".into()]);
-    }
-    rows
-}
-
-fn verdict_in_words(report: &Report) -> String {
-    let sum = &report.summary;
-    let unclean = counted(sum.unclean_schedules, "schedule", "schedules");
-    match (report.clean, sum.expected) {
-        (true, 0) if sum.schedules == 0 => "Nothing to report on".to_owned(),
-        (true, 0) => "Clean: no instant was expected".to_owned(),
-        (true, _) => "Clean".to_owned(),
-        (false, _) if sum.outcomes.bad > 0 && sum.bad_schedules == sum.unclean_schedules => {
-            format!("NOT CLEAN: {} in {unclean}", counted(sum.outcomes.bad, "instant", "instants"))
-        }
-        (false, _) if sum.unclean_schedules > 0 => {
-            format!("NOT CLEAN: {unclean}")
-        }
-        (false, _) if !report.incomplete.is_empty() => {
-            format!(
-                "NOT CLEAN: the answer is incomplete. {}",
-                report.incomplete.join(" ").trim_end_matches('.')
-            )
-        }
-        (false, _) => "NOT CLEAN: something needs attention now".to_owned(),
-    }
-}
-
-fn summary(report: &Report) -> String {
-    let (sum, verdict) = (&report.summary, verdict_in_words(report));
-    let range = match (report.from_time, report.to_time) {
-        (Some(from), Some(to)) => format!("{from} to {to}"),
-        (_, _) => "the range".to_owned(),
-    };
-    let mut late = Vec::new();
-    if sum.late > 0 {
-        late.push(format!("{} late (by up to {})", sum.late, text::rough(sum.lateness_max_ms)));
-    }
-    if sum.missed_deadlines > 0 {
-        late.push(counted(sum.missed_deadlines, "missed deadline", "missed deadlines"));
-    }
-    let late = if late.is_empty() { "none late".to_owned() } else { late.join(", ") };
-    let OutcomesView { succeeded, merged, skipped, open, bad: _ } = sum.outcomes;
-    format!(
-        "{verdict}. {range}: {}, {} expected, {succeeded} succeeded, {merged} merged, {skipped} skipped, {open} open, \
-         {late}.\n",
-        counted(sum.schedules, "schedule", "schedules"),
-        counted(sum.expected, "instant", "instants")
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use pb::run::State;
 
     use super::*;
     use crate::commands::samples;
-    use crate::output::Format;
     use crate::output::examples::{ago, check_screen, clock};
+    use crate::output::{Format, Printer};
 
     fn discrepancy(at: i64, state: State) -> pb::Discrepancy {
         pb::Discrepancy {
@@ -591,17 +362,27 @@ mod tests {
         let mut discrepancies =
             vec![discrepancy(7_200_000, State::Failed), discrepancy(3_600_000, State::Failed)];
         discrepancies.push(discrepancy(0, State::Expired));
-        pb::ScheduleReport {
+        completed(pb::ScheduleReport {
             schedule: "namespaces/default/schedules/backup".into(),
             expected_count: 24,
             states: vec![count(State::Succeeded, 19), count(State::Failed, 2), count(State::Expired, 3)],
+            outcomes: Some(pb::schedule_report::Outcomes { succeeded: 19, bad: 5, ..Default::default() }),
             discrepancy_count: 5,
             discrepancies,
             late_count: 1,
             lateness_max: Some(prost_types::Duration { seconds: 243, nanos: 0 }),
             ..Default::default()
-        }
-        .into()
+        })
+    }
+
+    /// Adds the sentences and steps, as a node does.
+    fn completed(mut report: pb::ScheduleReport) -> ScheduleReportView {
+        belfry_diagnosis::range::complete(&mut report);
+        report.into()
+    }
+
+    fn shown(format: Format, report: &Report, args: &ReportArgs) -> String {
+        screen::screen(&Printer::new(format, true), report, args, &clock())
     }
 
     fn args(by: Grouping) -> ReportArgs {
@@ -633,10 +414,7 @@ mod tests {
         backup.discrepancies[0] =
             pb::Discrepancy { nominal_time: ago(50_080), ..(*backup.discrepancies[0]).clone() }.into();
         report.take(Some(backup), &args);
-        check_screen("report", |printer| match printer.is_for_glance() {
-            true => brief::screen(printer, &report, &clock()),
-            false => screen(printer, &report, &args, clock().now),
-        });
+        check_screen("report", |printer| screen::screen(printer, &report, &args, &clock()));
     }
 
     #[test]
@@ -644,9 +422,11 @@ mod tests {
         let mut report = Report { now: samples::attention(), ..Report::default() };
         report.now.concerns[0].schedule_count = 500;
         report.take(Some(backup()), &args(Grouping::Schedule));
-        let screen = brief::screen(&Printer::new(Format::Table, true), &report, &clock());
+        let screen = shown(Format::Table, &report, &args(Grouping::Schedule));
         assert!(screen.starts_with("3 problems need you.\n") && !screen.contains("backup"), "{screen}");
         assert!(screen.contains("1 more schedule is not clean: `-o wide` names them"), "{screen}");
+        let wide = shown(Format::Wide, &report, &args(Grouping::Schedule));
+        assert!(wide.contains("\nbackup ") && !wide.contains("-o wide"), "{wide}");
     }
 
     #[test]
@@ -660,9 +440,9 @@ mod tests {
             ..Default::default()
         };
         report.take(Some(load.into()), &args);
-        let screen = screen(&Printer::new(Format::Table, true), &report, &args, 0);
+        let screen = shown(Format::Table, &report, &args);
         assert!(screen.contains("Deadline missed: x/load (2 runs, by up to 4m3s)"), "{screen}");
-        assert!(screen.ends_with("0 open, 2 missed deadlines.\n"), "{screen}");
+        assert!(screen.starts_with("Clean") && screen.contains(", 2 missed deadlines.\n"), "{screen}");
     }
 
     #[test]
@@ -682,26 +462,7 @@ mod tests {
         report.take(Some(backup()), &args);
         let clean = pb::ScheduleReport { schedule: "namespaces/x/schedules/y".into(), ..Default::default() };
         report.take(Some(clean.into()), &args);
-        screen(&Printer::new(Format::Table, true), &report, &args, 0)
-    }
-
-    #[test]
-    fn the_screen_says_what_why_and_what_to_do() {
-        let expected = "\
-SCHEDULE  EXPECTED  SUCCEEDED  MERGED  SKIPPED  OPEN  BAD  LATE  BY
-backup    24        19         0       0        0     5    1     4m3s
-
-NOT CLEAN  COUNT  WHAT        NEWEST                WHY
-backup     2      FAILED      1970-01-01T02:00:00Z  no space left
-           1      EXPIRED     1970-01-01T00:00:00Z  no space left
-           2      older ones
-
-What to do
-  - backup: Look at its output: `belfry run get backup/r`. Fix the cause, then run it again: `belfry run repeat backup/r --unless-served --reason …`
-
-NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00Z: 2 schedules, 24 instants expected, 19 succeeded, 0 merged, 0 skipped, 0 open, 1 late (by up to 4m3s).
-";
-        assert_eq!(reported(Grouping::Schedule), expected);
+        shown(Format::Table, &report, &args)
     }
 
     #[test]
@@ -715,12 +476,9 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
         };
         gone.discrepancies[0].run = "namespaces/ops/schedules/gone/runs/r".into();
         assert_eq!(ScheduleReportView::from(gone.clone()).shown(), "ops/gone (deleted)");
-        assert_eq!(
-            ScheduleReportView::from(gone.clone()).advice(),
-            "Look at its output: `belfry run get ops/gone/r`"
-        );
+        assert_eq!(completed(gone.clone()).advice(), "Look at its output: `belfry run get ops/gone/r`");
         gone.discrepancies[0].state = State::Unknown.into();
-        let unknown = ScheduleReportView::from(gone).advice();
+        let unknown = completed(gone).advice();
         assert!(unknown.contains("run resolve ops/gone/r") && !unknown.contains("trigger"), "{unknown}");
     }
 
@@ -734,17 +492,16 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
             discrepancies: states.iter().map(|state| discrepancy(0, *state)).collect(),
             ..Default::default()
         };
-        for number in 0..ADVISED_MAX {
-            report.take(Some(of(&format!("f{number}"), &[State::Failed]).into()), &args);
+        for number in 0..screen::ROWS_MAX {
+            report.take(Some(completed(of(&format!("f{number}"), &[State::Failed]))), &args);
         }
         let lost = pb::ScheduleReport { paused: true, ..of("lost", &[State::Failed, State::Unknown]) };
-        report.take(Some(lost.into()), &args);
+        report.take(Some(completed(lost)), &args);
         report.take(Some(pb::ScheduleReport { paused: true, ..of("clean", &[]) }.into()), &args);
-        let text = screen(&Printer::new(Format::Table, true), &report, &args, 0);
-        let (_, to_do) = text.split_once("What to do\n").unwrap();
-        assert!(to_do.starts_with("  - lost: Check whether the work was done"), "{text}");
-        assert!(to_do.lines().next().unwrap().contains("`belfry schedule resume lost`"), "{text}");
-        assert!(to_do.contains("\nPaused: lost, clean\n"), "{text}");
+        let text = shown(Format::Table, &report, &args);
+        assert!(text.contains("DETAIL\nlost ") && text.contains("\nand 1 more\n"), "{text}");
+        assert!(text.contains("\n  belfry schedule resume lost\n"), "{text}");
+        assert!(text.contains("\nPaused: lost, clean\n"), "{text}");
     }
 
     #[test]
@@ -754,11 +511,12 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
             vec![pb::Step { text: "Repeat it".into(), command: "belfry x".into(), ..Default::default() }];
         let schedule = "namespaces/default/schedules/load".to_owned();
         let concern = pb::Concern {
-            remedy: "Repeat it on web-1: `belfry x`".into(),
+            steps: failed.steps.clone(),
             schedules: vec![schedule.clone()],
             ..Default::default()
         };
-        let mut report = Report { attention: vec![concern.into()], ..Report::default() };
+        let mut report = Report::default();
+        report.now.concerns.push(concern);
         let load = pb::ScheduleReport {
             schedule,
             discrepancy_count: 2,
@@ -769,19 +527,22 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
         };
         let args = args(Grouping::Schedule);
         [load.into(), backup()].into_iter().for_each(|one| report.take(Some(one), &args));
-        let text = screen(&Printer::new(Format::Table, true), &report, &args, 0);
+        let text = shown(Format::Wide, &report, &args);
         assert!(
             text.contains("These counts leave out") && text.contains("NOT CLEAN: 2 schedules."),
             "{text}"
         );
-        assert_eq!(text.matches("`belfry x`").count(), 1, "{text}");
-        assert!(!text.contains("  - load: "), "{text}");
+        assert_eq!(text.matches("belfry x").count(), 1, "{text}");
     }
 
     #[test]
     fn schedules_are_added_up() {
         let text = reported(Grouping::Namespace);
-        assert!(text.starts_with("NAMESPACE  SCHEDULES"), "{text}");
+        assert!(
+            text.starts_with("NOT CLEAN: 5 instants in 1 schedule.\n")
+                && text.contains("\nNAMESPACE  SCHEDULES"),
+            "{text}"
+        );
         assert!(text.contains("\ndefault    1 ") && !text.contains("\nx "), "{text}");
         assert!(reported(Grouping::parse("label=team").unwrap()).contains("(no team)"));
         assert!(Grouping::parse("team").is_err() && Grouping::parse("label=").is_err());

@@ -1,6 +1,6 @@
 //! `belfry why`: shows the node's explanation of a run, or of a missing one.
 
-mod brief;
+mod screen;
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,6 @@ use super::{Context, converse};
 use crate::exit::Failure;
 use crate::names;
 use crate::output::view::{ConcernView, Instant, PeriodView, RunView, StepView, enum_name};
-use crate::output::{Cell, Printer, Table, Tone};
 use crate::text;
 use crate::times::Clock;
 
@@ -93,9 +92,6 @@ struct Fact {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     executor_labels: BTreeMap<String, String>,
     sentence: String,
-    /// True if the time is that of an event, and the sentence does not name it.
-    #[serde(skip)]
-    shows_time: bool,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -108,7 +104,7 @@ pub(crate) fn run(context: &Context, args: &WhyArgs) -> Result<(), Failure> {
         let question = subject::question(context, &client, &args.subject).await?;
         let mut answer = client.explain_run(question.request).await?;
         let printer = &context.printer;
-        if printer.is_for_glance() {
+        if printer.is_table() {
             // An explanation has no output, and the error is in there.
             if let Some(run) =
                 answer.stands_for.as_mut().or(answer.run.as_mut()).filter(|run| run.state() == State::Failed)
@@ -117,11 +113,11 @@ pub(crate) fn run(context: &Context, args: &WhyArgs) -> Result<(), Failure> {
                 run.output_tail = whole.unwrap_or_default().output_tail;
             }
             let clock = Clock::of(&answer.time_zone).unwrap_or_else(|_| Clock::utc());
-            return printer.text(&printer.fitted(&brief::screen(printer, &answer, &clock)));
+            return printer.text(&printer.fitted(&screen::screen(printer, &answer, &clock)));
         }
-        let (explanation, now) = (Explanation::of(answer), text::now_millis());
+        let explanation = Explanation::of(answer);
         let name = explanation.run.as_ref().map_or(&explanation.schedule, |run| &run.name).clone();
-        context.printer.one(&explanation, &name, |printer| explanation.screen(printer, now))
+        printer.one(&explanation, &name, |_| String::new())
     })
 }
 
@@ -150,26 +146,6 @@ impl Explanation {
             steps: answer.steps.into_iter().map(StepView::from).collect(),
         }
     }
-
-    fn screen(&self, printer: &Printer, now: i64) -> String {
-        let mut screen = format!("{}\n\n", text::printable(&self.headline));
-        let rows: Vec<Vec<Cell>> = self.facts.iter().map(|fact| fact.cells(&self.time_zone, now)).collect();
-        screen.push_str(&printer.lay_out(&mut Table::plain(), &rows));
-        if let Some(run) = self.run.as_ref().filter(|run| !run.progress.is_empty()) {
-            screen.push_str(&format!("\nProgress: {}\n", text::printable(&run.progress)));
-        }
-        if !self.trace_id.is_empty() {
-            screen.push_str(&format!("\nTrace {}\n", self.trace_id));
-        }
-        if !self.concerns.is_empty() {
-            let causes: Vec<_> = self.concerns.iter().map(|concern| concern.text.clone()).collect();
-            screen.push_str("\nNeeds attention\n");
-            screen.push_str(&printer.items(&causes));
-        }
-        screen.push_str("\nWhat to do\n");
-        screen.push_str(&printer.items(&self.advice));
-        screen
-    }
 }
 
 impl Fact {
@@ -184,7 +160,6 @@ impl Fact {
             exit_code: fact.exit_code,
             count: (fact.count > 0).then_some(fact.count),
             wait: (fact.wait != 0).then(|| enum_name(fact.wait, Wait::as_str_name)),
-            shows_time: fact.kind() != Kind::StandsFor,
             pool: fact.pool,
             handler: fact.handler,
             executor_labels: fact.executor_labels,
@@ -197,36 +172,22 @@ impl Fact {
             sentence: fact.sentence,
         }
     }
-
-    fn cells(&self, zone: &str, now: i64) -> Vec<Cell> {
-        let time = if self.shows_time { self.time } else { None };
-        let time = time.map(|time| {
-            let local = if zone == "UTC" { None } else { text::in_zone(time.0, zone) };
-            match local {
-                Some(local) => format!("{time}  {local}"),
-                None => time.to_string(),
-            }
-        });
-        let to_come = self.time.filter(|time| time.0 > now + 1000);
-        let away = to_come.map(|time| format!(" ({})", text::relative(time.0, now))).unwrap_or_default();
-        vec![Cell::new(time.unwrap_or_default(), Tone::Faint), format!("{}{away}", self.sentence).into()]
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::commands::samples;
-    use crate::output::Format;
     use crate::output::examples::{ago, check_screen, clock};
+    use crate::output::{Format, Printer};
 
     fn fact(kind: Kind) -> pb::Fact {
         pb::Fact { kind: kind.into(), ..Default::default() }
     }
 
-    fn screen(mut answer: pb::RunExplanation) -> String {
+    fn wide(mut answer: pb::RunExplanation) -> String {
         belfry_diagnosis::run::complete(&mut answer);
-        Explanation::of(answer).screen(&Printer::new(Format::Table, true), 1_795_400_000_000)
+        screen::screen(&Printer::new(Format::Wide, true), &answer, &clock())
     }
 
     #[test]
@@ -253,10 +214,7 @@ mod tests {
             };
             belfry_diagnosis::run::complete(&mut answer);
             answer.steps.truncate(2);
-            check_screen(name, |printer| match printer.is_for_glance() {
-                true => brief::screen(printer, &answer, &clock()),
-                false => Explanation::of(answer.clone()).screen(printer, clock().now),
-            });
+            check_screen(name, |printer| screen::screen(printer, &answer, &clock()));
         }
     }
 
@@ -273,7 +231,7 @@ mod tests {
             concerns: vec![samples::failing(), unknown],
             ..Default::default()
         };
-        let screen = brief::screen(&Printer::new(Format::Table, true), &answer, &clock());
+        let screen = screen::screen(&Printer::new(Format::Table, true), &answer, &clock());
         assert!(screen.contains(text) && !screen.contains("FAILED"), "{screen}");
     }
 
@@ -286,7 +244,7 @@ mod tests {
                 pb::Fact { time: ago(10), attempt: 1, duration: late, ..fact(Kind::Begun) },
             ];
             let answer = pb::RunExplanation { run: Some(samples::failed_run()), facts, ..Default::default() };
-            let screen = brief::screen(&Printer::new(Format::Table, true), &answer, &clock());
+            let screen = screen::screen(&Printer::new(Format::Table, true), &answer, &clock());
             assert_eq!(screen.contains("Attempt 1 began"), has_line, "{screen}");
         }
     }
@@ -294,12 +252,12 @@ mod tests {
     #[test]
     fn the_progress_of_a_running_run_is_shown() {
         let run = pb::Run { progress: "ContainerCreating".into(), ..Default::default() };
-        let text = screen(pb::RunExplanation { run: Some(run), ..Default::default() });
-        assert!(text.contains("\nProgress: ContainerCreating\n"), "{text}");
+        let text = wide(pb::RunExplanation { run: Some(run), ..Default::default() });
+        assert!(text.contains("\n  ContainerCreating\n"), "{text}");
     }
 
     #[test]
-    fn the_bare_facts_of_an_older_node_are_shown_with_sentences_and_steps() {
+    fn wide_adds_every_fact_and_the_trace() {
         let at = |millis| Some(text::timestamp(millis));
         let run = pb::Run {
             name: "namespaces/ops/schedules/backup/runs/20261123T020000Z".into(),
@@ -309,7 +267,7 @@ mod tests {
             state: pb::run::State::Failed.into(),
             ..Default::default()
         };
-        let text = screen(pb::RunExplanation {
+        let text = wide(pb::RunExplanation {
             finding: Finding::Row.into(),
             schedule: "namespaces/ops/schedules/backup".into(),
             time_zone: "Europe/Berlin".into(),
@@ -339,18 +297,21 @@ mod tests {
             ..Default::default()
         });
         let expected = "\
-ops/backup/20261123T020000Z is FAILED. Its time is 2026-11-23T02:00:00Z (Mon 2026-11-23 03:00:00 CET).
+The run of 2026-11-23 03:00 CET failed.
 
-2026-11-23T02:00:00Z  Mon 2026-11-23 03:00:00 CET  Its timing includes this instant.
-                                                   It could not begin at once: the previous run was still running.
-2026-11-23T02:01:00Z  Mon 2026-11-23 03:01:00 CET  host-1 began attempt 1, 1m after its scheduled time (fencing token 7).
-2026-11-23T02:01:30Z  Mon 2026-11-23 03:01:30 CET  It ended FAILED with exit code 3 after 30s: no space left.
+2026-11-23 03:00 CET     Its timing includes this instant.
+                         It could not begin at once: the previous run was still running.
+2026-11-23 03:01 CET     host-1 began attempt 1, 1m after its scheduled time (fencing token 7).
+2026-11-23 03:01:30 CET  It ended FAILED with exit code 3 after 30s: no space left.
 
-Trace 4bf92f3577b34da6a3ce929d0e0e4736
+Look at its output:
+  belfry run get ops/backup/20261123T020000Z
+Fix the cause, then run it again:
+  belfry run repeat ops/backup/20261123T020000Z --unless-served --reason …
 
-What to do
-  - Look at its output: `belfry run get ops/backup/20261123T020000Z`
-  - Fix the cause, then run it again: `belfry run repeat ops/backup/20261123T020000Z --unless-served --reason …`
+Run    ops/backup/20261123T020000Z
+Time   2026-11-23T02:00:00Z
+Trace  4bf92f3577b34da6a3ce929d0e0e4736
 ";
         assert_eq!(text, expected);
     }

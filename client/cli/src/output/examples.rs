@@ -89,14 +89,23 @@ pub(crate) fn step(action: pb::step::Action, text: &str, command: &str) -> pb::S
     pb::Step { action: action.into(), text: text.into(), command: command.into(), ..Default::default() }
 }
 
-/// Compares a screen with the recorded one: on terminals of 80 and 120 columns, and in a pipe.
+/// Compares a screen with the recorded one: on terminals of 80 and 120 columns, in a pipe, and with `-o wide`.
+///
+/// Checks OUT-7: the pipe gets the text of a wide terminal.
 pub(crate) fn check_screen(name: &str, screen: impl Fn(&Printer) -> String) {
-    let shown = [Some(80), Some(120), None].map(|width| {
-        let printer = Printer { format: Format::Table, has_colour: false, width };
-        let place = width.map_or_else(|| "piped".to_owned(), |width| format!("{width} columns"));
-        format!("--- {place}\n{}", printer.fitted(&screen(&printer)))
-    });
-    check(&format!("../screens/{name}.txt"), &shown.concat());
+    let shown = |format, width| {
+        let printer = Printer { format, has_colour: false, width };
+        printer.fitted(&screen(&printer))
+    };
+    assert_eq!(shown(Format::Table, None), shown(Format::Table, Some(1000)));
+    let places = [
+        ("80 columns", Format::Table, Some(80)),
+        ("120 columns", Format::Table, Some(120)),
+        ("piped", Format::Table, None),
+        ("-o wide", Format::Wide, None),
+    ];
+    let all = places.map(|(place, format, width)| format!("--- {place}\n{}", shown(format, width)));
+    check(&format!("../screens/{name}.txt"), &all.concat());
 }
 
 /// Compares a text with the recorded one.

@@ -8,6 +8,7 @@
 //! - OUT-4: colours appear on a terminal only, and never when NO_COLOR is set.
 //! - OUT-5: output may contain users' text, and none of it controls the terminal, in any format.
 //! - OUT-6: text for people fits the terminal, except with `-o wide`. Pipes and files get whole lines.
+//! - OUT-7: an output has one layout. A pipe gets the text of a wide terminal, and `-o wide` adds detail to it.
 
 mod columns;
 #[cfg(test)]
@@ -36,7 +37,7 @@ pub(crate) enum Format {
     /// A human-readable table.
     #[default]
     Table,
-    /// A table with more columns, for wide screens.
+    /// The table with more detail, for wide screens.
     Wide,
     /// One line of JSON, for programs.
     Json,
@@ -68,9 +69,9 @@ impl Printer {
         self.format
     }
 
-    /// Returns true for the usual table on a terminal, which may leave out what nobody would read.
-    pub(crate) fn is_for_glance(&self) -> bool {
-        self.format == Format::Table && self.width.is_some()
+    /// Returns true for the usual table, which leaves out the detail of `-o wide`.
+    pub(crate) fn is_brief(&self) -> bool {
+        self.format == Format::Table
     }
 
     /// Returns true for the formats that people read.

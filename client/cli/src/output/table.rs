@@ -51,8 +51,6 @@ const FAINT_DEFAULT: &str = "\x1b[2m(default)\x1b[0m";
 pub(crate) struct Cell {
     text: String,
     tone: Tone,
-    /// Letters shown on a terminal. Elsewhere the text is whole.
-    letters_max: Option<usize>,
     /// The text for a narrow terminal.
     brief: Option<String>,
 }
@@ -62,26 +60,30 @@ impl Cell {
         let text: String = text.into();
         // TABLE-1
         let text = if text.contains(char::is_control) { text.replace(char::is_control, " ") } else { text };
-        Self { text, tone, letters_max: None, brief: None }
+        Self { text, tone, brief: None }
     }
 
-    /// A text that may be long: it is cut on terminals, and whole in pipes and files.
+    /// A text that may be long: a terminal without room for it shows only its first letters.
     pub(crate) fn long(text: &str, letters_max: usize) -> Self {
         let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        Self { letters_max: Some(letters_max), ..Self::new(line, Tone::Plain) }
+        Self::from(&line).or_brief(text::shortened(&line, letters_max))
     }
 
     /// An instant with a remark such as `in 5m`. A narrow terminal shows only the remark.
     pub(crate) fn instant(time: impl std::fmt::Display, remark: &str) -> Self {
-        Self { brief: Some(remark.to_owned()), ..Self::from(format!("{time} ({remark})")) }
+        Self::from(format!("{time} ({remark})")).or_brief(remark)
+    }
+
+    /// Sets the text for a narrow terminal.
+    pub(crate) fn or_brief(self, brief: impl Into<String>) -> Self {
+        Self { brief: Some(brief.into()), ..self }
     }
 
     /// The cell as a terminal shows it.
     fn cut(&self, is_narrow: bool) -> Self {
-        match (&self.brief, self.letters_max) {
-            (Some(brief), _) if is_narrow => Self::new(brief, self.tone),
-            (_, Some(max)) => Self::new(text::shortened(&self.text, max), self.tone),
-            (_, None) => self.clone(),
+        match &self.brief {
+            Some(brief) if is_narrow => Self::new(brief, self.tone),
+            Some(_) | None => self.clone(),
         }
     }
 
@@ -160,10 +162,9 @@ impl Table {
     /// Lays out rows. The headers come with the first page, and again when the columns change.
     pub(crate) fn lay_out(&mut self, rows: &[Vec<Cell>], has_colour: bool) -> String {
         let text = match self.room {
-            None => self.written(rows, has_colour),
-            // The printer breaks these lines, because callers may indent them first.
-            Some(_) if self.headers.is_empty() => self.written(&self.cut(rows), has_colour),
-            Some(room) => self.fitted(rows, room, has_colour),
+            Some(room) if !self.headers.is_empty() => self.fitted(rows, room, has_colour),
+            // The printer breaks the lines of a table without headers, because callers may indent them first.
+            Some(_) | None => self.written(rows, has_colour),
         };
         self.has_headers_written = true;
         text
@@ -369,12 +370,17 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_are_cut_on_terminals_only() {
+    fn long_texts_are_cut_only_on_a_terminal_without_room() {
         let rows = [vec![Cell::long("no space\nleft on device", 9)]];
-        assert_eq!(Table::plain().lay_out(&rows, false), "no space left on device\n");
-        let mut table = Table::plain();
-        table.fit(Some(80));
-        assert_eq!(table.lay_out(&rows, false), "no space…\n");
+        for (room, shown) in [
+            (None, "no space left on device"),
+            (Some(23), "no space left on device"),
+            (Some(22), "no space…"),
+        ] {
+            let mut table = Table::new(vec!["WHY"]);
+            table.fit(room);
+            assert_eq!(table.lay_out(&rows, false), format!("WHY\n{shown}\n"));
+        }
     }
 
     #[test]

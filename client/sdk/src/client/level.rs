@@ -18,9 +18,9 @@ fn level_of(cluster: &pb::ListMembersResponse) -> u32 {
     if cluster.feature_level < 5 { oldest.unwrap_or(cluster.feature_level) } else { cluster.feature_level }
 }
 
-fn refusal(what: &str, needed: u32, level: u32, or_else: &str) -> ClientError {
+fn refusal(what: &str, needed: u32, level: u32) -> ClientError {
     let why = format!(
-        "{what} needs feature level {needed}, and the cluster has {level}: upgrade all nodes{or_else}; a held level needs `belfry cluster raise-level`"
+        "{what} needs feature level {needed}, and the cluster has {level}: upgrade all nodes; a held level needs `belfry cluster raise-level`"
     );
     ClientError::precondition("FEATURE_LEVEL", why)
 }
@@ -31,7 +31,7 @@ pub(super) fn take_too_new<T: Mutation>(items: &mut Vec<T>, level: u32) -> Vec<(
     for (place, item) in std::mem::take(items).into_iter().enumerate() {
         match level::newest(T::NAME, &item.encode_to_vec()) {
             Some(Part { name, needed, .. }) if needed > level => {
-                refusals.push((place, refusal(name, needed, level, "")))
+                refusals.push((place, refusal(name, needed, level)))
             }
             Some(_) | None => items.push(item),
         }
@@ -40,14 +40,9 @@ pub(super) fn take_too_new<T: Mutation>(items: &mut Vec<T>, level: u32) -> Vec<(
 }
 
 impl Client {
-    /// Refuses `what` unless the cluster has the `needed` feature level. `or_else` is appended to the advice.
-    pub(super) async fn needs_level(
-        &self,
-        needed: u32,
-        what: &str,
-        or_else: &str,
-    ) -> Result<(), ClientError> {
-        self.level_below(needed).await?.map_or(Ok(()), |level| Err(refusal(what, needed, level, or_else)))
+    /// Refuses `what` unless the cluster has the `needed` feature level.
+    pub(super) async fn needs_level(&self, needed: u32, what: &str) -> Result<(), ClientError> {
+        self.level_below(needed).await?.map_or(Ok(()), |level| Err(refusal(what, needed, level)))
     }
 
     /// The level in force, if it is below `needed`. A level never falls, so a client that has seen enough asks no more.

@@ -93,7 +93,7 @@ impl Client {
     ) -> Call<'_, AnyAnswer> {
         Box::pin(async move {
             if let Some(part) = new_part {
-                self.needs_level(part.needed, part.name, "").await?;
+                self.needs_level(part.needed, part.name).await?;
             }
             let send = |link, request| async {
                 read(method.send(link, request).await?.into_inner()).map(Response::new)

@@ -18,7 +18,7 @@
 //!   it begins does not begin.
 //! - EXEC-7: no part ends unnoticed. A panic of the loop is the error of [`Executor::run`], a connection that ends is
 //!   dialled again, and an attempt reports its own end (SHARED-1).
-//! - EXEC-8: an executor that names namespaces declines the runs of others, which an older leader offers.
+//! - EXEC-8: an executor that names namespaces declines the runs of others.
 
 mod attempt;
 mod builder;

@@ -460,7 +460,7 @@ mod tests {
 
     #[belfry_limit::test]
     async fn only_a_drain_lets_the_cluster_go_on_without_its_executor() {
-        let said = |ended| check_drained(ended).map_err(|failure| failure.report(false));
+        let said = |ended| check_drained(ended).map_err(|failure| failure.report());
         let mut summary = Summary::default();
         assert!(said(Ok(Ok(summary))).unwrap_err().contains("without being drained"));
         summary.drain_requested = true;

@@ -16,7 +16,7 @@ use crate::output::view::RunView;
 
 /// Interval between looks at a run.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Time for which a terminal shows nothing. Most trials of a new schedule have ended by then.
+/// Time for which the wait shows nothing. Most trials of a new schedule have ended by then.
 const QUIET_FOR: Duration = Duration::from_secs(2);
 /// Looks before a hint. A run usually begins within milliseconds; after three seconds the user wants to know
 /// why it has not.
@@ -50,7 +50,7 @@ impl WaitArgs {
         let ended = async {
             let mut ended = std::pin::pin!(ended(client, &run.name));
             // A person gets the name only of a run that is worth waiting for.
-            let soon = if printer.is_for_glance() { timeout(QUIET_FOR, &mut ended).await.ok() } else { None };
+            let soon = if printer.is_brief() { timeout(QUIET_FOR, &mut ended).await.ok() } else { None };
             let result = match soon {
                 Some(result) => result,
                 None => {
@@ -67,7 +67,7 @@ impl WaitArgs {
             },
             None => ended.await?,
         };
-        match printer.is_for_glance() {
+        match printer.is_table() {
             true => printer.text(&run.result(printer, crate::text::now_millis()))?,
             false => show(context, &run)?,
         }
@@ -246,10 +246,7 @@ mod tests {
     #[test]
     fn the_result_stays_as_it_is() {
         let run = RunView::from(crate::commands::samples::failed_run());
-        check_screen("trigger", |printer| match printer.is_for_glance() {
-            true => run.result(printer, clock().now),
-            false => run.details(printer, clock().now),
-        });
+        check_screen("trigger", |printer| run.result(printer, clock().now));
     }
 
     #[test]

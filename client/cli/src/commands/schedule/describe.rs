@@ -1,27 +1,24 @@
 //! `belfry schedule describe`: one screen for an engineer on call at 3 a.m.
 
-mod brief;
+mod screen;
 
-use belfry_schedule::words;
 use belfry_sdk::{Client, pb};
+use pb::concern::Cause;
 use serde::Serialize;
 
 use super::NameArgs;
-use super::explain::meaning;
 use super::offline::in_words;
+use crate::commands::Context;
 use crate::commands::common::pages_of;
 use crate::commands::run::Pages;
-use crate::commands::{Context, attention};
 use crate::exit::Failure;
 use crate::names;
-use crate::output::view::{ConcernView, Instant, RunView, ScheduleReportView, ScheduleView, target};
-use crate::output::{Cell, Printer, Row as _, Table, Tone};
+use crate::output::view::{ConcernView, Instant, RunView, ScheduleReportView, ScheduleView};
 use crate::text;
 use crate::times::Clock;
 
-/// Fires and runs shown: together they fit on a screen.
-const FIRES_SHOWN: usize = 4;
-const RUNS_SHOWN: u32 = 8;
+/// Runs in a document and with `-o wide`.
+const RUNS_READ: u32 = 8;
 
 /// The advice if there is no other.
 const HEALTHY: &str = "nothing: the schedule is healthy";
@@ -42,8 +39,7 @@ pub(crate) async fn run(context: &Context, args: &NameArgs) -> Result<(), Failur
     let name = context.schedule(&args.name)?;
     let client = context.client()?;
     let mut schedule = client.get_schedule(pb::GetScheduleRequest { name: name.clone() }).await?;
-    let is_brief = context.printer.is_for_glance();
-    if is_brief {
+    if context.printer.is_table() {
         schedule.status.get_or_insert_default().words = words_of(&client, &name).await;
     }
     let words = match belfry_schedule::after::timing_upstream(&schedule) {
@@ -51,7 +47,7 @@ pub(crate) async fn run(context: &Context, args: &NameArgs) -> Result<(), Failur
         None => schedule.timing.as_ref().map(in_words).unwrap_or_default(),
     };
     let request = pb::ListRunsRequest { parent: name.clone(), ..Default::default() };
-    let runs = Pages::new(client.clone(), request, RUNS_SHOWN).next().await?.unwrap_or_default();
+    let runs = Pages::new(client.clone(), request, RUNS_READ).next().await?.unwrap_or_default();
     let now = text::now_millis();
     // Show the other facts even if the judgement cannot be read.
     let (concerns, advice) = judgement(&client, &schedule, &runs, now).await.unwrap_or_else(|error| {
@@ -59,12 +55,8 @@ pub(crate) async fn run(context: &Context, args: &NameArgs) -> Result<(), Failur
     });
     let description = Description { schedule: schedule.into(), runs, advice, concerns, words };
     let name = description.schedule.name.clone();
-    let clock =
-        Clock::of(belfry_schedule::after::zone(&description.schedule)).unwrap_or_else(|_| Clock::utc());
-    context.printer.one(&description, &name, |printer| match is_brief {
-        true => brief::screen(printer, &description, &clock),
-        false => description.screen(printer, now),
-    })
+    let clock = Clock::of_schedule(&description.schedule);
+    context.printer.one(&description, &name, |printer| screen::screen(printer, &description, &clock))
 }
 
 /// The words of a schedule with its health, which only a list has.
@@ -80,7 +72,7 @@ async fn words_of(client: &Client, name: &str) -> Option<Box<pb::ScheduleWords>>
     }
 }
 
-/// Fetches the concerns of a schedule, and the lines for "What to do". There is at least one line.
+/// Fetches the concerns of a schedule, and the lines of advice. There is at least one line.
 async fn judgement(
     client: &Client,
     schedule: &pb::Schedule,
@@ -91,7 +83,7 @@ async fn judgement(
     let request = pb::GetAttentionRequest { parent: parent.clone(), ..Default::default() };
     let pb::Attention { concerns, unjudged, .. } = client.get_attention(request).await?;
     let concerns: Vec<_> = concerns.into_iter().map(ConcernView::from).collect();
-    let mut lines: Vec<_> = concerns.iter().map(|concern| attention::item(concern, now)).collect();
+    let mut lines: Vec<_> = concerns.iter().map(|concern| advice_on(concern, now)).collect();
     // The advice for a completed schedule is to delete it, which would dismiss its owed periods.
     let is_left_out = schedule.state() == pb::schedule::State::Completed && !lines.is_empty();
     let mut steps = if is_left_out { Vec::new() } else { belfry_diagnosis::schedule::steps(schedule) };
@@ -128,178 +120,30 @@ async fn judgement(
     Ok((concerns, lines))
 }
 
-impl Description {
-    /// The screen for pipes and `-o wide`: state and advice, then recent runs, then all settings.
-    fn screen(&self, printer: &Printer, now: i64) -> String {
-        let mut screen = printer.lay_out(&mut Table::plain(), &self.standing(now));
-        screen.push_str("\nWhat to do\n");
-        screen.push_str(&printer.items(&self.advice));
-        screen.push('\n');
-        if !self.runs.is_empty() {
-            let rows: Vec<_> = self.runs.iter().map(|run| run.cells(printer.is_wide(), now)).collect();
-            let mut table = RunView::empty_table(printer.is_wide());
-            screen.push_str(&printer.lay_out(&mut table, &rows));
-            screen.push('\n');
-        }
-        screen.push_str(&printer.lay_out(&mut Table::plain(), &self.definition(now)));
-        screen
-    }
-
-    fn standing(&self, now: i64) -> Vec<Vec<Cell>> {
-        let schedule = &self.schedule;
-        let status = schedule.status();
-        let in_a_row = match status.consecutive_failures {
-            0 => String::new(),
-            count => format!(", the last {count} in a row"),
-        };
-        let mut facts = vec![
-            fact("Schedule", schedule.name.as_str()),
-            vec![Cell::new("State", Tone::Faint), self.state(now)],
-            fact(
-                "Counts",
-                format!(
-                    "{} succeeded, {} unsuccessful{in_a_row}, {} not started; {} due, {} running now",
-                    status.succeeded_count,
-                    status.unsuccessful_count,
-                    status.not_started_count,
-                    status.due_count,
-                    status.running_count
-                ),
-            ),
-            fact("Last success", moment(&status.last_success_time, now)),
-            fact("Last failure", moment(&status.last_failure_time, now)),
-            fact(
-                "Ledger",
-                match Instant::of(status.ledger_complete_time.as_ref()) {
-                    Some(time) => format!("complete up to {time} ({})", text::relative(time.0, now)),
-                    None => "empty".to_owned(),
-                },
-            ),
-        ];
-        if let Some(deadline) = &status.deadline {
-            facts.extend(deadline_facts(deadline, &|at| moment(&Some(text::timestamp(at)), now)));
-        }
-        facts.splice(2..2, status.items.as_ref().map(|items| fact("Items", items.summary.as_str())));
-        if let Some(ownership) = &status.ownership {
-            facts.splice(2..2, owner_facts(ownership, now));
-        }
-        if !schedule.description.is_empty() {
-            facts.insert(1, fact("For", text::shortened(&schedule.description, 200)));
-        }
-        facts
-    }
-
-    fn definition(&self, now: i64) -> Vec<Vec<Cell>> {
-        let schedule = &self.schedule;
-        let mut facts = vec![fact("When", words::when(schedule))];
-        let dependents = &schedule.status().dependents;
-        facts.extend((!dependents.is_empty()).then(|| fact("Before", dependents.join(", "))));
-        facts.extend(meaning(&self.words));
-        facts.extend(
-            schedule
-                .status()
-                .warnings
-                .iter()
-                .map(|warning| vec![Cell::new("Warning", Tone::Faint), Cell::new(warning, Tone::Open)]),
-        );
-        facts.extend(self.fires(now));
-        facts.push(fact("Runs", self.target()));
-        facts.extend(words::settings(schedule).into_iter().map(|(label, text)| setting(label, text)));
-        if !schedule.labels.is_empty() {
-            facts.push(fact("Labels", schedule.labels_in_a_line()));
-        }
-        facts
-    }
-
-    fn state(&self, now: i64) -> Cell {
-        if let Some(freeze) = self.schedule.freeze() {
-            let until = moment(&freeze.end_time, now);
-            return Cell::new(format!("FROZEN until {until} by calendar {}", freeze.calendar), Tone::Open);
-        }
-        let Some(pause) = &self.schedule.pause else { return self.schedule.state_cell() };
-        let since = moment(&pause.pause_time, now);
-        let until = match pause.until {
-            Some(_) => format!(", until {}", moment(&pause.until, now)),
-            None => String::new(),
-        };
-        let skipped = match pause.skipped_count {
-            0 => String::new(),
-            1 => " (1 instant skipped so far)".to_owned(),
-            count => format!(" ({count} instants skipped so far)"),
-        };
-        let (actor, reason) = (&pause.actor, &pause.reason);
-        Cell::new(format!("PAUSED by {actor} since {since}{until}: {reason}{skipped}"), Tone::Open)
-    }
-
-    fn target(&self) -> String {
-        let mut parts = vec![text::shortened(&target::short(self.schedule.target.as_ref()), 200)];
-        parts.extend(target::circumstances(self.schedule.target.as_ref()));
-        parts.join(", ")
-    }
-
-    fn fires(&self, now: i64) -> Vec<Vec<Cell>> {
-        let zone = belfry_schedule::after::zone(&self.schedule);
-        let label = if self.schedule.is_paused() { "Next if resumed" } else { "Next" };
-        let fires = self.schedule.next_times().take(FIRES_SHOWN).enumerate();
-        let fire = |(index, time): (usize, Instant)| {
-            let local = if zone == "UTC" { None } else { text::in_zone(time.0, zone) };
-            let local = local.map(|local| format!("   {local}")).unwrap_or_default();
-            let label = if index == 0 { label } else { "" };
-            fact(label, format!("{time}{local}   {}", text::relative(time.0, now)))
-        };
-        fires.map(fire).collect()
-    }
-}
-
-fn owner_facts(ownership: &pb::Ownership, now: i64) -> Vec<Vec<Cell>> {
-    let mut facts = vec![fact("Owner", ownership.owner.as_str())];
-    if ownership.retire_time.is_some() {
-        let since = moment(&ownership.retire_time, now);
-        facts.push(fact("Retired", format!("{since}: its owner no longer declares it")));
-    }
-    if !ownership.former_names.is_empty() {
-        facts.push(fact("Formerly", ownership.former_names.join(", ")));
-    }
-    facts
-}
-
-/// A row whose text marks default values.
-fn setting(label: &str, text: String) -> Vec<Cell> {
-    vec![Cell::new(label, Tone::Faint), Cell::new(text, Tone::Settings)]
-}
-
-fn fact(label: &str, text: impl Into<String>) -> Vec<Cell> {
-    vec![Cell::new(label, Tone::Faint), text.into().into()]
-}
-
-fn moment(time: &Option<prost_types::Timestamp>, now: i64) -> String {
-    Instant::of(time.as_ref())
-        .map_or("never".to_owned(), |time| format!("{time} ({})", text::relative(time.0, now)))
-}
-
-fn deadline_facts(deadline: &pb::DeadlineStatus, show: &dyn Fn(i64) -> String) -> Vec<Vec<Cell>> {
-    let shown =
-        |time: &Option<_>| Instant::of(time.as_ref()).map_or_else(|| "unknown".to_owned(), |at| show(at.0));
-    let mut facts = Vec::new();
-    if deadline.due_time.is_some() {
-        facts.push(fact("Deadline", shown(&deadline.due_time)));
-        facts.push(fact("Expected end", shown(&deadline.expected_end_time)));
-    }
-    if let Some(last) = &deadline.last_missed {
-        let runs = belfry_diagnosis::words::counted(deadline.missed_count, "run", "runs");
-        let lateness = belfry_diagnosis::deadline::in_words(last.lateness);
-        let due = shown(&last.due_time);
-        facts.push(fact("Ended late", format!("{runs}; the last by {lateness}, due at {due}")));
-    }
-    facts
+/// A concern with its age, its schedules and its remedy.
+fn advice_on(concern: &ConcernView, now: i64) -> String {
+    // These texts name a date, and the age of the warning would read as the age of that date.
+    let has_date = matches!(concern.cause(), Cause::CalendarEnding | Cause::TokenExpiring);
+    let since = if has_date { None } else { Instant::of(concern.since.as_ref()) };
+    let since = since.map(|since| text::relative(since.0, now));
+    // The text names one schedule, and not several.
+    let is_told = |name: &String| concern.text.starts_with(&format!("{} ", names::with_namespace(name)));
+    let names = concern.schedules.iter().filter(|name| !is_told(name));
+    let names: Vec<_> = names.map(|name| names::shown(name)).collect();
+    let unnamed = concern.schedule_count.saturating_sub(concern.schedules.len() as u64);
+    let more = if unnamed > 0 { format!(" and {unnamed} more") } else { String::new() };
+    let names = (!names.is_empty()).then(|| format!("{}{more}", names.join(", ")));
+    let details: Vec<_> = since.into_iter().chain(names).collect();
+    let details = if details.is_empty() { String::new() } else { format!(" ({})", details.join(": ")) };
+    format!("{}{details}. {}", concern.text, concern.remedy)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::commands::samples;
-    use crate::output::Format;
     use crate::output::examples::{check_screen, clock};
+    use crate::output::{Format, Printer};
 
     fn schedule(state: pb::schedule::State) -> pb::Schedule {
         pb::Schedule {
@@ -346,13 +190,36 @@ mod tests {
             words: in_words(schedule.timing.as_ref().unwrap()),
             schedule: schedule.into(),
             runs: vec![samples::failed_run().into()],
-            advice: vec![attention::item(&concern, clock().now)],
+            advice: vec![advice_on(&concern, clock().now)],
             concerns: vec![concern],
         };
-        check_screen("describe", |printer| match printer.is_for_glance() {
-            true => brief::screen(printer, &description, &clock()),
-            false => description.screen(printer, clock().now),
+        check_screen("describe", |printer| screen::screen(printer, &description, &clock()));
+    }
+
+    #[test]
+    fn the_end_of_a_calendar_is_shown_without_the_age_of_its_warning() {
+        let concern = ConcernView::from(pb::Concern {
+            cause: Cause::CalendarEnding.into(),
+            text: "It ends on 1970-01-30".into(),
+            remedy: "Add days".into(),
+            since: Some(text::timestamp(0)),
+            ..Default::default()
         });
+        assert_eq!(advice_on(&concern, 60_000), "It ends on 1970-01-30. Add days");
+    }
+
+    #[test]
+    fn the_advice_on_a_cause_has_its_age_its_schedules_and_its_remedy() {
+        let pool = ConcernView::from(pb::Concern {
+            text: "7 schedules wait for an executor".into(),
+            remedy: "Start one".into(),
+            since: Some(text::timestamp(0)),
+            schedule_count: 7,
+            schedules: ["a", "b"].map(|name| format!("namespaces/ops/schedules/{name}")).into(),
+            ..Default::default()
+        });
+        let expected = "7 schedules wait for an executor (23m ago: ops/a, ops/b and 5 more). Start one";
+        assert_eq!(advice_on(&pool, 23 * 60_000), expected);
     }
 
     #[test]
@@ -367,16 +234,20 @@ mod tests {
             advice: vec!["look".to_owned()],
             concerns: Vec::new(),
         };
-        let screen = description.screen(&Printer::new(Format::Table, true), 1_795_399_140_000);
+        let screen = screen::screen(
+            &Printer::new(Format::Wide, true),
+            &description,
+            &Clock { now: 1_795_399_140_000, ..clock() },
+        );
         for part in [
-            "PAUSED by anna since never: disk is full",
+            "PAUSED by anna: disk is full",
             "When             0 3 * * *\nMeans            At 03:00 every day in Europe/Berlin time.\n",
             "shell backup",
             "pool default, priority 5 (default)",
             "one run at a time, the newest instant waits (default)",
-            "Next if resumed  2026-11-23T02:00:00Z   Mon 2026-11-23 03:00:00 CET   in 1m",
+            "Next if resumed  in 60s: 03:00 CET",
             "backup/2026-11-22T02:00:00Z  SKIPPED",
-            "\nWhat to do\n  - look\n",
+            "\n\nlook\n",
         ] {
             assert!(screen.contains(part), "{part:?} in\n{screen}");
         }

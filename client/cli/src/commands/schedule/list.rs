@@ -7,8 +7,8 @@ use clap::Args;
 use crate::commands::common::{Selector, pages_of};
 use crate::commands::{Context, scope, watch};
 use crate::exit::Failure;
-use crate::output::view::{BriefSchedule, WholeSchedule};
-use crate::output::{Row, prose};
+use crate::output::prose;
+use crate::output::view::ListedSchedule;
 use crate::text;
 
 #[derive(Debug, Args)]
@@ -29,16 +29,9 @@ pub(crate) struct ListArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: &ListArgs) -> Result<(), Failure> {
-    match context.printer.is_for_glance() {
-        true => list::<BriefSchedule>(context, args).await,
-        false => list::<WholeSchedule>(context, args).await,
-    }
-}
-
-async fn list<T: Row + From<pb::Schedule>>(context: &Context, args: &ListArgs) -> Result<(), Failure> {
     let filter = Filter::parse(&args.words.join(" ")).map_err(Failure::usage)?;
     let client = context.client()?;
-    let mut listing = context.printer.listing::<T>("schedules", text::now_millis());
+    let mut listing = context.printer.listing::<ListedSchedule>("schedules", text::now_millis());
     let request = pb::ListSchedulesRequest {
         parent: context.parent(),
         page_size: args.page_size,
@@ -49,7 +42,7 @@ async fn list<T: Row + From<pb::Schedule>>(context: &Context, args: &ListArgs) -
     let mut pages = pages_of(&client, request);
     while let Some(page) = pages.next().await? {
         let fitting = page.into_iter().filter(|schedule| args.selector.fits(&schedule.labels));
-        listing.page(&fitting.map(T::from).collect::<Vec<_>>())?;
+        listing.page(&fitting.map(ListedSchedule::from).collect::<Vec<_>>())?;
     }
     let count = listing.end()?;
     if args.watch {
@@ -66,7 +59,7 @@ async fn list<T: Row + From<pb::Schedule>>(context: &Context, args: &ListArgs) -
         };
         prose(&format!("no schedules{fitting} in {}", context.parent()));
     }
-    if context.printer.is_for_glance() || (count == 0 && context.printer.is_table()) {
+    if context.printer.is_table() {
         scope::mention_other_schedules(context, &client, "schedule list").await;
     }
     Ok(())
@@ -91,23 +84,20 @@ mod tests {
 
     use super::*;
     use crate::commands::samples::{MAIL, schedule};
-    use crate::output::Printer;
+    use crate::output::Row as _;
     use crate::output::examples::{check_screen, clock};
 
-    fn table<T: Row + From<pb::Schedule>>(printer: &Printer) -> String {
+    #[test]
+    fn the_list_stays_as_it_is() {
         let all = [
             schedule(MAIL, "*/30 * * * * *", ("Failed 3 times", Tone::Bad)),
             schedule("namespaces/data/schedules/load-orders", "0 * * * *", ("2 owed", Tone::Bad)),
             schedule("namespaces/default/schedules/morning", "0 9 * * 1-5", ("OK", Tone::Good)),
         ];
-        printer.lay_out(&mut T::empty_table(false), &all.map(|it| T::from(it).cells(false, clock().now)))
-    }
-
-    #[test]
-    fn the_list_stays_as_it_is() {
-        check_screen("list", |printer| match printer.is_for_glance() {
-            true => table::<BriefSchedule>(printer),
-            false => table::<WholeSchedule>(printer),
+        let all = all.map(ListedSchedule::from);
+        check_screen("list", |printer| {
+            let rows = all.each_ref().map(|it| it.cells(printer.is_wide(), clock().now));
+            printer.lay_out(&mut ListedSchedule::empty_table(printer.is_wide()), &rows)
         });
     }
 }

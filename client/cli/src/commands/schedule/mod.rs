@@ -128,22 +128,18 @@ fn show_changed_with(
 ) -> Result<(), Failure> {
     let view = ScheduleView::from(schedule);
     view.status().warnings.iter().for_each(|text| warning(text));
-    context
-        .printer
-        .one(&view, &view.name, |printer| changed_table(printer, &view, text::now_millis()) + &after(printer))
+    context.printer.one(&view, &view.name, |printer| changed_table(printer, &view) + &after(printer))
 }
 
-fn changed_table(printer: &Printer, view: &ScheduleView, now: i64) -> String {
-    let clock = Clock::of(belfry_schedule::after::zone(view)).ok().filter(|_| printer.is_for_glance());
-    let mut next = view.next_times().take(NEXT_SHOWN).map(|time| match &clock {
-        Some(clock) => format!("{} ({})", clock.show(time.0), clock.away(time.0)),
-        None => format!("{time} ({})", text::relative(time.0, now)),
-    });
+fn changed_table(printer: &Printer, view: &ScheduleView) -> String {
+    let clock = Clock::of_schedule(view);
+    let mut next =
+        view.next_times().take(NEXT_SHOWN).map(|at| format!("{} ({})", clock.show(at.0), clock.away(at.0)));
     let first = next.next().map_or_else(|| Cell::new("none: only by hand", Tone::Faint), Cell::from);
     let name = names::shown(&view.name).into();
     let (timing, zone) =
-        (text::shortened(&belfry_schedule::words::when(view), 40), belfry_schedule::after::zone(view));
-    let mut rows: Vec<Vec<Cell>> = vec![vec![name, view.state_cell(), timing.into(), zone.into(), first]];
+        (Cell::long(&belfry_schedule::words::when(view), 40), belfry_schedule::after::zone(view));
+    let mut rows: Vec<Vec<Cell>> = vec![vec![name, view.state_cell(), timing, zone.into(), first]];
     rows.extend(next.map(|time| vec!["".into(), "".into(), "".into(), "".into(), time.into()]));
     let next = if view.is_paused() { "NEXT IF RESUMED" } else { "NEXT FIRES" };
     printer.lay_out(&mut Table::new(vec!["NAME", "STATE", "TIMING", "ZONE", next]), &rows)

@@ -214,7 +214,7 @@ mod tests {
             let cron = pb::Cron { expression: "0 61 * * *".into(), allow_never, ..Default::default() };
             let include = vec![pb::Rule { rule: Some(pb::rule::Rule::Cron(cron)) }];
             let timing = pb::Timing { include, ..Default::default() };
-            let refused = normal(&timing, HashSeed::new("default", "")).unwrap_err().report(true);
+            let refused = normal(&timing, HashSeed::new("default", "")).unwrap_err().report();
             assert!(refused.ends_with("\n    0 61 * * *\n      ^\n"), "{refused}");
         }
     }

@@ -450,7 +450,7 @@ pub(crate) async fn trigger(context: &Context, args: &TriggerArgs) -> Result<(),
     let consent = args.yes.consent(args.check.dry_run).quiet(args.wait.wait && !args.downstream);
     let flags = consent.obtain(std::slice::from_ref(&request), &trigger).await?;
     let run = RunView::from(said(trigger(&request, flags).await?));
-    if context.printer.is_for_glance()
+    if context.printer.is_table()
         && let Ok(schedule) = client.get_schedule(pb::GetScheduleRequest { name: request.name.clone() }).await
     {
         super::edit::warn_of_unmet_labels(&client, &schedule).await;

@@ -27,7 +27,7 @@ pub(crate) use cluster::ClusterView;
 pub(crate) use member::MemberView;
 pub(crate) use report::{OutcomesView, ScheduleReportView};
 pub(crate) use run::RunView;
-pub(crate) use schedule_list::{BriefSchedule, WholeSchedule};
+pub(crate) use schedule_list::ListedSchedule;
 
 use std::ops::Deref;
 

@@ -177,7 +177,7 @@ impl RunView {
         lines.trim_end_matches('\n').split_terminator(['\n', '\r']).map(text::printable).collect()
     }
 
-    /// The output of a run that has ended, and one line about its end.
+    /// The output of a run that has ended, and one line about its end. `-o wide` adds its facts.
     pub(crate) fn result(&self, printer: &Printer, now: i64) -> String {
         let output: String = self.output_lines().iter().map(|line| format!("{line}\n")).collect();
         let state = self.state_name().replace('_', " ");
@@ -197,13 +197,24 @@ impl RunView {
             message => Some(text::shortened(message, 1024)),
         };
         let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-        output
-            + &printer.fitted(&text::printable(&format!("{first}{}{took}{on}{why}.", rest.to_lowercase())))
-            + "\n"
+        let end = text::printable(&format!("{first}{}{took}{on}{why}.", rest.to_lowercase()));
+        let facts = if printer.is_wide() { format!("\n{}", self.facts(printer, now)) } else { String::new() };
+        format!("{output}{}\n{facts}", printer.fitted(&end))
     }
 
-    /// All facts about the run, for a screen.
+    /// All facts about the run and its output, for a screen.
     pub(crate) fn details(&self, printer: &Printer, now: i64) -> String {
+        let mut text = self.facts(printer, now);
+        if !self.output_tail.is_empty() {
+            text.push_str("\nOutput (the last 64 KiB at most)\n");
+            text.extend(self.output_lines().iter().map(|line| format!("  {line}\n")));
+        } else if let Some(note) = belfry_diagnosis::output::note(self) {
+            text.push_str(&format!("\n{note}\n"));
+        }
+        text
+    }
+
+    fn facts(&self, printer: &Printer, now: i64) -> String {
         let time = |time: &Option<_>| {
             let time = Instant::of(time.as_ref())?;
             Some(Cell::from(format!("{time} ({})", text::relative(time.0, now))))
@@ -261,14 +272,7 @@ impl RunView {
         .into_iter()
         .filter_map(|(label, value)| Some(vec![Cell::new(label, Tone::Faint), value?]))
         .collect();
-        let mut text = printer.lay_out(&mut Table::plain(), &rows);
-        if !self.output_tail.is_empty() {
-            text.push_str("\nOutput (the last 64 KiB at most)\n");
-            text.extend(self.output_lines().iter().map(|line| format!("  {line}\n")));
-        } else if let Some(note) = belfry_diagnosis::output::note(self) {
-            text.push_str(&format!("\n{note}\n"));
-        }
-        text
+        printer.lay_out(&mut Table::plain(), &rows)
     }
 }
 

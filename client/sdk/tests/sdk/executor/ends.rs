@@ -30,7 +30,7 @@ async fn a_run_that_extends_itself_outlives_its_attempt_timeout_and_says_so_to_e
     session.fail(Status::unavailable("another leads")).await;
     let mut session = leader.session().await;
     assert!((1..=60_000).contains(&session.hello.held[0].extended_for_ms));
-    // A leader of an older release extends no deadline, and is not asked to.
+    // A leader that allows no extension is not asked for one.
     session.welcome(0).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     let before = run.time_left();

@@ -3,7 +3,6 @@
 use belfry_schedule::{SIGNED_HTTP, SignedTarget, words};
 use belfry_sdk::pb;
 use clap::Args;
-use prost::Message as _;
 
 use super::replace;
 use crate::commands::entries::Entries;

@@ -1,4 +1,5 @@
-//! The explanation at a terminal: the outcome and its error first, and a timeline only if the run has a story.
+//! The explanation for people: the outcome and its error first, and a timeline only if the run has a story. `-o wide` adds the
+//! usual events to the timeline, and the names to look up.
 
 use belfry_diagnosis::words::reason_in_words;
 use belfry_sdk::pb;
@@ -8,8 +9,8 @@ use pb::run::{Reason, State};
 
 use crate::output::view::Instant;
 use crate::output::{Cell, Printer, Table, Tone, paragraphs};
-use crate::text;
 use crate::times::{Clock, coarse};
+use crate::{names, text};
 
 /// A start is worth a line from this delay on.
 const LATE_MS: i64 = 60_000;
@@ -25,8 +26,13 @@ pub(super) fn screen(printer: &Printer, answer: &pb::RunExplanation, clock: &Clo
     // The other problems of the schedule would repeat the error of this run.
     let has_cause =
         outcome.is_some() && (quote.is_some() || own.is_some_and(|run| run.state() == State::Unknown));
-    let told = answer.facts.iter().filter(|fact| !is_prompt_start(fact, &answer.facts));
-    let story: Vec<_> = told.filter_map(|fact| line(fact, outcome.is_some(), clock)).collect();
+    let sentence = |fact: &pb::Fact| match printer.is_wide() {
+        true => Some(clock.retimed(&fact.sentence)),
+        false if is_prompt_start(fact, &answer.facts) => None,
+        false => notable(fact, outcome.is_some(), clock),
+    };
+    let story: Vec<_> =
+        answer.facts.iter().filter_map(|fact| Some((time(fact, clock), sentence(fact)?))).collect();
     let steps = answer.steps.iter().map(|step| pb::Step { text: clock.retimed(&step.text), ..step.clone() });
     paragraphs([
         text::printable(&outcome.clone().unwrap_or_else(|| clock.retimed(&answer.headline))),
@@ -35,9 +41,20 @@ pub(super) fn screen(printer: &Printer, answer: &pb::RunExplanation, clock: &Clo
             true => story.iter().map(|(_, sentence)| text::printable(sentence) + "\n").collect(),
             false => printer.lay_out(&mut Table::plain(), &story.into_iter().map(cells).collect::<Vec<_>>()),
         },
-        text::printable(&sequel(answer, outcome.is_some(), has_cause, clock)),
+        text::printable(&sequel(answer, outcome.is_some(), has_cause && !printer.is_wide(), clock)),
         printer.steps(&steps.collect::<Vec<_>>()),
+        if printer.is_wide() { printer.facts(references(answer)) } else { String::new() },
     ])
+}
+
+/// The name, the exact time and the trace of the run, as far as it has them.
+fn references(answer: &pb::RunExplanation) -> Vec<(&'static str, Cell)> {
+    let all = [
+        ("Run", answer.run.as_ref().map(|run| names::shown(&run.name))),
+        ("Time", Instant::of(answer.time.as_ref()).map(|at| at.to_string())),
+        ("Trace", Some(answer.trace_id.clone()).filter(|id| !id.is_empty())),
+    ];
+    all.into_iter().filter_map(|(label, text)| Some((label, text?.into()))).collect()
 }
 
 /// The first sentence about a run. `None` for a state that only the node's headline explains.
@@ -95,8 +112,8 @@ fn is_prompt_start(fact: &pb::Fact, all: &[pb::Fact]) -> bool {
     fact.kind() == Kind::Begun && fact.attempt <= 1 && waited < LATE_MS
 }
 
-/// The time and the sentence of a fact. `None` for one that every run has, or that the first sentence has told.
-fn line(fact: &pb::Fact, is_told: bool, clock: &Clock) -> Option<(String, String)> {
+/// The sentence of a fact. `None` for one that every run has, or that the first sentence has told.
+fn notable(fact: &pb::Fact, is_told: bool, clock: &Clock) -> Option<String> {
     let late = fact.duration.as_ref().map_or(0, text::duration_millis);
     let sentence = match fact.kind() {
         Kind::Nominal if fact.text.is_empty() => return None,
@@ -109,9 +126,13 @@ fn line(fact: &pb::Fact, is_told: bool, clock: &Clock) -> Option<(String, String
         _other => clock.retimed(&fact.sentence),
     };
     let exact = fact.duration.as_ref().map(text::duration).filter(|exact| exact.ends_with("ms"));
-    let sentence = exact.map_or(sentence.clone(), |exact| sentence.replacen(&exact, &coarse(late), 1));
+    Some(exact.map_or(sentence.clone(), |exact| sentence.replacen(&exact, &coarse(late), 1)))
+}
+
+/// The time of a fact. It is empty unless the fact is an event.
+fn time(fact: &pb::Fact, clock: &Clock) -> String {
     let time = Instant::of(fact.time.as_ref()).filter(|_| fact.kind() != Kind::StandsFor);
-    Some((time.map(|at| clock.show(at.0)).unwrap_or_default(), sentence))
+    time.map(|at| clock.show(at.0)).unwrap_or_default()
 }
 
 fn cells((time, sentence): (String, String)) -> Vec<Cell> {
