@@ -68,14 +68,6 @@ pub(crate) fn day_of(year: i64, month: u32, day: u32) -> Option<i64> {
     (1..=month.length).contains(&day).then(|| month.first_day + i64::from(day) - 1)
 }
 
-/// The wall time of a date and a time of day, if both exist, in seconds as if the wall were UTC. There are no
-/// leap seconds.
-pub(crate) fn wall_of(date: (i64, u32, u32), (hour, minute, second): (u32, u32, u32)) -> Option<i64> {
-    let day = day_of(date.0, date.1, date.2)?;
-    let exists = hour < 24 && minute < 60 && second < 60;
-    exists.then(|| day * DAY_SECONDS + i64::from(hour * 3600 + minute * 60 + second))
-}
-
 /// Writes a day: `2026-11-23`.
 pub(crate) fn format_day(day: i64) -> String {
     let (month, day) = Month::containing(day);
@@ -131,14 +123,11 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_exist_has_no_wall_time() {
-        assert_eq!(wall_of((1970, 1, 1), (0, 0, 0)), Some(0));
-        assert_eq!(format_wall(wall_of((2026, 11, 23), (2, 0, 59)).unwrap()), "2026-11-23T02:00:59");
-        for date in [(2026, 0, 1), (2026, 13, 1), (2026, 2, 29), (2026, 4, 31), (2026, 1, 0)] {
-            assert_eq!(wall_of(date, (0, 0, 0)), None, "{date:?}");
-        }
-        for time in [(24, 0, 0), (0, 60, 0), (0, 0, 60)] {
-            assert_eq!(wall_of((2026, 1, 1), time), None, "{time:?}");
+    fn a_date_that_does_not_exist_has_no_day() {
+        assert_eq!(day_of(1970, 1, 1), Some(0));
+        assert_eq!(format_wall(day_of(2026, 11, 23).unwrap() * DAY_SECONDS + 7259), "2026-11-23T02:00:59");
+        for (month, day) in [(0, 1), (13, 1), (2, 29), (4, 31), (1, 0)] {
+            assert_eq!(day_of(2026, month, day), None, "{month}-{day}");
         }
     }
 }

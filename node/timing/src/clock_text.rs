@@ -3,10 +3,14 @@
 //! A civil time inside a gap means the first instant after it, and a time that comes twice means the first
 //! pass. Fixed schedules have this rule too (DST-1).
 
-use jiff::Timestamp;
+use jiff::{
+    Timestamp,
+    civil::{Time, date},
+    fmt::temporal::Pieces,
+};
 
 use crate::{
-    civil::{DAY_SECONDS, day_of, format_wall, wall_of},
+    civil::{DAY_SECONDS, format_wall},
     zone::TimeZone,
 };
 
@@ -22,12 +26,10 @@ pub enum TimeError {
         text: String,
     },
     /// A text in the right form with a day, time of day or offset that does not exist.
-    #[error("`{text}` does not exist: check {part}")]
+    #[error("`{text}` does not exist: check the date, the time of day and the offset")]
     NoSuch {
         /// The text.
         text: String,
-        /// The part that does not exist.
-        part: &'static str,
     },
     /// An instant or a fraction in place of a civil time.
     #[error("`{text}` is not a plain civil time: write `2026-12-24T18:00`, without an offset or a fraction")]
@@ -68,7 +70,7 @@ pub(crate) fn parse_civil(text: &str) -> Result<i64, TimeError> {
     }
 }
 
-/// A time that exists on some wall.
+/// A valid date and time, with its UTC offset if the text has one.
 pub(crate) struct Written {
     /// Seconds since 1970-01-01T00:00:00 on the wall.
     pub(crate) wall: i64,
@@ -79,19 +81,30 @@ pub(crate) struct Written {
 
 impl Written {
     pub(crate) fn read(text: &str) -> Result<Written, TimeError> {
-        let parts = Parts::read(text.as_bytes()).ok_or_else(|| TimeError::Malformed { text: shown(text) })?;
-        let no_such = |part| TimeError::NoSuch { text: shown(text), part };
-        let date = (parts.year, parts.month, parts.day);
-        day_of(date.0, date.1, date.2).ok_or_else(|| no_such("the date"))?;
-        let wall = wall_of(date, (parts.hour, parts.minute, parts.second))
-            .ok_or_else(|| no_such("the time of day"))?;
-        let offset = match parts.offset {
-            Some(offset) if offset.hours > 23 || offset.minutes > 59 => return Err(no_such("the offset")),
-            Some(offset) => Some(offset.seconds()),
-            None => None,
-        };
-        Ok(Written { wall, millis: parts.millis, offset })
+        let malformed = || TimeError::Malformed { text: shown(text) };
+        let no_such = || TimeError::NoSuch { text: shown(text) };
+        let pieces =
+            Pieces::parse(text).map_err(|error| if error.is_range() { no_such() } else { malformed() })?;
+        let time = pieces.time().filter(|_| is_rfc_3339(text)).ok_or_else(malformed)?;
+        let offset = pieces.to_numeric_offset().map(|offset| i64::from(offset.seconds()));
+        // jiff reads second 60 as 59, and takes offsets of up to 26 hours.
+        if text.get(16..19) == Some(":60") || offset.is_some_and(|offset| offset.abs() >= DAY_SECONDS) {
+            return Err(no_such());
+        }
+        let day = pieces.date().duration_since(date(1970, 1, 1));
+        let wall = day.as_secs() + time.duration_since(Time::midnight()).as_secs();
+        Ok(Written { wall, millis: time.millisecond().unsigned_abs().into(), offset })
     }
+}
+
+/// Tells RFC 3339, with or without seconds and offset, from the other forms that jiff reads: `20261123T02`,
+/// `02:00:00,5`, `+01` and `[Europe/Berlin]`. Calendars and one-offs store their times as written, so a form that is
+/// accepted once must be read by all nodes, and by the dashboard.
+fn is_rfc_3339(text: &str) -> bool {
+    let [_, _, _, _, b'-', _, _, b'-', _, _, _, _, _, b':', ..] = text.as_bytes() else { return false };
+    let offset = text[14..].split_once(['+', '-']);
+    !text.contains([',', '['])
+        && offset.is_none_or(|(_, hours_and_minutes)| matches!(hours_and_minutes.len(), 4 | 5))
 }
 
 fn shown(text: &str) -> String {
@@ -138,95 +151,6 @@ fn format_with(unix_millis: i64, offset: i64, suffix: &str) -> String {
 
 /// The wall times that RFC 3339 can write.
 const YEARS_0_TO_9999: std::ops::Range<i64> = -719_528 * DAY_SECONDS..2_932_897 * DAY_SECONDS;
-
-/// The numbers of a text, before any check.
-struct Parts {
-    year: i64,
-    month: u32,
-    day: u32,
-    hour: u32,
-    minute: u32,
-    second: u32,
-    millis: u32,
-    offset: Option<Offset>,
-}
-
-struct Offset {
-    is_west: bool,
-    hours: u32,
-    minutes: u32,
-}
-
-impl Offset {
-    fn seconds(&self) -> i64 {
-        let size = i64::from(self.hours * 3600 + self.minutes * 60);
-        if self.is_west { -size } else { size }
-    }
-}
-
-impl Parts {
-    fn read(text: &[u8]) -> Option<Parts> {
-        let mut rest = text;
-        let year = i64::from(number(&mut rest, 4)?);
-        sign(&mut rest, b"-")?;
-        let month = number(&mut rest, 2)?;
-        sign(&mut rest, b"-")?;
-        let day = number(&mut rest, 2)?;
-        sign(&mut rest, b"Tt ")?;
-        let hour = number(&mut rest, 2)?;
-        sign(&mut rest, b":")?;
-        let minute = number(&mut rest, 2)?;
-        let second = if sign(&mut rest, b":").is_some() { Some(number(&mut rest, 2)?) } else { None };
-        let millis = match second {
-            Some(_) if sign(&mut rest, b".").is_some() => decimals(&mut rest)?,
-            Some(_) | None => 0,
-        };
-        let offset = offset(&mut rest)?;
-        let (second, is_whole) = (second.unwrap_or(0), rest.is_empty());
-        is_whole.then_some(Parts { year, month, day, hour, minute, second, millis, offset })
-    }
-}
-
-/// Takes one of the given signs.
-fn sign(rest: &mut &[u8], signs: &[u8]) -> Option<u8> {
-    let (first, after) = rest.split_first()?;
-    let found = signs.contains(first).then_some(*first)?;
-    *rest = after;
-    Some(found)
-}
-
-/// Takes a number with exactly this count of digits.
-fn number(rest: &mut &[u8], digits: usize) -> Option<u32> {
-    let (number, after) = rest.split_at_checked(digits)?;
-    *rest = after;
-    std::str::from_utf8(number).ok().filter(|text| text.bytes().all(|b| b.is_ascii_digit()))?.parse().ok()
-}
-
-/// Takes one to nine decimals, and keeps the first three.
-fn decimals(rest: &mut &[u8]) -> Option<u32> {
-    let length = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
-    if !(1..=9).contains(&length) {
-        return None;
-    }
-    let (digits, after) = rest.split_at(length);
-    *rest = after;
-    let digit = |index: usize| digits.get(index).map_or(0, |byte| u32::from(byte - b'0'));
-    Some(digit(0) * 100 + digit(1) * 10 + digit(2))
-}
-
-/// Takes `Z`, `+hh:mm`, `+hhmm` or nothing.
-fn offset(rest: &mut &[u8]) -> Option<Option<Offset>> {
-    match sign(rest, b"Zz+-") {
-        None => Some(None),
-        Some(b'Z' | b'z') => Some(Some(Offset { is_west: false, hours: 0, minutes: 0 })),
-        Some(direction) => {
-            let hours = number(rest, 2)?;
-            sign(rest, b":");
-            let minutes = number(rest, 2)?;
-            Some(Some(Offset { is_west: direction == b'-', hours, minutes }))
-        }
-    }
-}
 
 #[cfg(test)]
 mod tests {
@@ -277,14 +201,21 @@ mod tests {
             "2026-11-23T02:00:00.Z",
             "2026-11-23T02:00:00.1234567890Z",
             "+2026-11-23T02:00Z",
+            "20261123T020000Z",
+            "2026-11-23T02",
+            "2026-11-23T02:00:00,5Z",
+            "2026-11-23T02:00+01",
+            "2026-11-23T02:00+01:00:30",
+            "2026-11-23T02:00[Asia/Tokyo]",
             "２０２６-11-23T02:00Z",
         ] {
             assert!(read(text).contains("is not a time"), "{text}: {}", read(text));
         }
-        assert!(read("2026-02-29T00:00Z").ends_with("does not exist: check the date"));
-        assert!(read("2026-02-28T24:00Z").ends_with("check the time of day"));
-        assert!(read("2026-06-30T23:59:60Z").ends_with("check the time of day"));
-        assert!(read("2026-06-30T23:59+24:00").ends_with("check the offset"));
+        for text in
+            ["2026-02-29T00:00Z", "2026-02-28T24:00Z", "2026-06-30T23:59:60Z", "2026-06-30T23:59+24:00"]
+        {
+            assert!(read(text).contains("does not exist"), "{text}: {}", read(text));
+        }
         assert!(read("1970-01-01T00:59").ends_with("is before 1970: use a later time"));
     }
 
