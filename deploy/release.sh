@@ -204,7 +204,7 @@ make_java() {
     )
 }
 
-# tests/sdks/guest/check.sh builds a service from them. That stands for cargo's own verification, which would compile them five times.
+# tests/sdks/guest/check.sh builds a service from them. That stands for cargo's own verification, which would compile each of them again.
 make_crates() {
     local crates
     crates=$(cargo metadata --no-deps --format-version 1 |

@@ -90,7 +90,7 @@ fn path() -> Option<PathBuf> {
 }
 
 fn read(path: &Path) -> Result<Option<Login>, String> {
-    let text = match belfry_files::read(path) {
+    let text = match belfry_files::read_yaml(path) {
         Ok(text) => text,
         Err(TextError::Unreadable { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
             return Ok(None);

@@ -279,9 +279,9 @@ fn files_of_windows_are_read_as_all_others() {
     let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
     fs::write(&file, utf16).unwrap();
     assert_eq!(ok(&node, &["apply", "-f", &path(&files)]).matches("unchanged").count(), 2);
-    fs::write(&file, b"name: a\ndescription: caf\xe9\n").unwrap();
+    fs::write(&file, b"name: a # f\xfcr\ndescription: caf\xe9\n").unwrap();
     let refused = run(&node, &["apply", "-f", &path(&files)]);
-    let expected = format!("error: line 2 of {} is not UTF-8: save the file as UTF-8", file.display());
+    let expected = format!("error: {}: line 2 is not UTF-8: save the file as UTF-8", file.display());
     assert!(refused.code == Some(2) && refused.stderr.starts_with(&expected), "{}", refused.stderr);
 }
 

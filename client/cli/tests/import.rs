@@ -360,6 +360,9 @@ fn crontabs_are_read_in_the_encodings_of_editors() {
         assert_eq!(ended.code, Some(0), "{}", ended.stderr);
         assert!(ended.stdout.contains("America/New_York"), "{}", ended.stdout);
     }
+    let flags = ["--tz", "UTC", "-o", "json"];
+    let plan = import_bytes(None, "crontab", "crontab", b"# L\xf6schen\n@daily /opt/purge\n", &flags).stdout;
+    assert!(plan.contains("the comment above is not UTF-8") && !plan.contains("schen"), "{plan}");
     let ended = import_bytes(
         None,
         "crontab",
@@ -387,11 +390,11 @@ fn many_entries_are_created_in_few_calls_with_signs_of_life() {
 }
 
 #[belfry_limit::test]
-fn a_chart_that_is_no_manifest_yet_is_explained() {
+fn a_chart_that_is_no_manifest_yet_is_refused_with_its_line() {
     let chart =
         "kind: CronJob\nmetadata:\n  name: {{ include \"a\" . }}\n  labels:\n    {{- include \"b\" . }}\n";
     let ended = import_bytes(None, "kubernetes", "a.yaml", chart.as_bytes(), &["--target", "command"]);
-    assert!(ended.stderr.contains("as `helm template` prints it"), "{}", ended.stderr);
+    assert!(ended.stderr.contains("is not valid YAML or JSON: line 5 "), "{}", ended.stderr);
 }
 
 #[belfry_limit::test]

@@ -60,12 +60,8 @@ fn read_text(path: &Path) -> io::Result<String> {
     if std::fs::metadata(path)?.len() > BYTES_MAX {
         return Err(io::Error::other("it is longer than 127 KiB"));
     }
-    let text = std::fs::read_to_string(path)?;
-    if text.contains('\0') {
-        return Err(io::Error::other("it contains a NUL byte"));
-    }
-    let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
-    let end = text.strip_suffix('\n').map_or(text, |text| text.strip_suffix('\r').unwrap_or(text));
+    let text = belfry_files::Text::decode(&std::fs::read(path)?).whole().map_err(io::Error::other)?;
+    let end = text.strip_suffix('\n').map_or(&*text, |text| text.strip_suffix('\r').unwrap_or(text));
     Ok(end.to_owned())
 }
 
@@ -116,6 +112,14 @@ mod tests {
         let secrets = Secrets::new(folder.path()).unwrap();
         assert_eq!(value(&secrets, "a", "db").as_deref(), Ok("one"));
         assert_eq!(value(&secrets, "b", "db").as_deref(), Ok("two"));
+        let saved = |bytes: &[u8]| {
+            std::fs::write(folder.path().join("a/saved"), bytes).unwrap();
+            value(&secrets, "a", "saved")
+        };
+        assert_eq!(saved(b"\xff\xfea\0\r\0\n\0b\0\r\0\n\0").as_deref(), Ok("a\r\nb"));
+        for bytes in [b"a\n\xe9", b"a\n\0"] {
+            assert!(saved(bytes).unwrap_err().contains("a/saved: line 2 is not UTF-8"));
+        }
         assert!(value(&secrets, "a", "other").unwrap_err().contains("a/other: No such file"));
         for name in ["../b/db", "..", "", ".hidden", "/etc/hostname"] {
             assert!(value(&secrets, "a", name).unwrap_err().contains("not the name"), "{name}");

@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 
 use crate::ImportError;
 
-/// The text of a file, or of stdin for `-`.
-pub(super) fn read(file: &str) -> Result<String, ImportError> {
-    belfry_files::read(Path::new(file)).map_err(|error| ImportError::usage(error.to_string()))
+impl From<belfry_files::TextError> for ImportError {
+    fn from(error: belfry_files::TextError) -> Self {
+        Self::usage(error.to_string())
+    }
 }
 
 /// The files of a folder in order of their names, or `None` if the path is no folder.

@@ -9,7 +9,7 @@ mod kubeconfig;
 
 use std::path::{Path, PathBuf};
 
-use belfry_files::TextError;
+use belfry_files::{Text, TextError};
 use reqwest::{Certificate, Client, ClientBuilder, Url};
 
 use crate::innermost;
@@ -128,9 +128,9 @@ impl Access {
         if !token.exists() {
             return Err(AccessError::NoPod { cause: format!("there is no {}", token.display()) });
         }
-        let authorities = certificates(&read_file(&folder.join("ca.crt"))?)?;
+        let authorities = certificates(read_file(&folder.join("ca.crt"))?.as_bytes())?;
         let namespace = read_file(&folder.join("namespace")).ok();
-        let namespace = namespace.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
+        let namespace = namespace.map(|text| text.trim().to_owned());
         Ok(Self {
             client: client(settings().tls_certs_only(authorities))?,
             server: address(&format!("https://{host}:{port}"))?,
@@ -170,14 +170,18 @@ fn address(text: &str) -> Result<Url, AccessError> {
     Ok(url)
 }
 
-fn read_file(path: &Path) -> Result<Vec<u8>, AccessError> {
-    belfry_files::read_bytes(path).map_err(|error| {
-        let cause = match error {
-            TextError::Unreadable { source, .. } => source,
-            too_large => std::io::Error::other(too_large),
-        };
-        AccessError::File { path: path.to_owned(), cause }
-    })
+/// Reads a file of PEM, or one with a name.
+fn read_file(path: &Path) -> Result<String, AccessError> {
+    belfry_files::read_text(path).map(Text::lossy).map_err(|error| unreadable(path, error))
+}
+
+fn unreadable(path: &Path, error: TextError) -> AccessError {
+    let cause = match error {
+        TextError::Unreadable { source, .. } => source,
+        TextError::Undecodable { cause, .. } => std::io::Error::other(cause),
+        too_large @ TextError::TooLarge { .. } => std::io::Error::other(too_large),
+    };
+    AccessError::File { path: path.to_owned(), cause }
 }
 
 #[cfg(test)]

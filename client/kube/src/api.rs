@@ -253,10 +253,14 @@ impl Api {
         let token = match &self.access.token {
             Token::None => return Ok(request),
             Token::Text(token) => token.clone(),
-            Token::File(path) => tokio::fs::read_to_string(path).await.map_err(|error| ApiError::NotNow {
-                cause: format!("its token cannot be read from {}: {error}", path.display()),
-                retry_after: None,
-            })?,
+            Token::File(path) => {
+                let unreadable = |error: &dyn std::fmt::Display| ApiError::NotNow {
+                    cause: format!("its token cannot be read from {}: {error}", path.display()),
+                    retry_after: None,
+                };
+                let bytes = tokio::fs::read(path).await.map_err(|error| unreadable(&error))?;
+                belfry_files::Text::decode(&bytes).whole().map_err(|error| unreadable(&error))?
+            }
         };
         Ok(request.bearer_auth(token.trim()))
     }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use belfry_trust::{
-    BadAuthority, BadToken, ClusterKeys, Fingerprint, KeyError, Token, TrustedNodes, text_of, trusted_keys,
+    BadAuthority, BadToken, ClusterKeys, Fingerprint, KeyError, Token, TrustedNodes, trusted_keys,
 };
 use tonic::codegen::http::HeaderValue;
 
@@ -196,7 +196,9 @@ fn read_token(path: &Path) -> Result<Text, CredentialsError> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
     read.map_err(|error| refuse(format!("cannot be read: {error}")))?;
-    let text = text_of(&bytes).unwrap_or_default();
+    let text = belfry_text::Text::decode(&bytes)
+        .whole()
+        .map_err(|error| refuse(format!("cannot be read: {error}")))?;
     text.parse().map_err(|bad: BadToken| refuse(bad.to_string()))
 }
 

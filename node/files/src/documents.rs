@@ -8,7 +8,7 @@ use serde::Deserialize as _;
 use serde::de::IgnoredAny;
 use serde_yaml_ng::Value;
 
-use crate::{Excess, Shape, Syntax, blemish};
+use crate::{Excess, Shape};
 
 /// The reason why a text has no documents. The message follows the name of the file.
 #[derive(Debug, thiserror::Error)]
@@ -42,13 +42,11 @@ impl Shape {
             let mut values = serde_json::Deserializer::from_str(text).into_iter::<Value>();
             let json_error = if is_json { values.find_map(Result::err) } else { None };
             match json_error {
-                Some(error) => {
-                    Unreadable::Json(blemish(text, Syntax::Json).unwrap_or_else(|| error.to_string()))
-                }
+                Some(error) => Unreadable::Json(error.to_string()),
                 None if error.to_string().contains("duplicate entry with key \"<<\"") => Unreadable::Yaml(
                     format!("{error}: write one merge key with a list, as in `<<: [*a, *b]`"),
                 ),
-                None => Unreadable::Yaml(blemish(text, Syntax::Yaml).unwrap_or_else(|| error.to_string())),
+                None => Unreadable::Yaml(error.to_string()),
             }
         })
     }

@@ -52,9 +52,10 @@ impl SignedTarget {
 
     /// Reads and checks a payload.
     pub fn read(payload: &[u8]) -> Result<Self, SignedTargetError> {
-        let payload = payload.strip_prefix("\u{feff}".as_bytes()).unwrap_or(payload);
-        let fields: Map<String, Value> = serde_json::from_slice(payload)
-            .map_err(|error| invalid("payload", format!("is not a JSON object: {error}")))?;
+        let refused =
+            |error: &dyn std::fmt::Display| invalid("payload", format!("is not a JSON object: {error}"));
+        let payload = belfry_text::Text::decode(payload).whole().map_err(|error| refused(&error))?;
+        let fields: Map<String, Value> = serde_json::from_str(&payload).map_err(|error| refused(&error))?;
         let mut target = Self::default();
         for (name, value) in fields {
             let no_text = |_| invalid(&name, "must be a string");

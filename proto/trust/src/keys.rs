@@ -8,7 +8,7 @@ use pem::{EncodeConfig, LineEnding, Pem};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 
-use crate::{Fingerprint, text_of};
+use crate::Fingerprint;
 
 /// Limit on the keys of one file. A rotation needs two.
 pub const KEYS_MAX: usize = 4;
@@ -101,7 +101,7 @@ impl ClusterKeys {
 
     /// Reads the content of a file: `PRIVATE KEY` blocks in PEM, and texts between them.
     pub fn read(text: &[u8]) -> Result<Self, KeyError> {
-        let text = text_of(text).ok_or(KeyError::Damaged)?.into_bytes();
+        let text = belfry_text::Text::decode(text).lossy().into_bytes();
         let blocks = pem::parse_many(&text).map_err(|_| KeyError::Damaged)?;
         let begun = text.windows(10).filter(|part| part == b"-----BEGIN").count();
         if blocks.len() != begun {
@@ -169,6 +169,10 @@ mod tests {
         let windows = format!("\u{feff}# of prod\r\n{}", text.replace('\n', "\r\n"));
         for text in [text.clone(), format!("\n{text}\n\n"), windows, text.trim_end().to_owned()] {
             assert_eq!(ClusterKeys::read(text.as_bytes()).unwrap(), keys, "{text}");
+        }
+        let utf16: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [utf16, [b"# f\xfcr prod\n", text.as_bytes()].concat()] {
+            assert_eq!(ClusterKeys::read(&bytes).unwrap(), keys);
         }
         assert_ne!(keys.fingerprints()[0], keys.fingerprints()[1]);
         assert_eq!(keys.clone().finished().fingerprints(), keys.fingerprints()[..1]);

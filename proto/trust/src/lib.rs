@@ -24,7 +24,6 @@ mod seal;
 #[cfg(feature = "node")]
 mod signed;
 mod statement;
-mod text;
 mod tls;
 mod token;
 
@@ -38,6 +37,5 @@ pub use seal::{is_sealed_by, seal, sealing_keys, unseal};
 #[cfg(feature = "node")]
 pub use signed::Signer;
 pub use statement::{STATEMENT_LASTS, StatementError};
-pub use text::text_of;
 pub use tls::{BadAuthority, HandshakeError, TrustedNodes, trusted_keys};
 pub use token::{BadToken, Token, TokenHash};

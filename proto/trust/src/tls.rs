@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::{Ahead, Fingerprint, provider, text_of};
+use crate::{Ahead, Fingerprint, provider};
 
 /// Ends the name that a caller asks for. The fingerprint of a key stands before it.
 const DOMAIN: &str = ".belfry.internal";
@@ -62,7 +62,7 @@ pub fn trusted_keys(text: &str) -> Result<Vec<Fingerprint>, BadAuthority> {
         return Ok(keys);
     }
     let file = std::fs::read(text).map_err(BadAuthority::Unreadable)?;
-    let file = text_of(&file).unwrap_or_default();
+    let file = belfry_text::Text::decode(&file).lossy();
     let certificates = CertificateDer::pem_slice_iter(file.as_bytes()).flatten();
     let keys: Vec<_> = certificates.filter_map(|certificate| fingerprint_of(&certificate)).collect();
     if keys.is_empty() { Err(BadAuthority::Empty) } else { Ok(keys) }

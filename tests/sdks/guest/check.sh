@@ -19,7 +19,7 @@ fail() { printf '%s\n' "$@" >&2; exit 1; }
 cd "$root"
 cargo fetch --quiet --locked
 export CARGO_NET_OFFLINE=true
-crates=(belfry-{proto,schedule,sdk,timing,trust})
+crates=(belfry-{proto,schedule,sdk,text,timing,trust})
 deploy/release.sh --to "$work/package" crates >/dev/null
 published=("$work"/package/*.crate)
 [ "${#published[@]}" = "${#crates[@]}" ] || fail "${#published[@]} crates can be published, and only these should: ${crates[*]}"

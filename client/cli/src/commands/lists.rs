@@ -37,8 +37,8 @@ impl List {
         let Some(file) = argument.strip_prefix('@') else {
             return Ok(Self(argument.split(',').map(str::to_owned).collect()));
         };
-        let text = belfry_files::read(Path::new(file)).map_err(|error| error.to_string())?;
-        entries(&text, reader).map(Self)
+        let text = belfry_files::read_for(Path::new(file), |text| entries(text, reader).ok());
+        entries(&text.map_err(|error| error.to_string())?, reader).map(Self)
     }
 }
 
@@ -114,7 +114,8 @@ fn days<'a>(lines: &[Line<'a>]) -> Result<Vec<&'a str>, String> {
             return Err(format!("line {number}: {other:.32} is no valid day: write it like 2026-12-25"));
         }
         let is_range = |pair: &[&str]| {
-            ["to", "until", "through", "-", "–"].contains(&pair[0])
+            // An undecodable sign may be the dash of Windows-1252.
+            ["to", "until", "through", "-", "–", "\u{fffd}"].contains(&pair[0])
                 && pair[1].bytes().all(|byte| byte.is_ascii_digit())
         };
         if others.windows(2).any(is_range) {
@@ -196,6 +197,13 @@ mod tests {
         std::fs::write(&file, "\u{feff}b\r\nc\r\n").unwrap();
         let lists = ["a,z", &format!("@{}", file.display())].map(|it| List::of_items(it).unwrap());
         assert_eq!(List::joined(&lists), ["a", "z", "b", "c"]);
+        let days = |bytes: &[u8]| {
+            std::fs::write(&file, bytes).unwrap();
+            List::of_days(&format!("@{}", file.display())).map(|list| List::joined(&[list]))
+        };
+        assert_eq!(days(b"2027-12-25;No\xebl\n").unwrap(), ["2027-12-25"]);
+        let range = days(b"# f\xeates\n2027-12-24 \x96 26\n").unwrap_err();
+        assert!(range.contains("b,c.txt: line 2 is not UTF-8"), "{range}");
         assert!(List::of_days("@/no/such/file").unwrap_err().starts_with("cannot read /no/such/file"));
     }
 }

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal as _, Read as _, Write as _};
 
 use belfry_sdk::{Client, ClientError, ClientOptions, Credentials, pb};
-use belfry_trust::{Token, text_of};
+use belfry_trust::Token;
 use clap::Args;
 
 use super::{Context, converse};
@@ -70,7 +70,9 @@ fn read_token() -> Result<String, Failure> {
     } else {
         let mut bytes = Vec::new();
         stdin.take(TOKEN_BYTES_MAX).read_to_end(&mut bytes)?;
-        token = text_of(&bytes).unwrap_or_default();
+        token = belfry_files::Text::decode(&bytes)
+            .whole()
+            .map_err(|error| Failure::usage(format!("stdin: {error}")))?;
     }
     match token.trim() {
         "" => Err(Failure::usage(

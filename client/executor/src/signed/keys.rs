@@ -49,7 +49,7 @@ pub(crate) enum Fault {
 impl Keys {
     pub(super) fn read(folder: &Path, namespace: &str, name: &str) -> Result<Self, KeyError> {
         let path = secrets::file(folder, namespace, name).ok_or_else(|| KeyError::Name(name.to_owned()))?;
-        let text = belfry_files::read(&path)?;
+        let text = belfry_files::read_text(&path)?.lossy();
         Self::parse(&text).map_err(|fault| KeyError::Content { path, fault })
     }
 
@@ -120,6 +120,7 @@ mod tests {
         }
         let utf16: Vec<u8> = format!("\u{feff}{KEY}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(signature(&utf16), SIGNATURE);
+        assert_eq!(signature(&[b"# f\xfcr den Shop\n", KEY.as_bytes()].concat()), SIGNATURE);
     }
 
     #[test]

@@ -118,7 +118,7 @@ pub(super) fn of_poll(status: StatusCode, body: &[u8], missing_for: Duration, as
 
 fn read_report(body: &[u8]) -> Value {
     // PHP sends the byte-order mark of its source file.
-    serde_json::from_str(String::from_utf8_lossy(body).trim_start_matches('\u{feff}')).unwrap_or_default()
+    serde_json::from_str(&belfry_files::Text::decode(body).lossy()).unwrap_or_default()
 }
 
 fn state_of(report: &Value) -> String {

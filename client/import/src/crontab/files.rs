@@ -6,10 +6,10 @@
 
 use std::path::Path;
 
-use belfry_files::Shape;
+use belfry_files::{Shape, Text};
 use belfry_timing::crontab::{self, Cron, Crontab, CrontabEntry, Form, Shown};
 
-use super::{CrontabArgs, encoding, marks, semantics};
+use super::{CrontabArgs, marks, semantics};
 use crate::ImportError;
 use crate::plan::{Change, Rejected, Remarks};
 use crate::{Found, input};
@@ -168,20 +168,19 @@ fn file(name: Option<String>, path: &Path, text: String, kind: FileKind) -> Cron
 }
 
 fn text_of(path: &Path, shape: &mut Shape) -> Result<String, String> {
-    decoded(path, belfry_files::read_bytes(path).map_err(|error| error.to_string())?, shape)
+    decoded(path, &belfry_files::read_bytes(path).map_err(|error| error.to_string())?, shape)
 }
 
 /// A crontab of this host. That of the system has no user.
-pub(super) fn installed(place: &str, bytes: Vec<u8>, user: Option<&str>) -> Result<CrontabFile, String> {
+pub(super) fn installed(place: &str, bytes: &[u8], user: Option<&str>) -> Result<CrontabFile, String> {
     let text = decoded(Path::new(place), bytes, &mut Shape::default())?;
     let kind = if user.is_some() { FileKind::PerUser } else { FileKind::System };
     Ok(file(Some(place.to_owned()), Path::new(user.unwrap_or_default()), text, kind))
 }
 
-fn decoded(path: &Path, bytes: Vec<u8>, shape: &mut Shape) -> Result<String, String> {
-    let text = belfry_files::decode(encoding::in_utf8(bytes));
-    let text =
-        text.map_err(|(line, fault)| format!("line {line} of {} {fault}", belfry_files::title(path)))?;
+fn decoded(path: &Path, bytes: &[u8], shape: &mut Shape) -> Result<String, String> {
+    // Upholds TEXT-2: the reader of crontabs refuses each undecodable line by itself, and reads the others.
+    let text = Text::decode(bytes).with_plain_lines().lossy();
     shape.crontab(&text).map_err(|excess| format!("{}: {excess}", belfry_files::title(path)))?;
     Ok(text)
 }
@@ -269,14 +268,6 @@ mod tests {
         for path in ["crontab", "-", "/home/anna/crontab", "/home/cron/anna", "crontabs/web1", ""] {
             assert_eq!(kind_of_file(Path::new(path)), None, "{path}");
         }
-    }
-
-    #[test]
-    fn a_spreadsheet_is_called_one() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), b"PK\x03\x04\x14\x00\x06\x00").unwrap();
-        let refused = text_of(file.path(), &mut Shape::default()).unwrap_err();
-        assert!(refused.contains("such as a spreadsheet (.xlsx, .ods)"), "{refused}");
     }
 
     #[test]

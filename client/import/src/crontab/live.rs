@@ -154,7 +154,7 @@ pub(super) fn remark(entry: &CrontabEntry, remarks: &mut Remarks) -> Result<(), 
 
 /// The lines of a crontab, with the marked ones.
 fn lines_of(file: &Installed, bytes: &[u8], cron: Cron) -> Result<Vec<CrontabEntry>, String> {
-    let unmarked = files::installed(&file.place(), marks::with(bytes, &BTreeMap::new()), file.user())?;
+    let unmarked = files::installed(&file.place(), &marks::with(bytes, &BTreeMap::new()), file.user())?;
     Ok(crontab::read(&unmarked.text, unmarked.form, Some(cron)).entries)
 }
 
@@ -216,7 +216,7 @@ impl LiveCrontab {
         if must_run && absence.is_none() {
             file.is_run(cron, &bytes)?;
         }
-        let read = files::installed(&place, bytes.clone(), file.user())?;
+        let read = files::installed(&place, &bytes, file.user())?;
         let marks = marks::read(&bytes);
         for entry in lines_of(&file, &bytes, cron)? {
             if let Some(user) = entry.user.as_deref()

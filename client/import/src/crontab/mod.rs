@@ -2,7 +2,6 @@
 
 mod before_run;
 mod edits;
-mod encoding;
 mod files;
 mod installed;
 mod live;

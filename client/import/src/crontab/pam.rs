@@ -92,7 +92,7 @@ impl Session {
 }
 
 fn text_of(path: &Path) -> Option<String> {
-    Some(String::from_utf8_lossy(&belfry_files::read_bytes(path).ok()?).into_owned())
+    Some(belfry_files::Text::decode(&belfry_files::read_bytes(path).ok()?).lossy())
 }
 
 fn value<'a>(arguments: &'a [String], name: &str) -> Option<&'a str> {

@@ -4,8 +4,9 @@ mod syntax;
 mod target;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
-use belfry_files::{Shape, Syntax};
+use belfry_files::Shape;
 use belfry_schedule::names;
 use belfry_sdk::pb;
 use belfry_timing::TimeZone;
@@ -17,7 +18,7 @@ use super::dialect::Source;
 use super::document::Node;
 use super::go_schedule::{GoSchedule, Zone};
 use super::plan::{Draft, Rejected, Remarks, Rule, When};
-use super::{Found, ImportArgs, Origin, input, zone};
+use super::{Found, ImportArgs, Origin, zone};
 use crate::ImportError;
 
 /// The origin of imported jobs.
@@ -77,7 +78,7 @@ pub fn read(namespace: &str, args: &DkronArgs) -> Result<Found, ImportError> {
     let assumed = zone(args.assume_tz.as_deref())?;
     let reader =
         Reader { args, namespace, assumed: assumed.as_ref().map(TimeZone::name), now: args.import.now()? };
-    let text = input::read(&args.file)?;
+    let text = belfry_files::read(Path::new(&args.file))?;
     let jobs = parse(&text).map_err(|error| ImportError::usage(format!("{}: {error}", args.file)))?;
     Ok(reader.read(&jobs))
 }
@@ -87,11 +88,7 @@ fn parse(text: &str) -> Result<Vec<Value>, String> {
     Shape::json(text).map_err(|excess| excess.to_string())?;
     let mut jobs = Vec::new();
     for document in serde_json::Deserializer::from_str(text).into_iter() {
-        let refused = |error: serde_json::Error| {
-            let blemish = belfry_files::blemish(text, Syntax::Json);
-            format!("is not valid JSON: {}", blemish.unwrap_or_else(|| error.to_string()))
-        };
-        match document.map_err(refused)? {
+        match document.map_err(|error| format!("is not valid JSON: {error}"))? {
             Value::Array(list) => jobs.extend(list),
             job @ Value::Object(_) => jobs.push(job),
             _other => return Err("has something that is neither a job nor a list of jobs".to_owned()),

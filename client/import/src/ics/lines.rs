@@ -1,27 +1,17 @@
 //! Decodes a file, and refuses the faults that the parser would pass over.
 
+use belfry_files::Text;
+
 use super::TOO_OFTEN;
 
 /// The parts of a rule in RFC 5545. The parser would ignore any other.
 const RULE_PARTS: &str = "FREQ UNTIL COUNT INTERVAL BYSECOND BYMINUTE BYHOUR BYDAY BYMONTHDAY BYYEARDAY BYWEEKNO BYMONTH BYSETPOS WKST";
 
 /// The text with whole lines. Refuses a file whose BEGIN and END lines do not match, or whose rules have unknown parts.
-pub(super) fn unfolded(bytes: Vec<u8>) -> Result<String, String> {
-    // A fold may lie inside a letter.
-    let joined = || {
-        let mut lines =
-            bytes.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
-        let mut joined = lines.next().unwrap_or_default().to_vec();
-        lines.for_each(|line| match line {
-            [b' ' | b'\t', rest @ ..] => joined.extend(rest),
-            _ => joined.extend(b"\n".iter().chain(line)),
-        });
-        joined
-    };
-    let text =
-        belfry_files::decode(bytes.clone()).or_else(|fault| belfry_files::decode(joined()).or(Err(fault)));
-    let text = text.map_err(|(line, fault)| format!("line {line} {fault}"))?;
-    let text = text.replace("\r\r\n", "\n").replace("\r\n", "\n").replace('\r', "\n");
+pub(super) fn unfolded(mut bytes: Vec<u8>) -> Result<String, String> {
+    move_folds_out_of_characters(&mut bytes);
+    let text = Text::decode(&bytes).with_plain_lines().whole().map_err(|error| error.to_string())?;
+    let text = text.replace('\r', "\n");
     let (mut open, mut has_calendar) = (Vec::new(), false);
     for (line, number) in text.to_ascii_uppercase().lines().map(str::trim_end).zip(1..) {
         match line.split_once(':') {
@@ -72,6 +62,20 @@ pub(super) fn unfolded(bytes: Vec<u8>) -> Result<String, String> {
         }
     }
     Ok(text.lines().flat_map(|line| [line.trim_end(), "\n"]).collect())
+}
+
+/// Moves each fold that splits a character of UTF-8 to the end of that character. RFC 5545, section 3.1, has readers
+/// expect such folds. Lines keep their numbers.
+fn move_folds_out_of_characters(bytes: &mut [u8]) {
+    for at in 1..bytes.len() {
+        let length = match bytes[at - 1..] {
+            [0x80..=0xff, b'\n', b' ' | b'\t', 0x80..=0xbf, ..] => 2,
+            [0x80..=0xff, b'\r', b'\n', b' ' | b'\t', 0x80..=0xbf, ..] => 3,
+            _ => continue,
+        };
+        // The next turn finds the fold again, if the character has a further byte.
+        bytes[at..=at + length].rotate_right(1);
+    }
 }
 
 /// Reports whether a part of a rule has a number outside its range. The parser would read day 257 as day 1.

@@ -36,6 +36,11 @@ fn whole_days_are_read_however_they_end_recur_and_move() {
     assert_eq!(lines(HOLIDAYS).unwrap(), expected);
     let (before, after) = HOLIDAYS.as_bytes().split_at(HOLIDAYS.find('ê').unwrap() + 1);
     assert_eq!(lines([before, b"\r\n\t", after].concat()).unwrap(), expected, "a fold inside a letter");
+    let bell = HOLIDAYS.replace('ê', "🔔");
+    for inside in 1..4 {
+        let (before, after) = bell.as_bytes().split_at(bell.find('🔔').unwrap() + inside);
+        assert_eq!(lines([before, b"\n ", after].concat()), lines(bell.clone()));
+    }
     for end in ["\r\n", "\r", " \n", "\r\r\n"] {
         assert_eq!(lines(format!("\u{feff}{}", HOLIDAYS.replace('\n', end))).unwrap(), expected, "{end:?}");
     }

@@ -7,6 +7,8 @@ mod validate;
 mod variables;
 mod yaml;
 
+use std::path::Path;
+
 use belfry_files::Excess;
 use belfry_sdk::pb;
 use belfry_timing::TimeZone;
@@ -103,7 +105,7 @@ pub fn read(namespace: &str, args: &KubernetesArgs) -> Result<Found, ImportError
     let mut found = Found::default();
     for file in &files {
         let of = if files == args.files[..1] { String::new() } else { format!("{file} ") };
-        let read = reader.read(&input::read(file)?, &of, found);
+        let read = reader.read(&belfry_files::read_yaml(Path::new(file))?, &of, found);
         found = read.map_err(|excess| ImportError::usage(format!("{file}: {excess}")))?;
     }
     Ok(found)

@@ -7,7 +7,7 @@
 use std::cell::OnceCell;
 use std::fmt;
 
-use belfry_files::{Excess, Shape, Syntax};
+use belfry_files::{Excess, Shape};
 use serde::de::DeserializeSeed;
 use serde::de::{Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess as _, Visitor};
 use serde_yaml_ng::{Mapping, Value};
@@ -29,15 +29,9 @@ pub(super) fn documents(text: &str) -> Result<Box<dyn Iterator<Item = Document> 
         let read = |text| document(text, &mut serde_json::Deserializer::from_str(text));
         return Ok(Box::new(texts.into_iter().map(read)));
     }
-    let rest = text.trim_start_matches(|sign: char| matches!(sign, '{' | '[') || sign.is_whitespace());
-    let is_like_json = text.trim_start().starts_with(['{', '[']) && rest.starts_with('"');
-    let syntax = if is_like_json { Syntax::Json } else { Syntax::Yaml };
     Ok(Box::new(Shape::default().yaml(text)?.map(move |parsed| {
         let parsed = parsed.map_err(|error| Fault::Syntax(error.to_string()));
-        parsed.and_then(|parsed| document(text, parsed)).map_err(|fault| match fault {
-            Fault::Syntax(why) => Fault::Syntax(belfry_files::blemish(text, syntax).unwrap_or(why)),
-            twice @ Fault::Twice(_) => twice,
-        })
+        parsed.and_then(|parsed| document(text, parsed))
     })))
 }
 

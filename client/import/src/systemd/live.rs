@@ -205,7 +205,7 @@ impl LiveTimer {
             let paths = [shown.text("FragmentPath")].into_iter().chain(shown.text("DropInPaths").split(' '));
             for path in paths.filter(|path| !path.is_empty()).map(Path::new) {
                 if path != self.drop_in() && path != self.bridge() {
-                    units.add_file(path, belfry_files::read(path).map_err(|error| error.to_string()));
+                    units.add_file(path, super::units::read(path).map_err(|error| error.to_string()));
                 }
             }
         }

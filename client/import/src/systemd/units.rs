@@ -27,11 +27,11 @@ impl Units {
             self.timers.extend(names.into_iter().filter(|name| name.ends_with(".timer")));
         } else if is_unit(given) {
             let folder = resolved(&Path::new(".").join(path).with_file_name(""));
-            self.add_file(&folder.join(path.file_name().unwrap_or_default()), Ok(input::read(given)?));
+            self.add_file(&folder.join(path.file_name().unwrap_or_default()), Ok(read(path)?));
             self.add_folder(&folder)?;
             self.timers.extend(key(path).filter(|name| name.ends_with(".timer")));
         } else {
-            self.add_listing(&input::read(given)?);
+            self.add_listing(&read(path)?);
         }
         Ok(())
     }
@@ -52,7 +52,7 @@ impl Units {
             for (name, file) in files.iter().filter_map(|file| Some((key(file)?, file))) {
                 // A link to /dev/null masks a unit, as an empty file does.
                 let is_masked = file.read_link().is_ok_and(|to| to == Path::new("/dev/null"));
-                let text = if is_masked { Ok(String::new()) } else { belfry_files::read(file) };
+                let text = if is_masked { Ok(String::new()) } else { read(file) };
                 self.add_file(file, text.map_err(|error| error.to_string()));
                 names.push(name);
             }
@@ -109,6 +109,15 @@ impl Units {
     }
 }
 
+/// The text of a unit, a drop-in or a listing. Only its comments may be undecodable (TEXT-2).
+pub(super) fn read(file: &Path) -> Result<String, belfry_files::TextError> {
+    belfry_files::read_for(file, |text| Some(without_comments(text).collect::<String>()))
+}
+
+fn without_comments(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().filter(|line| !line.trim_start().starts_with(['#', ';']))
+}
+
 /// The full path of a folder. A folder of systemd keeps its name, even if it is a link to another place.
 fn resolved(folder: &Path) -> PathBuf {
     match std::path::absolute(folder) {
@@ -160,7 +169,7 @@ pub(super) struct Settings {
 impl Settings {
     fn read(&mut self, text: &str) {
         let (mut section, mut joined) = (String::new(), String::new());
-        for line in text.lines().chain([""]).filter(|line| !line.trim_start().starts_with(['#', ';'])) {
+        for line in without_comments(text).chain([""]) {
             joined.push_str(line);
             if (line.len() - line.trim_end_matches('\\').len()) % 2 == 1 {
                 joined.replace_range(joined.len() - 1.., " ");

@@ -16,26 +16,23 @@ use reqwest::{ClientBuilder, Identity, Proxy, Url};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::{Access, AccessError, Token, address, certificates, client, read_file, settings};
+use super::{Access, AccessError, Token, address, certificates, client, read_file, settings, unreadable};
 use crate::innermost;
 
 const BY_PROXY: &str = "run `kubectl proxy` and pass its address with --kube-server";
 
 pub(super) fn read(path: &Path) -> Result<Access, AccessError> {
-    let content = read_file(path)?;
+    let text = belfry_files::read_yaml(path).map_err(|error| unreadable(path, error))?;
     let folder = path.parent().unwrap_or(Path::new("."));
     let access =
-        current(content).and_then(|(context, cluster, user)| connect(folder, context, &cluster, &user));
+        current(&text).and_then(|(context, cluster, user)| connect(folder, context, &cluster, &user));
     access.map_err(|why| AccessError::Kubeconfig { path: path.to_owned(), why })
 }
 
 /// The current context, with its cluster and its user.
-fn current(content: Vec<u8>) -> Result<(Context, Cluster, User), String> {
-    let text = belfry_files::decode(content).map_err(|(line, fault)| format!("line {line} {fault}"))?;
-    let config: Kubeconfig = Shape::one_yaml(&text).map_err(|error| {
-        let blemish = belfry_files::blemish(&text, belfry_files::Syntax::Yaml);
-        format!("is not a kubeconfig file: {}", blemish.unwrap_or_else(|| error.to_string()))
-    })?;
+fn current(text: &str) -> Result<(Context, Cluster, User), String> {
+    let config: Kubeconfig =
+        Shape::one_yaml(text).map_err(|error| format!("is not a kubeconfig file: {error}"))?;
     let name = given(&config.current_context)
         .ok_or("current-context: is missing: set it with `kubectl config use-context`")?;
     let context = named(config.contexts, "context", name)?;
@@ -92,9 +89,9 @@ fn secured(folder: &Path, cluster: &Cluster, user: &User) -> Result<ClientBuilde
             let data: String = data.split_whitespace().collect();
             STANDARD.decode(data).map(Some).map_err(|error| format!("{field}-data: {error}"))
         }
-        (None, Some(file)) => {
-            read_file(&folder.join(file)).map(Some).map_err(|error| format!("{field}: {error}"))
-        }
+        (None, Some(file)) => read_file(&folder.join(file))
+            .map(|pem| Some(pem.into_bytes()))
+            .map_err(|error| format!("{field}: {error}")),
         (None, None) => Ok(None),
     };
     let mut settings = settings();
@@ -309,7 +306,7 @@ mod tests {
     #[test]
     fn each_part_of_another_identity_is_a_header() {
         let user = "as: anna, as-uid: '7', as-groups: [a, b], as-user-extra: {example.org/team: [shop]}";
-        let headers = impersonation(&current(file("", user).into_bytes()).unwrap().2).unwrap();
+        let headers = impersonation(&current(&file("", user)).unwrap().2).unwrap();
         let headers: Vec<_> = headers.iter().map(|(name, value)| format!("{name}: {value:?}")).collect();
         let expected = [
             r#"impersonate-user: "anna""#,

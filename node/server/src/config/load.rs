@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use belfry_files::{Syntax, TextError};
+use belfry_files::TextError;
 use figment::error::Kind;
 use figment::providers::{Format as _, Toml};
 use figment::value::{Dict, Map, Value};
@@ -180,17 +180,16 @@ fn why(kind: &Kind) -> String {
 }
 
 fn from_file(path: PathBuf) -> Result<Layer, ConfigError> {
-    let text = belfry_files::read(&path)?;
+    let text = belfry_files::read_for(&path, |text| Toml::from_str::<Dict>(text).ok())?;
     let values = Toml::from_str::<Dict>(&text).map_err(|error| {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         let (line, column) = (before.split('\n').count(), before.rsplit('\n').next().unwrap_or_default());
-        let parser = format!(
+        let why = format!(
             "{} at line {line}, column {}",
             error.message().replace('\n', ", "),
             column.chars().count() + 1
         );
-        let blemish = belfry_files::blemish(&text, Syntax::Toml);
-        ConfigError::NotToml { path: path.clone(), why: blemish.unwrap_or(parser) }
+        ConfigError::NotToml { path: path.clone(), why }
     })?;
     Ok(Layer { origin: format!("file {}", path.display()), values })
 }

@@ -145,7 +145,7 @@ fn values_of_the_wrong_kind_are_refused_with_key_and_place() {
     assert!(refused.starts_with("`dispatch.keep_alive` (from flag): "), "{refused}");
     for (file, expected) in [
         ("[node]\n[raft\n", "the configuration file FILE is not TOML: invalid table header"),
-        ("```toml\n", "the configuration file FILE is not TOML: line 1 begins with ```"),
+        ("```toml\n", "the configuration file FILE is not TOML: invalid key at line 1, column 1"),
         (
             "[log]\nformat = \"JSON\"\n",
             "`log.format` (from file FILE): `JSON` is unknown: write one of text, json",

@@ -169,12 +169,15 @@ impl Issuer {
     async fn read_keys(&self, client: &mut Option<Documents>) -> Result<Vec<u8>, String> {
         let Configured { url, keys, ca_file, token_file, .. } = &self.configured;
         if self.copy.is_none() {
-            return read_file(keys).await;
+            return Ok(read_file(keys).await?.lossy().into_bytes());
         }
         let client = match client {
             Some(client) => client,
             None if ca_file.is_empty() => client.insert(Documents::new(None, DOCUMENT_BYTES_MAX)?),
-            None => client.insert(Documents::new(Some(&read_file(ca_file).await?), DOCUMENT_BYTES_MAX)?),
+            None => client.insert(Documents::new(
+                Some(read_file(ca_file).await?.lossy().as_bytes()),
+                DOCUMENT_BYTES_MAX,
+            )?),
         };
         let token = read_secret(token_file).await?;
         if !keys.is_empty() {
@@ -248,15 +251,15 @@ pub(super) async fn read_secret(path: &str) -> Result<Option<String>, String> {
     if path.is_empty() {
         return Ok(None);
     }
-    let text = belfry_trust::text_of(&read_file(path).await?).ok_or_else(|| format!("{path} is not text"))?;
+    let text = read_file(path).await?.whole().map_err(|error| format!("{path}: {error}"))?;
     Ok(Some(text.trim().to_owned()))
 }
 
-async fn read_file(path: &str) -> Result<Vec<u8>, String> {
+async fn read_file(path: &str) -> Result<belfry_files::Text, String> {
     let own = PathBuf::from(path);
     let text =
         tokio::task::spawn_blocking(move || read(&own)).await.unwrap_or_else(|error| Err(error.into()));
-    text.map_err(|error| format!("{path}: {error}"))
+    text.map(|bytes| belfry_files::Text::decode(&bytes)).map_err(|error| format!("{path}: {error}"))
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {

@@ -172,15 +172,18 @@ fn failure(error: &(dyn std::error::Error + 'static)) -> Answer {
 }
 
 fn connect(config: &config::Mail, domain: &str, timeout: Duration) -> Result<SmtpConnection, Error> {
-    let read =
-        |key: &str, path: &str| std::fs::read(path).map_err(|error| format!("cannot read {key}: {error}"));
+    let read = |key: &str, path: &str| {
+        let bytes = std::fs::read(path).map_err(|error| format!("cannot read {key}: {error}"));
+        bytes.map(|bytes| belfry_files::Text::decode(&bytes))
+    };
     let (host, port) = config.server.rsplit_once(':').ok_or("mail.server has no port")?;
     let host = host.trim_matches(['[', ']']);
     let parameters = || -> Result<_, Error> {
         let mut parameters = TlsParameters::builder(host.to_owned());
         if !config.ca_file.is_empty() {
-            parameters = parameters
-                .add_root_certificate(Certificate::from_pem(&read("mail.ca_file", &config.ca_file)?)?);
+            parameters = parameters.add_root_certificate(Certificate::from_pem(
+                read("mail.ca_file", &config.ca_file)?.lossy().as_bytes(),
+            )?);
         }
         Ok(parameters.build_rustls()?)
     };
@@ -196,7 +199,8 @@ fn connect(config: &config::Mail, domain: &str, timeout: Duration) -> Result<Smt
         connection.starttls(&parameters, &hello)?;
     }
     if !config.user.is_empty() {
-        let password = String::from_utf8(read("mail.password_file", &config.password_file)?)?;
+        let password = read("mail.password_file", &config.password_file)?.whole();
+        let password = password.map_err(|error| format!("{}: {error}", config.password_file))?;
         let password = password.trim_end_matches(['\r', '\n']).to_owned();
         connection.auth(DEFAULT_MECHANISMS, &Credentials::new(config.user.clone(), password))?;
     }

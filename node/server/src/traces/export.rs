@@ -100,7 +100,9 @@ impl Exporter {
         if !headers_file.is_empty() {
             let path = || headers_file.to_owned();
             let failed = |source| HeadersError::Read { path: path(), source };
-            let text = std::fs::read_to_string(headers_file).map_err(failed)?;
+            let text = belfry_files::Text::decode(&std::fs::read(headers_file).map_err(failed)?);
+            let text = text.used_by(|text| read_headers(text).ok());
+            let text = text.map_err(|error| failed(std::io::Error::other(error)))?;
             target.headers = read_headers(&text).map_err(|line| HeadersError::Line { path: path(), line })?;
         }
         let resource = vec![

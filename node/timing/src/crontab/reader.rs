@@ -10,8 +10,8 @@ use crate::{HashSeed, NeverFiring, TimeZone, Timing};
 
 /// The longest delay, in minutes: a day. cronie ignores longer ones.
 const RANDOM_DELAY_MAX: u32 = 24 * 60;
-/// The sign in place of bytes that are no UTF-8.
-const UNREADABLE: char = char::REPLACEMENT_CHARACTER;
+/// The character in place of bytes that are no UTF-8, and NUL, which no command can have.
+const UNREADABLE: [char; 2] = [char::REPLACEMENT_CHARACTER, '\0'];
 
 pub(super) fn read(text: &str, form: Form, cron: Option<Cron>) -> Crontab {
     let mut reader = Reader {
@@ -136,7 +136,7 @@ impl Reader {
         }
     }
 
-    fn entry(&mut self, line: Line<'_>, comment: Option<String>) -> Result<(), String> {
+    fn entry(&mut self, line: Line<'_>, mut comment: Option<String>) -> Result<(), String> {
         if let Some(setting) = self.broken_setting {
             return Err(format!("line {setting}, a setting, cannot be read: correct it first"));
         }
@@ -170,6 +170,11 @@ impl Reader {
             return Err("the command is empty before `%`: write it before the input".to_owned());
         }
         let mut notes = self.notes(warnings);
+        if comment.take_if(|comment| comment.contains(UNREADABLE)).is_some() {
+            notes.push(
+                "the comment above is not UTF-8, so it is no description: save the file as UTF-8".to_owned(),
+            );
+        }
         if is_quiet {
             notes.push("the `-` in front keeps cron from logging it; runs are in the ledger".to_owned());
         }

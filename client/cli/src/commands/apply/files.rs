@@ -95,7 +95,7 @@ impl Reading<'_> {
         let mut is_empty = true;
         for file in files {
             let title = belfry_files::title(&file);
-            let text = belfry_files::read(&file).map_err(|error| error.to_string());
+            let text = belfry_files::read_yaml(&file).map_err(|error| error.to_string());
             let read = text.and_then(|text| {
                 let secrets = |source: Source<'_>| secret(source, file.parent().unwrap_or(Path::new("")));
                 let read = belfry_apply::documents(&text, &mut self.shape, self.namespace, usual, &secrets);
