@@ -13,18 +13,23 @@ run_since() {
         belfry backfill create "$1" --from "$2" --to "${3:-$now}" --reason 'the past of the demo'
 }
 
+# The troubles lie at fixed distances from the last full hour, so the demo is the same at any time of day. A daily job that
+# would add a problem is next due a day after that hour.
+hour=${full_hour#*T}
+hour=${hour%%:*}
+daily="0 $hour * * *"
+hours_ago() { printf '%02d' $(((${hour#0} + 24 - $1) % 24)); }
+
 # Two hours of the last day have failed. Only the cluster's first backfill fails, so a repeat or a repair succeeds.
 create data/load-orders --cron '0 * * * *' --owes each --command "
-    case \$BELFRY_RUN in *T030000Z-backfill1 | *T150000Z-backfill1)
+    case \$BELFRY_RUN in *T$(hours_ago 3)0000Z-backfill1 | *T$(hours_ago 15)0000Z-backfill1)
         echo 'could not extend file: no space left on device' >&2; exit 1
     esac
     echo \"loaded the orders up to \$BELFRY_NOMINAL_TIME\""
-create data/sales-report --cron '0 6 * * *' --after load-orders --command 'echo "report sent"'
+create data/sales-report --cron "$daily" --after load-orders --command 'echo "report sent"'
 run_since data/load-orders "$yesterday"
 
 # The daily closing began at the last full hour. Lyon has failed, and holds up the statements. A repair succeeds.
-hour=${full_hour#*T}
-daily="0 ${hour%%:*} * * *"
 branches=berlin,dublin,ghent,leeds,lyon,oslo,porto,turin
 if has fin/post; then is_new=false; else is_new=true; fi
 if ! has fin/rates; then
@@ -64,7 +69,7 @@ create billing/invoice-mail --every 30s --command "
 create shop/orders-to-erp --every 15s --pool erp --start-grace 5s --command 'echo "12 orders copied"'
 
 # An executor dies in the middle of a payment.
-create billing/payout --cron '0 4 * * *' --pool payments --lease 3s --command 'echo "sending 212 transfers"; sleep 20'
+create billing/payout --cron "$daily" --pool payments --lease 3s --command 'echo "sending 212 transfers"; sleep 20'
 if [ -z "$(belfry run list billing/payout -o name)" ]; then
     "$program" executor --name payments-1 --pool payments 2>/dev/null &
     belfry schedule trigger billing/payout
