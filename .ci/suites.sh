@@ -40,7 +40,7 @@ with build always rolling '.ci/suite long rolling'
 
 api='proto/proto proto/src'
 sdk="$api client/every-field.txt tests/sdks/conformance/src proto/executors.md"
-rust_sdk='client/sdk/src client/sdk/Cargo.toml proto/trust node/schedule/src node/timing/src Cargo.lock'
+rust_sdk='client/sdk/src client/sdk/Cargo.toml proto/trust node/schedule/src node/text node/timing/src Cargo.lock'
 python_tools='client/python/requirements.txt client/python/pyproject.toml'
 harness="tests/harness/python tests/conftest.py tests/pyproject.toml tests/run $python_tools"
 cli=client/cli/src/commands
@@ -53,7 +53,7 @@ with program npm-package part typescript 'client/typescript/check.sh test' \
 with program part go 'client/go/check.sh' "$sdk client/go docs/go.md docs/receivers/*.go tests/sdks/http/apps/*.go docs/services.md deploy/release.sh"
 with program host-tools part java 'client/java/check.sh' "$sdk client/java docs/spring.md"
 with program tools part guest 'tests/sdks/guest/check.sh' \
-    "Cargo.toml Cargo.lock proto client/sdk node/schedule node/timing tests/sdks/guest deploy/release.sh"
+    "Cargo.toml Cargo.lock proto client/sdk node/schedule node/text node/timing tests/sdks/guest deploy/release.sh"
 with program part rust-examples '.ci/suite long examples' "$api client/sdk tests/long/upgrades/examples.rs tests/harness/rust/examples.rs"
 with program wheel npm-package part clients 'tests/run tests/sdks/clients' \
     "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/sdks/clients $harness
@@ -91,6 +91,11 @@ part licences '.ci/deny' '.ci/deny deny.toml Cargo.lock *Cargo.toml'
 # Only at night.
 
 with build nightly fresh-cases 'cargo test --workspace --locked --no-fail-fast --tests'
+# The README's test command. The last three clocks pass a full hour, midnight and the end of a month while the tests run.
+for clock in 03-33=03:33 20-07=20:07 08-29=08:29:45 hour=14:59:45 midnight=23:59:45 month-end=month-end; do
+    with build nightly "clock-${clock%=*}" \
+        "cargo test --workspace --locked --no-fail-fast --config \"target.'cfg(unix)'.runner = ['tests/long/clocks/at', '${clock#*=}']\""
+done
 nightly fresh-seeds '"$(tests/harness/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 1000 --minutes 10'
 nightly slow-disks '"$(tests/harness/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 13 --slow'
 nightly fresh-lives '"$(tests/harness/program.sh lives)" --from "$BELFRY_TEST_SEED" --seeds 10000'
@@ -147,6 +152,8 @@ nightly other-advisories '.ci/advisories'
 group sdks python typescript go java guest rust-examples clients customers
 group hosts dashboard browser docker channels security timers cron archive kubernetes packages deploy release licences
 group seeds fresh-cases fresh-seeds slow-disks fresh-lives
+group clocks clock-{03-33,08-29,20-07}
+group midnights clock-{hour,midnight,month-end}
 group cluster-bugs planted-in-clusters
 group rule-bugs planted-in-lives
 group trials go-trial java-trial node-hosts receivers oldest-python
