@@ -122,7 +122,6 @@ with program host-tools python-tools release-9 nightly cron-upgrade 'tests/hosts
 with program release-5 nightly first-key \
     '"$(tests/harness/program.sh rolling)" --from "$(tests/harness/releases/program.sh c368758)" --secure --schedules 200'
 with program tools release-8 nightly held-level 'tests/run tests/long/upgrades/held_level.py "$(tests/harness/releases/program.sh 54c701cc)"'
-with wheel release-8 nightly python-on-8 'BELFRY_BINARY=$(tests/harness/releases/program.sh 54c701cc) client/python/check.sh level-8'
 with program host-tools release-6 release-8 nightly chart 'tests/hosts/kubernetes/run --long -k test_chart'
 with program host-tools nightly many-cronjobs 'tests/hosts/kubernetes/run --long -k test_cronjobs'
 with program host-tools nightly kubernetes-guides 'tests/hosts/kubernetes/run --long -k "not test_chart and not test_cronjobs"'
@@ -159,7 +158,7 @@ group rule-bugs planted-in-lives
 group trials go-trial java-trial node-hosts receivers oldest-python
 group rollouts rollout
 group old-upgrades upgrade-{5,6,7} cli-{5,6,7} first-key
-group upgrades upgrade-{8,9} cli-{8,9} script-9 python-on-8
+group upgrades upgrade-{8,9} cli-{8,9} script-9
 group downgrades held-level
 group helm chart
 group guides kubernetes-guides

@@ -2,8 +2,9 @@
 # Checks the Go SDK: formatting, lints, and its tests with real nodes and the conformance suite, under the race detector.
 # BELFRY_BINARY may name another belfry, with belfry-conformance beside it.
 #
-#   check.sh         the step of the gate
-#   check.sh trial   three replicas of a service through a rollout and faults: dev/move/trial_test.go. Then tests/long/deploys/roles.py
+#   check.sh               the step of the gate
+#   check.sh conformance   only the conformance suite
+#   check.sh trial         three replicas of a service through a rollout and faults: dev/move/trial_test.go. Then tests/long/deploys/roles.py
 set -euo pipefail
 cd "$(dirname "$0")"
 BELFRY_BINARY=$(../../tests/harness/belfry.sh)
@@ -17,7 +18,8 @@ if [ "$*" = trial ]; then
     go -C dev build -o "$store" ./store
     exec ../../tests/run dev/store/trial.py "$store"
 fi
-[ $# -eq 0 ] || { echo "usage: check.sh [trial]" >&2 && exit 2; }
+[ "$*" != conformance ] || exec go test -count=1 -race -parallel=4 ./internal/conformance
+[ $# -eq 0 ] || { echo "usage: check.sh [conformance | trial]" >&2 && exit 2; }
 
 GO111MODULE=off go vet ../../docs/receivers/jobs.go
 unformatted=$(gofmt -l . ../../docs/receivers ../../tests/sdks/http/apps)

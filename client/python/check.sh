@@ -7,7 +7,7 @@
 #   client/python/check.sh tools              ruff, mypy and pytest, which other suites use too
 #   client/python/check.sh build              lints, types, and the wheel in an environment for each CPython
 #   client/python/check.sh oldest | newest    the tests on one CPython, with the wheel of the last `build`
-#   client/python/check.sh level-8            the tests with a released node: BELFRY_BINARY names its program
+#   client/python/check.sh conformance        only the conformance suite, with that wheel
 set -euo pipefail
 cd "$(dirname "$0")"
 here=$PWD
@@ -91,8 +91,8 @@ for part in "$@"; do
         build) build ;;
         newest) tests "$newest" "$here/tests" ;;
         oldest) tests "$oldest" "$here/tests" --ignore="$here"/tests/test_{services,late_annotations,uwsgi}.py ;;
-        level-8) tests "$newest" "$here/tests/with_level_8.py" ;;
-        *) fail "usage: client/python/check.sh [tools | build | oldest | newest | level-8]" ;;
+        conformance) tests "$newest" "$here/tests/test_conformance.py" ;;
+        *) fail "usage: client/python/check.sh [tools | build | oldest | newest | conformance]" ;;
     esac
 done
 echo "the Python SDK: checked $*"

@@ -2,9 +2,10 @@
 # Checks the TypeScript SDK: types and lints, and its tests with real nodes and the conformance suite. Works on a copy
 # below target/. BELFRY_BINARY may name another belfry, with belfry-conformance beside it.
 #
-#   check.sh         everything
-#   check.sh build   compiles the package and its tests
-#   check.sh test    lints and tests that build
+#   check.sh               everything
+#   check.sh build         compiles the package, its tests, and the examples of the last release
+#   check.sh test          lints and tests that build
+#   check.sh conformance   runs only the conformance suite with that build
 set -euo pipefail
 cd "$(dirname "$0")"
 root=$(cd ../.. && pwd)
@@ -14,12 +15,13 @@ fail() { printf '%s\n' "$@" >&2; exit 1; }
 
 # The copy lies as deep as this folder, so its paths to the .proto files are the same.
 copy=$root/target/typescript
-if [ "$*" != test ]; then
+if [ "$*" != test ] && [ "$*" != conformance ]; then
     mkdir -p "$copy"
     find "$copy" -mindepth 1 -maxdepth 1 ! -name node_modules ! -name installed -exec rm -rf {} +
     cp -r ./*.{json,mjs,md} LICENSE examples src tests "$copy"
     cp -r hosts "$copy/recipes"
     cp "$root/tests/long/deploys/billing.mts" "$copy/recipes"
+    "$root/tests/harness/releases/examples.sh" "$copy/tests/released" client/typescript/examples
     cd "$copy"
     if ! cmp -s package-lock.json installed; then
         npm ci --silent --no-audit --no-fund --ignore-scripts
@@ -31,6 +33,12 @@ fi
 [ "$*" != build ] || exit 0
 cd "$copy"
 
+BELFRY_BINARY=$("$root/tests/harness/belfry.sh")
+export BELFRY_BINARY
+# A test that hangs would keep the gate.
+tests=(timeout --kill-after 10 600 node --test --test-concurrency=3 --test-reporter=spec)
+[ "$*" != conformance ] || exec "${tests[@]}" build/tests/conformance.test.mjs
+
 # A release builds from a copy of a few folders, which must have all files that generate.mjs reads. This npm runs only that step.
 rm -rf stand-in && mkdir stand-in
 cat >stand-in/npm <<'SH'
@@ -40,13 +48,10 @@ SH
 chmod +x stand-in/npm
 PATH=$PWD/stand-in:$PATH "$root/deploy/release.sh" --to stand-in/release npm >/dev/null
 
-BELFRY_BINARY=$("$root/tests/harness/belfry.sh")
-export BELFRY_BINARY
 npx eslint . &
 lints=$!
 status=0
-# A test that hangs would keep the gate.
-timeout --kill-after 10 600 node --test --test-concurrency=3 --test-reporter=spec build/tests/*.test.mjs || status=$?
+"${tests[@]}" build/tests/*.test.mjs || status=$?
 wait "$lints"
 [ "$status" -eq 0 ] || fail "the tests of the TypeScript SDK have failed"
 echo "the TypeScript SDK: checked"

@@ -2,7 +2,7 @@ import js from "@eslint/js";
 import typescript from "typescript-eslint";
 
 export default [
-  { ignores: ["dist", "build", "hosts", "src/contract.ts"] },
+  { ignores: ["dist", "build", "hosts", "src/contract.ts", "tests/released"] },
   js.configs.recommended,
   { languageOptions: { globals: { URL: "readonly" } }, linterOptions: { reportUnusedDisableDirectives: "error" } },
   ...typescript.configs.strictTypeChecked.map((config) => ({ ...config, files: ["**/*.{ts,mts}"] })),

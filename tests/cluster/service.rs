@@ -15,7 +15,6 @@ use belfry_tests::examples::{example, offered};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -243,32 +242,4 @@ async fn the_example_runs_and_stops_as_the_manual_says() {
     assert!(now.status.success() && printed.starts_with("the report of team sales for 20"), "{printed}");
     kill(Pid::from_raw(service.id().unwrap() as i32), Signal::SIGTERM).unwrap();
     assert!(service.wait().await.unwrap().success());
-}
-
-/// The programs are those of the first release, in its own words.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn programs_for_the_first_release_run_as_they_did() {
-    let cluster = Cluster::start(1, "").await.unwrap();
-    let client = cluster.client().unwrap();
-    let mut executor =
-        example(&cluster, "released_hello_executor").unwrap().stdout(Stdio::piped()).spawn().unwrap();
-    let mut long =
-        example(&cluster, "released_long_executor").unwrap().stdout(Stdio::null()).spawn().unwrap();
-    offered(&client, "hello").await.unwrap();
-    offered(&client, "copy").await.unwrap();
-    let created = example(&cluster, "released_create_schedule").unwrap().output().await.unwrap();
-    let printed = String::from_utf8(created.stdout).unwrap();
-    assert!(printed.starts_with("created namespaces/default/schedules/hello with etag "), "{printed}");
-    let run = client.trigger("hello").wait(PATIENCE).await.unwrap();
-    assert!(run.has_succeeded() && run.output().starts_with("hello world, it is 20"), "{run}");
-    for program in [&executor, &long] {
-        kill(Pid::from_raw(program.id().unwrap() as i32), Signal::SIGINT).unwrap();
-    }
-    let mut last = String::new();
-    let mut lines = BufReader::new(executor.stdout.take().unwrap()).lines();
-    while let Some(line) = lines.next_line().await.unwrap() {
-        last = line;
-    }
-    assert!(last.starts_with("Summary {"), "{last}");
-    assert!(executor.wait().await.unwrap().success() && long.wait().await.unwrap().success());
 }

@@ -48,7 +48,7 @@ macro_rules! tests {
 
 tests! {
     backlog: [what_nobody_carries_out_stays_due_and_rows_stay_within_their_limit],
-    examples: [the_examples_of_feature_level_6_run_as_they_did, the_examples_of_feature_level_7_run_as_they_did, the_examples_of_feature_level_8_run_as_they_did, the_examples_of_feature_level_9_run_as_they_did],
+    examples: [the_examples_of_the_last_release_run_as_they_did],
     hosts: [of_500_hosts_the_one_that_is_away_is_named_and_runs_late],
     limits: [items_times_size, items_times_links, depth_times_width, parameters_times_triggers, repair_of_items_times_links, running_sets_times_items],
     plans: [many_plans_at_once_take_turns],

@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import atexit
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import cache
+from pathlib import Path
 from typing import IO, Any
 
 import pytest
+from harness.python.checkout import ROOT
 from harness.python.dev import DevCluster
 
 import belfry
@@ -42,6 +48,15 @@ def result_of(node: Node, name: str, *flags: str, payload: str = "") -> dict[str
     run = node.json("schedule", "trigger", name, "--wait")
     result: dict[str, Any] = node.json("run", "get", run["name"])
     return result
+
+
+@cache
+def released() -> Path:
+    """A folder with the examples of the last release."""
+    folder = tempfile.mkdtemp()
+    atexit.register(shutil.rmtree, folder)
+    subprocess.run([ROOT / "tests/harness/releases/examples.sh", folder, "client/python/examples"], check=True)
+    return Path(folder)
 
 
 def executor_with(function: object, name: str = "work", **settings: Any) -> belfry.Executor:

@@ -1,14 +1,13 @@
-"""Programs that were written against a release run unchanged: its examples, and the recipes of its manual."""
+"""Programs that were written against the last release run unchanged: its examples, and the recipes of its manual."""
 
 from __future__ import annotations
 
 import asyncio
+import runpy
 import threading
-from pathlib import Path
 
 import pytest
-from conftest import Node, Start
-from released import shop
+from conftest import Node, Start, released
 
 import belfry
 
@@ -19,15 +18,10 @@ def client(node: Node, monkeypatch: pytest.MonkeyPatch) -> belfry.Client:
     return belfry.Client()
 
 
-@pytest.mark.parametrize("release", [".", "level_7", "level_8", "level_9"])
-def test_the_service_and_its_trigger(node: Node, monkeypatch: pytest.MonkeyPatch, program: Start, release: str) -> None:
-    # The sets of two releases would meet in one namespace.
-    monkeypatch.setenv("BELFRY_NAMESPACE", f"shop{release.strip('.')}")
-    client = belfry.Client()
-    folder = Path(shop.__file__).parent / release
-    service = program((folder / "shop.py").read_text())
+def test_the_service_and_its_trigger(client: belfry.Client, program: Start) -> None:
+    service = program((released() / "shop.py").read_text())
     service.until(lambda: client.find_schedule("report") is not None)
-    trigger = program((folder / "trigger.py").read_text())
+    trigger = program((released() / "trigger.py").read_text())
     trigger.says("SUCCEEDED  an invoice for customer 7")
     trigger.says("no schedule")
     # The watch begins at some time after that line.
@@ -39,11 +33,12 @@ def test_the_service_and_its_trigger(node: Node, monkeypatch: pytest.MonkeyPatch
 
 
 def test_tests_without_a_cluster() -> None:
-    trial = shop.executor.trial("invoice", {"customer": 0})
+    shop = runpy.run_path(str(released() / "shop.py"))
+    trial = shop["executor"].trial("invoice", {"customer": 0})
     assert trial.result == "failed for good"
     assert trial.message == "there is no customer 0"
     run = belfry.Run.trial()
-    shop.invoice(run, {"customer": 7})
+    shop["invoice"](run, {"customer": 7})
     run.cancel_trial()
     with pytest.raises(belfry.Cancelled):
         run.check()

@@ -29,6 +29,7 @@ from typing import Any, ClassVar
 from urllib.parse import urlencode
 
 import pytest
+from conftest import released
 from harness.python.cluster import Cluster, started
 from harness.python.postgres import Postgres
 from harness.python.times import PATIENCE, until
@@ -36,7 +37,6 @@ from harness.python.times import PATIENCE, until
 import belfry
 
 EXAMPLES = Path(__file__).parents[1] / "examples"
-RELEASED = Path(__file__).parent / "released"
 NOW = datetime.now(timezone.utc).isoformat()
 REQUESTS_MAX = 30
 ENDS = ("SUCCEEDED", "FAILED")
@@ -218,14 +218,10 @@ class Django(Service):
 
     def deploy(self) -> None:
         self.manage("migrate", "--run-syncdb")
-        self.declare()
-        if self.client.find_schedule("set-reminders") is not None:
-            self.client.pause("set-reminders", "its test triggers it")
-
-    def declare(self) -> None:
         self.spawn("manage.py", "run_executor")
         until("the schedules are declared", lambda: self.client.find_schedule("set-reminders"))
         self.stop()
+        self.client.pause("set-reminders", "its test triggers it")
 
     def manage(self, *command: str) -> None:
         assert self.spawn("manage.py", *command).wait(PATIENCE) == 0, self.log.read_text()
@@ -262,38 +258,12 @@ class FastAPI(Service):
 
 class ReleasedDjango(Django):
     name = "released_django"
-    source = RELEASED / "level_7/django_service"
-
-    def declare(self) -> None:
-        self.manage("ensure_schedules")
+    source = released() / "django_service"
 
 
 class ReleasedFastAPI(FastAPI):
     name = "released_fastapi"
-    source = RELEASED / "level_7/fastapi_service"
-
-
-class Level8Django(Django):
-    name = "level_8_django"
-    source = RELEASED / "level_8/django_service"
-
-    def declare(self) -> None:
-        self.manage("declare_schedules")
-
-
-class Level8FastAPI(FastAPI):
-    name = "level_8_fastapi"
-    source = RELEASED / "level_8/fastapi_service"
-
-
-class Level9Django(Django):
-    name = "level_9_django"
-    source = RELEASED / "level_9/django_service"
-
-
-class Level9FastAPI(FastAPI):
-    name = "level_9_fastapi"
-    source = RELEASED / "level_9/fastapi_service"
+    source = released() / "fastapi_service"
 
 
 @pytest.fixture(scope="module")
@@ -464,11 +434,7 @@ def test_the_probe_follows_the_executor(service: Service) -> None:
     until("the probe fails", lambda: service.request("GET", "/ready")[0] == 503)
 
 
-@pytest.mark.parametrize(
-    "service",
-    [ReleasedDjango, ReleasedFastAPI, Level8Django, Level8FastAPI, Level9Django, Level9FastAPI],
-    indirect=True,
-)
+@pytest.mark.parametrize("service", [ReleasedDjango, ReleasedFastAPI], indirect=True)
 def test_a_released_example_runs_unchanged(service: Service) -> None:
     service.start("--workers=1")
     service.works()

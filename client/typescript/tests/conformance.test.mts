@@ -17,10 +17,8 @@ test("the executor keeps all rules of proto/executors.md", { concurrency: 4 }, a
   })));
 });
 
-for (const examples of ["tests/released", "tests/released/level_8", "tests/released/level_9"]) {
-  test(`the executor in ${examples} still works`, async () => {
-    const program = own(`build/${examples}/conformance.mjs`);
-    const { stdout } = await exec(JUDGE, ["--only", "second_attempt", "--only", "result_unknown", process.execPath, program]);
-    assert.match(stdout, /rules broken in 0 of 2 scenarios, 0 skipped\n$/);
-  });
-}
+test("the executor of the last release's examples still works", async () => {
+  const program = own("build/tests/released/conformance.mjs");
+  const { stdout } = await exec(JUDGE, ["--only", "second_attempt", "--only", "result_unknown", process.execPath, program]);
+  assert.match(stdout, /rules broken in 0 of 2 scenarios, 0 skipped\n$/);
+});

@@ -16,13 +16,8 @@ const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(
 /** Runs a command, and blocks the event loop meanwhile. */
 const belfry = (...words: string[]) => execFileSync(BELFRY, ["--endpoint", endpoints, ...words], { stdio: "pipe" }).toString();
 
-// The files in tests/released are the examples of the releases with feature levels 7 to 9. Never edit them.
-const EXAMPLES = {
-  shop: "examples",
-  released: "tests/released",
-  "level-8": "tests/released/level_8",
-  "level-9": "tests/released/level_9",
-};
+// check.sh puts the examples of the last release into tests/released.
+const EXAMPLES = { shop: "examples", released: "tests/released" };
 for (const [namespace, examples] of Object.entries(EXAMPLES)) {
   test(`the programs in ${examples} work, and end at SIGTERM`, async (t) => {
     const env = { BELFRY_ENDPOINT: endpoints, BELFRY_NAMESPACE: namespace };

@@ -8,7 +8,7 @@ import { Cluster, exec, folder, own } from "./surroundings.mjs";
 
 const cluster = await Cluster.start(1);
 
-for (const host of ["examples", "tests/released/level_9"].flatMap((it) => [`${it}/express`, `${it}/fastify`])) {
+for (const host of ["examples", "tests/released"].flatMap((it) => [`${it}/express`, `${it}/fastify`])) {
   test(`${host} finishes its run at SIGTERM, and exits`, async (t) => {
     const service = await Service.prepare(t, cluster);
     assert.equal(await service.drains([`build/${host}.mjs`]), 0);

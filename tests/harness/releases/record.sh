@@ -21,7 +21,7 @@ archive=$(realpath "$(dirname "$0")")/${2:?usage: tests/harness/releases/record.
 # Only an SDK's executor declares a set without a version.
 service=$(realpath -m "$(dirname "$0")/../../../target/released-billing")
 if [ $$ != 1 ]; then
-    go -C "$(dirname "$0")/../../../client/go/dev" build -o "$service" ./released/level_9/billing
+    go -C "$(dirname "$0")/../../../client/go/dev" build -o "$service" ./billing
     exec unshare --map-root-user --net --uts --pid --mount-proc --kill-child "$0" "$@"
 fi
 # A take-over edits a crontab and keeps a copy. These mounts hide the folders of the host.

@@ -1,5 +1,6 @@
 //! The examples of the Rust SDK as processes.
 
+use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -12,9 +13,14 @@ use crate::cluster::{Cluster, PATIENCE};
 
 /// The command that runs an example against this cluster.
 pub fn example(cluster: &Cluster, name: &str) -> anyhow::Result<Command> {
-    let mut command = Command::new(binary::example(name)?);
+    Ok(command(cluster, &binary::example(name)?))
+}
+
+/// The command that runs a program of the SDK against this cluster.
+pub fn command(cluster: &Cluster, program: &Path) -> Command {
+    let mut command = Command::new(program);
     command.env("BELFRY_ENDPOINT", cluster.endpoints().join(",")).stdin(Stdio::null()).kill_on_drop(true);
-    Ok(command)
+    command
 }
 
 /// Waits until an executor is connected that offers this handler.

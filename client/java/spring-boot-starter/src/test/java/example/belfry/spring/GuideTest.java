@@ -2,9 +2,11 @@ package example.belfry.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import belfry.v1.Run;
 import example.belfry.BelfryService;
 import example.belfry.ScheduleSpec;
 import example.belfry.testing.Trial;
+import guide.Billing;
 import java.io.IOException;
 import java.lang.reflect.RecordComponent;
 import java.nio.charset.StandardCharsets;
@@ -12,10 +14,13 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Instant;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 /** The guide and the metadata of the properties, held against the code. */
 class GuideTest {
@@ -44,6 +49,26 @@ class GuideTest {
       String name = property.getName().replaceAll("[A-Z]", "-$0").toLowerCase(Locale.ROOT);
       assertThat(guide()).contains("." + name + "`");
       assertThat(metadata).containsPattern("\"belfry." + name + "\",[^}]*\"description\"");
+    }
+  }
+
+  @Test
+  void theFirstExampleBillsTheTimeOfItsRun(@TempDir Path folder) throws Exception {
+    List<Instant> invoices = new CopyOnWriteArrayList<>();
+    App app =
+        new App(App.Full.class, Billing.class)
+            .bean("invoices", Billing.Invoices.class, invoices::add)
+            .with("billing.cron=@yearly");
+    try (var node = new Node(folder).start();
+        var service = app.on(node, "billing").start()) {
+      Node.until(
+          "it is connected",
+          () -> service.getBean(BelfryExecutor.class).state() == BelfryExecutor.State.CONNECTED);
+      Run run = node.trigger("billing.Billing.bill");
+      assertThat(run.getState()).isEqualTo(Run.State.SUCCEEDED);
+      assertThat(invoices)
+          .extracting(Instant::getEpochSecond)
+          .containsExactly(run.getNominalTime().getSeconds());
     }
   }
 

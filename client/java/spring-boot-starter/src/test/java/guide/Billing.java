@@ -1,4 +1,4 @@
-package released.level_9;
+package guide;
 
 import example.belfry.spring.BelfryRun;
 import example.belfry.spring.BelfrySchedule;
@@ -7,11 +7,17 @@ import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.stereotype.Component;
 import org.springframework.transaction.annotation.Transactional;
 
+/** The first example of docs/spring.md. */
 @Component
-class Billing {
-  private final Witness invoices;
+public class Billing {
+  /** The store of the service. */
+  public interface Invoices {
+    void write(Instant time);
+  }
 
-  Billing(Witness invoices) {
+  private final Invoices invoices;
+
+  Billing(Invoices invoices) {
     this.invoices = invoices;
   }
 
