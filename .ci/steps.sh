@@ -2,7 +2,7 @@
 # Declares steps, runs them, and ends with their times and with everything that was left out.
 #
 #   always NAME COMMAND         a step of each gate
-#   part NAME COMMAND FILES     a step of the gate unless .ci/passed has it with the same FILES, a list of git's pathspecs
+#   part NAME COMMAND FILES     a step of the gate if its declaration or its FILES, a list of git's pathspecs, have changed
 #   nightly NAME COMMAND        a step of the night tier alone
 #   preparation NAME COMMAND    a build or an installation. It runs once, before the first step that needs it
 #   with PREPARATION... STEP    the needs of one of the above
@@ -15,16 +15,15 @@ for name in "${!BELFRY_@}"; do [[ $name =~ ^BELFRY_(TEST_.*|KUBERNETES_TOOLS)$ ]
 # Nothing is built a second time on a machine for CI.
 if [ -n "${CI:-}" ]; then export CARGO_INCREMENTAL=0; fi
 
-# The record of the parts. It is committed, so that all machines run the same steps for a commit.
-passed=.ci/passed
 # The limit ends a step that hangs. One at the lowest priority may wait for a processor until all suites have ended.
 limit=80m
 preparation_limit=80m
 steps=() groups=() lanes=() planned=()
-declare -A kind_of command_of files_of needs_of steps_of fingerprint_of reason_of
+declare -A kind_of command_of files_of needs_of steps_of reason_of
 
 is_among() { [[ " ${*:2} " = *" $1 "* ]]; }
 
+# shellcheck disable=SC2034 # .ci/changes.sh reads the files
 declare_step() { steps+=("$2") && kind_of[$2]=$1 command_of[$2]=$3 files_of[$2]=${4:-}; }
 always() { declare_step always "$@"; }
 part() { declare_step part "$@"; }
@@ -39,31 +38,9 @@ with() {
     "$@"
 }
 
-# Prints a hash of a part's command, and of its files as a commit of the work tree would have them.
-fingerprint() (
-    read -r -d '' -a files <<<"${files_of[$1]}" || true
-    index=$(mktemp)
-    trap 'rm -f "$index"' EXIT
-    cp -p "$(git rev-parse --git-path index)" "$index"
-    export GIT_INDEX_FILE=$index
-    # A file that has moved must not drop out of the list unnoticed.
-    if ! git add --all || ! listed=$(git -c core.quotePath=true ls-files --stage --error-unmatch -- "${files[@]}"); then
-        echo "correct the files of the part $1 in .ci/suites.sh" >&2 && exit 1
-    fi
-    sha256sum <<<"${command_of[$1]} $listed" | cut -c-16
-)
-
 # plan STEP...: these steps must run, or be left out for a reason.
-plan() {
-    local name
-    planned=("$@")
-    for name in "$@"; do
-        if [ "${kind_of[$name]}" = part ]; then fingerprint_of[$name]=$(fingerprint "$name"); fi
-    done
-}
-
+plan() { planned=("$@"); }
 leave_out() { reason_of[$1]=$2; }
-is_unchanged() { [ "${kind_of[$1]}" = part ] && grep -qsxF "$1 ${fingerprint_of[$1]}" "$passed"; }
 
 # begin TITLE: the script ends with a summary from here on.
 begin() {
@@ -105,7 +82,6 @@ execute() {
     (time limited "${command_of[$name]}" 2>&3 3>&-) 3>&2 2>"$work/$name.cpu" || result=FAILED
     read -r user system <"$work/$name.cpu"
     printf '%-20s %5d s %5d s of CPU  %s\n' "$name" $((SECONDS - begun)) $((user + system)) "$result" | tee -a "$work/ran"
-    if [ "${kind_of[$name]}" = part ]; then record "$name"; fi
 }
 
 # Runs a command in a process group of its own, so that the limit and Ctrl-C end its nodes, too.
@@ -115,17 +91,6 @@ limited() {
     set +m
     trap 'kill $!; wait' INT TERM HUP
     wait $!
-}
-
-# A part loses its line if it has failed, or if its files have changed since the plan.
-record() {
-    local lines
-    {
-        flock 9
-        lines=$(grep -v "^$1 " "$passed") || true
-        if has_passed "$1" && [ "$(fingerprint "$1")" = "${fingerprint_of[$1]}" ]; then lines+=$'\n'"$1 ${fingerprint_of[$1]}"; fi
-        sed '/^$/d' <<<"$lines" | LC_ALL=C sort >"$passed"
-    } 9>"$work/record.lock"
 }
 
 # lane NICENESS STEP...: runs steps in the background, in a process group of their own. `join_lanes` prints their output.
@@ -160,7 +125,6 @@ finish() {
         printf '%-20s %s\n' "$name" "${reason_of[$name]:-not reached}"
     done
     printf '%s\n\n' "${last_words:-}"
-    git diff --quiet HEAD -- "$passed" || echo "commit $passed with your change: it records the parts that have passed"
     if grep -q 'FAILED$' "$work/ran"; then status=1; fi
     if [ "$status" -eq 0 ]; then echo "$title has passed"; else echo "$title has FAILED"; fi
     rm -rf "$work"

@@ -14,9 +14,11 @@ preparation planted-sim 'tests/simulated/planted.sh sim'
 preparation planted-lives 'tests/simulated/planted.sh lives'
 with host-tools python-tools preparation wheel 'client/python/check.sh build'
 preparation npm-package 'client/typescript/check.sh build'
+preparation old-examples 'tests/long/upgrades/examples.sh'
 
 # Each gate.
 
+always strays '.ci/strays'
 always formatting 'cargo fmt --all --check'
 with build always lints '.ci/clippy'
 with tools python-tools always script-lints '.ci/lint-scripts'
@@ -39,7 +41,10 @@ with build always rolling '.ci/suite long rolling'
 # Parts, with their files and those of their contract. The night tier finds a change of the node that breaks a part all the same.
 
 api='proto/proto proto/src'
-sdk="$api client/every-field.txt tests/sdks/conformance/src proto/executors.md"
+released=tests/harness/releases/examples.sh
+sdk="$api client/every-field.txt tests/sdks/conformance/src proto/executors.md $released"
+# The server, and all that it is built from.
+server='node proto Cargo.toml Cargo.lock'
 rust_sdk='client/sdk/src client/sdk/Cargo.toml proto/trust node/schedule/src node/text node/timing/src Cargo.lock'
 python_tools='client/python/requirements.txt client/python/pyproject.toml'
 harness="tests/harness/python tests/conftest.py tests/pyproject.toml tests/run $python_tools"
@@ -52,12 +57,18 @@ with program npm-package part typescript 'client/typescript/check.sh test' \
     "$sdk client/typescript tests/long/deploys/billing.mts deploy/release.sh"
 with program part go 'client/go/check.sh' "$sdk client/go docs/go.md docs/receivers/*.go tests/sdks/http/apps/*.go docs/services.md deploy/release.sh"
 with program host-tools part java 'client/java/check.sh' "$sdk client/java docs/spring.md"
+# The step `conformance` has the Rust SDK.
+with program wheel part python-conformance 'client/python/check.sh conformance' "$server"
+with program npm-package part typescript-conformance 'client/typescript/check.sh conformance' "$server"
+with program part go-conformance 'client/go/check.sh conformance' "$server"
+with program host-tools part java-conformance 'client/java/check.sh conformance' "$server"
 with program tools part guest 'tests/sdks/guest/check.sh' \
     "Cargo.toml Cargo.lock proto client/sdk node/schedule node/text node/timing tests/sdks/guest deploy/release.sh"
-with program part rust-examples '.ci/suite long examples' "$api client/sdk tests/long/upgrades/examples.rs tests/harness/rust/examples.rs"
+with program old-examples part rust-examples '.ci/suite long examples' \
+    "$api client/sdk tests/long/upgrades/examples.* tests/harness/rust/examples.rs $released"
 with program wheel npm-package part clients 'tests/run tests/sdks/clients' \
     "$api $rust_sdk client/python/belfry client/python/src client/typescript/src client/typescript/tests/ask.mts tests/sdks/clients $harness
-    client/typescript/tests/serve.mts client/go client/java/pom.xml client/java/sdk"
+    client/typescript/tests/serve.mts client/go client/java/pom.xml client/java/sdk node/server/src/leader/session*"
 with program wheel part customers 'tests/run tests/sdks/http/test_customers.py' \
     "$api $rust_sdk client/executor/src/signed client/python/belfry client/python/src tests/sdks/http docs/customers.md docs/http.md docs/receivers $harness"
 
@@ -149,6 +160,7 @@ nightly other-advisories '.ci/advisories'
 # The groups of the night tier. Each must end within 40 minutes, without its preparations.
 
 group sdks python typescript go java guest rust-examples clients customers
+group protocol {python,typescript,go,java}-conformance
 group hosts dashboard browser docker channels security timers cron archive kubernetes packages deploy release licences
 group seeds fresh-cases fresh-seeds slow-disks fresh-lives
 group clocks clock-{03-33,08-29,20-07}

@@ -25,7 +25,7 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-          # Tests of upgrades build the released commits.
+          # The gate chooses its parts from the history, and tests take the program and the examples of the last release from it.
           fetch-depth: 0
       - uses: actions/setup-node@v6
         with:
