@@ -23,8 +23,6 @@ const declarationBytesMax = 1 << 20
 // ErrUnreported is part of the error of [Cron.Run] if runs were still open at its end.
 var ErrUnreported = link.ErrUnreported
 
-var errMayBeCutOff = errors.New("a function without a result returned during a shutdown, which may have cut it off: use Handle")
-
 // Cron declares the schedules of a service, and is the executor of their runs.
 //
 // Add all schedules and handlers before [Cron.Run], which returns their mistakes. A later addition panics: use
@@ -52,24 +50,6 @@ func NewCron(owner string, options ...Option) *Cron {
 	}
 	processOwners.add(c.config.ownNamespace(), owner)
 	return c
-}
-
-// AddFunc runs a plain function on a schedule. Prefer [Cron.Handle], which gives it a context and takes its error.
-//
-// The function cannot be told to stop, and fails only by a panic. If it returns after the context of [Cron.Run] has
-// ended, its run is UNKNOWN: it may use that context, and cannot say whether its work was cut off.
-func (c *Cron) AddFunc(name, spec string, work func(), settings ...Setting) {
-	var handler Handler
-	if work != nil {
-		handler = func(context.Context, Run) error {
-			work()
-			if c.isStopping() {
-				return ResultUnknown(errMayBeCutOff)
-			}
-			return nil
-		}
-	}
-	c.Handle(name, spec, handler, settings...)
 }
 
 // Handle runs a handler on a schedule. Both get the name. The spec is an expression of robfig/cron v3, which the cluster

@@ -115,14 +115,17 @@ func TestRunLeavesNoGoroutine(t *testing.T) {
 
 	ran := make(chan struct{}, 1000)
 	c := belfry.NewCron("billing", at(cluster), token, quiet)
-	c.AddFunc("tick", "@every 1s", func() { ran <- struct{}{} })
+	c.Handle("tick", "@every 1s", func(context.Context, belfry.Run) error {
+		ran <- struct{}{}
+		return nil
+	})
 	stop := serve(t, t.Context(), c)
 	rig.Receive(t, ran)
 	equal(t, "the error of Run", stop(), nil)
 	rig.Until(t, "a drain leaves no goroutine", isClean)
 
 	refused := belfry.NewCron("billing", at(cluster), token, quiet)
-	refused.AddFunc("tick", "every second", func() {})
+	refused.Handle("tick", "every second", succeed)
 	equal(t, "the code", status.Code(refused.Run(t.Context())), codes.InvalidArgument)
 	rig.Until(t, "a refusal leaves no goroutine", isClean)
 
@@ -159,7 +162,7 @@ func TestSchedulesAreDeclaredWithTheirSettings(t *testing.T) {
 	runs := make(chan belfry.Run, 1000)
 
 	c := belfry.NewCron("billing", at(cluster), office, quiet, belfry.WithLocation(berlin), belfry.WithPool("money"))
-	c.AddFunc("report", "CRON_TZ=Asia/Tokyo 0 2 * * *", func() {})
+	c.Handle("report", "CRON_TZ=Asia/Tokyo 0 2 * * *", succeed)
 	c.Handle("pay", "@monthly", succeed, belfry.OwesEach(), belfry.Retries(3), belfry.RetryUnknown(),
 		belfry.Timeout(1500*time.Millisecond), belfry.Timeout(time.Minute), belfry.Fields(&belfryv1.Schedule{Priority: 7}))
 	c.Handle("tick", "* * * * * *", func(_ context.Context, run belfry.Run) error {
@@ -309,32 +312,15 @@ func TestHandlersOutlastTheContextOfRun(t *testing.T) {
 	contains(t, c.Run(t.Context()), "runs only once")
 }
 
-func TestAPlainFunctionThatReturnsInAShutdownIsUnknown(t *testing.T) {
-	t.Parallel()
-	cluster := rig.Start(t, rig.Options{})
-	client := clientOf(t, at(cluster))
-	ctx, shutDown := context.WithCancel(t.Context())
-	defer shutDown()
-	c := belfry.NewCron("billing", at(cluster), quiet)
-	c.AddFunc("whole", "", func() {}, belfry.ByHand())
-	// A retry would repeat work that may be done.
-	c.AddFunc("cut", "", shutDown, belfry.ByHand(), belfry.Retries(3))
-	stop := serve(t, ctx, c)
-	equal(t, "the state of whole", awaitRun(t, client, trigger(t, client, "whole"), hasEnded).State, belfryv1.Run_SUCCEEDED)
-	cut := awaitRun(t, client, trigger(t, client, "cut"), hasEnded)
-	equal(t, "the state of cut", cut.State, belfryv1.Run_UNKNOWN)
-	contains(t, cut.Message, "use Handle")
-	equal(t, "the error of Run", stop(), nil)
-}
-
 func TestRunNamesTheRunsThatItGivesUp(t *testing.T) {
 	t.Parallel()
 	cluster := rig.Start(t, rig.Options{})
 	began := make(chan struct{})
 	c := belfry.NewCron("billing", at(cluster), quiet, belfry.WithGrace(0))
-	c.AddFunc("stuck", "", func() {
+	c.Handle("stuck", "", func(context.Context, belfry.Run) error {
 		close(began)
 		<-t.Context().Done()
+		return nil
 	}, belfry.ByHand())
 	stop := serve(t, t.Context(), c)
 	run := trigger(t, clientOf(t, at(cluster)), "stuck")
@@ -431,7 +417,7 @@ func TestMistakesEndRun(t *testing.T) {
 		{add("@daily", belfry.Again()), "Again"},
 		{add("@daily", belfry.In(time.FixedZone("CET", 3600))), "no IANA name"},
 		{func(c *belfry.Cron) { add("@daily")(c); add("@hourly")(c) }, "added twice"},
-		{func(c *belfry.Cron) { c.AddFunc("job", "@daily", nil) }, "is nil"},
+		{func(c *belfry.Cron) { c.Handle("job", "@daily", nil) }, "is nil"},
 		// A node refuses a message of this size before it reads the schedules.
 		{func(c *belfry.Cron) {
 			c.Register("job", succeed)

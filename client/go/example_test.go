@@ -35,9 +35,12 @@ func Example() {
 	}
 }
 
-func ExampleCron_AddFunc() {
+func ExampleCron_Handle() {
 	c := belfry.NewCron("billing")
-	c.AddFunc("report", "0 2 * * *", func() { fmt.Println("reporting") })
+	c.Handle("report", "0 2 * * *", func(context.Context, belfry.Run) error {
+		fmt.Println("reporting")
+		return nil
+	})
 
 	belfrytest.Try(context.Background(), c.Handler("report"), belfry.Run{})
 	// Output: reporting
@@ -97,7 +100,10 @@ func ExampleWithMiddleware() {
 		}
 	}
 	c := belfry.NewCron("billing", belfry.WithMiddleware(traced))
-	c.AddFunc("report", "@daily", func() { fmt.Println("reporting") })
+	c.Handle("report", "@daily", func(context.Context, belfry.Run) error {
+		fmt.Println("reporting")
+		return nil
+	})
 
 	belfrytest.Try(context.Background(), c.Handler("report"), belfry.Run{TraceParent: "00-4bf92f35-00f067aa-01"})
 	// Output:

@@ -100,8 +100,7 @@ def work_that_a_shutdown_cuts_off_is_no_success(cluster: Cluster, sdk: str) -> N
     once(cluster, "import", "endless")
     until("the start of the work", service.lines)
     end(service.process)
-    # A plain function of Go cannot say whether it has finished.
-    assert result(cluster, "import") == ("UNKNOWN" if sdk == "Go" else "FAILED")
+    assert result(cluster, "import") == "FAILED"
     assert service.lines() == ["began"]
 
 

@@ -33,12 +33,11 @@ func serve() error {
 	cron.Register("order", func(ctx context.Context, _ belfry.Run) error {
 		return client.Remind(ctx, "reminder", time.Now(), belfry.Target{Handler: "mail"}, retried)
 	})
-	// A plain function comes only with a schedule, whose name must differ between owners.
-	cron.AddFunc(owner+"-endless", "", func() {
+	cron.Register("endless", func(ctx context.Context, _ belfry.Run) error {
 		fmt.Println("began")
 		<-ctx.Done()
-	}, belfry.ByHand())
-	cron.Register("endless", cron.Handler(owner+"-endless"))
+		return ctx.Err()
+	})
 	cron.Schedule(owner+"-order", "", belfry.Target{Handler: "order"}, belfry.ByHand())
 	if os.Getenv("ROLE") == "worker" {
 		cron.Schedule(owner+"-mail", "@every 1s", belfry.Target{Handler: "mail"}, retried)
