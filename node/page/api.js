@@ -139,20 +139,8 @@ export async function change(method, path, body) {
   }
 }
 
-/** The highest feature level that the cluster has shown. It never falls. */
-let level = 0;
-
-/** Says whether all nodes understand a feature level. @param {number} needed */
-export async function hasLevel(needed) {
-  if (level < needed) level = (await readLatest("v1/cluster")).feature_level ?? 0;
-  return level >= needed;
-}
-
-/** The feature level from which on a request can ask for its consequences. */
-const EXPLAIN_LEVEL = 8;
-
-/** The fields of a request that changes nothing, and asks for its consequences if the cluster can tell them. */
-export const dryRun = async () => ({ validate_only: true, explain: await hasLevel(EXPLAIN_LEVEL) || undefined });
+/** The fields of a request that changes nothing, and asks for its consequences. */
+export const DRY_RUN = { validate_only: true, explain: true };
 
 /** The feature level of the contract that this page knows. A test compares it with the node's. */
 const LEVEL = "11";

@@ -1,6 +1,6 @@
 // Backfills: the dialog that counts and creates one, and the notice that steers an open one.
 
-import { change, dryRun, errorInWords, isTransient, may, read, withQuery } from "./api.js";
+import { DRY_RUN, change, errorInWords, isTransient, may, read, withQuery } from "./api.js";
 import { FORESEEN_MAX, foresee, sightOf, toldIn, unforeseen } from "./consequences.js";
 import { NAMED, ask, listed, reason } from "./dialogs.js";
 import { h } from "./dom.js";
@@ -61,8 +61,7 @@ export async function backfill(schedule, from = now() - DAY, to = now(), scope =
       reason("the warehouse was rebuilt"),
     ],
     async look(values) {
-      const dry = await dryRun();
-      const answers = await Promise.all(parts.slice(0, FORESEEN_MAX).map((part) => create(part, values, dry)));
+      const answers = await Promise.all(parts.slice(0, FORESEEN_MAX).map((part) => create(part, values, DRY_RUN)));
       const rest = parts.length > FORESEEN_MAX ? [unforeseen(`This forecast covers only the first ${FORESEEN_MAX} items.`)] : [];
       const sight = sightOf([...rest, ...answers.map(toldIn)]);
       return { ...sight, text: [rangeInWords(answers[0]), sight.text.length > 0 ? sight.text : h("p.soft", {}, "No run starts because of this.")] };

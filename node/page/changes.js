@@ -1,6 +1,6 @@
 // The edits and pauses of a schedule, and the way back to a former definition.
 
-import { change, dryRun, may, read, withQuery } from "./api.js";
+import { DRY_RUN, change, may, read, withQuery } from "./api.js";
 import { sightOf, toldIn } from "./consequences.js";
 import { SCHEDULE } from "./definition.js";
 import { about, ask, say } from "./dialogs.js";
@@ -88,7 +88,7 @@ async function goBack(schedule, undone) {
     about: () => (changes ? [difference(SCHEDULE, schedule, former), fires && consequences(fires, former.timing.time_zone), h("p.soft", {}, "Pauses and past runs stay as they are.")]
       : [h("p", {}, "It already has that definition.")]),
     async look() {
-      const answer = await change("PATCH", withQuery(`v1/${name}`, { ...await dryRun(), update_mask: "*" }), { ...former, etag: undefined });
+      const answer = await change("PATCH", withQuery(`v1/${name}`, { ...DRY_RUN, update_mask: "*" }), { ...former, etag: undefined });
       return sightOf([toldIn(answer)]);
     },
     again: () => about(name, (present) => goBack(present, undone)),

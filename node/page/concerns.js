@@ -5,7 +5,7 @@
 import { h } from "./dom.js";
 import { badge, icon, scheduleLink } from "./parts.js";
 import { button, isAdvice, isAtHand, isButton, sentence } from "./steps.js";
-import { capital, lasting, link, plain, scheduleOf, short } from "./words.js";
+import { lasting, link, scheduleOf, short } from "./words.js";
 import { casual, inZone, retimed } from "./zone.js";
 
 /** @import { Concern, Concern_Card as Card, NextDeadline, Step } from "./types" */
@@ -16,16 +16,15 @@ const WAITING = ["NO_SLOT", "POOL_PAUSED", "CLUSTER_PAUSED", "OVERDUE", "SLOW", 
 const OWING = ["FAILING", "NOT_SERVED", "UNKNOWN_OUTCOME"];
 
 /**
- * @param {Concern} concern
+ * @param {Concern} concern - One of GetAttention: other calls send no card.
  * @param {object} [place]
  * @param {string} [place.here] - The schedule whose page this is.
  * @param {NextDeadline} [place.deadline]
  * @param {boolean} [place.isRow] - The card is one row of a panel.
  */
 export function card(concern, { here = "", deadline, isRow } = {}) {
-  const { cause, subject = "", since, schedules = [] } = concern;
-  const parts = concern.card ?? olderCard(concern);
-  const text = concern.card ? inZone(parts.text ?? "", casual) : retimed(concern.text ?? "");
+  const { cause, subject = "", since, schedules = [], card: parts = {} } = concern;
+  const text = inZone(parts.text ?? "", casual);
   const [tone, shape] = lookOf(concern);
   const key = `${cause} ${subject} ${parts.schedule ?? schedules[0]}`;
   return h(`article.concern.${tone}${isRow ? "" : ".card"}`, { "data-key": key, "data-cause": cause },
@@ -55,14 +54,6 @@ export function doubts({ unjudged = [], is_stale: isStale }) {
   return h("p.note.wait", {}, stale, unjudged.join(" "));
 }
 
-/** A leader of an older release sends no card. @param {Concern} concern @returns {Card} */
-function olderCard({ cause, subject = "", schedules = [], schedule_count: many = 0 }) {
-  const state = cause === "NOT_SERVED" ? "Owed" : capital(plain(cause));
-  if (many === 1) return { state, schedule: schedules[0] };
-  if (many > 1) return { state, title: `${many} schedules` };
-  return { state, title: subject.includes("/") ? short(subject) : "The cluster" };
-}
-
 /** @param {Concern} concern @returns {string[]} The tone, and the icon if it is not that of the tone. */
 function lookOf({ cause, can_wait: canWait }) {
   if (canWait) return ["idle", cause === "LONG_PAUSE" ? "idle" : "clock"];
@@ -84,9 +75,7 @@ export const quote = ({ quote: text, quote_label: label }) =>
 
 /** The lower half of a card. @param {Concern} concern @param {Card} parts @param {string} here */
 function remedies(concern, parts, here) {
-  // A leader of an older release sends no steps.
-  const given = concern.steps ?? [{ text: concern.remedy }];
-  const steps = distinct([...given, parts.primary_step ?? {}]).filter((step) => !isAtHand(step, here));
+  const steps = distinct([...concern.steps ?? [], parts.primary_step ?? {}]).filter((step) => !isAtHand(step, here));
   const primary = steps.find((step) => isSame(step, parts.primary_step));
   const own = steps.filter((step) => isButton(step) && isOfTitle(step, concern, parts));
   const others = steps.filter((step) => isButton(step) && !own.includes(step));
@@ -155,7 +144,7 @@ export function heldUp({ schedule, held_up: names = [], held_up_count: many = 0,
     names.map((name) => chip(name, label(name), icon("wait", "wait"))), further(many - names.length));
 }
 
-/** An older leader names no waiting schedules, and a partial search may miss some. @param {Concern} concern */
+/** A partial search may miss schedules that wait. @param {Concern} concern */
 function unheld({ cause, card: parts, can_wait: canWait }) {
   const isKnown = parts?.schedule && !parts.held_up_partial;
   return isKnown && !canWait && OWING.includes(cause) && h("small", {}, "No run waits for it");

@@ -3,7 +3,7 @@
 // - ACT-4: only a red button does work twice, drops work, or passes a pause or a freeze. The node tells the consequences.
 //   If they are not known the button is red, but it works: a pause must not depend on a forecast.
 
-import { change, dryRun, errorInWords } from "./api.js";
+import { DRY_RUN, change, errorInWords } from "./api.js";
 import { h } from "./dom.js";
 import { icon } from "./parts.js";
 import { count } from "./words.js";
@@ -44,14 +44,12 @@ const LOOKS = {
 export const unforeseen = (why) => ({ notes: [why], needs_confirmation: true, incomplete: true });
 
 /** The consequences in the answer to a dry run. @param {any} answer @returns {Consequences} */
-export const toldIn = (answer) => answer.consequences ?? answer.status?.consequences
-  ?? unforeseen("There is no forecast until all nodes are upgraded: this may start, redo or drop more work.");
+export const toldIn = (answer) => answer.consequences ?? answer.status.consequences;
 
 /** Asks for the consequences of calls. @param {...[path: string, body: object]} calls @returns {Promise<Sight>} */
 export async function foresee(...calls) {
   try {
-    const dry = await dryRun();
-    const asked = calls.slice(0, FORESEEN_MAX).map(([path, body]) => change("POST", `v1/${path}`, { ...body, ...dry }));
+    const asked = calls.slice(0, FORESEEN_MAX).map(([path, body]) => change("POST", `v1/${path}`, { ...body, ...DRY_RUN }));
     const all = (await Promise.all(asked)).map(toldIn);
     if (calls.length > FORESEEN_MAX) all.unshift(unforeseen(`This forecast covers only the first ${FORESEEN_MAX} schedules.`));
     const sight = sightOf(all);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { tally, toldIn } from "./consequences.js";
+import { tally } from "./consequences.js";
 
 const told = (counts) => ({ effects: Object.entries(counts).map(([kind, count]) => ({ kind, count })) });
 
@@ -13,9 +13,4 @@ test("a button counts the work that is started, redone and dropped", () => {
   assert.equal(tally([{ ...told({ STARTS: 10000 }), incomplete: true }]), "at least 10,000 runs");
   assert.equal(tally([told({ RELEASES: 2, EXCUSES: 1 })]), "2 runs released, 1 period dropped");
   assert.equal(tally([{}]), "");
-});
-
-test("an answer without a forecast needs the red button, and one without effects does not", () => {
-  assert.ok(toldIn({ status: {} }).needs_confirmation);
-  assert.ok(!toldIn({ status: { consequences: {} } }).needs_confirmation);
 });

@@ -1,6 +1,6 @@
 // The form of a schedule. definition.js has its fields.
 
-import { change, dryRun, may, read, readLatest, viewable, withQuery } from "./api.js";
+import { DRY_RUN, change, may, read, readLatest, viewable, withQuery } from "./api.js";
 import { SCHEDULE } from "./definition.js";
 import { h } from "./dom.js";
 import { isSame, set } from "./fields.js";
@@ -34,9 +34,9 @@ export function editPage(shell) {
     async write(draft, stored, query) {
       const [namespace, id] = split(draft.name);
       if (isNew) return change("POST", withQuery(`v1/namespaces/${namespace}/schedules`, { ...query, schedule_id: decodeURIComponent(id) }), { ...draft, name: undefined });
-      // A node of an older release does not know all fields. The mask keeps it away from those that were not edited.
+      // The mask leaves the fields alone that were not edited.
       const edited = Object.keys({ ...stored, ...draft }).filter((key) => !isSame(stored[key], draft[key]));
-      return change("PATCH", withQuery(`v1/${name}`, { ...(query.validate_only ? await dryRun() : query), update_mask: edited.join() || "description" }), draft);
+      return change("PATCH", withQuery(`v1/${name}`, { ...(query.validate_only ? DRY_RUN : query), update_mask: edited.join() || "description" }), draft);
     },
     adjust: fitRules,
     done: (saved) => [short(saved.name), link(saved.name)],

@@ -14,7 +14,7 @@ import { pausesPanel, readPauses } from "./paused.js";
 import { repairsPanel } from "./repairs.js";
 import { FAILED, count, urgentCount } from "./words.js";
 
-/** @import { Attention, Child, Cluster, Concern, Page, ScheduleTime, Shell } from "./types" */
+/** @import { Attention, Child, Cluster, Concern, Page, Shell } from "./types" */
 
 const repairAll = deferred(async () => (await import("./repair.js")).repairAll);
 
@@ -22,7 +22,7 @@ const repairAll = deferred(async () => (await import("./repair.js")).repairAll);
 export function nowPage(shell) {
   /** @type {Attention} */
   let attention = {};
-  const nextNames = () => upcoming(attention).map(({ schedule = "" }) => schedule);
+  const nextNames = () => (attention.upcoming ?? []).map(({ schedule = "" }) => schedule);
   const timeline = aside(() => read("v1/namespaces/-:timeline"), 10_000, shell.redraw);
   const timings = aside(() => readSchedules(nextNames(), { with_words: true }), 0, shell.redraw);
   const pauses = aside(readPauses, 0, shell.redraw);
@@ -35,7 +35,7 @@ export function nowPage(shell) {
     return [
       attention.next_deadline && deadlinePanel(attention.next_deadline),
       panel("Last 12 hours", { kind: "last-hours", aside: runs }, h("div.pad", {}, timeline.draw(lastHours))),
-      nextNames().length > 0 && upNextPanel(upcoming(attention), timings.answer),
+      nextNames().length > 0 && upNextPanel(attention.upcoming ?? [], timings.answer),
     ];
   }
 
@@ -77,10 +77,6 @@ export function nowPage(shell) {
 
 /** Names the reader's namespaces, unless they are all. */
 const scope = () => (viewable()[0] === "-" ? "" : `In ${viewable().join(", ")}.`);
-
-/** A leader of an older release names one fire. @param {Attention} attention @returns {ScheduleTime[]} */
-const upcoming = ({ upcoming: all, next_schedule: schedule, next_time: time }) =>
-  all ?? (schedule ? [{ schedule, time }] : []);
 
 /** @param {Attention} attention */
 function headActions({ concerns = [], past_concerns: past = [] }) {

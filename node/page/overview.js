@@ -44,7 +44,7 @@ export function overviewOf({ path: name, query, redraw }) {
     answer: undefined,
     trouble: "",
     isLoading: () => pending > 0,
-    /** Never fails: a node of an older release does not know the call, and the rest of the page works without it. */
+    /** Never fails: the rest of the page works without the answer. */
     async load() {
       const { question } = source;
       pending++;

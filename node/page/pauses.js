@@ -2,7 +2,7 @@
 //
 // - ACT-5: a pause adds a hold, and a resume lifts the holds of one reason. Other holds stay as they are.
 
-import { change, hasLevel, isConflict, readSchedules } from "./api.js";
+import { change, isConflict, readSchedules } from "./api.js";
 import { foresee } from "./consequences.js";
 import { NAMED, about, ask, askedAt, listed, reason, say } from "./dialogs.js";
 import { h } from "./dom.js";
@@ -20,8 +20,8 @@ const HOW_LONG = {
 /** The end of a pause, counted from the time at which the dialog was opened: a second try is the same request (ACT-1). @param {string} hours */
 const end = (hours) => (hours ? new Date(askedAt + Number(hours) * 3_600_000).toISOString() : undefined);
 
-/** @param {Schedule} schedule @returns {Pause[]} A leader of an older release knows one pause, and no holds. */
-export const holdsOf = ({ status, pause }) => status?.holds ?? (pause ? [pause] : []);
+/** @param {Schedule} schedule @returns {Pause[]} */
+export const holdsOf = ({ status }) => status?.holds ?? [];
 
 /** @param {Partial<Pause>} hold @returns {Child[]} */
 export const holdInWords = ({ actor, reason, pause_time: since, until }) => [
@@ -46,15 +46,6 @@ function staying(schedules, lifted) {
   return lines.length > 0 && h("div.note.wait", {}, h("p", {}, lines.length > 1 ? "These pauses stay as they are:" : "This pause stays as it is:"), listed(lines));
 }
 
-/** The feature level from which on a second pause leaves the first one alone. */
-const HOLDS_LEVEL = 7;
-
-/** ACT-5, during an upgrade. @param {Schedule[]} schedules */
-async function mayAddHolds(schedules) {
-  if (!schedules.some(({ pause }) => pause) || await hasLevel(HOLDS_LEVEL)) return;
-  throw new Error("Until all nodes are upgraded, a second pause would replace the first. Leave out the schedules that are paused.");
-}
-
 /** @param {Schedule[]} schedules @param {Values} values */
 const foreseePauses = (schedules, { reason, actor, hours }) => foreseeEach("pause", schedules, () => ({ reason, actor, until: end(hours) }));
 
@@ -71,7 +62,6 @@ export const pause = (schedule) => ask({
   look: (values) => foreseePauses([schedule], values),
   again: () => about(schedule.name, pause),
   async send({ reason, actor, hours }, request_id) {
-    await mayAddHolds([schedule]);
     await change("POST", `v1/${schedule.name}:pause`, { reason, actor, until: end(hours), etag: schedule.etag, request_id });
     return [`${short(schedule.name)} is paused`];
   },
@@ -92,7 +82,6 @@ export const pauseMany = (schedules) => ask({
   look: (values) => foreseePauses(schedules, values),
   again: () => aboutAll(schedules, pauseMany),
   async send({ reason, actor, hours }, id, progress) {
-    await mayAddHolds(schedules);
     await changeEach("pause", schedules, () => ({ reason, actor, until: end(hours) }), id, progress);
     return [`${count(schedules.length, "schedule")} paused`];
   },

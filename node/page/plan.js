@@ -19,14 +19,14 @@ const ITEMS_MAX = 5;
 /**
  * @param {RepairResponse[]} plans
  * @param {string} mode
- * @param {(alike: Entry[], names: string[]) => void} [leaveOut] - Absent: no row can be left out.
+ * @param {(alike: Entry[], names: string[]) => void} leaveOut
  * @returns {Sight}
  */
 export function sightOfPlans(plans, mode, leaveOut) {
   const entries = plans.flatMap((plan) => plan.entries ?? []);
   const hasChoice = folded(entries.filter(hasOwnWork)).length > 1;
   /** @type {RowButton} */
-  const button = (alike) => leaveOut && hasChoice && hasOwnWork(alike[0]) &&
+  const button = (alike) => hasChoice && hasOwnWork(alike[0]) &&
     rowButton("Leave out", alike, () => leaveOut(alike, namesOf(alike, entries)));
   const told = plans.flatMap((plan) => plan.consequences ?? []);
   const staged = new Set(entries.filter((entry) => entry.stage).map((entry) => entry.schedule));

@@ -3,7 +3,7 @@
 // - PLAN-1: the dialog sends the plan that it shows. Each plan has one request id, so a second try doubles nothing.
 // - PLAN-2: an UNKNOWN run gets no verdict unless the reader chooses one.
 
-import { Unanswered, change, hasLevel, isTransient, readLatest, requestId } from "./api.js";
+import { Unanswered, change, isTransient, readLatest, requestId } from "./api.js";
 import { ask, beforeNextTry, choice, isShown, lookAgain, reason, shownForm } from "./dialogs.js";
 import { h } from "./dom.js";
 import { stateBadge } from "./parts.js";
@@ -23,10 +23,6 @@ import { inZone, when } from "./zone.js";
  */
 /** A page of a plan, with the request that may have started it, and its answer. @typedef {RepairResponse & { request?: object, started?: RepairResponse }} Plan */
 
-/** The feature level that has repairs. */
-const REPAIR_LEVEL = 8;
-/** The feature level at which rows can be left out. */
-const EXCLUDED_LEVEL = 9;
 /** Most pages of a plan. Each namespace with work has one. */
 const PAGES_MAX = 100;
 /** Most UNKNOWN runs that one dialog asks about. */
@@ -115,7 +111,7 @@ function open(title, selection, mode, excluded = new Map()) {
       noteOffers(offers, plans, values);
       Object.assign(notes, ...plans.map((plan) => plan.unknown_notes));
       hasMore = await addUnknown(unknown, plans);
-      const sight = sightOfPlans(plans, values.mode, await hasLevel(EXCLUDED_LEVEL) ? leaveOut : undefined);
+      const sight = sightOfPlans(plans, values.mode, leaveOut);
       if (isUnderWay(plans)) return { ...sight, summary: h("a.button.primary", { href: "#/repairs" }, "See the repairs") };
       const runsAgain = values.mode !== "DONE" && verdicts.some(({ outcome }) => outcome !== "SUCCEEDED");
       return runsAgain ? withRisk(sight) : sight;
@@ -183,9 +179,6 @@ const withRisk = (sight) =>
 
 /** @param {Selection} selection @param {string} mode @param {object[]} verdicts */
 async function plansFor({ namespace, ...selection }, mode, verdicts) {
-  if (!await hasLevel(REPAIR_LEVEL)) {
-    throw new Error("A repair needs all nodes upgraded. Until then, settle and repeat each run on its page.");
-  }
   const body = { ...selection, mode, verdicts, validate_only: true, explain: true };
   /** @type {Plan[]} */
   const pages = [];
@@ -238,7 +231,7 @@ async function start(pages, { reason, actor, mode }, report) {
     page.started ??= await startPage(page, form, report);
   }
   const names = [...new Set(plans.flatMap(({ started }) => started?.repairs ?? []))];
-  // A plan may only record verdicts or release runs, and a cluster of level 8 names no repair.
+  // A plan may only record verdicts or release runs.
   if (names.length === 0) return [mode === "DONE" ? "The work is recorded as done. " : "The plan is applied. ", h("a", { href: "#/runs" }, "See the runs")];
   const href = names.length === 1 ? link(names[0]) : "#/repairs";
   if (!isShown(form)) return ["The repair has begun. ", h("a", { href }, "See how it goes")];

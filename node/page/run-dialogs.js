@@ -1,6 +1,6 @@
 // The dialogs that start, end and settle runs, and the one that gives up owed work.
 
-import { change, dryRun, isTransient, readLatest, readSchedules } from "./api.js";
+import { DRY_RUN, change, isTransient, readLatest, readSchedules } from "./api.js";
 import { concernInWords } from "./concerns.js";
 import { foresee, sightOf, toldIn } from "./consequences.js";
 import { NAMED, about, ask, reason } from "./dialogs.js";
@@ -175,11 +175,9 @@ export async function repeat(run) {
  * @param {object} body
  */
 async function foreseeRepeat(name, body) {
-  const dry = await dryRun();
-  // Both `explain` and `unless_unknown` need level 8.
-  const guard = { unless_served: true, unless_unknown: dry.explain };
+  const guard = { unless_served: true, unless_unknown: true };
   try {
-    const answer = await change("POST", `v1/${name}:repeat`, { ...body, ...guard, ...dry });
+    const answer = await change("POST", `v1/${name}:repeat`, { ...body, ...guard, ...DRY_RUN });
     return { ...sightOf([toldIn(answer)]), kept: guard };
   } catch (error) {
     if (isTransient(error)) throw error;

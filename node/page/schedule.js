@@ -64,7 +64,7 @@ export function schedulePage(shell) {
   const settings = settingsPanel(redraw);
   const changes = changesOf(name, redraw);
 
-  /** The timing in words, and its next instants by its own clocks. An older node cannot say them. */
+  /** The timing in words, and its next instants by its own clocks. */
   const describe = async (/** @type {Schedule} */ schedule) => {
     const key = `${schedule.etag} ${schedule.status?.next_times?.[0]}`;
     if (key === previewed) return;
@@ -133,8 +133,7 @@ export function schedulePage(shell) {
       // The coverage reaches back as far as the bars do, and to the oldest owed period.
       const starts = [rows.runs?.at(-1)?.window_start_time, one?.status?.oldest_owed_time].flatMap((time) => (time ? Date.parse(time) : []));
       const from = rows.next_page_token && new Date(Math.min(now(), ...starts) - 1).toISOString();
-      // An older node behind the same address does not know this call.
-      coverage = await read(`v1/${name}:coverage`, { from_time: from }).catch((error) => (error.code === 400 ? {} : unlessDeleted(error)));
+      coverage = await read(`v1/${name}:coverage`, { from_time: from }).catch(unlessDeleted);
       [schedule, runs, attention] = [one, rows.runs ?? [], judged];
       revision ||= rows.revision ?? 0;
       const own = (open.backfills ?? []).filter((/** @type {Backfill} */ { state }) => state === "RUNNING" || state === "PAUSED");

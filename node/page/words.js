@@ -25,13 +25,8 @@ export const plain = (name) => name.toLowerCase().replaceAll("_", " ");
 /** @param {string} text */
 export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
-/**
- * The timing of a schedule that was read `with_words`. A leader of an older release has only the short form.
- *
- * @param {Schedule} schedule
- */
-export const timingInWords = ({ status }) =>
-  status?.words?.timing_phrase ?? status?.words?.timing?.replace(/^0 0 31 2 \*(?=,|$)/, "by hand") ?? "";
+/** The timing of a schedule that was read `with_words`. @param {Schedule} schedule */
+export const timingInWords = ({ status }) => status?.words?.timing_phrase ?? "";
 
 /** @param {Run} run @returns {string} The reason for its state, in words. Empty if there is nothing to add. */
 export function why({ state, reason_text: reason = "", message, cancel, missed_deadline: missed }) {
@@ -44,14 +39,13 @@ export function why({ state, reason_text: reason = "", message, cancel, missed_d
 const LOOKS = { GOOD: ["ok"], RUNNING: ["run"], WAITING: ["wait"], HELD: ["idle"], IDLE: ["idle", "ok"], UNKNOWN: ["unknown"], BAD: ["bad"] };
 
 /**
- * The node's words on the health of a schedule that was read `with_words`. A leader of an older release sends none.
+ * The node's words on the health of a schedule that was read `with_words`.
  *
  * @param {Schedule} schedule
  * @returns {[tone: string, word: string, shape?: string][]}
  */
-export function health({ state = "ACTIVE", status = {} }) {
-  const older = status.failing ? { tone: "BAD", text: "Needs attention" } : { tone: state === "PAUSED" ? "HELD" : "IDLE", text: capital(plain(state)) };
-  return (status.words?.health ?? [older]).map(({ tone = "", text = "" }) => {
+export function health({ status }) {
+  return (status?.words?.health ?? []).map(({ tone = "", text = "" }) => {
     const [colour, shape] = LOOKS[tone] ?? LOOKS.WAITING;
     return [colour, text, shape];
   });

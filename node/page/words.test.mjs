@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { ruleFrom, ruleInLine } from "./timing.js";
-import { away, exact, health, millis, now, span, timingInWords } from "./words.js";
+import { away, exact, health, millis, now, span } from "./words.js";
 
 test("lengths of time are as exact as people need them", () => {
   const lengths = [0, 7, 999, 1_000, 4_260, 9_990, 95_000, 119_000, 1_380_000, 7_199_000, 7_200_000, 172_800_000];
@@ -28,17 +28,8 @@ test("a rule keeps its dialect and its other fields through an edit", () => {
   assert.deepEqual(edited({ interval: { every: "3600s", phase: "60s" } }, "1h", "1h 30min"), { interval: { every: "1h30m", phase: "60s" } });
 });
 
-test("a timing from a leader of an older release is never 31 February", () => {
-  const said = (words) => timingInWords({ status: { words } });
-  assert.equal(said({ timing: "0 0 31 2 *" }), "by hand");
-  assert.equal(said({ timing: "0 3 * * *" }), "0 3 * * *");
-  assert.equal(said({ timing: "0 3 * * *", timing_phrase: "at 03:00 every day" }), "at 03:00 every day");
-});
-
-test("health is that of the node, and a leader of an older release hides no failure", () => {
+test("health is that of the node", () => {
   const said = (schedule) => health(schedule).map(([tone, word]) => `${word} ${tone}`).join(", ");
   const words = { health: [{ text: "2 owed", tone: "BAD" }, { text: "Paused", tone: "HELD" }] };
   assert.equal(said({ status: { failing: true, words } }), "2 owed bad, Paused idle");
-  assert.equal(said({ state: "ACTIVE", status: { failing: true } }), "Needs attention bad");
-  assert.equal(said({ state: "PAUSED" }), "Paused idle");
 });
