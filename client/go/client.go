@@ -26,7 +26,7 @@ var ErrMayBeDone = calls.ErrMayBeDone
 // gets a request id, so it is carried out once. Errors have a gRPC status for [status.Code], and most have a [Reason].
 //
 // If the process has called [NewCron] for exactly one owner in the namespace, [Client.Remind] and [Client.Ensure] name that
-// service. If it has the handler, no other service gets their runs. A cluster below feature level 10 ignores this.
+// service. If it has the handler, no other service gets their runs.
 //
 // A Client is a [grpc.ClientConnInterface]. The generated clients of the package belfryv1 get all of this from it.
 type Client struct {

@@ -32,9 +32,6 @@ function fieldOf(field) {
 
 function declared(item) {
   if (item instanceof protobuf.Enum) {
-    for (const [name, options] of Object.entries(item.valuesOptions ?? {})) {
-      if (options?.["(level)"]) item.setOption(`level of ${item.values[name]}`, options["(level)"]);
-    }
     // OVERLAP_POLICY_SKIP becomes SKIP. The value 0 shows the prefix.
     const prefix = item.valuesById[0].replace(/UNSPECIFIED$/, "");
     item.values = Object.fromEntries(

@@ -80,7 +80,7 @@ class RunInfo(_Result):
 
     @property
     def reason_text(self) -> str:
-        """:attr:`reason` in words. Empty without a reason, and from nodes of older releases."""
+        """:attr:`reason` in words. Empty without a reason."""
         return str(self._get("reason_text", ""))
 
     @property

@@ -8,7 +8,6 @@ import { contract, decode, encode, type Given } from "./codec.js";
 import type * as api from "./contract.js";
 import { LEVEL } from "./contract.js";
 import * as errors from "./errors.js";
-import { newestPart, OLDEST_LEVEL, type Part } from "./level.js";
 import { closeLater, Detour, Lookout, RECENT_MS } from "./lookout.js";
 import { type Address, backoff, type Cluster, connect, proofOf } from "./nodes.js";
 import { invalid, type Refusal, refusalOf } from "./refusal.js";
@@ -20,9 +19,6 @@ const TRY_MS = 3000;
 const TRY_MIN_MS = 100;
 /** A leader is elected within about a second. */
 const BACKOFF_MAX_MS = 1000;
-
-/** An older node would answer only UNIMPLEMENTED. */
-const OWNERS: Part = { name: "declaring schedules with an owner", level: 8 };
 
 /** Errors after which another try may succeed. */
 const PASSING = [errors.Unreachable, errors.OtherCluster, errors.NoLeader, errors.OutcomeUnknown];
@@ -59,8 +55,6 @@ type Failure = Refusal & { hasMoved?: boolean };
 
 export class Caller {
   #turn = 0;
-  /** The highest feature level that the cluster has shown. */
-  #level = OLDEST_LEVEL;
   readonly #connections = new Map<string, Promise<grpc.Client>>();
   readonly #lookout: Lookout;
 
@@ -84,8 +78,6 @@ export class Caller {
     const hasId = isChange && "requestId" in asked.fields;
     const isRepeatable = hasId || isBatch;
     const bytes = encode(asked, hasId ? { ...request, requestId: request.requestId ?? randomUUID() } : request);
-    if (method.parent?.name === "OwnerService") await this.#needs(OWNERS);
-    if (isChange && this.#level < LEVEL) await this.#needs(newestPart(asked, asked.decode(bytes)));
     const path = `/belfry.v1.${method.parent?.name ?? ""}/${name}`;
     const [{ nodes }, deadline] = [this.cluster, performance.now() + this.timeoutMs];
     let [mayBeDone, foreign, leaderless] = [false, 0, undefined as errors.BelfryError | undefined];
@@ -131,22 +123,6 @@ export class Caller {
   close(): void {
     this.#lookout.close();
     for (const [key, connection] of this.#connections) this.#drop(key, connection);
-  }
-
-  /** A new leader refuses a new field by itself, but during an upgrade the leader may be an old node. */
-  async #needs({ name, level: needed }: Part): Promise<void> {
-    if (this.#level >= needed) return;
-    const seen = ((await this.call("GetClusterStatus", {})) as api.ClusterStatus).featureLevel;
-    this.#level = Math.max(this.#level, seen);
-    if (seen >= needed) return;
-    // That node may lag. The leader answers this call. A cluster below level 5 is forming, and will have its members' level.
-    const { featureLevel, members } = (await this.call("ListMembers", {})) as api.ListMembersResponse;
-    const ofMembers = Math.min(needed, ...members.map((member) => member.featureLevel ?? needed));
-    const level = featureLevel < OLDEST_LEVEL ? ofMembers : featureLevel;
-    if (level < needed) {
-      const why = `${name} needs feature level ${String(needed)}, and the cluster has ${String(level)}: upgrade all nodes`;
-      throw Object.assign(new errors.FailedPrecondition(why), { reason: "FEATURE_LEVEL" });
-    }
   }
 
   async #try({ node, limitMs, since, mayMove }: Try, path: string, request: Buffer): Promise<Buffer | Failure> {

@@ -97,7 +97,7 @@ export class Client {
 
   /**
    * Stores all schedules of a service, or none of them. Settings that are left out return to their defaults, and the
-   * owner's other schedules are retired. An old or repeated version changes nothing. Needs feature level 8.
+   * owner's other schedules are retired. An old or repeated version changes nothing.
    * A service that has an executor needs no version with `Executor.declare`.
    */
   async declare(owner: string, schedules: Iterable<NamedSchedule>, options: DeclareOptions): Promise<api.Declaration> {
@@ -402,7 +402,7 @@ export class Client {
   /** The names of the runs of all items that a trigger has made. */
   async #triggeredWith(run: RunInfo, deadline: number, signal?: AbortSignal): Promise<string[]> {
     if (run.itemRuns.length > 0) return [...run.itemRuns].sort();
-    // An older node does not name them. They share the last part of their names.
+    // Only the first run names the others, up to 2 MiB. All share the last part of their names.
     const id = run.name.slice(run.name.lastIndexOf("/"));
     const list = async () => {
       const names = new Set([run.name]);

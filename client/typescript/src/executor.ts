@@ -107,10 +107,10 @@ export class Executor {
   /**
    * Makes these the schedules of an owner, usually the service, for as long as this code runs. It sends nothing: `run` does.
    * A new set comes into force when its first executor connects, and after a roll-back the former set returns by itself.
-   * All processes of a role must give the same set, so take no value from the clock or the host. Needs feature level 9.
+   * All processes of a role must give the same set, so take no value from the clock or the host.
    * A payload counts as its JSON text, so build it with the same order of keys in each process.
    *
-   * The executor takes only the runs of its own namespace, and accepts late successes. From feature level 10, a schedule
+   * The executor takes only the runs of its own namespace, and accepts late successes. A schedule
    * stays while any process of the owner declares it. The reminders that this process sets from now on belong to the owner.
    */
   declare(owner: string, schedules: Iterable<NamedSchedule>, options: Pick<DeclareOptions, "remove"> = {}): void {

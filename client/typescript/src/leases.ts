@@ -287,10 +287,7 @@ export class Leases {
     if (cause === Cell.DRAINED && completion.result === "FAILED") completion = { detail: "KILLED", ...completion };
     const words = completion.result === "SUCCEEDED" ? [] : [entry.told, result === "cancelled" ? "" : message];
     const texts = { message: words.filter(Boolean).join(": "), outputTail: tailOf(entry), outputBytes: entry.outputBytes };
-    const end = () => { this.#end(entry.grant, entry.token, { ...completion, ...texts }); };
-    // An older cluster offers the run again at once.
-    if (completion.result === "NOT_STARTED" && !this.#welcome?.knowsDetails) setTimeout(end, 1000);
-    else end();
+    this.#end(entry.grant, entry.token, { ...completion, ...texts });
   }
 
   #end(grant: api.Grant, token: string, given: Completion): void {

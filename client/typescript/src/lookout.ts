@@ -151,7 +151,7 @@ export class Lookout {
 
 /** The stream of a node's health. */
 class Health {
-  /** The time at which the last status began. Nodes below level 8 do not tell it for the first one. */
+  /** The time at which the last status began. */
   changedAt = -Infinity;
   readonly cancel: () => void;
   readonly #statuses: AsyncIterator<Buffer>;

@@ -30,7 +30,7 @@ export interface ReminderSettings extends Given<Omit<api.Schedule, Fixed>>, Alia
   retries?: number | undefined;
   /** Accepts one `at` that has passed. It runs at once. */
   allowPast?: boolean | undefined;
-  /** Runs a corrected reminder once more if its run failed, timed out or was missed. Needs feature level 8. */
+  /** Runs a corrected reminder once more if its run failed, timed out or was missed. */
   again?: boolean | undefined;
   /** Fields that take their defaults again, such as `policies.startDeadline`. */
   reset?: Some<string>;

@@ -178,33 +178,6 @@ test("a trigger whose answer is lost makes one run", async (t) => {
   assert.equal((await all(client.runs("lost"))).length, 2);
 });
 
-test("a cluster of feature level 6 gets no request with a field that it would drop", async (t) => {
-  const [server, calls] = [new grpc.Server(), [] as string[]];
-  const answers = {
-    "ClusterService/GetClusterStatus": [0x28, 6], "ClusterService/ListMembers": [0x10, 6], "ScheduleService/UpdateSchedule": [],
-  };
-  const same = (bytes: Buffer) => bytes;
-  for (const [name, bytes] of Object.entries(answers)) {
-    const answer: grpc.handleUnaryCall<Buffer, Buffer> = (_, done) => {
-      calls.push(name);
-      done(null, Buffer.from(bytes));
-    };
-    server.register(`/belfry.v1.${name}`, answer, same, same, "unary");
-  }
-  const port = await promisify(server.bindAsync.bind(server))("127.0.0.1:0", grpc.ServerCredentials.createInsecure());
-  t.after(() => { server.forceShutdown(); });
-  const older = new Client({ endpoints: [`127.0.0.1:${String(port)}`] });
-  const payday = { timing: { include: [{ calendar: { workdays: [-1] } }] }, handler: "pay" };
-  await assert.rejects(older.ensure("pay", payday), { reason: "FEATURE_LEVEL", message: /^workdays needs feature level 7/ });
-  await assert.rejects(older.trigger("pay", { params: { dry_run: "true" } }), { reason: "FEATURE_LEVEL" });
-  await assert.rejects(older.declare("billing", [], { version: 1 }), { reason: "FEATURE_LEVEL" });
-  calls.length = 0;
-  await older.ensure("pay", {
-    cron: "@daily", handler: "pay", labels: { after: "lunch" }, params: [], liveness: { owes: "LATEST" },
-  });
-  assert.deepEqual(calls, ["ScheduleService/UpdateSchedule"]);
-});
-
 test("a batch that was UNAVAILABLE in part is sent again with the same ids", async (t) => {
   const server = new grpc.Server();
   const requests: string[] = [];

@@ -40,8 +40,6 @@ type Caller struct {
 	pool *nodes.Pool
 	// seat is the node for the next call.
 	seat atomic.Int64
-	// level is the highest feature level that the cluster has shown.
-	level atomic.Uint32
 }
 
 // New dials nothing yet.
@@ -60,11 +58,6 @@ func (c *Caller) Invoke(ctx context.Context, method string, request, response an
 	call, err := prepare(method, request)
 	if err != nil {
 		return err
-	}
-	if call.isChange {
-		if err := c.needs(ctx, newestPart(call.request.ProtoReflect())); err != nil {
-			return err
-		}
 	}
 	return c.persist(ctx, call, func(conn *nodes.Conn, since time.Time, round int) error {
 		try, leave := context.WithCancelCause(withLevel(ctx))

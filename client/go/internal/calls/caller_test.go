@@ -21,8 +21,6 @@ import (
 // script is a node that gives its errors in turn, and then succeeds.
 type script struct {
 	belfryv1.UnimplementedScheduleServiceServer
-	belfryv1.UnimplementedClusterServiceServer
-	level  uint32
 	errors []error
 
 	mu sync.Mutex
@@ -57,19 +55,10 @@ func (s *script) BatchDeleteSchedules(_ context.Context, batch *belfryv1.BatchDe
 	return &belfryv1.BatchSchedulesResponse{Results: []*belfryv1.BatchSchedulesResponse_Result{{}, result}}, nil
 }
 
-func (s *script) GetClusterStatus(context.Context, *belfryv1.GetClusterStatusRequest) (*belfryv1.ClusterStatus, error) {
-	return &belfryv1.ClusterStatus{FeatureLevel: s.level}, nil
-}
-
-func (s *script) ListMembers(context.Context, *belfryv1.ListMembersRequest) (*belfryv1.ListMembersResponse, error) {
-	return &belfryv1.ListMembersResponse{FeatureLevel: s.level}, nil
-}
-
 func (s *script) start(t *testing.T) (belfryv1.ScheduleServiceClient, *grpc.Server) {
 	listener := rig.Must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	server := grpc.NewServer()
 	belfryv1.RegisterScheduleServiceServer(server, s)
-	belfryv1.RegisterClusterServiceServer(server, s)
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
 	caller := New(rig.Must(nodes.Config{Endpoints: []string{listener.Addr().String()}}.Cluster())(t))
@@ -118,18 +107,6 @@ func TestABatchIsSentAgainWithItsIDs(t *testing.T) {
 	if len(response.Results) != 2 || response.Results[1].GetError() != nil {
 		t.Errorf("the response is %v", response)
 	}
-}
-
-func TestAnOldClusterGetsNoFieldThatItWouldDrop(t *testing.T) {
-	node := &script{level: 8}
-	client, _ := node.start(t)
-	cron := &belfryv1.Cron{Expression: "@daily", Dialect: belfryv1.Cron_ROBFIG}
-	timing := &belfryv1.Timing{Include: []*belfryv1.Rule{{Rule: &belfryv1.Rule_Cron{Cron: cron}}}}
-	_, err := client.UpdateSchedule(t.Context(), &belfryv1.UpdateScheduleRequest{Schedule: &belfryv1.Schedule{Timing: timing}})
-	if nodes.RefusalOf(err).Reason != "FEATURE_LEVEL" || len(node.tries()) != 0 {
-		t.Errorf("the call gives %v after %d tries", err, len(node.tries()))
-	}
-	rig.Must(client.UpdateSchedule(t.Context(), &belfryv1.UpdateScheduleRequest{Again: true}))(t)
 }
 
 func TestACallThatReachesNoNodeIsNotDone(t *testing.T) {

@@ -8,29 +8,23 @@ import (
 	"belfry.example/go/belfryv1"
 )
 
-// A cluster that does not know BLOCKED offers the run again at once, so the report waits this long.
-const blockedPause = time.Second
-
 // launch gives the code of each entry a goroutine of its own. Each goroutine starts the next one, so short handlers
 // reuse a few stacks. A loop would allocate thousands of them before the first is free.
-func (l *leases) launch(entries []*entry, welcome *belfryv1.Welcome) {
+func (l *leases) launch(entries []*entry) {
 	if len(entries) == 0 {
 		return
 	}
 	l.handlers.Go(func() {
-		l.launch(entries[1:], welcome)
-		l.carryOut(entries[0], welcome)
+		l.launch(entries[1:])
+		l.carryOut(entries[0])
 	})
 }
 
 // carryOut reads the entry without the lock: only its own end changes the offer, token or attempt of a running entry.
-func (l *leases) carryOut(e *entry, welcome *belfryv1.Welcome) {
+func (l *leases) carryOut(e *entry) {
 	code := func(ctx context.Context) error { return l.Work(ctx, e.Offer, e.token) }
 	e.attempt.CarryOut(code, func(completion *belfryv1.Completion) {
 		endedAt, result, message := time.Now(), completion.Result, completion.Message
-		if result == belfryv1.Completion_NOT_STARTED && !welcome.KnowsDetails {
-			time.Sleep(blockedPause)
-		}
 		done := l.change()
 		l.end(e, completion, endedAt)
 		done()

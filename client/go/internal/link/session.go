@@ -82,7 +82,7 @@ func (l *link) serve(ctx context.Context, seat int, since time.Time) (wasWelcome
 			l.Connected.Store(false)
 			l.Logger.Warn("belfry: the cluster drains this executor")
 		}
-		l.leases.launch(l.leases.heard(reply), welcome)
+		l.leases.launch(l.leases.heard(reply))
 	}
 }
 

@@ -152,7 +152,7 @@ func keepsServing(ctx context.Context, conn *Conn) bool {
 type health struct {
 	stream grpc_health_v1.Health_WatchClient
 	serves bool
-	// changedAt is the start of the last status. Nodes below level 8 do not tell it for the first one.
+	// changedAt is the start of the last status.
 	changedAt time.Time
 	hasBegun  bool
 }

@@ -14,8 +14,7 @@ import java.util.Map;
  * ends it with the code CANCELLED, and the thread stays interrupted.
  *
  * <p>If the process has built services of exactly one owner in the namespace, {@code remind} and
- * {@code ensure} name that owner. If it has the handler, no other service gets their runs. A
- * cluster below feature level 10 ignores this.
+ * {@code ensure} name that owner. If it has the handler, no other service gets their runs.
  *
  * <p>It is an interface so that tests can replace it. Later releases may add methods.
  */

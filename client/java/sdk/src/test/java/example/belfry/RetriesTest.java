@@ -6,11 +6,6 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import belfry.v1.BatchDeleteSchedulesRequest;
 import belfry.v1.BatchSchedulesResponse;
-import belfry.v1.ClusterServiceGrpc;
-import belfry.v1.ClusterStatus;
-import belfry.v1.GetClusterStatusRequest;
-import belfry.v1.ListMembersRequest;
-import belfry.v1.ListMembersResponse;
 import belfry.v1.ScheduleServiceGrpc;
 import belfry.v1.TriggerScheduleRequest;
 import com.google.protobuf.Any;
@@ -59,7 +54,6 @@ class RetriesTest {
     server =
         NettyServerBuilder.forAddress(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0))
             .addService(new Schedules())
-            .addService(new OldCluster())
             .build()
             .start();
     client =
@@ -151,15 +145,6 @@ class RetriesTest {
   }
 
   @Test
-  void aClusterThatWouldDropTheDialectGetsNoExpression() {
-    BelfryException failure =
-        failureOf(() -> client.ensure("pay", ScheduleSpec.cron("@daily"), Target.of("pay")));
-    assertThat(failure.reason()).isEqualTo("FEATURE_LEVEL");
-    assertThat(failure)
-        .hasMessageStartingWith("dialect needs feature level 9, and the cluster has 8");
-  }
-
-  @Test
   void aClusterThatIsDownHasChangedNothing() throws Exception {
     String nowhere = Nodes.reserveAddress();
     try (BelfryClient lonely =
@@ -208,20 +193,6 @@ class RetriesTest {
         response.addResultsBuilder().getErrorBuilder().setCode(Status.Code.UNAVAILABLE.value());
       }
       answer(caller, response.build());
-    }
-  }
-
-  private static final class OldCluster extends ClusterServiceGrpc.ClusterServiceImplBase {
-    @Override
-    public void getClusterStatus(
-        GetClusterStatusRequest request, StreamObserver<ClusterStatus> caller) {
-      answer(caller, ClusterStatus.newBuilder().setFeatureLevel(8).build());
-    }
-
-    @Override
-    public void listMembers(
-        ListMembersRequest request, StreamObserver<ListMembersResponse> caller) {
-      answer(caller, ListMembersResponse.newBuilder().setFeatureLevel(8).build());
     }
   }
 }

@@ -41,7 +41,6 @@ public final class Caller implements AutoCloseable {
 
   final Pool pool;
   private final Duration callTimeout;
-  private final Levels levels = new Levels(this);
   // The next call begins at this seat.
   private final AtomicInteger seat = new AtomicInteger();
 
@@ -61,9 +60,6 @@ public final class Caller implements AutoCloseable {
     CallOptions options =
         wanted.getDeadline() == null ? wanted.withDeadline(deadlineFromNow()) : wanted;
     Request request = Request.of(method, given);
-    if (request.isChange()) {
-      levels.check(request.message(), options);
-    }
     return persist(
         request,
         options.getDeadline(),

@@ -17,7 +17,6 @@ import example.belfry.internal.attempt.Attempt;
 import example.belfry.internal.attempt.Offer;
 import example.belfry.internal.attempt.Texts;
 import example.belfry.internal.link.Entry.State;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -37,8 +36,6 @@ import java.util.Map;
 final class Leases {
   // The leader does not say when a reader of a run's output has left.
   private static final int READERS_MAX = 256;
-  // A cluster that does not know BLOCKED offers the run again at once, so the report waits.
-  private static final Duration BLOCKED_PAUSE = Duration.ofSeconds(1);
 
   /** Tells the writer of the stream that something is due. */
   final Signal changed = new Signal();
@@ -229,7 +226,6 @@ final class Leases {
 
   private Runner.Start begin(Entry entry) {
     started.add(entry.offer);
-    boolean knowsDetails = welcome.getKnowsDetails();
     Attempt.Terms terms =
         new Attempt.Terms(Nanos.ofMillis(welcome.getAttemptMaxMs()), settings.acceptsLateSuccess());
     Attempt.Reporter reporter =
@@ -238,11 +234,7 @@ final class Leases {
           Completion.Result result = completion.getResult();
           String message = completion.getMessage();
           runner.forget(attempt);
-          if (result == Completion.Result.NOT_STARTED && !knowsDetails) {
-            runner.later(BLOCKED_PAUSE, () -> end(entry, completion, endedAt));
-          } else {
-            end(entry, completion, endedAt);
-          }
+          end(entry, completion, endedAt);
           // A logger that blocks must not hold up the report. A stack trace may show a secret.
           Notices.ended(
               entry.offer, result, message, attempt.output().hasSecrets() ? null : failure);

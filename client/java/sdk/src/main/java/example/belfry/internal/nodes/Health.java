@@ -28,7 +28,7 @@ final class Health implements AutoCloseable {
   private final Exchange<Int32Value> exchange;
   private boolean hasBegun;
   private boolean serves;
-  // The last status began at this time. Nodes below level 8 do not tell it for the first one.
+  // The last status began at this time.
   private Long changedAt;
 
   Health(Connection connection) {
