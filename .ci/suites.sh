@@ -86,7 +86,7 @@ with program part security '.ci/suite long securing strangers' \
 with program host-tools part timers '.ci/suite hosts timers' 'client/import/src/systemd node/timing/src tests/hosts/timers.rs'
 with program host-tools python-tools part cron 'tests/hosts/cron/run' \
     "client/import $cli/import $executor node/core/src/rules/schedules/hand_overs.rs node/diagnosis/src/now/cron_hosts.rs deploy/systemd deploy/package* docs/cron.md tests/hosts/cron
-    $harness"
+    tests/harness/releases/*-marks.tar.gz $harness"
 with program tools python-tools part archive 'tests/cluster/archives/install.sh && tests/run tests/cluster/archives' \
     "$api $cli/archive tests/cluster/archives docs/history.md deploy/history $harness"
 with program host-tools part kubernetes 'tests/hosts/kubernetes/run' \
@@ -121,19 +121,15 @@ with program nightly go-trial 'client/go/check.sh trial'
 with program host-tools nightly java-trial 'tests/run tests/long/deploys/spring.py'
 with program host-tools python-tools nightly cron-crashes 'tests/hosts/cron/run --long'
 
-for release in 5:c368758 6:6776d48 7:6f31d2e9 8:54c701cc 9:16220c35; do
-    level=${release%:*} commit=${release#*:}
-    preparation "release-$level" "tests/harness/releases/program.sh $commit"
-    with program "release-$level" nightly "upgrade-$level" "tests/long/upgrades/upgrade.sh $commit --rounds 2 --schedules 200"
-    with program python-tools "release-$level" nightly "cli-$level" \
-        "BELFRY_RELEASED=\$(tests/harness/releases/program.sh $commit) tests/run tests/long/upgrades/test_released.py"
-done
-with program python-tools release-9 nightly script-9 'tests/run tests/long/upgrades/script.py "$(tests/harness/releases/program.sh 16220c35)"'
-with program host-tools python-tools release-9 nightly cron-upgrade 'tests/hosts/cron/run --from 16220c35'
-with program release-5 nightly first-key \
-    '"$(tests/harness/program.sh rolling)" --from "$(tests/harness/releases/program.sh c368758)" --secure --schedules 200'
-with program tools release-8 nightly held-level 'tests/run tests/long/upgrades/held_level.py "$(tests/harness/releases/program.sh 54c701cc)"'
-with program host-tools release-6 release-8 nightly chart 'tests/hosts/kubernetes/run --long -k test_chart'
+preparation last-release 'tests/harness/releases/program.sh'
+with program last-release nightly upgrade 'tests/long/upgrades/upgrade.sh --rounds 2 --schedules 200'
+with program python-tools last-release nightly cli 'tests/run tests/long/upgrades/test_released.py'
+with program python-tools last-release nightly script 'tests/run tests/long/upgrades/script.py'
+with program host-tools python-tools last-release nightly cron-upgrade 'tests/hosts/cron/run --upgrade'
+with program last-release nightly first-key \
+    '"$(tests/harness/program.sh rolling)" --from "$(tests/harness/releases/program.sh)" --secure --schedules 200'
+with program tools last-release nightly held-level 'tests/run tests/long/upgrades/held_level.py'
+with program host-tools last-release nightly chart 'tests/hosts/kubernetes/run --long -k test_chart'
 with program host-tools nightly many-cronjobs 'tests/hosts/kubernetes/run --long -k test_cronjobs'
 with program host-tools nightly kubernetes-guides 'tests/hosts/kubernetes/run --long -k "not test_chart and not test_cronjobs"'
 
@@ -169,8 +165,7 @@ group cluster-bugs planted-in-clusters
 group rule-bugs planted-in-lives
 group trials go-trial java-trial node-hosts receivers oldest-python
 group rollouts rollout
-group old-upgrades upgrade-{5,6,7} cli-{5,6,7} first-key
-group upgrades upgrade-{8,9} cli-{8,9} script-9
+group upgrades upgrade cli script first-key
 group downgrades held-level
 group helm chart
 group guides kubernetes-guides

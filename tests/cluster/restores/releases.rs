@@ -10,7 +10,7 @@ use belfry_tests::cluster::{Cluster, Setup};
 use belfry_tests::commands::{lines, until_at};
 use serde_json::Value;
 
-const RELEASES: [&str; 3] = ["6f31d2e9", "54c701cc", "16220c35"];
+const RELEASES: [&str; 4] = ["6f31d2e9", "54c701cc", "16220c35", "fe919f0f"];
 
 /// The instant at which `extract` and `vacuum@b` failed, and `host-2` was away.
 const OWED: &str = "2024-01-01T00:01:10Z";
@@ -145,6 +145,13 @@ async fn check_that_doubts_and_stops_hold(cluster: &mut Cluster) {
     assert!(booked.map(|(_, count)| *count).eq([1; 4]), "{witness:?}");
 }
 
+/// Goes on with the namespace `noon`, which has the features of level 10.
+async fn check_that_killed_work_stays_in_doubt(cluster: &Cluster) {
+    let plan = cli(cluster, "repair noon/settle --reason again --yes").await;
+    assert!(plan.contains("leaves out 1 period that may already be done"), "{plan}");
+    until_at(cluster, &[1], "schedule list -N noon", "true PAUSED").await;
+}
+
 /// The records of one track of an archive, in the order of its files.
 fn records_in(track: &Path) -> Vec<Value> {
     let mut files: Vec<_> = std::fs::read_dir(track).unwrap().map(|file| file.unwrap().path()).collect();
@@ -192,6 +199,9 @@ async fn a_node_goes_on_with_the_folder_of_a_release() {
             check_that_doubts_and_stops_hold(&mut cluster).await;
             check_that_the_archive_goes_on(&cluster, &[]).await;
         }
+        if RELEASES[3..].contains(&release) {
+            check_that_killed_work_stays_in_doubt(&cluster).await;
+        }
     }
 }
 
@@ -207,6 +217,9 @@ async fn a_node_goes_on_with_the_snapshot_of_a_release() {
         if RELEASES[2..].contains(&release) {
             check_that_doubts_and_stops_hold(&mut cluster).await;
             check_that_the_archive_goes_on(&cluster, &["RESTORED"]).await;
+        }
+        if RELEASES[3..].contains(&release) {
+            check_that_killed_work_stays_in_doubt(&cluster).await;
         }
     }
 }

@@ -124,11 +124,14 @@ class Cluster(Cli):
     def found(self) -> None:
         """Starts the new cluster, and creates the accounts of an administrator and of the executors."""
         self.start(self.nodes)
+        self.add_accounts()
+        self.wait_for_voters(len(self.nodes))
+
+    def add_accounts(self) -> None:
         # The key needs equal clocks in client and node, which a jump breaks for a moment. A token does not.
         self.add_account(ADMIN, "--admin")
         (self.folder / "executor.token").touch(0o600)
         (self.folder / "executor.token").write_text(self.add_account("executors", "--execute default"))
-        self.wait_for_voters(len(self.nodes))
 
     def add_account(self, name: str, rights: str) -> str:
         """Creates an account, and returns its token."""
@@ -160,8 +163,8 @@ class Cluster(Cli):
         self.wait_for_voters(len(self.nodes))
         return done.stdout + done.stderr
 
-    def executor(self, name: str = "executor", flags: Sequence[str] = ()) -> Process:
-        words = [self.program, "executor", f"--name={name}", "--token-file=executor.token", *flags]
+    def executor(self, name: str = "executor", flags: Sequence[str] = (), program: str | None = None) -> Process:
+        words = [program or self.program, "executor", f"--name={name}", "--token-file=executor.token", *flags]
         return self.spawn(name, words, {"BELFRY_ENDPOINT": self.endpoint})
 
     def wait_for_executor(self, name: str = "executor") -> None:

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Records the data of a released program, which all later releases must read: tests/harness/releases/COMMIT.tar.gz.
-# Usage: tests/harness/releases/record.sh PROGRAM COMMIT        It needs unshare, ip, jq, curl, python3, go, cron, strace and libfaketime.
+# Usage: tests/harness/releases/record.sh PROGRAM COMMIT        It needs unshare, ip, jq, python3, go, cron, strace and libfaketime.
 #
 #   data/                the folder of a killed node: a checkpoint, and the log from its first entry to beyond the checkpoint
 #   snapshot             saved just before the kill
@@ -12,7 +12,7 @@
 #   cluster.key, token   made for this recording, and of no other use
 #
 # Add the features of a new release to a namespace of their own, and to `FEATURES` in node/replica/src/raft/tests/releases.rs.
-# tests/cluster/restores/releases.rs relies on the namespaces `default`, `night` and `dawn`. A recording takes three minutes.
+# tests/cluster/restores/releases.rs relies on the namespaces `default`, `night`, `dawn` and `noon`. A recording takes three minutes.
 set -euo pipefail
 
 program=$(realpath "${1:?usage: tests/harness/releases/record.sh PROGRAM COMMIT}")
@@ -194,12 +194,6 @@ night_1=$!
 belfry channel set night/teams --teams "http://$host:17402/teams" --after-failures 2
 belfry calendar set night/holidays --add-day '*-01-01' --add-working-day 2099-02-21
 night standup --calendar-rule 'years=2099 times=09:00' --exclude-calendar holidays --on-holiday skip
-# A client that states no level drops a setting.
-belfry calendar set night/closed --add-day '*-12-31' --until 2099-12-31
-belfry account set pipeline --edit night
-curl -fsS -o /dev/null -X PUT "http://$host:17403/v1/namespaces/night/calendars/closed" -d '{"days": ["*-12-30"]}' \
-    -H 'content-type: application/json' -H "authorization: Bearer $("$program" account token pipeline)"
-belfry namespace set night --strict-clients
 
 declare_set 1 pay: mail:a,b sweep:
 belfry schedule set night/mail --attempt-timeout 3h
@@ -279,6 +273,16 @@ await is_in_force 2
 stop $release_2
 await is_in_force 1
 stop $release_1
+
+# The namespace `noon` has the features of level 10.
+"$program" executor --name noon-1 --pool noon --allow-namespace noon 2>/dev/null &
+noon_1=$!
+belfry schedule create noon/settle --pool noon --at "$(in_seconds 3)" --at 2099-01-01T00:00:00Z --owes each \
+    --attempt-timeout 1s --command 'sleep 20'
+await has noon/settle timed-out
+stop $noon_1
+echo '0 9 1 1 * true' >waits
+belfry import crontab waits -N noon --pool noon --tz UTC --cron debian --accept-changes --apply
 belfry archive export whole --name whole
 
 note_saved snapshot >>digests

@@ -18,8 +18,6 @@ use belfry_sdk::{Client, Schedule, UnixMillis};
 use crate::cluster::{Cluster, PATIENCE};
 use crate::scenario::now_ms;
 
-/// The feature level that has chains and items.
-pub const LEVEL: u32 = 7;
 /// The handler of the runs. It appends their [`line()`] to the [`witness`].
 pub const HANDLER: &str = "link";
 

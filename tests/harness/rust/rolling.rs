@@ -1,6 +1,5 @@
 //! A rolling deploy under load: every node is stopped and started again, one after the other, while schedules
-//! fire every second, clients write, and executors are restarted too. Chains and items join the load as soon as the
-//! cluster knows them.
+//! fire every second, chains and items run, clients write, and executors are restarted too.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -9,7 +8,7 @@ use anyhow::ensure;
 use belfry_sdk::pb;
 
 use crate::binary;
-use crate::chain::{self, Chain};
+use crate::chain::Chain;
 use crate::cluster::{Cluster, Setup};
 use crate::history;
 use crate::scenario::{Carrier, Scenario, now_ms};
@@ -17,7 +16,7 @@ use crate::writes::{Manner, Writes, read_all};
 
 /// The size of a rolling deploy.
 pub struct Deploy {
-    /// The `belfry` of a former release: the first round brings the nodes from it to this one.
+    /// The `belfry` of the last release: the first round brings the nodes from it to this one.
     pub from: Option<PathBuf>,
     /// Schedules that fire every second.
     pub schedules: usize,
@@ -104,10 +103,7 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
 
     scenario.cluster.wait_for_level().await?;
     let level = level_in_force(&scenario.cluster).await?;
-    let mut chain = None;
-    if level >= chain::LEVEL {
-        chain = Some(Chain::begin(&scenario.cluster, journal.path()).await?);
-    }
+    let chain = Chain::begin(&scenario.cluster, journal.path()).await?;
     let mut stops = Vec::new();
     for round in 0..deploy.rounds {
         // Restart the leader last, as the docs say.
@@ -121,15 +117,9 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
             if leads {
                 stops.push(stopped_at);
             }
-            match &chain {
-                Some(chain) => _ = tokio::try_join!(scenario.wait_for_runs(1), chain.wait_for_runs())?,
-                None => scenario.wait_for_runs(1).await?,
-            }
+            tokio::try_join!(scenario.wait_for_runs(1), chain.wait_for_runs())?;
         }
         scenario.cluster.wait_for_level().await?;
-        if chain.is_none() {
-            chain = Some(Chain::begin(&scenario.cluster, journal.path()).await?);
-        }
         let name = executors[round % executors.len()];
         scenario.cluster.stop_executor(name).await?;
         scenario.cluster.start_executor_of(name, program, &arguments(name))?;
@@ -142,7 +132,6 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
     ensure!(record.failures.is_empty(), "calls failed: {:#?}\n{}", record.failures, scenario.cluster.logs());
     let levels = (level, level_in_force(&scenario.cluster).await?);
     if let Some(former) = &deploy.from {
-        // The first coverage was made under load, from rows that all succeeded or were merged.
         let request =
             pb::ListOwedPeriodsRequest { parent: "namespaces/-/schedules/-".into(), ..Default::default() };
         let owed = scenario.client.list_owed_periods(request).await?.periods;
@@ -152,18 +141,9 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
         let mut save = tokio::process::Command::new(former);
         let saved =
             save.args(["--endpoint", &endpoints, "cluster", "snapshot", "save"]).arg(&file).output().await?;
-        if [5, 9].contains(&level) {
-            // These CLIs decode what they save, and cannot read the records of any later release.
-            let says_so = String::from_utf8_lossy(&saved.stderr).contains("cannot be used");
-            ensure!(says_so && !saved.status.success() && !file.exists(), "no refusal: {saved:?}");
-        } else {
-            ensure!(saved.status.success(), "the former CLI saves no snapshot: {saved:?}");
-        }
+        ensure!(saved.status.success(), "the former CLI saves no snapshot: {saved:?}");
     }
-    let chained = match chain {
-        Some(chain) => chain.finish().await?,
-        None => 0,
-    };
+    let chained = chain.finish().await?;
     let (_, verdict) = scenario.finish("a rolling deploy").await?;
     let first_after = |stopped_at: &i64| {
         // The first instant after the stop is the first one that the next leader fires.

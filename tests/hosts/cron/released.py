@@ -1,4 +1,4 @@
-"""The package of the last release takes crontabs over without a key, and is upgraded with its jobs running."""
+"""The package of the last release takes crontabs over, and is upgraded with its jobs running."""
 
 import os
 from pathlib import Path
@@ -37,10 +37,6 @@ def test_an_upgrade_with_jobs_running(company: Company) -> None:
     host.run("dpkg --install /root/belfry.deb")
     pass_minute(by_belfry=True)
     host.run("systemctl restart belfry-node belfry-cron")
-    assert not host.path("/etc/belfry/cluster.key").exists()
-    pass_minute(by_belfry=True)
-    until("the cause", lambda: "sudo /usr/lib/belfry/secure" in host.call("belfry report").stdout)
-    host.run("/usr/lib/belfry/secure")
     pass_minute(by_belfry=True)
 
     # A line of the release comes back between two minutes.

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.python.checkout import ROOT
+from harness.python.checkout import LAST_RELEASE, ROOT, released_binary
 from hosts.kubernetes.installation import SMALL, TEAMS, Installation, rolled_out
 from hosts.kubernetes.kube import (
     DEADLINE,
@@ -32,10 +32,6 @@ from hosts.kubernetes.kube import (
     wait_for,
 )
 
-# The release that installations upgrade from.
-FORMER = "6776d48"
-# The last release, which a rollback returns to.
-LAST = "54c701cc"
 SECURE = "secure=true,executor.namespaces={shop}"
 RELEASE = ("belfry", "deploy/helm", "-n", "belfry")
 WAIT = ("--wait", f"--timeout={DEADLINE:.0f}s")
@@ -346,11 +342,10 @@ def test_the_rendered_chart_works_in_the_order_of_argo_cd(witness: Witness) -> N
     ticks.check()
 
 
-def released_chart(commit: str, tag: str, folder: Path) -> Path:
-    """The chart of a release. Its program is loaded as the image with this tag."""
-    program = run("tests/harness/releases/program.sh", commit).stdout.strip()
-    cluster("image", f"belfry:{tag}", program)
-    run("git", "archive", "--output", folder / "release.tar", commit, "deploy")
+def released_chart(folder: Path) -> Path:
+    """The chart of the last release. Its program is loaded as the image with the tag `last`."""
+    cluster("image", "belfry:last", released_binary())
+    run("git", "archive", "--output", folder / "release.tar", LAST_RELEASE, "deploy")
     run("tar", "-C", folder, "-xf", folder / "release.tar")
     return folder / "deploy/helm"
 
@@ -358,7 +353,7 @@ def released_chart(commit: str, tag: str, folder: Path) -> Path:
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 def test_an_upgrade_with_a_held_level_is_rolled_back_and_then_kept(witness: Witness, tmp_path: Path) -> None:
-    chart = released_chart(LAST, "last", tmp_path)
+    chart = released_chart(tmp_path)
     helm("install", "belfry", chart, "-n", "belfry", *SMALL, *WAIT, "--set", f"{SECURE},image.tag=last")
     belfry = Installation()
     ticks = Ticks(belfry, witness)
@@ -384,40 +379,4 @@ def test_an_upgrade_with_a_held_level_is_rolled_back_and_then_kept(witness: Witn
     try_the_upgrade()
     kubectl("-n", "belfry", "exec", "belfry-0", "--", "/belfry", "cluster", "raise-level")
     wait_for("the new level", lambda: belfry("cluster", "status")["feature_level"] > level)
-    ticks.check()
-
-
-@pytest.mark.long
-@pytest.mark.usefixtures("namespaces")
-@pytest.mark.parametrize("has_key", [False, True])
-def test_an_installation_of_the_former_release_upgrades(has_key: bool, witness: Witness, tmp_path: Path) -> None:
-    chart = released_chart(FORMER, "former", tmp_path)
-    values = "executor.namespaces={shop,billing}"
-    if has_key:
-        values += ",security.keySecret=own-key,security.executorSecret=own-token"
-        run("belfry", "key", "new", tmp_path / "cluster.key")
-        kubectl("-n", "belfry", "create", "secret", "generic", "own-key", f"--from-file={tmp_path}/cluster.key")
-    helm("install", "belfry", chart, "-n", "belfry", *SMALL, "--set", values, "--set", "image.tag=former")
-    rolled_out("belfry", "statefulset/belfry")
-    belfry = Installation()
-    if has_key:
-        wait_for("an account", lambda: belfry("account", "set", "executors", "--execute", "default"))
-        token = belfry.call("account", "token", "executors").stdout.strip()
-        kubectl("-n", "belfry", "create", "secret", "generic", "own-token", f"--from-literal=token={token}")
-    # Namespaces are not paired: a schedule of `default` makes Jobs in `shop`.
-    ticks = Ticks(belfry, witness, "default/ticks")
-
-    def objects() -> list[str]:
-        kept = kubectl("-n", "belfry", "get", "services,secrets,jobs,cronjobs,roles", "-o", "name").split()
-        return [name for name in kept if "sh.helm.release" not in name]
-
-    before = objects()
-    # The first upgrade lacks the keys of newer values, and the second one has their defaults.
-    upgrade("image.tag=")
-    wait_for("the new feature level", lambda: belfry("cluster", "status")["feature_level"] >= 7)
-    ticks.check()
-    helm("upgrade", *RELEASE, *SMALL, *WAIT, "--set", values)
-    helm("test", "belfry", "-n", "belfry")
-    assert objects() == before
-    assert (Installation().key_file is not None) == has_key
     ticks.check()

@@ -1,6 +1,6 @@
 """Tries an upgrade as docs/upgrades.md says: under load with a held level, back to the release, and for good.
 
-It needs libfaketime.
+Each of three nodes has an executor beside it, which changes its program with it. It needs libfaketime.
 """
 
 import argparse
@@ -14,12 +14,11 @@ from contextlib import contextmanager
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import count
-from pathlib import Path
 
-from harness.python.checkout import binary
+from harness.python.checkout import binary, released_binary
 from harness.python.cli import Json
 from harness.python.cluster import TRUST_JUMPS, Cluster, Node, temporary
-from harness.python.processes import end
+from harness.python.processes import Process, end
 from harness.python.shop import Shop, hour, manual
 from harness.python.times import PATIENCE, until
 from harness.python.witness import Witness
@@ -78,7 +77,7 @@ class Load:
         cluster.found()
         cluster.run(f"channel set ops --cluster --webhook http://{hook}/")
         cluster.run(f"channel set team --webhook http://{hook}/")
-        self.executor = cluster.executor(flags=["--slots=64"])
+        self.executors = {node: self.start_executor(node) for node in cluster.nodes}
         self.witness.create("post", f"--every 1s {EACH} --each {','.join(ITEMS)}")
         for name in PLAIN:
             self.witness.create(name, "--every 1s")
@@ -86,6 +85,18 @@ class Load:
             self.witness.create(extract, f"--every 1s {EACH}")
             self.witness.create(load, f"--after {extract} {EACH}")
             self.witness.create(publish, f"--after {load} {EACH}")
+
+    def start_executor(self, node: Node) -> Process:
+        """Starts the executor of a node's host, with the program of that node."""
+        others = self.cluster.ready_executors()
+        executor = self.cluster.executor(f"beside-{node.name}", ["--slots=32"], node.program)
+        until(f"the executor beside {node.name}", lambda: self.cluster.ready_executors() - others)
+        return executor
+
+    def restart_executor(self, node: Node) -> None:
+        end(self.executors[node])
+        assert self.executors[node].returncode == 0
+        self.executors[node] = self.start_executor(node)
 
     def change(self) -> None:
         """Edits schedules, and repairs a failure that the channel has reported."""
@@ -146,6 +157,8 @@ def try_under_load(released: str, new: str, seconds: int) -> None:
         for node in [*cluster.followers(), cluster.leader()]:
             replace(node, new)
             load.check(f"{node.name} has the new program")
+            load.restart_executor(node)
+            load.check(f"the executor beside {node.name} has the new program")
 
         ends_at = time.monotonic() + seconds
         for number in count(1):
@@ -169,6 +182,8 @@ def try_under_load(released: str, new: str, seconds: int) -> None:
         for node, how in zip(cluster.nodes, (signal.SIGKILL, signal.SIGTERM, signal.SIGKILL), strict=True):
             replace(node, released, how)
             load.check(f"{node.name} has the release again, after {how.name}")
+            load.restart_executor(node)
+            load.check(f"the executor beside {node.name} has the release again")
         # Only the leader answers, so each node leads once.
         for id in cluster.voters().values():
             until(f"node {id} to lead", partial(leads, cluster, id))
@@ -186,8 +201,10 @@ def try_under_load(released: str, new: str, seconds: int) -> None:
         cluster.run("cluster raise-level")
         # The status is that of the asked node, which may still be catching up.
         until("the new level", lambda: levels(cluster) == (new_level, 0))
-        cluster.executor("upgraded", ["--slots=64"])
-        end(load.executor)
+        load.change()
+        load.check(f"the executors of the release work at level {new_level}")
+        for node in cluster.nodes:
+            load.restart_executor(node)
         load.change()
         cluster.wait_for_clean_report()
         load.check(f"level {new_level} is in force")
@@ -212,8 +229,6 @@ def hold_for_a_week(released: str, new: str) -> None:
         cluster.set_clock(hour(0.5))
         shop = Shop(cluster)
         shop.work(1)
-        # The release gives this schedule the two policies that merge.
-        cluster.run("schedule create yearly --cron '0 0 1 1 *' --owes each --command true")
         ids, (old_level, _) = cluster.voters(), levels(cluster)
         cluster.program = new
 
@@ -249,10 +264,7 @@ def hold_for_a_week(released: str, new: str) -> None:
         cluster.start(cluster.nodes)
         assert cluster.wait_for_cause("LEVEL_HELD")["since"] == concern["since"]
 
-        printed = " ".join(cluster.call("cluster raise-level").stderr.split())
-        note = printed.partition("default/yearly owes each period, and still merges periods.")[2]
-        cluster.run(note.split("`")[1].removeprefix("belfry "))
-        assert "BUFFER_ALL" in cluster.run("schedule get yearly --output json")
+        cluster.run("cluster raise-level")
         cluster.wait_for_end_of("LEVEL_HELD")
         until("the new level", lambda: levels(cluster)[0] > old_level)
         go_to(7 * 24 + 3)
@@ -262,11 +274,9 @@ def hold_for_a_week(released: str, new: str) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("released", type=Path, help="the program of a release with a lower feature level")
     parser.add_argument("--seconds", type=int, default=600, help="time under load with the level held")
     arguments = parser.parse_args()
-    released = str(arguments.released.resolve(strict=True))
-    new = binary()
+    released, new = released_binary(), binary()
     manual("upgrades.md", "BELFRY_HOLD_FEATURE_LEVEL=true", "belfry cluster raise-level")
     hold_for_a_week(released, new)
     try_under_load(released, new, arguments.seconds)

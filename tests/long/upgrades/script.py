@@ -1,18 +1,16 @@
-"""A script that was written for a release gets the same exit codes, JSON and names from this checkout.
+"""A script that was written for the last release gets the same exit codes, JSON and names from this checkout.
 
 Each program runs the script against a cluster of its own.
-
-    tests/run tests/long/upgrades/script.py RELEASED_PROGRAM
 """
 
 import json
 import re
-import sys
 import tempfile
 from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+from harness.python.checkout import released_binary
 from harness.python.dev import DevCluster
 
 RUN = "fin/load/20260301T030000Z-backfill1"
@@ -84,7 +82,7 @@ def story(program: str | None) -> dict[str, Any]:
 
 
 def main() -> None:
-    old = story(sys.argv[1])
+    old = story(released_binary())
     assert {answer["exit"] for answer in old.values()} == {0, 1, 2, 3, 5, 8}
     found = differences("", old, story(None))
     assert not found, "\n".join(found)

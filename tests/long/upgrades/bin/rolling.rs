@@ -2,7 +2,7 @@
 //! sees.
 //!
 //! `cargo run --release -p belfry-tests --bin rolling -- --rounds 20 --schedules
-//! 1000`; across releases: `tests/long/upgrades/upgrade.sh COMMIT`.
+//! 1000`; across releases: `tests/long/upgrades/upgrade.sh`.
 
 use std::path::PathBuf;
 
@@ -27,7 +27,7 @@ struct Options {
     /// Restarts of every node.
     #[arg(long, default_value_t = 20)]
     rounds: usize,
-    /// The `belfry` of a former release, with which the nodes begin.
+    /// The `belfry` of the last release, with which the nodes begin.
     #[arg(long)]
     from: Option<PathBuf>,
     /// Give the cluster a key instead, as docs/security.md says, after the upgrade.
@@ -44,7 +44,7 @@ enum Command {
     Executor(ExecutorOptions),
     /// Keep the cluster mixed instead, through hand-overs, elections and snapshots.
     Mixed {
-        /// The `belfry` of a former release.
+        /// The `belfry` of the last release.
         former: PathBuf,
         /// Give the nodes a cluster key.
         #[arg(long)]

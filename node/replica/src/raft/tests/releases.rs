@@ -1,18 +1,19 @@
 //! Reads the logs, checkpoints and snapshots that released programs wrote (CODEC-3, APPLY-1).
 //!
-//! `tests/harness/releases/record.sh` describes the archives. They are never recorded again: a failure here means that a cluster
-//! would not survive an upgrade.
+//! `record.sh` and `record-killed.sh` in `tests/harness/releases` describe the archives. They are never recorded again: a failure
+//! here means that a cluster would not survive an upgrade.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{BufReader, Read as _};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use belfry_core::archive::{ALL_NAMESPACES, Position, pages};
-use belfry_core::coverage::{PeriodKind, Window};
+use belfry_core::coverage::{PeriodKind, Window, WorkSign};
 use belfry_core::repair::PartState;
 use belfry_core::run::Ending;
+use belfry_core::schedule::HoldKind;
 use belfry_core::state::{Contents, Record};
 use belfry_core::{FEATURE_LEVEL, Feature, Run, RunId, Schedule, ScheduleKey, State, UnixMillis};
 use bytes::Bytes;
@@ -26,7 +27,10 @@ use crate::raft::state_machine::{Replicated, Shared};
 use crate::raft::{Backup, LeftOut, NodeId, Stores, Summary, convert};
 use crate::store::{BlockKey, DataFolder, LogPort as _, Offload, SledCheckpoint, WalLog, WalOptions};
 
-const RELEASES: [&str; 3] = ["6f31d2e9", "54c701cc", "16220c35"];
+/// The releases from feature level 7 on. `record.sh` has recorded them.
+const RELEASES: [&str; 4] = ["6f31d2e9", "54c701cc", "16220c35", "fe919f0f"];
+/// The releases of levels 5 and 6. Only `record-killed.sh` has recorded them.
+const FIRST_RELEASES: [&str; 2] = ["c368758", "6776d48"];
 
 type Holds = fn(&State) -> bool;
 
@@ -87,11 +91,29 @@ const FEATURES: &[(Feature, &str, Holds)] = &[
         stretches.any(|it| it.kind == PeriodKind::PossiblyDone)
     }),
     (Feature::Archives, "an archive", |state| state.archive(&history()).is_some()),
+    (Feature::SignsOfWork, "a doubt about a killed attempt", |state| {
+        let settle = state.schedule_named(&ScheduleKey::new("noon", "settle"));
+        settle
+            .is_some_and(|it| it.doubted_parts(Window::ALL).iter().any(|(_, sign)| *sign == WorkSign::Killed))
+    }),
+    (Feature::HoldKinds, "the hold of an import", |state| {
+        schedules(state).any(|it| it.pause.as_ref().is_some_and(|pause| pause.kind == Some(HoldKind::Import)))
+    }),
+    (Feature::ArchiveSeams, "the creator of an archive", |state| {
+        state.archive(&history()).is_some_and(|it| !it.creator.is_empty())
+    }),
+    (Feature::Standstills, "a standstill", |state| !state.standstills().is_empty()),
+    (Feature::Roles, "a role", |state| {
+        state.owner(&dawn("billing")).is_some_and(|it| !it.standing.roles.is_empty())
+    }),
 ];
 
 /// The `FEATURES` that a state should hold, and does not.
 fn lacking(state: &State) -> Vec<&'static str> {
-    let lacking = FEATURES.iter().filter(|(feature, _, holds)| state.has(*feature) && !holds(state));
+    // No program after level 10 writes strict namespaces or dropped settings.
+    let is_written =
+        |feature| state.has(feature) && (feature != Feature::StrictClients || state.feature_level() <= 10);
+    let lacking = FEATURES.iter().filter(|(feature, _, holds)| is_written(*feature) && !holds(state));
     lacking.map(|(_, what, _)| *what).collect()
 }
 
@@ -117,13 +139,18 @@ fn runs(state: &State) -> impl Iterator<Item = &Run> {
 
 /// The files of a release, and its digests by log index.
 fn unpack(release: &str) -> (TempDir, BTreeMap<u64, String>) {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = tempfile::Builder::new().prefix(release).tempdir().unwrap();
     let archive = format!("{}/../../tests/harness/releases/{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
     let tar = std::process::Command::new("tar").args(["-xzf", &archive]).current_dir(&folder).status();
     assert!(tar.unwrap().success());
-    let text = fs::read_to_string(folder.path().join("digests")).unwrap();
+    let digests = digests_in(&folder.path().join("digests"));
+    (folder, digests)
+}
+
+fn digests_in(file: &Path) -> BTreeMap<u64, String> {
+    let text = fs::read_to_string(file).unwrap();
     let lines = text.lines().map(|line| line.split_once(' ').unwrap());
-    (folder, lines.map(|(index, digest)| (index.parse().unwrap(), digest.to_owned())).collect())
+    lines.map(|(index, digest)| (index.parse().unwrap(), digest.to_owned())).collect()
 }
 
 fn blocks_of(snapshot: &Path) -> BTreeMap<BlockKey, Bytes> {
@@ -151,33 +178,67 @@ fn state_before(data: &Path, entry: Option<u64>) -> std::io::Result<(Backup, Lef
     Backup::of_stores(&stores, snapshots, (node, UnixMillis(0)), entry)
 }
 
-#[test]
-fn the_log_of_a_release_gives_the_digests_that_it_gave() {
-    for release in RELEASES {
-        let (files, mut digests) = unpack(release);
-        let folder = DataFolder::open_stopped(&files.path().join("data")).unwrap();
-        let log = WalLog::open(&folder.log_path(), folder.log_owner(), WalOptions::default()).unwrap();
-        let shared = Shared::new(Replicated::default(), usize::MAX);
-        let mut had_chores = false;
-        for entry in log.read(0, u64::MAX, usize::MAX).unwrap() {
-            let index = entry.id.index;
-            let entry = convert::entry_from_store(entry).unwrap();
-            if let EntryPayload::Normal(proposal) = &entry.payload {
-                for command in proposal.commands().iter() {
-                    let written = encode_command(&decode_command(command).unwrap());
-                    assert_eq!(written, *command, "{release}: entry {index} is written otherwise");
-                }
-            }
-            shared.apply(entry).unwrap();
-            had_chores |= shared.read(|state| !state.chores().is_empty());
-            if let Some(digest) = digests.remove(&index) {
-                assert_eq!(shared.read(State::digest).to_string(), digest, "{release}: entry {index}");
-                assert_eq!(shared.read(State::violations), []);
+/// Applies the whole log of a folder, which must give these digests. `look` gets the state after each entry.
+fn replay(data: &Path, mut digests: BTreeMap<u64, String>, mut look: impl FnMut(&State)) -> Arc<Shared> {
+    let folder = DataFolder::open_stopped(data).unwrap();
+    let log = WalLog::open(&folder.log_path(), folder.log_owner(), WalOptions::default()).unwrap();
+    let shared = Shared::new(Replicated::default(), usize::MAX);
+    for entry in log.read(0, u64::MAX, usize::MAX).unwrap() {
+        let index = entry.id.index;
+        let entry = convert::entry_from_store(entry).unwrap();
+        if let EntryPayload::Normal(proposal) = &entry.payload {
+            for command in proposal.commands().iter() {
+                let written = encode_command(&decode_command(command).unwrap());
+                assert_eq!(written, *command, "{data:?}: entry {index} is written otherwise");
             }
         }
-        assert!(digests.is_empty(), "{release}: the log lacks {digests:?}");
-        assert_eq!(shared.read(lacking), [""; 0], "the log of {release} lacks them");
-        assert_eq!(had_chores, shared.read(|state| state.has(Feature::Chores)), "{release}");
+        shared.apply(entry).unwrap();
+        shared.read(&mut look);
+        if let Some(digest) = digests.remove(&index) {
+            assert_eq!(shared.read(State::digest).to_string(), digest, "{data:?}: entry {index}");
+            assert_eq!(shared.read(State::violations), []);
+        }
+    }
+    assert!(digests.is_empty(), "{data:?}: the log lacks {digests:?}");
+    shared
+}
+
+#[test]
+fn the_log_of_a_release_gives_the_digests_that_it_gave() {
+    for (level, release) in (7..).zip(RELEASES) {
+        let (files, digests) = unpack(release);
+        let mut had_chores = false;
+        let last =
+            replay(&files.path().join("data"), digests, |state| had_chores |= !state.chores().is_empty());
+        assert_eq!(last.read(State::feature_level), level);
+        assert_eq!(last.read(lacking), [""; 0], "the log of {release} lacks them");
+        assert_eq!(had_chores, last.read(|state| state.has(Feature::Chores)), "{release}");
+    }
+}
+
+#[test]
+fn killed_nodes_of_each_release_give_the_digests_that_they_gave() {
+    for (level, release) in (5..).zip(FIRST_RELEASES.into_iter().chain(RELEASES)) {
+        let (files, digests) = unpack(&format!("{release}-killed"));
+        let path = |name: &str| files.path().join(name);
+        let backup = Backup::read(&path("snapshot")).unwrap();
+        assert_eq!(backup.state.digest().to_string(), digests[&backup.position.index], "{release}");
+        assert_eq!((backup.state.feature_level(), backup.state.violations()), (level, vec![]));
+
+        let mut ends = BTreeSet::new();
+        for node in ["node-1", "node-2", "node-3"] {
+            let (data, end) = (path(node), digests_in(&path(&format!("{node}.digest"))));
+            let saved = state_of(&data);
+            assert_eq!(end, [(saved.position.index, saved.state.digest().to_string())].into(), "{data:?}");
+            ends.insert(saved.position.index);
+            replay(&data, digests.clone().into_iter().chain(end).collect(), |_| {});
+
+            // The checkpoint is older than the snapshot, and runs have started in the log after that.
+            let (earlier, _) = state_before(&data, Some(backup.position.index + 1)).unwrap();
+            assert_eq!(earlier.state.digest(), backup.state.digest(), "{data:?}");
+            assert!(earlier.state.last_token() < saved.state.last_token(), "{data:?}");
+        }
+        assert_eq!(ends.len(), 3, "{release}: each node has a tail of its own");
     }
 }
 
