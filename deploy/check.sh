@@ -154,11 +154,15 @@ reused=$(chart --set archive.claim=files,archive.name=null,archive.schedule=null
 
 # A misspelt value is an error. So is one that the chart writes itself, that lacks another one, or that exposes the key.
 for wrong in replicas=3 replicaCount=none holdFeatureLevel=yes persistence.size=big config='[cluster]' dashboard.hosts='{without.a.key}' \
+    config='[[webhooks.endpoints]]' config='[webhooks]' \
     executor.signingKeys.shop=keys executor.signingKeys.shop=keys,executor.namespaces='{billing}',secure=true \
     dashboard.ingress.enabled=true backup.restore=newest archive.name=a/b secure=true executor.namespaces='{shop,belfry}',secure=true; do
     if chart --set "$wrong" >/dev/null 2>"$out/refused"; then fail "the chart takes --set $wrong"; fi
     grep -q "${wrong%%[.=]*}" "$out/refused" || fail "--set $wrong:" "$(cat "$out/refused")"
 done
+if chart --set 'extraEnv[0].name=BELFRY_WEBHOOKS__ENDPOINTS' >/dev/null 2>&1; then fail "the chart takes a variable of [webhooks]"; fi
+printf '[notify]\nhosts = [\n  "webhooks.example",\n]\n' >"$out/hosts.toml"
+chart --set-file config="$out/hosts.toml" >/dev/null || fail "the chart takes the name of a host for the section [webhooks]"
 
 promtool check config observability/prometheus.yaml >/dev/null
 promtool test rules observability/*.test.yaml >"$out/alerts" 2>&1 || fail "the alerts do not do what their tests say:" "$(cat "$out/alerts")"

@@ -108,7 +108,7 @@ affinity: {}
 topologySpreadConstraints: []  # over machines and zones, where there are several. To enforce that, give your own with DoNotSchedule
 priorityClassName: ""
 extraEnv: []                   # [{name: BELFRY_LOG__FORMAT, value: json}]
-extraVolumes: []               # secrets of webhooks, for example
+extraVolumes: []               # the password of the mail server, for example
 extraVolumeMounts: []
 
 # Executors that run each run as a Job of Kubernetes. Those that run commands live in your own images: docs/kubernetes.md.

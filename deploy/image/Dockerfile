@@ -1,7 +1,7 @@
 # One static binary, certificate authorities and a folder for data. deploy/image/build.sh provides them and calls this.
 FROM scratch
 COPY belfry /belfry
-# For https: webhooks, pings, traces and identity providers.
+# For https: channels, pings, traces and identity providers.
 COPY etc /etc
 # Volumes that docker makes take their owner from it.
 COPY --chown=65532:65532 data /var/lib/belfry

@@ -242,6 +242,21 @@ tests:
               runbook: docs/runbooks.md#belfrychannelfailing
       - {alertname: BelfryChannelFailing, eval_time: 20m, exp_alerts: []}
 
+  - name: dropped messages raise an alert for a quarter of an hour
+    interval: 1m
+    input_series:
+      - {series: 'belfry_messages_dropped_total{job="belfry", instance="a"}', values: "0x20 14x30"}
+    alert_rule_test:
+      - {alertname: BelfryEventsLost, eval_time: 20m, exp_alerts: []}
+      - alertname: BelfryEventsLost
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: belfry, severity: warning}
+            exp_annotations:
+              summary: "14 messages of channels were dropped. `belfry report` shows what they would have reported."
+              runbook: docs/runbooks.md#belfryeventslost
+      - {alertname: BelfryEventsLost, eval_time: 40m, exp_alerts: []}
+
   - name: a set-back and a paused cluster each wake a person at once, until the cluster is resumed
     interval: 1m
     input_series:

@@ -204,10 +204,10 @@ groups:
           summary: "{{ $value }} channels cannot deliver their messages. `belfry channel list -N {{ $labels.schedule_namespace }}` says which."
           runbook: docs/runbooks.md#belfrychannelfailing
       - alert: BelfryEventsLost
-        expr: sum by (job, namespace) (increase(belfry_webhooks_total{outcome=~"failed|dropped"}[15m])) > 0
+        expr: sum by (job, namespace) (increase(belfry_messages_dropped_total[15m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize }} events reached no webhook. `belfry report` shows what they would have reported."
+          summary: "{{ $value | humanize }} messages of channels were dropped. `belfry report` shows what they would have reported."
           runbook: docs/runbooks.md#belfryeventslost
 
   # The leader judges these causes, so the rules have no thresholds. Each range bridges a change of the leader.

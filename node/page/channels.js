@@ -36,7 +36,10 @@ const RECEIVERS = {
   webhook: ["Webhook", [url("webhook", "https://example.org/belfry"), { at: "webhook.signing_secret", label: "Signing secret", isSecret: true, keepsEmpty: true }]],
 };
 /** @type {Record<string, string>} */
-const EVERY_RUN = { FAILED: "each run that fails", SUCCEEDED: "each run that succeeds", OUTPUT: "each run with output" };
+const EVERY_RUN = {
+  FAILED: "each run that fails", UNKNOWN: "each run with an unknown outcome", EXPIRED: "each run that expires", SLOW: "each slow run",
+  SUCCEEDED: "each run that succeeds", OUTPUT: "each run with output",
+};
 
 /** @type {Field[]} */
 const CHANNEL = [
@@ -48,6 +51,7 @@ const CHANNEL = [
   { at: "cluster", label: "Include cluster problems, such as a node that is down", type: TYPES.flag, when: isAdmin },
   { at: "all_namespaces", label: "Include all namespaces and the cluster (cannot be changed later)", type: TYPES.flag, when: isAdmin },
   { at: "every_run", label: "Also send a message for", flags: EVERY_RUN },
+  { at: "every_pause", label: "Also send a message when a schedule is paused", type: TYPES.flag },
   { at: "description", label: "Description", attributes: { class: "full" } },
 ];
 
@@ -127,7 +131,8 @@ function sends(channel) {
   const told = [isUrgent ? "urgent problems" : "all problems", selector && `of schedules with ${selector}`, channel.all_namespaces && "in all namespaces",
     (cluster || channel.all_namespaces) && "and of the cluster"].filter(Boolean).join(" ");
   const tolerance = (channel.after_failures ?? 0) > 1 && `after ${channel.after_failures} failures in a row`;
-  return capital([told, tolerance, ...runs.map((one) => EVERY_RUN[one] ?? one), remind && `a reminder after ${exact(remind)}`].filter(Boolean).join(", "));
+  return capital([told, tolerance, ...runs.map((one) => EVERY_RUN[one] ?? one), channel.every_pause && "each pause",
+    remind && `a reminder after ${exact(remind)}`].filter(Boolean).join(", "));
 }
 
 /** @param {string} name */

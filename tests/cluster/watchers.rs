@@ -1,8 +1,9 @@
-//! Watchers of three nodes and the receiver of a webhook miss nothing when a leader is killed.
+//! Watchers of three nodes miss nothing when a leader is killed. Nor does the webhook of a channel that is down meanwhile.
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -22,14 +23,16 @@ const SCHEDULES: usize = 10;
 /// Instants before the leader is killed, and after the next one fires.
 const INSTANTS: usize = 3;
 
-/// Ids of the events that were received.
+/// The names of the runs and of the paused schedules whose events were received.
 type Told = Arc<Mutex<BTreeSet<String>>>;
 
-/// Receives events until it is dropped.
-async fn receive(listener: TcpListener, told: Told) {
+/// Receives events until it is dropped. While it is not up, it closes each connection at once.
+async fn receive(listener: TcpListener, is_up: Arc<AtomicBool>, told: Told) {
     loop {
         let (stream, _) = listener.accept().await.unwrap();
-        tokio::spawn(answer(stream, told.clone()));
+        if is_up.load(Ordering::SeqCst) {
+            tokio::spawn(answer(stream, told.clone()));
+        }
     }
 }
 
@@ -53,7 +56,13 @@ async fn answer(mut stream: TcpStream, told: Told) -> Option<()> {
             return None;
         }
     }
-    told.lock().unwrap().insert(header("belfry-event-id")?.to_owned());
+    let event: serde_json::Value = serde_json::from_slice(&request[body_at..]).unwrap();
+    let subject = match header("belfry-event")? {
+        "run.ended" => event["run"].as_str(),
+        "schedule.paused" => event["schedule"]["name"].as_str(),
+        _ => None,
+    };
+    told.lock().unwrap().extend(subject.map(str::to_owned));
     let answer = b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
     stream.write_all(answer).await.ok()
 }
@@ -91,12 +100,20 @@ fn failed(seen: &Seen) -> usize {
 async fn a_killed_leader_costs_no_watcher_and_no_webhook_an_event() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/hook", listener.local_addr().unwrap());
-    let told = Told::default();
-    let receiver = tokio::spawn(receive(listener, told.clone()));
-    let extra = format!("[webhooks]\nendpoints = [{{ url = \"{url}\", events = [\"run.failed\"] }}]\n");
-    let mut cluster = Cluster::start(3, &extra).await.unwrap();
+    let (told, is_up) = (Told::default(), Arc::new(AtomicBool::new(false)));
+    let receiver = tokio::spawn(receive(listener, is_up.clone(), told.clone()));
+    let mut cluster = Cluster::start(3, "[notify]\nhosts = [\"127.0.0.1\"]\n").await.unwrap();
     cluster.start_executor("one", 64).unwrap();
     let client = cluster.client().unwrap();
+    cluster.wait_for_level().await.unwrap();
+    let channel = Some(pb::Channel {
+        name: "namespaces/default/channels/events".into(),
+        receiver: Some(pb::channel::Receiver::Webhook(pb::channel::Webhook { url, signing_secret: None })),
+        every_run: vec![pb::channel::EveryRun::Failed.into(), pb::channel::EveryRun::Unknown.into()],
+        every_pause: true,
+        ..Default::default()
+    });
+    client.put_channel(pb::PutChannelRequest { channel, ..Default::default() }).await.unwrap();
 
     // One watcher knows all nodes, beginning with the leader, so it must go on elsewhere. The others keep to
     // a follower.
@@ -127,9 +144,12 @@ async fn a_killed_leader_costs_no_watcher_and_no_webhook_an_event() {
         let more = read(changes, seen, revision, |seen| failed(seen) >= before + INSTANTS * SCHEDULES);
         timeout(PATIENCE, more).await.expect("runs after the kill");
     }
-    for number in 0..SCHEDULES {
+    is_up.store(true, Ordering::SeqCst);
+    let paused: Vec<_> =
+        (0..SCHEDULES).map(|number| format!("namespaces/default/schedules/s{number}")).collect();
+    for name in &paused {
         let request = pb::PauseScheduleRequest {
-            name: format!("namespaces/default/schedules/s{number}"),
+            name: name.clone(),
             reason: "the test is over".into(),
             ..Default::default()
         };
@@ -151,19 +171,16 @@ async fn a_killed_leader_costs_no_watcher_and_no_webhook_an_event() {
         });
         timeout(PATIENCE, all).await.expect("WATCH-2: a watcher misses how a run ended");
     }
-    let failures: BTreeSet<_> = rows
-        .iter()
-        .filter(|run| run.state() == State::Failed)
-        .map(|run| format!("run.failed-{}-{}", run.idempotency_key, run.fencing_token).to_lowercase())
-        .collect();
+    let troubled = rows.iter().filter(|run| matches!(run.state(), State::Failed | State::Unknown));
+    let events: BTreeSet<_> = troubled.map(|run| run.name.clone()).chain(paused).collect();
     let all_told = async {
-        while !failures.is_subset(&told.lock().unwrap()) {
+        while !events.is_subset(&told.lock().unwrap()) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
     let in_time = timeout(PATIENCE, all_told).await;
-    let missing: Vec<_> = failures.difference(&told.lock().unwrap()).cloned().collect();
+    let missing: Vec<_> = events.difference(&told.lock().unwrap()).cloned().collect();
     assert!(in_time.is_ok(), "never told by webhook: {missing:?}\n{}", cluster.logs());
-    eprintln!("{} rows, {} failures: each told to both watchers and by webhook", rows.len(), failures.len());
+    eprintln!("{} rows, {} events: each told to both watchers and by webhook", rows.len(), events.len());
     receiver.abort();
 }

@@ -8,9 +8,9 @@ config: |
   [log]
   format = "json"
 
-  [[webhooks.endpoints]]
-  url = "https://hooks.example/belfry"
-  secret_file = "/etc/hook/secret"
+  [traces]
+  endpoint = "https://traces.example"
+  headers_file = "/etc/traces/headers"
 persistence:
   size: 20Gi
   storageClass: fast
@@ -51,8 +51,8 @@ topologySpreadConstraints:
     labelSelector: {matchLabels: {app.kubernetes.io/component: node}}
 priorityClassName: important
 extraEnv: [{name: BELFRY_RAFT__LOG_KEEP_MIB, value: "64"}]
-extraVolumes: [{name: hook, secret: {secretName: hook}}]
-extraVolumeMounts: [{name: hook, mountPath: /etc/hook}]
+extraVolumes: [{name: traces, secret: {secretName: traces}}]
+extraVolumeMounts: [{name: traces, mountPath: /etc/traces}]
 executor:
   namespaces: [shop, billing]
   signingKeys: {shop: shop-keys, billing: billing-keys}

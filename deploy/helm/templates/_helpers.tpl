@@ -28,6 +28,10 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- if regexMatch "(?m)^\\s*\\[(node|cluster)\\]" .Values.config }}
 {{- fail "config: the chart writes the sections [node] and [cluster]. Set their keys in extraEnv, such as BELFRY_CLUSTER__NAME" }}
 {{- end }}
+{{- /* A node refuses an unknown key only once it has been restarted with it. */}}
+{{- if or (regexMatch `(?m)^\s*(\[\[?\s*)?webhooks\s*[.=\]]` .Values.config) (contains "BELFRY_WEBHOOKS__" (toJson .Values.extraEnv)) }}
+{{- fail "config, extraEnv: unknown section [webhooks]. Remove it, and send alerts through a channel: `belfry channel set NAME --webhook URL --all-namespaces --every-run failed`" }}
+{{- end }}
 {{- $name := include "belfry.fullname" . }}
 {{- $join := list }}
 {{- range until (min 3 .Values.replicaCount | int) }}

@@ -1,4 +1,4 @@
-//! Parses and formats resource names, such as `namespaces/{namespace}/schedules/{schedule}/runs/{run}`, and names reasons and events.
+//! Parses and formats resource names, such as `namespaces/{namespace}/schedules/{schedule}/runs/{run}`, and names reasons.
 //! The parameter `max` of a parser is the longest segment that it accepts, in bytes.
 //!
 //! The id of a run is its nominal time in UTC: `20261123T020000Z` or `20261123T020000.123Z`. A run that a trigger or
@@ -9,7 +9,6 @@
 
 use std::fmt;
 
-use belfry_core::liveness::Fault;
 use belfry_core::run::{Ending, Reason, Report, RunState, Series};
 use belfry_core::{BackfillId, Run, RunId, Schedule, ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -21,15 +20,6 @@ use thiserror::Error;
 const MANUAL: &str = "-manual";
 const BACKFILL: &str = "-backfill";
 const REPEAT: &str = "-repeat";
-
-/// The webhook event for newly owed work. It goes only to endpoints that name it.
-pub const WORK_OWED: &str = "work.owed";
-
-/// The kinds of webhook events.
-pub fn event_kinds() -> impl Iterator<Item = &'static str> {
-    let of_runs = ["run.failed", "run.unknown", "run.expired", "schedule.paused"];
-    of_runs.into_iter().chain(Fault::ALL.map(Fault::event)).chain(["liveness.recovered", WORK_OWED])
-}
 
 /// The reason why a text is not a valid name.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -58,7 +58,7 @@ const SHAPES: [(&str, &str); 35] = [
     (
         "Channel",
         "name etag- description? slack teams pagerduty mail alertmanager webhook selector urgent_only remind every_run \
-         cluster all_namespaces? after_failures? secret_version status update_time",
+         every_pause? cluster all_namespaces? after_failures? secret_version status update_time",
     ),
     ("Channel.Alertmanager", "url peers?"),
     ("Pool", "name etag- description slots rate pause running_count update_time"),

@@ -101,7 +101,7 @@ pub fn read_channel(given: pb::Channel, limits: &Limits, found: &mut Violations)
     every_run.sort_unstable();
     every_run.dedup();
     if every_run.iter().any(|it| *it == 0 || pb::channel::EveryRun::try_from(*it).is_err()) {
-        found.add("channel.every_run", "may have only FAILED, SUCCEEDED and OUTPUT");
+        found.add("channel.every_run", "may have only FAILED, SUCCEEDED, OUTPUT, UNKNOWN, EXPIRED and SLOW");
     }
     pb::Channel {
         description,
@@ -110,6 +110,7 @@ pub fn read_channel(given: pb::Channel, limits: &Limits, found: &mut Violations)
         urgent_only,
         remind,
         every_run,
+        every_pause: given.every_pause,
         cluster,
         after_failures: given.after_failures,
         all_namespaces: given.all_namespaces,

@@ -30,7 +30,7 @@ use crate::config::Config;
 use crate::inquiry::Inquiry;
 use crate::keyring::{KeyFileError, Keyring};
 use crate::leader::{ExecutorSessions, Leader, LeaderLimits};
-use crate::liveness::{self, Board, SecretError, Totals, Webhooks};
+use crate::liveness::{self, Board, Totals};
 use crate::metrics::Metrics;
 use crate::notify::Notifier;
 use crate::raft::{self, Addresses, Fault, Leadership, NodeId, RaftConfig, Replica, Stores, TransferError};
@@ -84,9 +84,6 @@ pub enum NodeError {
     /// The cluster keys cannot be used.
     #[error(transparent)]
     Keys(#[from] KeyFileError),
-    /// A webhook cannot be signed.
-    #[error(transparent)]
-    Secret(#[from] SecretError),
     /// Traces cannot be sent.
     #[error(transparent)]
     Traces(#[from] HeadersError),
@@ -309,7 +306,6 @@ impl Node {
 
     async fn assemble(config: &Config, environment: Environment) -> Result<Self, NodeError> {
         let Environment { clock, stores, dialer, api, peer, admin, web, callers, keyring } = environment;
-        let webhooks = Webhooks::new(&config.webhooks)?;
         for sentence in config.overruled() {
             tracing::warn!("{sentence}");
         }
@@ -335,9 +331,7 @@ impl Node {
             keyring.clone(),
         );
         let (board, totals) = (Board::default(), Totals::default());
-        let of_leader = leader.clone();
         let live = liveness::Parts {
-            executors: Arc::new(move || of_leader.known_executors()),
             replica: replica.clone(),
             clock: clock.clone(),
             timings: timings.clone(),
@@ -345,7 +339,6 @@ impl Node {
             selection: config.metrics.clone(),
             board: board.clone(),
             totals: totals.clone(),
-            web: config.web.clone(),
         };
         let guard = Guard::new(keyring.clone(), replica.clone(), clock.clone());
         let ready = Arc::new(admin::Readiness::new(replica.clone(), leader.watchdog()));
@@ -370,7 +363,7 @@ impl Node {
         );
         let (watchdog, watched) = (leader.watchdog(), replica.clone());
         tasks.spawn(owner.task("watchdog", until(&serving, async move { watchdog.run(watched).await })));
-        let live = liveness::run(live, webhooks, config.liveness.clone(), Owner::restarting());
+        let live = liveness::run(live, config.liveness.clone(), Owner::restarting());
         tasks.spawn(until(&serving, live));
         if let Some(exporter) = exporter {
             tasks.spawn(owner.task("traces", exporter.run(peering.clone())));
@@ -385,7 +378,8 @@ impl Node {
             snapshot_age_max: config.cluster.snapshot_age_max.0,
             is_open: keyring.as_ref().is_none_or(Keyring::takes_plain),
         };
-        let notifier = Notifier::new(config, inquiry.clone(), clock.clone(), keyring.clone());
+        let notifier =
+            Notifier::new(config, inquiry.clone(), clock.clone(), keyring.clone(), metrics.clone());
         let long_reads = Arc::new(Turns::of_long_reads());
         let parts = api::ApiParts {
             quota: config.quota(),

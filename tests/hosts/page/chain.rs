@@ -66,7 +66,7 @@ async fn a_downstream_page_warns_of_a_dismissal_and_records_work_done_by_hand() 
     site.has_no_complaints().await;
 }
 
-/// A channel links to a schedule or to Now, and a configured webhook to a run.
+/// A channel links to Now, to a schedule or to a run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_page_of_an_alert_is_one_tap_from_the_plan_on_a_phone() {
     let site = Site::start(1).await;

@@ -88,6 +88,9 @@ pub(crate) struct SetArgs {
     /// Also send a message for each such run; repeatable or comma-separated.
     #[arg(long, value_name = "RUNS", value_delimiter = ',')]
     every_run: Vec<Runs>,
+    /// Also send a message when a schedule is paused; --every-pause=false turns it off.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    every_pause: Option<bool>,
     /// Also report cluster problems, such as a node that is down. For administrators; --cluster=false turns it off.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     cluster: Option<bool>,
@@ -107,6 +110,12 @@ pub(crate) struct SetArgs {
 enum Runs {
     /// Runs that fail or time out.
     Failed,
+    /// Runs whose outcome becomes unknown.
+    Unknown,
+    /// Runs that expire without a start.
+    Expired,
+    /// Runs that took longer than --warn-after.
+    Slow,
     /// Runs that succeed.
     Succeeded,
     /// Runs that have output, as with MAILTO in a crontab.
@@ -209,6 +218,9 @@ impl SetArgs {
         if !self.every_run.is_empty() {
             let named = self.every_run.iter().filter_map(|runs| match runs {
                 Runs::Failed => Some(EveryRun::Failed),
+                Runs::Unknown => Some(EveryRun::Unknown),
+                Runs::Expired => Some(EveryRun::Expired),
+                Runs::Slow => Some(EveryRun::Slow),
                 Runs::Succeeded => Some(EveryRun::Succeeded),
                 Runs::Output => Some(EveryRun::Output),
                 Runs::None => None,
@@ -221,6 +233,7 @@ impl SetArgs {
         channel.remind = self.remind.map_or(channel.remind, Limit::proto);
         channel.after_failures = self.after_failures.unwrap_or(channel.after_failures);
         channel.urgent_only = self.urgent_only.unwrap_or(channel.urgent_only);
+        channel.every_pause = self.every_pause.unwrap_or(channel.every_pause);
         channel.cluster = self.cluster.unwrap_or(channel.cluster);
         channel.all_namespaces |= self.all_namespaces;
         Ok(())

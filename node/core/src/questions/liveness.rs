@@ -34,7 +34,7 @@ const LOOKED_AT_MAX: usize = 256;
 /// Number of stored stretches that take as long to read as one row.
 const STRETCHES_PER_ROW: usize = 8;
 
-/// A fault that a schedule can have. Metrics, events and documents know all of them by this list.
+/// A fault that a schedule can have. Metrics and documents know all of them by this list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
     /// A start is overdue. The run is the one that should have begun, if it has a row.
@@ -51,19 +51,14 @@ impl Fault {
     /// All faults.
     pub const ALL: [Self; 4] = [Self::Overdue, Self::SuccessMissed, Self::Ahead, Self::Slow];
 
-    /// Its event, which ends with its name.
-    pub fn event(self) -> &'static str {
-        match self {
-            Fault::Overdue => "liveness.overdue",
-            Fault::SuccessMissed => "liveness.success_missed",
-            Fault::Ahead => "liveness.ahead",
-            Fault::Slow => "liveness.slow",
-        }
-    }
-
     /// Its name in metrics and documents.
     pub fn name(self) -> &'static str {
-        self.event().trim_start_matches("liveness.")
+        match self {
+            Fault::Overdue => "overdue",
+            Fault::SuccessMissed => "success_missed",
+            Fault::Ahead => "ahead",
+            Fault::Slow => "slow",
+        }
     }
 
     /// The schedules that have it, in words.

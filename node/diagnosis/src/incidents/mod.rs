@@ -664,6 +664,22 @@ pub fn next_step(concern: &pb::Concern) -> String {
     words::steps(&steps.cloned().collect::<Vec<_>>())
 }
 
+/// A message that belongs to no incident.
+pub fn single(kind: Kind, id: String, at: UnixMillis) -> Notice {
+    let (cause, thread) = (kind.as_str_name().to_owned(), id.clone());
+    let first_cause = cause.clone();
+    Notice {
+        kind: kind.into(),
+        id,
+        thread,
+        cause,
+        first_cause,
+        unix_ms: at.0,
+        since_unix_ms: at.0,
+        ..Notice::default()
+    }
+}
+
 /// Encodes ascending numbers as their differences, which take a byte or two each: 100, 101, 105 become 100, 1, 4.
 pub fn pack<'a>(numbers: impl IntoIterator<Item = &'a u64>) -> Vec<u64> {
     numbers.into_iter().scan(0, |before, number| Some(number - std::mem::replace(before, *number))).collect()

@@ -9,7 +9,6 @@ use std::time::Duration;
 use belfry_schedule::selector::Selector;
 
 use super::{Config, Issuer, Period, Problem, Provenance};
-use crate::names::event_kinds;
 
 /// All problems of a configuration.
 pub(super) fn check(config: &Config, provenance: &Provenance) -> Vec<Problem> {
@@ -230,25 +229,6 @@ fn check_metrics(config: &Config, check: &mut Check<'_>) {
 }
 
 fn check_outbound(config: &Config, check: &mut Check<'_>) {
-    let webhooks = &config.webhooks;
-    let key = "webhooks.endpoints";
-    check.that(webhooks.endpoints.len() <= 16, key, || "has more than 16 endpoints".to_owned());
-    for endpoint in &webhooks.endpoints {
-        check.that(is_web_address(&endpoint.url), key, || {
-            format!("`{}` is not an address: write http://host/path or https://host/path", endpoint.url)
-        });
-        for event in &endpoint.events {
-            check.that(event_kinds().any(|kind| kind == event), key, || {
-                format!(
-                    "`{event}` is not an event: choose from {}",
-                    event_kinds().collect::<Vec<_>>().join(", ")
-                )
-            });
-        }
-    }
-    check.millis("webhooks.timeout", webhooks.timeout, 100, 60_000);
-    check.period("webhooks.retry_for", webhooks.retry_for, 1, 30 * DAY);
-    check.within("webhooks.queue_max", webhooks.queue_max, 1..=100_000);
     let traces = &config.traces;
     check.that(traces.endpoint.is_empty() || is_web_address(&traces.endpoint), "traces.endpoint", || {
         format!("`{}` is not an address: write http://host:4318 or https://host", traces.endpoint)

@@ -84,8 +84,6 @@ pub struct Config {
     pub notify: Notify,
     /// The mail server of channels.
     pub mail: Mail,
-    /// Reports of problems, by HTTP.
-    pub webhooks: Webhooks,
     /// Traces of runs.
     pub traces: Traces,
     /// Metrics of single schedules.
@@ -171,7 +169,7 @@ section! {
         /// Host names that browsers may use besides `localhost` and IP addresses, including a proxy's:
         /// `["belfry.example.com"]`. Others are refused.
         hosts: Vec<String> = Vec::new(),
-        /// The dashboard's URL, for links in notifications and webhook events: `https://belfry.example.com`.
+        /// The dashboard's URL, for links in notifications: `https://belfry.example.com`.
         /// Its host is added to `hosts`. Empty: no links.
         public_url: String = String::new(),
     }
@@ -394,22 +392,6 @@ section! {
 }
 
 section! {
-    /// Problem reports, which the leader sends as signed POSTs. See docs/monitoring.md.
-    Webhooks {
-        /// `[{ url = "https://…", events = ["run.failed", …], secret_file = "/etc/belfry/hook.secret" }, …]`.
-        /// An endpoint without `events` gets all but `work.owed`.
-        endpoints: Vec<Webhook> = Vec::new(),
-        /// Time limit per request.
-        timeout: Period = Period::from_secs(10),
-        /// Time to keep retrying an event.
-        retry_for: Period = Period::from_secs(3600),
-        /// Queued events per endpoint, plus as many for namespaces within an equal share of it.
-        /// Further ones are dropped, counted and logged.
-        queue_max: usize = 1000,
-    }
-}
-
-section! {
     /// OTLP traces of runs and API calls. See docs/monitoring.md.
     Traces {
         /// The collector, such as `http://127.0.0.1:4318`; `/v1/traces` is appended. Empty: no traces. If
@@ -476,21 +458,6 @@ impl Issuer {
     fn usual_scopes() -> Vec<String> {
         vec!["profile".to_owned(), "email".to_owned()]
     }
-}
-
-/// An address that receives events.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Webhook {
-    /// `http://` or `https://`.
-    pub url: String,
-    /// Kinds of events. Empty: all but `work.owed`.
-    #[serde(default)]
-    pub events: Vec<String>,
-    /// A file with the secret that signs requests. It is a file so that a printed configuration does
-    /// not show the secret.
-    #[serde(default)]
-    pub secret_file: String,
 }
 
 section! {
@@ -660,7 +627,7 @@ struct Section {
 }
 
 /// All sections, in the order in which they are shown.
-const SECTIONS: [Section; 17] = [
+const SECTIONS: [Section; 16] = [
     Section { name: "node", about: Node::ABOUT, fields: Node::FIELDS },
     Section { name: "cluster", about: Cluster::ABOUT, fields: Cluster::FIELDS },
     Section { name: "listen", about: Listen::ABOUT, fields: Listen::FIELDS },
@@ -673,7 +640,6 @@ const SECTIONS: [Section; 17] = [
     Section { name: "dispatch", about: Dispatch::ABOUT, fields: Dispatch::FIELDS },
     Section { name: "notify", about: Notify::ABOUT, fields: Notify::FIELDS },
     Section { name: "mail", about: Mail::ABOUT, fields: Mail::FIELDS },
-    Section { name: "webhooks", about: Webhooks::ABOUT, fields: Webhooks::FIELDS },
     Section { name: "traces", about: Traces::ABOUT, fields: Traces::FIELDS },
     Section { name: "metrics", about: Metrics::ABOUT, fields: Metrics::FIELDS },
     Section { name: "liveness", about: Liveness::ABOUT, fields: Liveness::FIELDS },

@@ -19,7 +19,7 @@ use super::{Config, Period, Retain, text};
 pub type Settings = BTreeMap<String, String>;
 
 /// Whole sections, and single keys.
-const SHARED: [&str; 15] = [
+const SHARED: [&str; 14] = [
     "clock.offset_max",
     "cluster.snapshot_age_max",
     "dispatch",
@@ -34,7 +34,6 @@ const SHARED: [&str; 15] = [
     "security.session_for",
     "security.token_lifetime_max",
     "web.public_url",
-    "webhooks.endpoints",
 ];
 
 /// Keys of those sections that describe the capacity of one machine.

@@ -117,6 +117,10 @@ fn keys_that_do_not_exist_are_refused_with_their_place() {
         refusal("[rafts]\n", &[], &[])
             .starts_with("unknown key `rafts` in file FILE: the sections are node,")
     );
+    assert!(
+        refusal("[[webhooks.endpoints]]\nurl = \"http://localhost/\"\n", &[], &[])
+            .starts_with("unknown key `webhooks` in file FILE: the sections are node,")
+    );
     assert!(refusal("node = 1\n", &[], &[]).ends_with("write it as a section, [node]"));
     assert!(
         refusal("", &[("BELFRY_NODE__NUMBER", "1")], &[])

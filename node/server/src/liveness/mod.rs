@@ -1,37 +1,24 @@
-//! Watches the schedules. Every node judges them from its own replica, and the leader
-//! reports those that are unwell.
+//! Watches the schedules. Every node judges them from its own replica.
 //!
 //! ```text
-//!   ledger ──► sweep ──► Board ──► metrics, GET /liveness          (every node)
-//!                          └─► events ─┐
-//!   ring of changes ──► events ────────┴─► webhooks                (the leader)
-//!   ledger complete, quorum answers ─────► ping                    (the leader)
+//!   ledger ──► sweep ──► Board ──► metrics, GET /liveness, suspects for the judge   (every node)
+//!   ledger complete, quorum answers ─────► ping                                     (the leader)
 //! ```
 //! - LIVE-1: a sweep goes round the schedules. It holds the lock for a bounded slice of them,
 //!   and never waits for another task.
-//! - LIVE-2: nothing here keeps the cluster from working. An event that cannot be sent
-//!   is dropped, counted and logged.
-//! - LIVE-3: only the leader sends events and pings.
+//! - LIVE-2: nothing here keeps the cluster from working.
+//! - LIVE-3: only the leader sends pings.
 
 mod board;
-mod delivery;
-mod events;
 mod ping;
-mod recovery;
 mod totals;
-mod webhooks;
 
 pub use board::{Board, Namespaces};
 pub use totals::Totals;
-pub use webhooks::{SecretError, Webhooks};
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_proto::v1 as pb;
-use tokio::sync::mpsc;
-
-use self::board::Transition;
 use crate::clock::SharedClock;
 use crate::metrics::Metrics;
 use crate::raft::{Leadership, Replica};
@@ -51,9 +38,6 @@ const FIRST_SPEED: u32 = 10;
 /// Shortest time from the start of a round to the next.
 const ROUND_PERIOD: Duration = Duration::from_secs(5);
 
-/// Changes of the board that wait to be sent. Further ones are dropped (LIVE-2).
-const TRANSITIONS_MAX: usize = 4096;
-
 /// The parts of a node that the tasks of this folder use.
 #[derive(Clone)]
 pub struct Parts {
@@ -63,9 +47,7 @@ pub struct Parts {
     pub clock: SharedClock,
     /// Evaluates freezes.
     pub timings: Timings,
-    /// Returns the connected executors, if this node leads and knows them.
-    pub executors: Arc<dyn Fn() -> Option<Vec<pb::ExecutorStatus>> + Send + Sync>,
-    /// Counts events and pings.
+    /// Counts pings.
     pub metrics: Metrics,
     /// Selects the schedules that have metrics of their own.
     pub selection: crate::config::Metrics,
@@ -73,8 +55,6 @@ pub struct Parts {
     pub board: Board,
     /// Holds the sums of the sweep.
     pub totals: Totals,
-    /// Makes the links in events.
-    pub web: crate::config::Web,
 }
 
 impl std::fmt::Debug for Parts {
@@ -89,28 +69,20 @@ impl Parts {
     }
 }
 
-/// Judges schedules, and sends events and pings. After a panic it begins anew (LIVE-2).
-///
-/// It may be dropped at any time: a new leader finds everything out by itself.
-pub(crate) async fn run(parts: Parts, webhooks: Webhooks, config: crate::config::Liveness, owner: Owner) {
-    let (parts, webhooks) = (Arc::new(parts), Arc::new(webhooks));
+/// Judges schedules, and sends pings. After a panic it begins anew (LIVE-2). It may be dropped at any time.
+pub(crate) async fn run(parts: Parts, config: crate::config::Liveness, owner: Owner) {
+    let parts = Arc::new(parts);
     loop {
-        let (parts, webhooks, config, of_deliveries) =
-            (parts.clone(), webhooks.clone(), config.clone(), owner.clone());
+        let (parts, config) = (parts.clone(), config.clone());
         let work = async move {
-            let (told, transitions) = mpsc::channel(TRANSITIONS_MAX);
-            tokio::join!(
-                sweep(parts.clone(), told),
-                webhooks.run(parts.clone(), transitions, &of_deliveries),
-                ping::run(parts.clone(), config),
-            );
+            tokio::join!(sweep(parts.clone()), ping::run(parts, config));
         };
         owner.task("liveness", work).await;
         tokio::time::sleep(RESTART_AFTER).await;
     }
 }
 
-async fn sweep(parts: Arc<Parts>, told: mpsc::Sender<Transition>) {
+async fn sweep(parts: Arc<Parts>) {
     let mut speed = FIRST_SPEED;
     loop {
         let slice_period = slice_period(parts.replica.read(belfry_core::State::schedule_count)) / speed;
@@ -126,13 +98,7 @@ async fn sweep(parts: Arc<Parts>, told: mpsc::Sender<Transition>) {
                 round.add(state, from, slice.next, now);
                 slice
             });
-            let raised = parts.board.take(&slice, now);
-            let recovered = parts.replica.read(|state| parts.board.recover(state, &slice, now));
-            for transition in raised.into_iter().chain(recovered) {
-                if told.try_send(transition).is_err() {
-                    parts.metrics.count_webhooks("dropped", 1);
-                }
-            }
+            parts.board.take(&slice);
             match slice.next {
                 Some(next) => from = next,
                 None => break,

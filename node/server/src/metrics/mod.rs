@@ -101,8 +101,6 @@ const REFUSALS: [&str; 10] = [
     "NODE_BEHIND",
     "NOT_ALLOWED",
 ];
-/// The results of events for webhooks.
-const WEBHOOK_OUTCOMES: [&str; 3] = ["delivered", "failed", "dropped"];
 /// The results of spans for the collector.
 const SPAN_OUTCOMES: [&str; 3] = ["delivered", "failed", "dropped"];
 /// The results of pings.
@@ -138,7 +136,7 @@ pub struct Handles {
     pub rpcs_in_progress: Gauge,
     pub rpcs_forwarded: Counter,
     pub refused: Family<Label, Counter>,
-    pub webhooks: Family<Label, Counter>,
+    pub messages_dropped: Counter,
     pub pings: Family<Label, Counter>,
     pub spans: Family<Label, Counter>,
     pub watchers: Gauge,
@@ -193,7 +191,7 @@ impl Metrics {
             rpcs_in_progress: Gauge::default(),
             rpcs_forwarded: Counter::default(),
             refused: Family::default(),
-            webhooks: Family::default(),
+            messages_dropped: Counter::default(),
             pings: Family::default(),
             spans: Family::default(),
             watchers: Gauge::default(),
@@ -208,7 +206,6 @@ impl Metrics {
             (&handles.runs_ended, "state", &ends),
             (&handles.proposals_failed, "what", &OWN_COMMANDS),
             (&handles.refused, "reason", &REFUSALS),
-            (&handles.webhooks, "outcome", &WEBHOOK_OUTCOMES),
             (&handles.pings, "outcome", &PING_OUTCOMES),
             (&handles.spans, "outcome", &SPAN_OUTCOMES),
         ] {
@@ -316,12 +313,6 @@ impl Metrics {
         self.refused.get_or_create(&[("reason", reason)]).inc();
     }
 
-    /// Counts events for webhooks. `outcome` is `delivered`, `failed` or `dropped`.
-    pub fn count_webhooks(&self, outcome: &'static str, count: u64) {
-        debug_assert!(WEBHOOK_OUTCOMES.contains(&outcome), "METRIC-1: {outcome}");
-        self.webhooks.get_or_create(&[("outcome", outcome)]).inc_by(count);
-    }
-
     /// Counts spans for the collector. `outcome` is `delivered`, `failed` or `dropped`.
     pub fn count_spans(&self, outcome: &'static str, count: u64) {
         debug_assert!(SPAN_OUTCOMES.contains(&outcome), "METRIC-1: {outcome}");
@@ -427,7 +418,7 @@ fn register(handles: &mut Handles) {
         rpcs_in_progress,
         rpcs_forwarded,
         refused,
-        webhooks,
+        messages_dropped,
         pings,
         spans,
         watchers,
@@ -509,9 +500,9 @@ fn register(handles: &mut Handles) {
     );
     registry.register("rpcs_in_progress", "Calls being worked on", rpcs_in_progress.clone());
     registry.register(
-        "webhooks",
-        "Events for webhooks while this node led: delivered, failed (given up) or dropped",
-        webhooks.clone(),
+        "messages_dropped",
+        "Messages that channels gave up while this node led",
+        messages_dropped.clone(),
     );
     registry.register(
         "pings",
@@ -668,7 +659,7 @@ mod tests {
             "belfry_runs_ended_total{state=\"EXPIRED\"} 0",
             "belfry_rows_created_total{trigger=\"catch_up\"} 0",
             "belfry_proposals_failed_total{what=\"fire\"} 0",
-            "belfry_webhooks_total{outcome=\"dropped\"} 0",
+            "belfry_messages_dropped_total 0",
             "belfry_pings_total{outcome=\"withheld\"} 0",
         ] {
             assert!(text.lines().any(|found| found == line), "no line {line} in\n{text}");

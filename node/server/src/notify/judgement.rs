@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use belfry_core::{Schedule, ScheduleId, UnixMillis};
 use belfry_diagnosis::incidents::{self, ChannelSettings};
-use belfry_diagnosis::{late_notices, now};
+use belfry_diagnosis::{late_notices, now, pause_notices, run_notices};
 use belfry_internal::ChannelMemory;
 use belfry_proto::v1 as pb;
 use belfry_schedule::selector::Selector;
 use tokio::time::{Instant, sleep};
 
-use super::{Notifier, outage, runs, switches};
+use super::{Notifier, outage, switches};
 use crate::channels;
 use crate::inquiry::Question;
 
@@ -39,7 +39,7 @@ impl Notifier {
         watch.edited_at < last.until && outage::report(memory, watch.uid, &last)
     }
 
-    /// Follows the incidents, deadlines and runs of a channel.
+    /// Follows the incidents, deadlines, runs and pauses of a channel.
     pub(crate) async fn judge(&self, memory: &mut ChannelMemory, watch: Watch<'_>) {
         let Watch { namespace, shown, .. } = watch;
         let notifier = &self.0;
@@ -57,6 +57,15 @@ impl Notifier {
         };
         let mut suspects = inquiry.candidates(&question).await;
         let begun_at = Instant::now();
+        if shown.every_pause {
+            // Each paused schedule is a candidate.
+            inquiry.replica.read(|state| {
+                let watched = suspects.iter().filter_map(|id| state.schedule(*id)).filter(|it| is_about(it));
+                pause_notices::announce(memory, state, watched, watch.uid, watch.edited_at);
+            });
+        } else {
+            memory.pauses = None;
+        }
         // The members are judged whatever the last sweep has noted, so that none is well by being overlooked.
         for incident in &memory.incidents {
             suspects.extend(
@@ -103,12 +112,12 @@ impl Notifier {
         inquiry.replica.read(|state| incidents::resolve(memory, state, &is_about, question.now));
         late_notices::announce(memory, wishes, question.now);
         for _slice in 0..SLICES_MAX {
-            let wanted = runs::Wanted {
+            let wanted = run_notices::Wanted {
                 is_about: &is_about,
                 kinds: shown.every_run().collect(),
                 since: watch.edited_at,
             };
-            if !inquiry.replica.read(|state| runs::follow(memory, state, &wanted)) {
+            if !inquiry.replica.read(|state| run_notices::follow(memory, state, &wanted)) {
                 break;
             }
         }

@@ -127,9 +127,13 @@ impl Letter<'_> {
         let ends_at = match notice.kind() {
             Kind::Opened | Kind::Updated | Kind::Reminder => now.plus(ALERT_FOR),
             Kind::Resolved => UnixMillis(notice.unix_ms).max(starts_at),
-            Kind::Run | Kind::Dropped | Kind::Late | Kind::Outage | Kind::Switch | Kind::Summary => {
-                UnixMillis(notice.unix_ms).plus(ALERT_FOR)
-            }
+            Kind::Run
+            | Kind::Dropped
+            | Kind::Late
+            | Kind::Outage
+            | Kind::Switch
+            | Kind::Paused
+            | Kind::Summary => UnixMillis(notice.unix_ms).plus(ALERT_FOR),
             Kind::Test => now.plus(TEST_ALERT_FOR),
         };
         let mut alert = json!({
@@ -169,6 +173,7 @@ impl Letter<'_> {
             Kind::Late => "deadline.missed",
             Kind::Outage => "cluster.outage",
             Kind::Switch => "owner.switched",
+            Kind::Paused => "schedule.paused",
         };
         let body = json!({
             "id": notice.id,
@@ -185,6 +190,11 @@ impl Letter<'_> {
             "schedules": notice.schedules,
             "run": notice.run,
             "output": self.whole_output(),
+            "pause": notice.pause.as_ref().map(|pause| json!({
+                "reason": pause.reason,
+                "actor": pause.actor,
+                "until": pause.until_unix_ms.map(format_time),
+            })),
             "next_step": notice.next_step,
             "url": self.link,
         });
@@ -244,6 +254,7 @@ impl Letter<'_> {
             | Kind::Late
             | Kind::Outage
             | Kind::Switch
+            | Kind::Paused
             | Kind::Summary
             | Kind::Test => "",
         };
@@ -265,6 +276,7 @@ impl Letter<'_> {
             | Kind::Late
             | Kind::Outage
             | Kind::Switch
+            | Kind::Paused
             | Kind::Summary
             | Kind::Test => String::new(),
         };
@@ -330,7 +342,7 @@ impl Letter<'_> {
     fn severity(&self) -> &'static str {
         match self.notice.kind() {
             _ if self.notice.urgent => "critical",
-            Kind::Run | Kind::Test => "info",
+            Kind::Run | Kind::Paused | Kind::Test => "info",
             Kind::Opened
             | Kind::Updated
             | Kind::Reminder

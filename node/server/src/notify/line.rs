@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use belfry_core::channel::{Amendment, Channel};
 use belfry_core::{Action, Command, ObjectId, UnixMillis};
+use belfry_diagnosis::run_notices;
 use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Notice, Resend};
 use belfry_proto::v1 as pb;
@@ -17,7 +18,7 @@ use prost::Message as _;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::{Notifier, Watch, outbox, resends, runs, summary};
+use super::{Notifier, Watch, outbox, resends, summary};
 use crate::channels;
 use crate::outbound::Delivery;
 use crate::outbound::post::{Acceptance, Answer};
@@ -50,6 +51,8 @@ pub(super) struct Line {
     /// The memory as the state has it.
     stored: ChannelMemory,
     stored_at: Instant,
+    /// The part of `memory.dropped` that the metric has counted.
+    counted: u64,
     edited_at: UnixMillis,
     judge_at: Instant,
     send_at: Instant,
@@ -68,6 +71,7 @@ impl Line {
             notifier,
             turn,
             id,
+            counted: memory.dropped,
             memory,
             stored,
             stored_at,
@@ -105,9 +109,11 @@ impl Line {
             self.judge_at = Instant::now() + JUDGE_EVERY;
         }
         let now = self.notifier.now();
-        self.notifier.replica().read(|state| runs::queue(&mut self.memory, state, uid));
+        self.notifier.replica().read(|state| run_notices::queue(&mut self.memory, state, uid));
         summary::fold(&mut self.memory, if shown.all_namespaces { "-" } else { &channel.key.namespace });
+        self.notifier.0.metrics.messages_dropped.inc_by(self.memory.dropped - self.counted);
         outbox::report_dropped(&mut self.memory, uid, now);
+        self.counted = self.memory.dropped;
         self.memory.dropped += resends::prune(&mut self.memory.resends, shown.receiver.as_ref(), now);
         outbox::fit(&mut self.memory);
         if !self.store().await {

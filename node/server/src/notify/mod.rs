@@ -1,4 +1,4 @@
-//! Tells the channels of causes and runs. The leader has one task for each channel.
+//! Tells the channels of causes, runs and pauses. The leader has one task for each channel.
 //!
 //! ```text
 //!   inquiry ──► judge ──► incidents ──┐                         ┌──► Slack, Teams, PagerDuty, Alertmanager, webhook
@@ -10,13 +10,13 @@
 //! - NOTIFY-2: a channel sends only to `notify.hosts` and `mail.domains`. That is checked at each put and at each message.
 //! - NOTIFY-3: no channel waits for the receiver of another one.
 
+mod details;
 mod judgement;
 mod letter;
 mod line;
 mod outage;
 mod outbox;
 mod resends;
-mod runs;
 mod summary;
 mod switches;
 
@@ -24,8 +24,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use belfry_core::UnixMillis;
 use belfry_core::channel::Channel;
-use belfry_core::{State, UnixMillis};
+use belfry_diagnosis::incidents::single;
 use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Incident, Notice};
 use belfry_proto::v1 as pb;
@@ -42,6 +43,7 @@ use crate::clock::SharedClock;
 use crate::config::Config;
 use crate::inquiry::Inquiry;
 use crate::keyring::Keyring;
+use crate::metrics::Metrics;
 use crate::outbound::post::{Acceptance, Answer, Post, without_quote};
 use crate::outbound::{self, Delivery, Url, peers};
 use crate::raft::{Leadership, Replica};
@@ -75,6 +77,7 @@ struct NotifierState {
     clock: SharedClock,
     keyring: Option<Keyring>,
     config: Config,
+    metrics: Metrics,
     /// Made for the first message, because it reads the certificates of the system.
     client: OnceLock<Option<reqwest::Client>>,
     /// Channels are judged in turns.
@@ -87,9 +90,10 @@ impl Notifier {
         inquiry: Inquiry,
         clock: SharedClock,
         keyring: Option<Keyring>,
+        metrics: Metrics,
     ) -> Self {
         let (config, client, judging) = (config.clone(), OnceLock::new(), tokio::sync::Mutex::new(()));
-        Self(Arc::new(NotifierState { inquiry, clock, keyring, config, client, judging }))
+        Self(Arc::new(NotifierState { inquiry, clock, keyring, config, metrics, client, judging }))
     }
 
     /// Serves the channels whenever this node leads. It may be dropped at any time.
@@ -140,7 +144,7 @@ impl Notifier {
         let (now, name) = (self.now(), names::short(&opened.name));
         let id = format!("test-{}-{}", now.0, name.replace('/', "-"));
         let text = format!("This is a test of channel {name}");
-        let notice = Notice { text, page: "channels".to_owned(), ..outbox::single(Kind::Test, id, now) };
+        let notice = Notice { text, page: "channels".to_owned(), ..single(Kind::Test, id, now) };
         let Ok(delivery) = tokio::time::timeout(TEST_TIMEOUT, self.send(opened, &[notice], None)).await
         else {
             let answer =
@@ -166,7 +170,7 @@ impl Notifier {
             notice,
             cluster: &config.cluster.name,
             channel: &opened.name,
-            output: self.replica().read(|state| output(state, notice)).unwrap_or_default(),
+            output: self.replica().read(|state| details::output(state, notice)).unwrap_or_default(),
             link: config.web.link(&notice.page),
         };
         let letters: Vec<_> = notices.iter().map(letter).collect();
@@ -189,7 +193,11 @@ impl Notifier {
                 letters.iter().map(|letter| letter.alert(self.now())).collect()
             }
             Receiver::Webhook(webhook) => {
-                let (kind, body) = first.webhook();
+                let (kind, mut body) = first.webhook();
+                self.replica().read(|state| {
+                    body["schedule"] = details::schedule(state, first.notice).into();
+                    body["result"] = details::result(state, first.notice).into();
+                });
                 event = Some((kind, first.notice.id.as_str()));
                 key = webhook
                     .signing_secret
@@ -276,7 +284,7 @@ impl Notifier {
 
 /// The status that the memory of a channel stands for.
 pub(crate) fn status(bytes: &[u8]) -> pb::ChannelStatus {
-    let ChannelMemory { deliveries, incidents, outbox, ended_runs, .. } = memory(bytes);
+    let ChannelMemory { deliveries, incidents, outbox, ended_runs, unknown_runs, .. } = memory(bytes);
     let (deliveries, time) = (deliveries.unwrap_or_default(), belfry_schedule::timestamp);
     let shown = |incident: Incident| {
         if incident.told_count == 0 {
@@ -296,7 +304,8 @@ pub(crate) fn status(bytes: &[u8]) -> pb::ChannelStatus {
         last_error: deliveries.error,
         last_error_time: deliveries.error_unix_ms.map(time),
         incidents: incidents.into_iter().filter_map(shown).collect(),
-        pending_count: u32::try_from(outbox.len() + ended_runs.len()).unwrap_or(u32::MAX),
+        pending_count: u32::try_from(outbox.len() + ended_runs.len() + unknown_runs.len())
+            .unwrap_or(u32::MAX),
     }
 }
 
@@ -312,24 +321,6 @@ fn memory(bytes: &[u8]) -> ChannelMemory {
         *text = without_quote(text);
     }
     memory
-}
-
-/// The output that a message shows. Executors have masked the secrets in it.
-fn output(state: &State, notice: &Notice) -> Option<String> {
-    if notice.kind() == Kind::Resolved {
-        return None;
-    }
-    let (key, run) = names::parse_run(&notice.run, usize::MAX).ok()?;
-    let mut schedules = state.schedule_named(&key).into_iter().chain(state.deleted_named(&key));
-    let run = schedules.find_map(|schedule| state.run_at(schedule.id, run.nominal_at, run.series))?;
-    let report = state.report(run.id)?;
-    let tail = String::from_utf8_lossy(&report.output_tail);
-    let is_cut = report.output_dropped || report.output_bytes > report.output_tail.len() as u64;
-    Some(if is_cut {
-        format!("[earlier output is not kept in the ledger]\n{tail}")
-    } else {
-        tail.into_owned()
-    })
 }
 
 /// Reports whether an entry of `notify.hosts` allows an address.

@@ -3,10 +3,10 @@
 //! The message is lost if the new leader dies before storing it. A single node that is suspended and continues reports no outage.
 
 use belfry_core::UnixMillis;
+use belfry_diagnosis::incidents::single;
 use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Notice};
 
-use super::outbox;
 use crate::leader::Outage;
 
 /// Queues the message about the part of an outage that has none yet. Returns true if there was such a part.
@@ -21,7 +21,7 @@ pub(super) fn report(memory: &mut ChannelMemory, uid: u64, outage: &Outage) -> b
              that, and runs this time a second time. Check its work: `belfry report -N - --from {}`",
             belfry_timing::format_time(outage.from.0)
         ),
-        ..outbox::single(Kind::Outage, format!("{uid}-{}-outage", outage.until.0), outage.until)
+        ..single(Kind::Outage, format!("{uid}-{}-outage", outage.until.0), outage.until)
     });
     true
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use belfry_core::UnixMillis;
 use belfry_core::channel::MEMORY_BYTES_MAX;
+use belfry_diagnosis::incidents::single;
 use belfry_diagnosis::words::counted;
 use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Notice};
@@ -78,22 +79,6 @@ pub(super) fn report_dropped(memory: &mut ChannelMemory, uid: u64, now: UnixMill
         next_step: "Look at what happened meanwhile: `belfry report`".to_owned(),
         ..single(Kind::Dropped, format!("{uid}-{}-dropped", now.0), now)
     });
-}
-
-/// A message that belongs to no incident.
-pub(super) fn single(kind: Kind, id: String, at: UnixMillis) -> Notice {
-    let (cause, thread) = (kind.as_str_name().to_owned(), id.clone());
-    let first_cause = cause.clone();
-    Notice {
-        kind: kind.into(),
-        id,
-        thread,
-        cause,
-        first_cause,
-        unix_ms: at.0,
-        since_unix_ms: at.0,
-        ..Notice::default()
-    }
 }
 
 /// Makes a memory fit into the state. It gives up what is needed least (OUTBOX-3).

@@ -6,11 +6,10 @@
 //! urgent. If the try of an opening timed out, the receiver may have it, so it gets that resolution as well.
 
 use belfry_core::UnixMillis;
+use belfry_diagnosis::incidents::single;
 use belfry_diagnosis::words::counted;
 use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Notice};
-
-use super::outbox;
 
 /// Incidents whose endings a summary quotes: as many as fit into a title.
 const QUOTED_MAX: u64 = 4;
@@ -47,24 +46,20 @@ fn extended(former: Option<&Notice>, end: &Notice, namespace: &str) -> Notice {
         next_step: format!("Look at what happened meanwhile: `belfry report -N {namespace}`"),
         incident_count: count,
         since_unix_ms: former.map_or(end.since_unix_ms, |former| former.since_unix_ms.min(end.since_unix_ms)),
-        ..outbox::single(Kind::Summary, format!("{}-summary", end.thread), UnixMillis(end.unix_ms))
+        ..single(Kind::Summary, format!("{}-summary", end.thread), UnixMillis(end.unix_ms))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::notify::outbox;
     use crate::outbound::post::Answer;
 
     fn notice(kind: Kind, thread: &str) -> Notice {
         let id = if kind == Kind::Opened { thread.to_owned() } else { format!("{thread}-1") };
         let text = format!("{thread} succeeded");
-        Notice {
-            thread: thread.into(),
-            first_cause: "SLOW".into(),
-            text,
-            ..outbox::single(kind, id, UnixMillis(0))
-        }
+        Notice { thread: thread.into(), first_cause: "SLOW".into(), text, ..single(kind, id, UnixMillis(0)) }
     }
 
     #[test]

@@ -1,11 +1,10 @@
 //! The messages about sets of owners that have followed their executors. They belong to no incident: nothing is left to do.
 
 use belfry_core::{ScheduleKey, State, UnixMillis};
+use belfry_diagnosis::incidents::single;
 use belfry_diagnosis::owners;
 use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Notice};
-
-use super::outbox;
 
 /// Queues a message for each switch after `since` that has none yet. `None` stands for all namespaces.
 pub(super) fn report(
@@ -27,7 +26,7 @@ pub(super) fn report(
                 "If no deploy or roll-back was meant, look at the processes of the service, and at `belfry owner get {}`",
                 owner.key
             ),
-            ..outbox::single(Kind::Switch, format!("{uid}-{}-switch-{}", at.0, owner.revision.0), at)
+            ..single(Kind::Switch, format!("{uid}-{}-switch-{}", at.0, owner.revision.0), at)
         });
     }
 }

@@ -1,4 +1,4 @@
-//! The clients of channels, webhooks, pings, traces and the keys of identity providers.
+//! The clients of channels, pings, traces and the keys of identity providers.
 
 pub(crate) mod mail;
 pub(crate) mod peers;
@@ -72,7 +72,7 @@ pub(crate) fn client(timeout: Duration) -> Option<Client> {
     });
     built
         .map_err(
-            |error| tracing::error!(%error, "no HTTP client: webhooks, pings and issuers that use https are off"),
+            |error| tracing::error!(%error, "no HTTP client: channels, pings and issuers that use https are off"),
         )
         .ok()
 }

@@ -1,4 +1,4 @@
-//! One POST of JSON, and the meaning of its answer. Channels and the webhooks of the configuration share it.
+//! One POST of JSON, and the meaning of its answer.
 //!
 //! - POST-1: the words of an answer are one short line, without the address.
 //! - POST-2: they have the receiver's status and a known error code, and none of its own text. A receiver may quote the

@@ -11,7 +11,7 @@
 //!   iteration has an order.
 //!   It needs `--cfg tokio_unstable` (`.cargo/config.toml`): only so does tokio seed its own choices.
 //! - Not simulated: the files of the log and sled (their in-memory twins stand for them), the admin port,
-//!   webhooks, processes.
+//!   channels, processes.
 //!
 //! `README.md` beside this crate tells how to run it, replay a seed and read a trace.
 

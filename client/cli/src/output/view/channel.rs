@@ -65,6 +65,7 @@ impl ChannelView {
             (self.after_failures > 1).then(|| format!("after {} failures in a row", self.after_failures)),
             (!self.every_run.is_empty())
                 .then(|| format!("every run: {}", runs.collect::<Vec<_>>().join(","))),
+            self.every_pause.then(|| "every pause".to_owned()),
             (!self.selector.is_empty()).then(|| format!("only {}", self.selector)),
             self.all_namespaces.then(|| "all namespaces".to_owned()),
             (self.cluster || self.all_namespaces).then(|| "cluster problems".to_owned()),

@@ -96,6 +96,41 @@ async fn mixed(feature_level: Arc<AtomicU32>) -> (Vec<Alone>, Channel) {
 }
 
 #[belfry_limit::test(paused)]
+async fn the_events_of_level_11_wait_for_the_last_member() {
+    use pb::channel::EveryRun::{Expired, Failed, Slow, Unknown};
+    let level = Arc::new(AtomicU32::new(10));
+    let (nodes, channel) = mixed(level.clone()).await;
+    let put = async |runs: pb::channel::EveryRun, every_pause| {
+        let paging = pb::channel::PagerDuty { routing_key: "k".into(), url: String::new() };
+        let mut request = channels::putting(pb::channel::Receiver::Pagerduty(paging));
+        // Only a check: a stored channel could send to PagerDuty.
+        request.validate_only = true;
+        let given = request.channel.as_mut().unwrap();
+        (given.every_run, given.every_pause) = (vec![Failed.into(), runs.into()], every_pause);
+        pb::channel_service_client::ChannelServiceClient::new(channel.clone()).put_channel(request).await
+    };
+    let newer = [(Unknown, false), (Expired, false), (Slow, false), (Failed, true)];
+    for node in &nodes {
+        node.until(|state| state.feature_level() == 10).await;
+    }
+    put(Failed, false).await.unwrap();
+    for (runs, every_pause) in newer {
+        let refused = put(runs, every_pause).await.unwrap_err();
+        assert!(refused.message().contains("needs feature level 11, and the cluster is at 10"), "{refused}");
+    }
+    level.store(11, Ordering::SeqCst);
+    for node in &nodes {
+        node.until(|state| state.feature_level() == 11).await;
+    }
+    for (runs, every_pause) in newer {
+        put(runs, every_pause).await.unwrap();
+    }
+    for node in nodes {
+        node.stop().await;
+    }
+}
+
+#[belfry_limit::test(paused)]
 async fn a_new_field_waits_for_the_last_member() {
     let level = Arc::new(AtomicU32::new(OLDEST_FEATURE_LEVEL));
     let (nodes, channel) = mixed(level.clone()).await;

@@ -48,6 +48,7 @@ mod runs;
 mod schedules;
 mod shares;
 mod sight;
+mod single_events;
 mod tail;
 mod tasks;
 mod timeline;

@@ -13,7 +13,7 @@ use super::liveness::{Arrived, PATIENCE, listener, take};
 use super::report::{minutely, pass};
 use super::*;
 
-async fn start() -> Alone {
+pub(super) async fn start() -> Alone {
     let alone = Alone::start_with(|config| {
         config.notify.hosts = vec!["127.0.0.1".into()];
         config.web.public_url = "https://belfry.example.com/".into();
@@ -34,13 +34,13 @@ pub(super) async fn put(alone: &Alone, channel: pb::Channel) -> Result<pb::Chann
     Ok(ChannelServiceClient::new(alone.channel.clone()).put_channel(request).await?.into_inner())
 }
 
-async fn status(alone: &Alone, name: &str) -> pb::ChannelStatus {
+pub(super) async fn status(alone: &Alone, name: &str) -> pb::ChannelStatus {
     let request = pb::GetChannelRequest { name: format!("namespaces/team/channels/{name}") };
     let channel = ChannelServiceClient::new(alone.channel.clone()).get_channel(request).await.unwrap();
     channel.into_inner().status.unwrap()
 }
 
-async fn arrives(hook: &TcpListener, status: &str) -> Arrived {
+pub(super) async fn arrives(hook: &TcpListener, status: &str) -> Arrived {
     tokio::time::timeout(PATIENCE, take(hook, status)).await.expect("a message")
 }
 

@@ -8,12 +8,11 @@ use http::StatusCode;
 use super::clocks::{every_second, leader, rows, three_with};
 use super::whole::admin;
 use super::*;
-use crate::config::Webhook;
 use crate::raft::Fault;
 use crate::tasks::saboteur::Saboteur;
 
 /// The tasks that are started again. The end of any other one ends the node.
-const RESTARTED: [&str; 18] = [
+const RESTARTED: [&str; 17] = [
     "backfills",
     "begins",
     "chores",
@@ -30,7 +29,6 @@ const RESTARTED: [&str; 18] = [
     "searches",
     "ticker",
     "upgrade",
-    "webhook delivery",
     "zones",
 ];
 
@@ -43,15 +41,14 @@ async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     tokio::time::timeout(Duration::from_secs(60), wait).await.unwrap_or_else(|_| panic!("never: {what}"));
 }
 
-/// A node with all its optional tasks. Its webhook and its collector take connections and never answer.
+/// A node with all its optional tasks. Its collector takes connections and never answers.
 async fn with_every_task(folder: &TempDir, receiver: &std::net::TcpListener) -> (Alone, Saboteur) {
     let (key, url) = (folder.path().join("key"), format!("http://{}", receiver.local_addr().unwrap()));
     std::fs::write(&key, ClusterKeys::generate().to_pem()).unwrap();
     let alone = Alone::start_with(|config| {
         config.security.key_file = key.display().to_string();
         config.listen.web = "127.0.0.1:0".into();
-        config.traces.endpoint = url.clone();
-        config.webhooks.endpoints = vec![Webhook { url, events: Vec::new(), secret_file: String::new() }];
+        config.traces.endpoint = url;
     })
     .await;
     let saboteur = Saboteur::take();
