@@ -41,7 +41,7 @@ with build always rolling '.ci/suite long rolling'
 # Parts, with their files and those of their contract. The night tier finds a change of the node that breaks a part all the same.
 
 api='proto/proto proto/src'
-released=tests/harness/releases/examples.sh
+released='tests/harness/releases/examples.sh tests/harness/releases/last'
 sdk="$api client/every-field.txt tests/sdks/conformance/src proto/executors.md $released"
 # The server, and all that it is built from.
 server='node proto Cargo.toml Cargo.lock'

@@ -189,7 +189,7 @@ async fn an_editor_can_apply_their_own_export() {
     let (cluster, _) = secured::cluster().await.unwrap();
     cluster.wait_for_level().await.unwrap();
     for line in [
-        "namespace set default --strict-clients",
+        "namespace set default --weight 7",
         "pool set default --slots 9",
         "schedule create a --cron @yearly -- true",
     ] {
@@ -205,6 +205,6 @@ async fn an_editor_can_apply_their_own_export() {
     for verb in ["diff", "apply"] {
         as_editor(&[verb, "-f", file.to_str().unwrap()]).await.ok().unwrap();
     }
-    std::fs::write(&file, export.replace("strict_clients: true", "strict_clients: false")).unwrap();
+    std::fs::write(&file, export.replace("weight: 7", "weight: 8")).unwrap();
     assert!(as_editor(&["apply", "-f", file.to_str().unwrap()]).await.stderr.contains("administrator"));
 }

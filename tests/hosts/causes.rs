@@ -45,8 +45,7 @@ fn flags(cause: Cause) -> Option<&'static str> {
         // These lie with nodes, which the test kills at its end.
         Cause::NoLeader | Cause::NodeAway => return None,
         // The tests of channels, of business days and of full and slow disks have these.
-        Cause::SettingsDropped
-        | Cause::ChannelFailing
+        Cause::ChannelFailing
         | Cause::CalendarEnding
         | Cause::TokenExpiring
         | Cause::DiskSlow

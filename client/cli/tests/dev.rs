@@ -345,9 +345,10 @@ fn a_failed_triggered_chain_leads_to_its_repair() {
     let plan = dev.run(&["repair", "extract", "--yes"]);
     assert_eq!(plan.code, Some(2), "{}", plan.stderr);
     assert!(plan.stdout.contains("again; then the skipped runs downstream"), "{}", plan.stdout);
-    for text in ["Plan: 1 run, then the skipped runs downstream.", "Starts 3 runs", "needs --reason"] {
+    for text in ["Plan: 1 run, then the skipped runs downstream.", "needs --reason"] {
         assert!(plan.stderr.contains(text), "{text}: {}", plan.stderr);
     }
+    assert!(dev.run(&["repair", "extract", "--dry-run", "-o", "wide"]).stderr.contains("Starts 3 runs"));
     assert_eq!(dev.run(&["run", "list", "extract", "-o", "name"]).stdout.lines().count(), 1);
 }
 

@@ -249,16 +249,6 @@ fn changes_of_accounts_have_a_budget_of_their_own_which_callers_share() {
 }
 
 #[test]
-fn at_level_6_the_oldest_changes_go_as_older_members_drop_them() {
-    let mut log = Log::at_level(6);
-    log.change("anna", put_ben(true));
-    log.edit("busy", 50, 10_000);
-    assert!(log.changes().iter().all(|change| change.after.is_none()));
-    log.retain(100_000);
-    assert_eq!([None, Some("busy")].map(|of| log.kept(of)), [(0, 0), (9, 9)]);
-}
-
-#[test]
 fn a_change_of_an_account_has_it_before_and_after() {
     let mut log = Log::at_level(FEATURE_LEVEL);
     log.change("anna", put_ben(true));

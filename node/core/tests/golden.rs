@@ -18,7 +18,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use belfry_core::{FEATURE_LEVEL, OLDEST_FEATURE_LEVEL};
+use belfry_core::FEATURE_LEVEL;
 
 use crate::script::{World, play};
 
@@ -130,7 +130,7 @@ fn check(path: &Path, script: &str, bless: bool) -> Result<(), String> {
     }
     let mut is_new = since.is_none();
     // Levels 2 to 5 have the same rules.
-    for level in (oldest..FEATURE_LEVEL).filter(|level| *level == oldest || *level >= OLDEST_FEATURE_LEVEL) {
+    for level in (oldest..FEATURE_LEVEL).filter(|level| *level == oldest || *level >= 5) {
         let former = play(World::at_level(level), expected);
         if former != actual && former != expected {
             let problem = format!("differs at level {level}. After an edit of its commands, drop `{SINCE}…`");

@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
+use belfry_core::OLDEST_FEATURE_LEVEL;
+
 /// The layers, the lowest first.
 const LAYERS: [&str; 3] = ["data", "rules", "questions"];
 
 /// The lines outside of `rules/former` that ask for a feature. This number may only fall.
-const LINES_THAT_ASK: usize = 59;
+const LINES_THAT_ASK: usize = 53;
 
 /// The pairs of subjects that call each other both ways. This number may only fall.
 const TWO_WAY_PAIRS: usize = 36;
@@ -101,6 +103,24 @@ fn a_rule_of_today_asks_for_a_feature_in_its_first_statement_or_not_at_all() {
             let name = function.split(['(', '<']).next().unwrap();
             let is_first = !before.contains(';') && !after.contains("has(Feature::");
             assert!(is_first, "`{name}` in {file} mixes levels: move its former rule to rules/former");
+        }
+    }
+}
+
+/// Old levels are replayed, and never served. So their features hold wherever a question, a node or a client looks.
+#[test]
+fn only_the_rules_name_a_feature_of_a_released_level() {
+    let table = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/src/data/feature.rs")).unwrap();
+    let features = table.lines().filter_map(|line| line.trim().strip_suffix(',')?.split_once(" = "));
+    let is_released = |level: &str| level.parse().is_ok_and(|level: u32| level <= OLDEST_FEATURE_LEVEL);
+    let released: BTreeSet<_> =
+        features.filter(|(_, level)| is_released(level)).map(|(name, _)| name).collect();
+    assert!(released.contains("Coverage"), "the table has another form: {released:?}");
+    let crates = ["diagnosis", "schedule", "server", "../client/cli", "../client/sdk"];
+    let folders = crates.map(|name| format!("../../{name}/src")).into_iter().chain(["questions".to_owned()]);
+    for (file, code) in folders.flat_map(|folder| sources(&folder)) {
+        for name in names_after(&code, "Feature::") {
+            assert!(!released.contains(name), "{file} asks for {name}, which every served level has");
         }
     }
 }

@@ -30,8 +30,8 @@ use belfry_core::repair;
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, RunState, Series};
 use belfry_core::schedule::Pause;
 use belfry_core::{
-    AttemptNo, BackfillId, Changes, FEATURE_LEVEL, Feature, FencingToken, Generation, LogPosition,
-    OLDEST_FEATURE_LEVEL, Revision, Run, RunId, ScheduleId, ScheduleKey, State, UnixMillis,
+    AttemptNo, BackfillId, Changes, FEATURE_LEVEL, Feature, FencingToken, Generation, LogPosition, Revision,
+    Run, RunId, ScheduleId, ScheduleKey, State, UnixMillis,
 };
 use proptest::prelude::*;
 
@@ -531,7 +531,7 @@ fn declared(kind: u8, number: u32) -> Declared {
             name: "default".into(),
             running_max: (number > 0).then_some(number),
             schedules_max: (number > 1).then_some(2),
-            strict_clients: number == 1,
+            was_strict: number == 1,
             weight: 1,
             spread: None,
             pools: Default::default(),
@@ -639,7 +639,7 @@ fn state_at(level: u32) -> State {
 
 /// The levels at which a cluster may begin. The newest one is drawn twice as often.
 fn level() -> impl Strategy<Value = u32> {
-    prop::sample::select((OLDEST_FEATURE_LEVEL..=FEATURE_LEVEL).chain([FEATURE_LEVEL]).collect::<Vec<_>>())
+    prop::sample::select((5..=FEATURE_LEVEL).chain([FEATURE_LEVEL]).collect::<Vec<_>>())
 }
 
 fn has_chains(state: &State) -> bool {
@@ -705,7 +705,7 @@ proptest! {
     /// Checks FORECAST-1.
     #[test]
     fn a_forecast_from_an_excerpt_equals_that_from_the_whole_state(
-        level in level(),
+        level in belfry_core::OLDEST_FEATURE_LEVEL..=FEATURE_LEVEL,
         creations in prop::option::weighted(0.7, linked()),
         steps in prop::collection::vec((action(), passed(), 0..8u8), 40..120),
     ) {

@@ -208,8 +208,8 @@ fn restore_2_and_3_a_running_run_keeps_its_lease_and_numbers_go_on_above() {
 }
 
 #[test]
-fn restore_5_a_restore_raises_a_level_below_7_and_no_other() {
-    for (level, restored) in [(5, 7), (6, 7), (7, 7), (FEATURE_LEVEL, FEATURE_LEVEL)] {
+fn restore_5_a_restore_raises_a_level_that_is_not_served_and_no_other() {
+    for (level, restored) in [(5, 10), (9, 10), (10, 10), (FEATURE_LEVEL, FEATURE_LEVEL)] {
         assert_eq!(World::at_level(level).restored(45, Some(15)).state.feature_level(), restored);
     }
 }

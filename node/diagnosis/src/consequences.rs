@@ -10,7 +10,7 @@ use belfry_core::definition::Owes;
 use belfry_core::owner::Origin;
 use belfry_core::repair::{Mode, Plan, Tally, Target, joined};
 use belfry_core::run::{Run, RunState};
-use belfry_core::{Action, Feature, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_core::{Action, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::consequence::Kind;
 
@@ -222,7 +222,7 @@ pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
     }
     let Action::TriggerSchedule { key, .. } = action else { return None };
     let schedule = state.schedule_named(key)?;
-    if !state.has(Feature::Repairs) || !owes_each(schedule) {
+    if !owes_each(schedule) {
         return None;
     }
     // The trigger of a failed one-off takes over its period, which is then no longer owed.
@@ -280,8 +280,7 @@ pub fn of_former_targets(after: &State, action: &Action) -> Vec<String> {
             return Some(format!("{name} is retired, and still has {count}. To stop that: `{cancel}`."));
         }
         let repair = steps::repair(&names::schedule_name(&declared.key), "").command;
-        let can_pass_on =
-            after.lacks_edit(first) || (after.has(Feature::Repairs) && after.is_stranded(first));
+        let can_pass_on = after.lacks_edit(first) || after.is_stranded(first);
         let advice = if can_pass_on { format!(" To pass the edit on: `{repair}`.") } else { String::new() };
         Some(format!("{name} keeps its former target for {count}.{advice}"))
     };

@@ -11,7 +11,7 @@ use belfry_core::change::Former;
 use belfry_core::command::Slip;
 use belfry_core::coverage::PeriodKind;
 use belfry_core::definition::{Owes, WindowPolicy};
-use belfry_core::{Definition, Feature, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_core::{Definition, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_timing::{Budget, TimeZone, Timing, format_clock, format_local};
 use jiff::civil::Date;
 
@@ -120,7 +120,7 @@ impl Before {
         if fires_alike(&schedule.definition) {
             return None;
         }
-        let keeps_slips = state.has(Feature::OwnPeriods) && !schedule.is_retired();
+        let keeps_slips = !schedule.is_retired();
         let downstream_owes_each = || {
             let mut all = state.downstream(schedule.id).into_iter().filter_map(|id| state.schedule(id));
             all.any(|it| it.definition.liveness.owes == Owes::Each)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use belfry_core::command::Freeze;
 use belfry_core::coverage::Window;
 use belfry_core::run::{Ending, Series};
-use belfry_core::{Feature, Schedule, State, UnixMillis, ledger, liveness};
+use belfry_core::{Schedule, State, UnixMillis, ledger, liveness};
 use belfry_proto::v1 as pb;
 
 use crate::range::{Strictness, lateness, start_grace};
@@ -93,8 +93,7 @@ impl Healthy {
 fn is_at_rest(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     let id = schedule.id;
     let has_no_work = || state.active_counts(id) == (0, 0) && state.unknown_run_ids(id).next().is_none();
-    state.has(Feature::Coverage)
-        && schedule.coverage().is_none()
+    schedule.coverage().is_none()
         && schedule.pause.is_none()
         && schedule.late_ends().is_empty()
         && schedule.counters.consecutive_failures == 0

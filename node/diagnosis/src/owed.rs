@@ -6,7 +6,7 @@
 use belfry_core::coverage::{PeriodKind, Periods, Stretch, Window};
 use belfry_core::definition::Owes;
 use belfry_core::run::{Ending, Reason, Report, RunState};
-use belfry_core::{Feature, Run, Schedule, State, UnixMillis};
+use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
@@ -29,13 +29,18 @@ pub(crate) enum OwedKind {
 }
 
 impl OwedKind {
-    /// Infers the kind from a run where no period says it: for triggers, and for answers of older nodes.
+    /// Infers the kind from a run where no period says it, as for a trigger.
     pub(crate) fn of(state: pb::run::State, reason: pb::run::Reason) -> Self {
         match (state, reason) {
             (_, pb::run::Reason::Restored) => Self::PossiblyDone,
             (pb::run::State::Failed | pb::run::State::TimedOut, _) => Self::Failed,
             (_, _) => Self::Missed,
         }
+    }
+
+    /// The cause for a single period of this kind.
+    pub(crate) fn cause(self) -> Cause {
+        if self == Self::Failed { Cause::Failing } else { Cause::NotServed }
     }
 }
 
@@ -44,10 +49,6 @@ impl OwedKind {
 pub(crate) struct OwedWork {
     pub(crate) schedule: String,
     pub(crate) is_deleted: bool,
-    /// False below feature level 7, where a repeat is the only remedy.
-    pub(crate) has_coverage: bool,
-    /// False below feature level 8.
-    pub(crate) has_repair: bool,
     /// True if all these periods need attention, so that their repair needs no range.
     pub(crate) needs_attention: bool,
     pub(crate) cause: Cause,
@@ -89,8 +90,6 @@ pub(crate) struct EndedRun {
     pub(crate) pattern: String,
     /// The person who has cancelled or settled it. The name is empty if the caller is not known.
     pub(crate) ended_by: Option<String>,
-    /// True if its schedule has another definition by now.
-    pub(crate) is_edited: bool,
 }
 
 impl OwedWork {
@@ -99,10 +98,8 @@ impl OwedWork {
         Self {
             schedule: schedule.to_owned(),
             is_deleted: false,
-            has_coverage: true,
-            has_repair: false,
             needs_attention: false,
-            cause: if kind == OwedKind::Failed { Cause::Failing } else { Cause::NotServed },
+            cause: kind.cause(),
             at,
             kind,
             run,
@@ -190,9 +187,7 @@ impl OwedWork {
         let is_failing = is_failing(schedule, span) && !is_settled_as_not_run;
         let (first, last) = if kind == OwedKind::PossiblyDone { instants(span) } else { (at, at) };
         Self {
-            has_coverage: state.has(Feature::Coverage),
-            has_repair: state.has(Feature::Repairs),
-            needs_attention: state.has(Feature::Repairs) && state.periods(schedule.id).presses(span),
+            needs_attention: state.periods(schedule.id).presses(span),
             cause: if is_failing { Cause::Failing } else { Cause::NotServed },
             sign: sign_between(state, schedule, at, at),
             stopped_a_repair,
@@ -224,12 +219,10 @@ impl OwedWork {
         let (name, ended) = (names::schedule_name(&schedule.key), EndedRun::of(state, schedule, run));
         let one = Self::one(&name, run.nominal_at, OwedKind::Failed, Some(ended));
         Some(Self {
-            has_repair: state.has(Feature::Repairs),
             needs_attention: true,
             sign: sign_between(state, schedule, run.nominal_at, run.nominal_at),
             count: 0,
             since,
-            has_coverage: state.has(Feature::Coverage),
             ..one
         })
     }
@@ -244,12 +237,8 @@ fn open_repair_name(state: &State, schedule: &Schedule) -> Option<String> {
     Some(names::repair_name(&schedule.key.namespace, part.created.at))
 }
 
-/// Reads the coverage of a schedule. Adds the rows and stretches that it reads to `looked_at`.
+/// Reads the coverage of a schedule. Adds the stretches that it reads to `looked_at`.
 pub(crate) fn periods(state: &State, schedule: &Schedule, looked_at: &mut usize) -> Periods {
-    // Below feature level 7 the coverage is computed from the rows.
-    let is_computed = !state.has(Feature::Coverage) && schedule.counters.has_trouble();
-    *looked_at +=
-        if is_computed { usize::try_from(state.row_count(schedule.id)).unwrap_or_default() } else { 0 };
     *looked_at += schedule.coverage().map_or(0, |coverage| coverage.stretches.len());
     state.periods(schedule.id)
 }
@@ -294,7 +283,6 @@ impl EndedRun {
         Self {
             pattern: error.map(|it| pattern_of_run(schedule, run, it)).unwrap_or_default(),
             ended_by,
-            is_edited: run.generation != schedule.generation,
             name: names::run_name(&schedule.key, run),
             state: names::run_state(&run.state),
             reason: reason.map_or(pb::run::Reason::Unspecified, names::reason),

@@ -24,7 +24,7 @@ use pb::concern::Cause;
 use pb::discrepancy::Kind;
 
 use crate::now::{self, Suspect};
-use crate::owed::{self, EndedRun};
+use crate::owed;
 use crate::repairable::Repairable;
 use crate::run::facts::is_of_retry;
 use crate::{OwedKind, OwedWork, deadline, names, steps, wire, words};
@@ -486,9 +486,8 @@ fn by_kind(schedule: &str, one: &pb::Discrepancy, is_deleted: bool) -> (Cause, V
                 | Reason::ScheduleDeleted,
             ) if matches!(one.state(), State::Skipped | State::Cancelled) => (Cause::Unspecified, ask()),
             (state, reason) => {
-                let run = Some(EndedRun { name: one.run.clone(), ..EndedRun::default() });
-                let owed = OwedWork::one(schedule, at, OwedKind::of(state, reason), run);
-                (owed.cause, steps::for_owed(&OwedWork { is_deleted, has_coverage: false, ..owed }))
+                let kind = OwedKind::of(state, reason);
+                (kind.cause(), steps::for_ended(&one.run, at, kind, is_deleted))
             }
         },
         Kind::MergedIntoDropped | Kind::Owed | Kind::Blurred => (Cause::NotServed, ask()),
@@ -589,7 +588,7 @@ fn discrepancy(
     };
     if final_run.state.is_unknown() && matches!(kind, Kind::NotSucceeded | Kind::MergedIntoUnsuccessful) {
         one.set_cause(Cause::UnknownOutcome);
-        one.steps = vec![steps::for_unknown(&one.run, "", steps::can_repair(state, schedule))];
+        one.steps = vec![steps::for_unknown(&one.run, "", steps::can_repair(schedule))];
     }
     one
 }

@@ -1,7 +1,7 @@
 //! Builds the single `belfry repair` command that takes all owed work of a report or an incident.
 
 use belfry_core::coverage::{Periods, Stretch, Window};
-use belfry_core::{Feature, Schedule, State, UnixMillis};
+use belfry_core::{Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::text::quoted;
 
@@ -31,7 +31,7 @@ impl Repairable {
         counted: &[Stretch],
         is_current: bool,
     ) -> Option<Self> {
-        if schedule.is_deleted() || !state.has(Feature::Repairs) {
+        if schedule.is_deleted() {
             return None;
         }
         let at = |at| Self { is_of_several: false, needs_range: false, first: at, last: at };

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use belfry_core::{Feature, Run, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_core::{Run, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::each::declared;
 use belfry_schedule::text::quoted;
@@ -90,8 +90,8 @@ fn schedule_of(run: &str) -> &str {
 }
 
 /// Reports whether a repair can take the UNKNOWN runs of a schedule.
-pub(crate) fn can_repair(state: &State, schedule: &Schedule) -> bool {
-    state.has(Feature::Repairs) && !schedule.is_deleted()
+pub(crate) fn can_repair(schedule: &Schedule) -> bool {
+    !schedule.is_deleted()
 }
 
 /// The remedy for an UNKNOWN run. A repair asks for the verdict, and then runs the work that is missing.
@@ -306,12 +306,6 @@ pub(crate) fn backfill(schedule: &str, (first, last): (UnixMillis, UnixMillis), 
     format!("belfry backfill create {} {}{flag} --reason …", short(schedule), range_flags(first, last))
 }
 
-/// Runs one period whose run cannot be repeated.
-fn make_up(schedule: &str, at: UnixMillis, flag: &str, text: &str) -> Step {
-    let step = act(Action::MakeUp, schedule, text, backfill(schedule, (at, at), flag));
-    Step { time: Some(wire::timestamp(at)), ..step }
-}
-
 /// Runs all work of a schedule that needs attention, and the downstream work for that time.
 pub(crate) fn repair(schedule: &str, text: &str) -> Step {
     act(Action::Repair, schedule, text, format!("belfry repair {} --reason …", short(schedule)))
@@ -335,7 +329,7 @@ pub(crate) fn for_former_definition(state: &State, run: &Run) -> Option<Step> {
         let text = "A run keeps the definition from before an edit. If that edit is the fix, pass it on";
         return Some(repair(&names::schedule_name(key), text));
     }
-    if !state.has(Feature::Repairs) || !state.is_stranded(run) {
+    if !state.is_stranded(run) {
         return None;
     }
     Some(if state.may_have_run(run) {
@@ -430,35 +424,42 @@ pub(crate) fn record_restored_as_done(selection: &str) -> Step {
     )
 }
 
-/// The step that runs owed work. A cluster without repairs gets one repeat or backfill.
+/// The advice to run the work of a period that has failed, or was missed.
+fn run_again(kind: OwedKind) -> &'static str {
+    if kind == OwedKind::Failed {
+        "Fix the cause, then run it again"
+    } else {
+        "Run it if its work is still needed"
+    }
+}
+
+/// The steps for a run that has ended without success, and has left no owed period to repair.
+pub(crate) fn for_ended(run: &str, at: UnixMillis, kind: OwedKind, is_deleted: bool) -> Vec<Step> {
+    let again = || match kind {
+        OwedKind::Failed | OwedKind::Missed => repeat(run, run_again(kind)),
+        OwedKind::PossiblyDone => check_possibly_done(schedule_of(run), (at, at)),
+    };
+    (kind == OwedKind::Failed).then(|| see_output(run)).into_iter().chain((!is_deleted).then(again)).collect()
+}
+
+/// The step that runs owed work.
 pub(crate) fn remedy(owed: &OwedWork) -> Step {
-    let OwedWork { schedule, at, .. } = owed;
-    let (flag, text) = match owed.kind {
-        OwedKind::Failed => (" --failed", "Fix the cause, then run it again"),
-        OwedKind::Missed => ("", "Run it if its work is still needed"),
+    let schedule = &owed.schedule;
+    match owed.kind {
+        OwedKind::Failed | OwedKind::Missed => {}
         OwedKind::PossiblyDone if owed.is_restored => return repair_restored(&short(schedule)),
         OwedKind::PossiblyDone => return check_possibly_done(schedule, owed.stretch),
-    };
+    }
     if let Some(repair) = &owed.repair {
         return follow_repair(schedule, repair);
     }
     let doubt =
         |sign| format!("Check whether the work was done: {sign}. The repair asks before it runs it again");
-    let text = &owed.sign.as_ref().map_or_else(|| text.to_owned(), doubt);
-    if owed.has_repair {
-        let range = (owed.first, owed.last);
-        return if owed.needs_attention {
-            repair(schedule, text)
-        } else {
-            repair_within(schedule, range, text)
-        };
-    }
-    match &owed.run {
-        // A repeat uses the run's old definition. Avoid it after an edit, which may be the fix.
-        Some(run) if !run.is_edited || !owed.has_coverage => repeat(&run.name, text),
-        Some(_) if owed.count == 0 => trigger(schedule, text),
-        Some(_) => advice(text, backfill(schedule, (*at, *at), flag)),
-        None => make_up(schedule, *at, flag, text),
+    let text = &owed.sign.as_ref().map_or_else(|| run_again(owed.kind).to_owned(), doubt);
+    if owed.needs_attention {
+        repair(schedule, text)
+    } else {
+        repair_within(schedule, (owed.first, owed.last), text)
     }
 }
 
@@ -484,11 +485,8 @@ pub(crate) fn for_owed(owed: &OwedWork) -> Vec<Step> {
         return steps;
     }
     steps.push(remedy(owed));
-    if !owed.has_coverage {
-        return steps;
-    }
     let all = if owed.may_be_more { "periods".to_owned() } else { counted(*count, "period", "periods") };
-    if *count > 1 && (owed.may_be_more || !owed.has_repair) {
+    if *count > 1 && owed.may_be_more {
         steps.push(inspect(schedule, format!("List all {all} that are not done"), "schedule coverage"));
     }
     if owed.stopped_a_repair && *count > 1 {

@@ -65,7 +65,7 @@ const SHAPES: [(&str, &str); 35] = [
     (
         "Namespace",
         "name etag- description running_max schedules_max weight spread running_count schedule_count \
-         update_time pools? strict_clients?",
+         update_time pools?",
     ),
     ("Account", "name etag- description admin namespaces pools login? update_time tokens"),
     (

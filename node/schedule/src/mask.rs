@@ -40,11 +40,6 @@ impl Mask {
         fields(path).is_some()
     }
 
-    /// The highest feature level of the fields on a path. 0 if none is marked.
-    pub fn level_of(path: &str) -> u32 {
-        fields(path).iter().flatten().map(|field| belfry_proto::marks(field).level).max().unwrap_or_default()
-    }
-
     /// Reads a mask. None, an empty one and `*` mean everything that can be changed.
     pub fn read(mask: Option<&prost_types::FieldMask>, found: &mut Violations) -> Self {
         let paths = mask.map_or(&[][..], |mask| &mask.paths);

@@ -14,7 +14,6 @@ use belfry_core::channel::Channel;
 use belfry_core::object::Object;
 use belfry_core::retention::Retention;
 use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
-use belfry_diagnosis::dropped::Dropped;
 use belfry_diagnosis::items;
 use belfry_diagnosis::now::{
     self, Cluster, EndingCalendar, Facts, FailingChannel, LastToken, LateArchive, Node, StrandedSet, Suspect,
@@ -270,19 +269,6 @@ impl Inquiry {
         self.replica.read(|state| state.calendars_in_use().filter_map(ending).collect())
     }
 
-    /// The settings that the schedules in question have lost, and the calendars of the namespaces that `sees` accepts.
-    pub(crate) fn dropped(&self, question: &Question<'_>, sees: impl Fn(&str) -> bool) -> Vec<Dropped> {
-        let within = |prefix: &str| {
-            self.replica.read(|state| Dropped::all(state, prefix, question.now, question.is_about, &sees))
-        };
-        match &question.namespaces {
-            Some(namespaces) => {
-                namespaces.iter().flat_map(|name| within(&format!("namespaces/{name}/"))).collect()
-            }
-            None => within(""),
-        }
-    }
-
     /// The token of each account that lasts longest, unless it never expires.
     pub(crate) fn last_tokens(&self) -> Vec<LastToken> {
         let mut last = BTreeMap::new();
@@ -478,10 +464,9 @@ impl Inquiry {
             recovery: self.replica.read(State::recovery),
             in_use_since: self.replica.read(|state| {
                 let oldest = state.schedule(state.schedule_ids_from(Default::default()).next()?)?;
-                state.has(belfry_core::Feature::Recovery).then_some(oldest.created_at)
+                Some(oldest.created_at)
             }),
             snapshot_age_max: self.snapshot_age_max,
-            has_unrecorded_set_back: self.leader.has_unrecorded_set_back(),
             held: self.leader.held_level(),
             zone_data: published.map(|day| (belfry_timing::tzdata_version(), UnixMillis(day * 86_400_000))),
         }

@@ -23,6 +23,7 @@ pub mod keyring;
 #[cfg(test)]
 mod layers;
 pub mod leader;
+mod level_guard;
 pub mod liveness;
 pub mod memory;
 pub mod metrics;

@@ -30,6 +30,7 @@ use crate::config::Config;
 use crate::inquiry::Inquiry;
 use crate::keyring::{KeyFileError, Keyring};
 use crate::leader::{ExecutorSessions, Leader, LeaderLimits};
+use crate::level_guard::LevelGuard;
 use crate::liveness::{self, Board, Totals};
 use crate::metrics::Metrics;
 use crate::notify::Notifier;
@@ -341,13 +342,15 @@ impl Node {
             totals: totals.clone(),
         };
         let guard = Guard::new(keyring.clone(), replica.clone(), clock.clone());
-        let ready = Arc::new(admin::Readiness::new(replica.clone(), leader.watchdog()));
+        let (level_guard, guarding) = LevelGuard::new(replica.clone());
+        let ready = Arc::new(admin::Readiness::new(replica.clone(), leader.watchdog(), level_guard.clone()));
         let (serving, peering) = (CancellationToken::new(), CancellationToken::new());
         let (mut tasks, owner) = (JoinSet::new(), owner(replica.clone(), serving.clone()));
 
+        tasks.spawn(owner.task("level guard", until(&serving, guarding)));
         if let Some(keyring) = &keyring {
             let resealing = crate::leader::resealing::run(replica.clone(), keyring.clone(), clock.clone());
-            tasks.spawn(owner.task("resealing", until(&serving, resealing)));
+            tasks.spawn(owner.task("resealing", until(&serving, level_guard.then(resealing))));
             tasks.spawn(owner.task("contact", until(&serving, guard.clone().follow_leadership())));
         }
         let peers = nodes(peer, keyring.clone());
@@ -364,7 +367,7 @@ impl Node {
         let (watchdog, watched) = (leader.watchdog(), replica.clone());
         tasks.spawn(owner.task("watchdog", until(&serving, async move { watchdog.run(watched).await })));
         let live = liveness::run(live, config.liveness.clone(), Owner::restarting());
-        tasks.spawn(until(&serving, live));
+        tasks.spawn(until(&serving, level_guard.then(live)));
         if let Some(exporter) = exporter {
             tasks.spawn(owner.task("traces", exporter.run(peering.clone())));
         }
@@ -394,6 +397,7 @@ impl Node {
             leader: leader.clone(),
             executors: ExecutorSessions::new(leader, guard.clone()),
             limits: config.limits.clone(),
+            level_guard: level_guard.clone(),
             stop: serving.clone(),
             dialer,
             guard,
@@ -410,9 +414,10 @@ impl Node {
         };
         let runtime = runtimes.callers.clone();
         // Judging takes as long as a call does, so it runs on the threads of callers.
-        tasks.spawn_on(owner.task("notifier", until(&serving, notifier.clone().run())), &runtime);
+        let notifying = level_guard.then(notifier.clone().run());
+        tasks.spawn_on(owner.task("notifier", until(&serving, notifying)), &runtime);
         let (server, following) = api::server(parts, WINDOW_BYTES, config.dispatch.roll_back_after.0);
-        tasks.spawn_on(owner.task("running sets", until(&serving, following)), &runtime);
+        tasks.spawn_on(owner.task("running sets", until(&serving, level_guard.then(following))), &runtime);
         if let Some(incoming) = web {
             let hosts = [config.web.all_hosts(), config.hosts()].concat();
             let web = web::Web::new(server.service(), hosts, config.limits.message_bytes_max, keyring);
@@ -423,7 +428,7 @@ impl Node {
         if let Some(incoming) = admin {
             let attention = admin::Attention::default();
             let counting = attention.clone().run(inquiry, Owner::restarting());
-            tasks.spawn_on(owner.task("attention", until(&serving, counting)), &runtime);
+            tasks.spawn_on(owner.task("attention", until(&serving, level_guard.then(counting))), &runtime);
             let parts = admin::AdminParts {
                 attention,
                 ready: ready.clone(),

@@ -18,7 +18,7 @@ from harness.python.times import until
 from harness.python.witness import Witness
 
 RECORDINGS = sorted(RELEASES.glob("*-killed.tar.gz"))
-#assert len(RECORDINGS) >= 6, "feature levels 5 to 10 are recorded"
+assert len(RECORDINGS) >= 6, "feature levels 5 to 10 are recorded"
 each_release = pytest.mark.parametrize("recording", RECORDINGS, ids=lambda path: path.name.split("-")[0])
 # The seconds from the last start of the recording to the start of this build.
 OUTAGE = 15

@@ -3,7 +3,7 @@
 #
 #   tests/harness/releases/examples.sh TO FOLDER [FILE]...    writes the files below FOLDER of that release, or only these, into TO
 set -euo pipefail
-release=fe919f0f
+release=$(<"$(dirname "$0")/last")
 root=$(dirname "$0")/../../..
 to=${1:?usage: tests/harness/releases/examples.sh TO FOLDER [FILE]...}
 git -C "$root" cat-file -e "$release^{commit}" || { echo "this clone has no commit $release: run \`git fetch --unshallow\`" >&2 && exit 1; }

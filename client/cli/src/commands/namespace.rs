@@ -49,9 +49,6 @@ pub(crate) struct SetArgs {
     /// Pools that its editors may use. `none` allows only `default` and the pool named after the namespace.
     #[arg(long, value_name = "POOL", value_delimiter = ',')]
     pools: Vec<String>,
-    /// Refuse a write that drops a setting if its client may be too old to know it. `--strict-clients=false` ends that.
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
-    strict_clients: Option<bool>,
     /// Free-text description, such as the owner.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
@@ -68,7 +65,6 @@ impl SetArgs {
             && self.weight.is_none()
             && self.spread.is_none()
             && self.pools.is_empty()
-            && self.strict_clients.is_none()
             && self.description.is_none()
     }
 
@@ -88,9 +84,6 @@ impl SetArgs {
         if !self.pools.is_empty() {
             let given = self.pools.iter().filter(|pool| *pool != "none").cloned().collect();
             entries.replace("--pools", &mut namespace.pools, given, String::clone);
-        }
-        if let Some(is_strict) = self.strict_clients {
-            namespace.strict_clients = is_strict;
         }
         if let Some(description) = &self.description {
             namespace.description.clone_from(description);

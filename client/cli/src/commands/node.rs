@@ -122,7 +122,9 @@ async fn serve(config: Config) -> Result<(), Failure> {
         // Skip hand-over and drain, because the stores are in an unknown state. The exit code tells the
         // supervisor if another start can help.
         let exit = match fault {
-            Fault::Storage(_) | Fault::Consensus(_) | Fault::Task(_) => Exit::Failed,
+            Fault::Storage(_) | Fault::Consensus(_) | Fault::Task(_) | Fault::OlderMember { .. } => {
+                Exit::Failed
+            }
             Fault::Removed { .. } | Fault::Wiped { .. } | Fault::Reverted { .. } => Exit::NoMember,
         };
         return Err(Failure::new(exit, fault.to_string()));

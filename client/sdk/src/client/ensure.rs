@@ -25,8 +25,6 @@ impl Client {
     /// fields stay as they are unless the program names them: a pause, or a freeze calendar that people added by hand.
     /// [`Schedule::reset`] takes one back to its default.
     ///
-    /// Upgrade the nodes before the service: older nodes may not know every field by itself, and refuse the call.
-    ///
     /// ```no_run
     /// # use belfry_sdk::{Client, ClientError, Schedule};
     /// # async fn example(client: Client) -> Result<(), ClientError> {

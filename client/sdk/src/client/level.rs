@@ -12,12 +12,6 @@ use super::Client;
 use crate::error::ClientError;
 use crate::pb;
 
-/// The level in force. A cluster below level 5 is just forming, and will have that of its oldest member.
-fn level_of(cluster: &pb::ListMembersResponse) -> u32 {
-    let oldest = cluster.members.iter().filter_map(|member| member.feature_level).min();
-    if cluster.feature_level < 5 { oldest.unwrap_or(cluster.feature_level) } else { cluster.feature_level }
-}
-
 fn refusal(what: &str, needed: u32, level: u32) -> ClientError {
     let why = format!(
         "{what} needs feature level {needed}, and the cluster has {level}: upgrade all nodes; a held level needs `belfry cluster raise-level`"
@@ -56,24 +50,7 @@ impl Client {
             return Ok(None);
         }
         // That node may lag, or may not have joined yet. The leader answers this call.
-        let level = level_of(&self.list_members(pb::ListMembersRequest::default()).await?);
+        let level = self.list_members(pb::ListMembersRequest::default()).await?.feature_level;
         Ok((level < needed).then_some(level))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_forming_cluster_is_judged_by_its_members() {
-        let level = |feature_level, known: [Option<u32>; 2]| {
-            let members =
-                known.map(|feature_level| pb::Member { feature_level, ..Default::default() }).into();
-            level_of(&pb::ListMembersResponse { members, feature_level })
-        };
-        assert_eq!(level(1, [Some(7), None]), 7);
-        assert_eq!(level(1, [Some(7), Some(6)]), 6);
-        assert_eq!(level(6, [Some(7), None]), 6);
     }
 }

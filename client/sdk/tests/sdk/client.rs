@@ -328,40 +328,14 @@ async fn a_snapshot_may_take_longer_than_a_call() {
 async fn an_older_cluster_gets_no_request_with_a_field_that_it_would_drop() {
     let node = FakeNode::start([]).await;
     let client = client(&[&node.endpoint]);
-    let schedule = Some(pb::Schedule { after: vec![pb::After::default()], ..Default::default() });
-    let creation = pb::CreateScheduleRequest { schedule: schedule.clone(), ..Default::default() };
-    let update = pb::UpdateScheduleRequest { schedule, ..Default::default() };
-    let takeover = pb::CreateScheduleRequest { after_time: Some(Default::default()), ..Default::default() };
-    let resume = pb::ResumeScheduleRequest { reason: "deploy".to_owned(), ..Default::default() };
-    let params = [("dry_run".to_owned(), "true".to_owned())].into();
-    let trigger = pb::TriggerScheduleRequest { params, ..Default::default() };
-    let backfill = pb::CreateBackfillRequest { downstream: true, ..Default::default() };
-    let calendar = Some(pb::Calendar { complete_until: "2027-12-31".to_owned(), ..Default::default() });
-    let refusals = [
-        client.create_schedule(creation.clone()).await.unwrap_err(),
-        client.create_schedule(takeover).await.unwrap_err(),
-        client.update_schedule(update.clone()).await.unwrap_err(),
-        client.batch_update_schedules(vec![update]).await.unwrap().remove(0).unwrap_err(),
-        client.resume_schedule(resume).await.unwrap_err(),
-        client.trigger_schedule(trigger).await.unwrap_err(),
-        client.create_backfill(backfill).await.unwrap_err(),
-        client.put_calendar(pb::PutCalendarRequest { calendar, ..Default::default() }).await.unwrap_err(),
-    ];
-    for error in &refusals {
-        assert_eq!(error.reason(), Some("FEATURE_LEVEL"), "{error}");
-    }
-    assert_eq!(node.calls(), ["status", "members"].repeat(refusals.len()));
+    let put = |every_pause| {
+        let channel = Some(pb::Channel { every_pause, ..Default::default() });
+        client.put_channel(pb::PutChannelRequest { channel, ..Default::default() })
+    };
+    assert_eq!(put(true).await.unwrap_err().reason(), Some("FEATURE_LEVEL"));
+    assert_eq!(node.calls(), ["status", "members"]);
 
-    client.trigger_schedule(Default::default()).await.unwrap();
-    assert_eq!(
-        node.calls().len(),
-        2 * refusals.len() + 1,
-        "a request without such a field needs no question"
-    );
-
-    let batch = vec![creation.clone(), Default::default(), creation, Default::default()];
-    let results = client.batch_create_schedules(batch).await.unwrap();
-    let reasons: Vec<_> =
-        results.iter().map(|result| result.as_ref().err().and_then(ClientError::reason)).collect();
-    assert_eq!(reasons, [Some("FEATURE_LEVEL"), None, Some("FEATURE_LEVEL"), Some("SCHEDULE_EXISTS")]);
+    // The fake node has no channels.
+    assert_ne!(put(false).await.unwrap_err().reason(), Some("FEATURE_LEVEL"));
+    assert_eq!(node.calls().len(), 2, "a request without such a field needs no question");
 }

@@ -274,7 +274,7 @@ impl ClusterService for Node {
     }
 
     async fn get_cluster_status(&self, _: Request<pb::GetClusterStatusRequest>) -> Answer<pb::ClusterStatus> {
-        self.play("status".to_owned(), pb::ClusterStatus { feature_level: 6, ..Default::default() }).await
+        self.play("status".to_owned(), pb::ClusterStatus { feature_level: 10, ..Default::default() }).await
     }
 
     async fn transfer_leadership(
@@ -325,7 +325,7 @@ impl ClusterService for Node {
     }
 
     async fn list_members(&self, _: Request<pb::ListMembersRequest>) -> Answer<pb::ListMembersResponse> {
-        self.play("members".to_owned(), pb::ListMembersResponse { feature_level: 6, ..Default::default() })
+        self.play("members".to_owned(), pb::ListMembersResponse { feature_level: 10, ..Default::default() })
             .await
     }
 

@@ -9,8 +9,9 @@
 //! Every cluster begins at level 1. Levels 3 (restored states), 4 (compressed blocks) and 5 (several commands in one log
 //! entry) only added formats that every supported release reads, so the table has no line for them.
 
-/// The feature level of the oldest release that can be a member beside this one.
-pub const OLDEST_FEATURE_LEVEL: u32 = 5;
+/// The oldest feature level that is served: that of the last release. Lower ones are only replayed, so only the rules ask for a
+/// feature up to this level.
+pub const OLDEST_FEATURE_LEVEL: u32 = 10;
 
 /// The newest feature level that this build understands.
 pub const FEATURE_LEVEL: u32 = 11;

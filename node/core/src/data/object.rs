@@ -234,8 +234,8 @@ pub struct Namespace {
     pub spread: Option<Duration>,
     /// The pools that its editors may use. Empty: `default` and the pool of its own name.
     pub pools: BTreeSet<ArcStr>,
-    /// The leader refuses a write that drops settings which its client may not know.
-    pub strict_clients: bool,
+    /// A setting of feature levels 8 to 10. It has no effect, but digests cover it.
+    pub was_strict: bool,
     /// For people.
     pub description: String,
 }

@@ -7,7 +7,6 @@ use arcstr::ArcStr;
 use crate::data::command::{Action, ResumeMissed};
 use crate::data::definition::Definition;
 use crate::data::each::ITEMS_MAX;
-use crate::data::feature::Feature;
 use crate::data::ids::{Revision, ScheduleKey};
 use crate::data::object::{Declared, OBJECT_BYTES, ObjectKind};
 use crate::data::owner::Declare;
@@ -211,10 +210,8 @@ impl State {
         let known: BTreeSet<_> = listed(former).iter().collect();
         let (staying, joining): (Vec<_>, Vec<_>) = listed(new).iter().partition(|name| known.contains(name));
         added += self.items_bytes(key, joining.into_iter(), item, schedule.pause.as_deref());
-        if self.has(Feature::KeptItems) {
-            // The group remembers the names that it loses.
-            added += weight::of_texts(listed(former)).saturating_sub(weight::of_texts(&staying));
-        }
+        // The group remembers the names that it loses.
+        added += weight::of_texts(listed(former)).saturating_sub(weight::of_texts(&staying));
         let count = self.item_count_of(schedule);
         let staying = if new.has_roster() { count } else { staying.len() };
         added += staying as u64 * self.item_bytes(0, item, None) + weight::of_definition(item);
@@ -248,7 +245,7 @@ impl State {
     }
 
     fn item_bytes(&self, name_bytes: usize, item: &Definition, pause: Option<&Pause>) -> u64 {
-        weight::of_new_schedule(name_bytes, item, pause) + self.copy_bytes_until_7(item)
+        weight::of_new_schedule(name_bytes, item, pause)
     }
 }
 

@@ -371,7 +371,6 @@ impl<'a> Choice<'a> {
             let last = last.into_iter().filter_map(|last| Some(last.get()?.0));
             self.add_rows(last.filter(|run| state.runs.contains_key(run)))?;
             self.add_rows(state.row_index().range(id, ..).rev().take(1))?;
-            self.add_rows(state.row_index().range(id, ..).take(state.coverage_rows_until_6(id)))?;
             if self.is_chained(schedule) {
                 let before = state.row_index().entries(id, ..(chains_from, Series::Timing));
                 let from = before.rev().find(|((_, series), _)| *series == Series::Timing);

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use crate::data::answer::Subject;
 use crate::data::backfill::BackfillState;
 use crate::data::coverage::STRETCHES_MAX;
-use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId};
 use crate::data::run::{Reason, RunState};
 use crate::data::tables::{Counts, RowCounts, Slot};
@@ -257,7 +256,7 @@ impl State {
         // Rows with other windows between them do not merge.
         let may_merge = self.may_merge(&slot.schedule);
         let apart = windows.windows(2).filter(|pair| pair[0].end != pair[1].start || !may_merge).count();
-        let waiting_max = overlap.waiting_max() + if self.has(Feature::Coverage) { apart } else { 0 };
+        let waiting_max = overlap.waiting_max() + if self.merges_across_gaps() { 0 } else { apart };
         // Neither do rows that have waited for different runs of another schedule.
         // An edit that removes the links makes no new generation, and leaves their rows apart.
         let has_waited = |id: &&RunId| {

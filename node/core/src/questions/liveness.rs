@@ -276,7 +276,6 @@ fn first_not_done(
     }
     *looked_at +=
         schedule.coverage().map_or(0, |coverage| coverage.stretches.len().div_ceil(STRETCHES_PER_ROW));
-    *looked_at += state.coverage_rows_until_6(schedule.id);
     let periods = state.periods(schedule.id);
     let spans = periods.ending_in(Window::new(after, Window::ALL.end));
     let spans = spans.filter(|span| span.kind.is_owed() || span.kind == PeriodKind::Unknown);

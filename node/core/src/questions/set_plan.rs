@@ -9,7 +9,6 @@ use arcstr::ArcStr;
 use thiserror::Error;
 
 use crate::data::definition::Definition;
-use crate::data::feature::Feature;
 use crate::data::ids::ScheduleKey;
 use crate::data::owner::{Member, Ownership, are_related};
 use crate::data::schedule::Schedule;
@@ -290,8 +289,7 @@ fn pair(names: Names<'_>, member: &Member) -> Result<Pair, Refusal> {
 fn is_reused(Names { state, owner, .. }: Names<'_>, formerly: &str, current: &Schedule) -> bool {
     let kept = state.owner(owner).into_iter().flat_map(|owner| &owner.sets).flat_map(|set| &set.members);
     let mut renames = kept.filter(|member| member.formerly.as_deref() == Some(formerly));
-    state.has(Feature::RunningSets)
-        && state.owner(owner).is_some_and(|owner| owner.member(formerly).is_some())
+    state.owner(owner).is_some_and(|owner| owner.member(formerly).is_some())
         && renames.any(|member| current.is_called(&member.name))
 }
 

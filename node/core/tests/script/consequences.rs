@@ -30,6 +30,10 @@ impl Timetable for Every {
 
 /// Checks FORECAST-1 for one action.
 pub(crate) fn check(state: &State, now: UnixMillis, action: &Action, timetable: &Every) {
+    // No question sees a level that is only replayed.
+    if state.feature_level() < belfry_core::OLDEST_FEATURE_LEVEL {
+        return;
+    }
     // A chore may make the row of a drawn handle. Callers can name only rows that exist.
     if let Action::CancelRun { run, .. } | Action::ResolveRun { run, .. } | Action::RepeatRun { run, .. } =
         action

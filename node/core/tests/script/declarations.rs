@@ -50,7 +50,7 @@ pub(super) fn declared(words: &Words<'_>) -> Declared {
         "namespace" => Declared::Namespace(Namespace {
             name: name.into(),
             running_max: number("running"),
-            strict_clients: false,
+            was_strict: false,
             schedules_max: number("schedules").map(u64::from),
             weight: 1,
             spread: None,

@@ -165,7 +165,6 @@ fn title(problem: &Problem) -> Option<String> {
         Problem::ChannelFailing { channel, .. } => format!("Channel {}", short(channel)),
         Problem::CalendarEnding { calendar, .. } => format!("Calendar {}", short(calendar)),
         Problem::TokenExpiring { account, .. } => format!("Account {account}"),
-        Problem::SettingsDropped(dropped) => short(&dropped.resource),
         _of_schedules => return None,
     })
 }
@@ -259,7 +258,6 @@ fn wording(problem: &Problem, affected: &Affected<'_>) -> Card {
         Problem::SettingsDiffer(_) => whole("Settings differ"),
         Problem::SetNotInForce(_) => whole("Not in force"),
         Problem::ArchiveBehind(archive) => whole(archive.state()),
-        Problem::SettingsDropped(_) => whole("Settings lost"),
         Problem::CalendarEnding { has_ended, .. } => whole(if *has_ended { "Ended" } else { "Ends soon" }),
         Problem::TokenExpiring { has_expired, .. } => {
             whole(if *has_expired { "Expired" } else { "Expires soon" })

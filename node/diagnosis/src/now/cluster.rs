@@ -36,9 +36,6 @@ pub struct Cluster {
     pub in_use_since: Option<UnixMillis>,
     /// The last snapshot becomes a cause at this age. Zero turns that off.
     pub snapshot_age_max: Duration,
-    /// True if an executor has proved that the cluster went back in time, and the feature level is too low to record it. No run
-    /// starts meanwhile.
-    pub has_unrecorded_set_back: bool,
     /// The feature level that a person has yet to raise.
     pub held: Option<HeldLevel>,
     /// The version of the time-zone data, and the time of its publication.
@@ -59,7 +56,7 @@ impl Cluster {
     #[must_use]
     pub fn of_teams(&self) -> Self {
         let recovery = Recovery { snapshot_saved_at: None, ..self.recovery };
-        Self { recovery, has_unrecorded_set_back: self.has_unrecorded_set_back, ..Self::default() }
+        Self { recovery, ..Self::default() }
     }
 }
 
@@ -67,7 +64,6 @@ impl Cluster {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum ClusterProblem {
     WentBack { set_back: SetBack, lies_ahead: bool },
-    WentBackUnrecorded,
     Paused,
     BackupsStopped { saved_at: UnixMillis },
     NoBackupYet,
@@ -79,10 +75,8 @@ pub(super) enum ClusterProblem {
 impl ClusterProblem {
     /// Lists the current problems, each with the time when it began, if that is known.
     pub(super) fn all(facts: &Facts) -> impl Iterator<Item = (Self, Option<UnixMillis>)> {
-        let (
-            Cluster { recovery, in_use_since, snapshot_age_max, has_unrecorded_set_back, held, zone_data },
-            now,
-        ) = (facts.cluster.clone(), facts.now);
+        let (Cluster { recovery, in_use_since, snapshot_age_max, held, zone_data }, now) =
+            (facts.cluster.clone(), facts.now);
         let saved_at = if snapshot_age_max.is_zero() { None } else { recovery.snapshot_saved_at };
         let lacks_first = !snapshot_age_max.is_zero() && saved_at.is_none();
         let by_age = [
@@ -103,7 +97,6 @@ impl ClusterProblem {
                     Some(set_back.until).filter(|until| *until <= now),
                 )
             }))
-            .chain(has_unrecorded_set_back.then_some((Self::WentBackUnrecorded, None)))
             .chain(recovery.is_paused.then_some((Self::Paused, None)))
     }
 
@@ -121,7 +114,7 @@ impl ClusterProblem {
 
     pub(super) fn cause(&self) -> Cause {
         match self {
-            Self::WentBack { .. } | Self::WentBackUnrecorded => Cause::WentBack,
+            Self::WentBack { .. } => Cause::WentBack,
             Self::Paused => Cause::ClusterPaused,
             Self::BackupsStopped { .. } | Self::NoBackupYet => Cause::BackupsStopped,
             Self::LevelHeld(_) => Cause::LevelHeld,
@@ -142,7 +135,7 @@ impl ClusterProblem {
     /// The state on its card.
     pub(super) fn state(&self) -> &'static str {
         match self {
-            Self::WentBack { .. } | Self::WentBackUnrecorded => "Went back in time",
+            Self::WentBack { .. } => "Went back in time",
             Self::Paused => "Cluster paused",
             Self::BackupsStopped { .. } | Self::NoBackupYet => "No backup",
             Self::LevelHeld(_) => "Upgrade unfinished",
@@ -156,7 +149,10 @@ impl ClusterProblem {
         match self {
             Self::WentBack { set_back: SetBack { from, until, doubled, seen_at }, lies_ahead } => {
                 let seen = seen_at.map_or_else(String::new, |at| {
-                    format!(". It worked at least until {}, so give a repair no earlier --from", time(at.next()))
+                    format!(
+                        ". It worked at least until {}, so give a repair no earlier --from",
+                        time(at.next())
+                    )
                 });
                 let again = match doubled {
                     0 => String::new(),
@@ -165,7 +161,8 @@ impl ClusterProblem {
                         counted(*count, "run had started", "runs had started")
                     ),
                 };
-                let copy = from.map_or_else(|| "an older copy".to_owned(), |from| format!("a copy of {}", time(from)));
+                let copy = from
+                    .map_or_else(|| "an older copy".to_owned(), |from| format!("a copy of {}", time(from)));
                 let ahead = if *lies_ahead {
                     ". That time lies ahead, so correct the clocks first: every instant is skipped until then, or until the \
                      cluster is resumed"
@@ -178,17 +175,15 @@ impl ClusterProblem {
                     time(*until)
                 )
             }
-            Self::WentBackUnrecorded => {
-                "The cluster went back in time, to a feature level that cannot record that. No run starts before the level has risen"
-                    .to_owned()
-            }
             Self::Paused => {
                 "The cluster was restored as paused, and starts no run until it is resumed".to_owned()
             }
             Self::BackupsStopped { saved_at } => {
                 format!("No snapshot has been saved since {}", time(*saved_at))
             }
-            Self::NoBackupYet => "The cluster has run for over a week, and no snapshot of it was saved".to_owned(),
+            Self::NoBackupYet => {
+                "The cluster has run for over a week, and no snapshot of it was saved".to_owned()
+            }
             Self::LevelHeld(HeldLevel { level, since }) => {
                 format!(
                     "All nodes have understood feature level {level} since {}, and it is still held",
@@ -214,9 +209,6 @@ impl ClusterProblem {
             || advice("Repeat the lost changes, above all pauses, deletions and revoked tokens", "");
         let resume = |text| advice(text, "belfry cluster resume");
         match self {
-            Self::WentBackUnrecorded => {
-                vec![advice("Upgrade all nodes, and raise the level", "belfry cluster raise-level")]
-            }
             Self::WentBack { .. } => {
                 vec![changes(), steps::repair_restored("-N -"), resume("Then end this warning")]
             }
@@ -290,8 +282,6 @@ mod tests {
 
     #[test]
     fn a_set_back_that_stops_all_runs_says_so() {
-        let unrecorded = Cluster { has_unrecorded_set_back: true, ..Cluster::default() };
-        assert_eq!(causes(&unrecorded.of_teams(), None, day(1)), [(Cause::WentBack, false)]);
         let set_back = Some(SetBack { from: None, until: day(30), doubled: 0, seen_at: None });
         let cluster =
             Cluster { recovery: Recovery { set_back, ..Recovery::default() }, ..Cluster::default() };

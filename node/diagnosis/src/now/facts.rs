@@ -13,7 +13,7 @@ use belfry_core::each::Taker;
 use belfry_core::liveness::{self, Fault};
 use belfry_core::owner::Claim;
 use belfry_core::run::{RunState, Series};
-use belfry_core::{Definition, Feature, Generation, Run, RunId, Schedule, ScheduleId, State, UnixMillis};
+use belfry_core::{Definition, Generation, Run, RunId, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
 use super::all_clear::{self, ExcusedOrOpen};
@@ -22,7 +22,6 @@ use super::cluster::Cluster;
 use super::held_up::{ChainSearch, HeldUp};
 use super::lateness::Late;
 use super::stopped_repair::StoppedRepair;
-use crate::dropped::Dropped;
 use crate::range::{USUAL_RANGE, is_overdue};
 use crate::stale::StaleRuns;
 use crate::words::clipped;
@@ -68,8 +67,6 @@ pub struct Facts {
     pub has_full_roster: bool,
     /// The executors that a limit keeps off the roster of each group, by its resource name.
     pub kept_off: BTreeMap<String, String>,
-    /// The settings that older clients may have dropped by accident.
-    pub dropped: Vec<Dropped>,
     /// The runs with an unknown outcome.
     pub unsettled: Vec<UnknownRun>,
     /// The channels whose last message was not delivered.
@@ -532,8 +529,7 @@ pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     let counts =
         |owed: &Stretch| owed.is_latest || owed::owes_each(schedule) || owed.booked_at > last_day(now).start;
     let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches).rev();
-    let may_owe = stored.any(|stretch| stretch.kind.is_owed() && counts(stretch))
-        || (!state.has(Feature::Coverage) && counters.has_trouble());
+    let may_owe = stored.any(|stretch| stretch.kind.is_owed() && counts(stretch));
     let is_awaited = || {
         state.has_owed_time(schedule.id)
             && state.dependents(state.declared(schedule.id)).next().is_some()
@@ -572,7 +568,7 @@ impl UnknownRun {
             schedule: names::schedule_name(&schedule.key),
             run: named_run(schedule, run),
             executor: name.map_or_else(String::new, ToString::to_string),
-            can_repair: crate::steps::can_repair(state, schedule),
+            can_repair: crate::steps::can_repair(schedule),
             is_outside: false,
             since: run.state.ended_at()?,
             holds_up: chains.held_up_by(state, schedule.id),

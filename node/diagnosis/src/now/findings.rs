@@ -167,7 +167,6 @@ impl Finding {
             | Problem::OpenHandOver { command: message }
             | Problem::LongPause { reason: message, .. } => message.as_str(),
             Problem::NoFittingExecutor { need } => &need.handler,
-            Problem::SettingsDropped(dropped) => &dropped.parts,
             // Drop the members, or this finding would keep the urgent incident about the same deadline open.
             Problem::Skipped { .. } => {
                 members.clear();

@@ -24,7 +24,6 @@ use super::moved_work::step_if_moved;
 use super::settings::DifferingSettings;
 use super::{card, words};
 use crate::causes::traits;
-use crate::dropped::Dropped;
 use crate::{OwedKind, OwedWork, error_pattern, names, steps, wire};
 
 /// The most schedules, and the most runs, that a concern names.
@@ -129,8 +128,6 @@ pub(super) enum Problem {
     SetNotInForce(super::StrandedSet),
     /// A channel cannot deliver its messages.
     ChannelFailing { channel: String, error: String },
-    /// An older client has removed settings that it may not know.
-    SettingsDropped(Dropped),
     /// A calendar in use has run out of days, or soon will.
     CalendarEnding { calendar: String, last_day: String, has_ended: bool },
     /// The last token of an account has expired, or soon will.
@@ -325,7 +322,6 @@ impl Problem {
             Problem::SettingsDiffer(_) => Cause::SettingsDiffer,
             Problem::SetNotInForce(_) => Cause::SetNotInForce,
             Problem::ArchiveBehind(_) => Cause::ArchiveBehind,
-            Problem::SettingsDropped(_) => Cause::SettingsDropped,
             Problem::CalendarEnding { .. } => Cause::CalendarEnding,
             Problem::TokenExpiring { .. } => Cause::TokenExpiring,
             Problem::OpenHandOver { .. } | Problem::UnsafeHosts(_) => Cause::OpenHandOver,
@@ -397,7 +393,6 @@ impl Problem {
             Problem::SetNotInForce(set) => set.name(),
             Problem::UnsafeHosts(hosts) => hosts.subject(),
             Problem::ArchiveBehind(archive) => archive.name.clone(),
-            Problem::SettingsDropped(dropped) => dropped.resource.clone(),
             Problem::CalendarEnding { calendar, .. } => calendar.clone(),
             Problem::TokenExpiring { account, .. } => names::account_name(account),
         }
@@ -479,9 +474,6 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Problem, Affected<'_>)> {
     }
     for archive in &facts.archives {
         all.entry(Problem::ArchiveBehind(archive.clone())).or_default().since = archive.since;
-    }
-    for dropped in &facts.dropped {
-        all.entry(Problem::SettingsDropped(dropped.clone())).or_default().since = Some(dropped.at);
     }
     for run in &facts.unsettled {
         let problem = Problem::UnknownRuns { executor: run.executor.clone() };

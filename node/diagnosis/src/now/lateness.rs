@@ -332,7 +332,7 @@ impl WorkReader<'_> {
         } else if span.kind == PeriodKind::Unknown {
             let why = format!("the result of {} is unknown", names::short(&name));
             let run = state.unknown_runs(schedule.id).find(|run| run.window().has(at));
-            let can_repair = steps::can_repair(state, schedule);
+            let can_repair = steps::can_repair(schedule);
             let step =
                 run.map(|run| steps::for_unknown(&names::run_name(&schedule.key, run), "", can_repair));
             (Phase::Stuck(why, step.into_iter().collect()), NEVER)

@@ -444,19 +444,16 @@ fn a_lost_run_says_why_and_is_run_again_and_never_triggered() {
     lost.need.pool = "nobody".into();
     let concerns = judge(&facts(vec![lost, failing("b", "")]));
     let [failed, lost] = concerns.as_slice() else { panic!("{concerns:?}") };
-    assert_eq!(actions(failed), ["INSPECT", "REPEAT_RUN", "DISMISS"]);
+    assert_eq!(actions(failed), ["INSPECT", "REPAIR", "DISMISS"]);
     assert_eq!(lost.cause(), pb::concern::Cause::NotServed);
     assert_eq!(
         lost.text,
         "ops/a has 1 owed period: the run of 1970-01-07T22:10:00Z is EXPIRED (its start deadline passed before an \
          executor began it)"
     );
-    assert_eq!(actions(lost), ["START_EXECUTOR", "REPEAT_RUN", "DISMISS"]);
+    assert_eq!(actions(lost), ["START_EXECUTOR", "REPAIR", "DISMISS"]);
     let alike = judge(&facts(vec![expired("a"), expired("b")]));
-    assert_eq!(
-        (alike.len(), actions(&alike[0])),
-        (1, vec!["REPEAT_RUN", "DISMISS", "REPEAT_RUN", "DISMISS"])
-    );
+    assert_eq!((alike.len(), actions(&alike[0])), (1, vec!["REPAIR", "DISMISS", "REPAIR", "DISMISS"]));
 }
 
 #[test]
@@ -528,7 +525,7 @@ fn clear_1_the_all_clear_is_earned() {
     let past = || Suspect { owed: None, ..expired("a") };
     let answer = attention(&facts(vec![past()]));
     assert_eq!((answer.all_clear, answer.concerns.len(), answer.past_concerns.len()), (false, 0, 1));
-    assert_eq!(actions(&answer.past_concerns[0]), ["REPEAT_RUN", "DISMISS"]);
+    assert_eq!(actions(&answer.past_concerns[0]), ["REPAIR", "DISMISS"]);
 }
 
 #[test]
@@ -735,7 +732,7 @@ fn health_1_a_schedule_has_the_states_of_its_cards() {
 fn the_card_of_several_items_repairs_them_all() {
     let item = |name: &str| {
         let mut item = failing(name, "disk full");
-        item.owed = item.owed.map(|it| OwedWork { has_repair: true, needs_attention: true, ..it });
+        item.owed = item.owed.map(|it| OwedWork { needs_attention: true, ..it });
         item
     };
     let command = |suspects| only_card(suspects).primary_step.unwrap().command;

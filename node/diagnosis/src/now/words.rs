@@ -176,7 +176,6 @@ pub(super) fn text(problem: &Problem, affected: &Affected<'_>) -> String {
         Problem::SetNotInForce(set) => set.text(),
         Problem::UnsafeHosts(hosts) => hosts.text(),
         Problem::ArchiveBehind(archive) => archive.text(),
-        Problem::SettingsDropped(dropped) => dropped.text(),
         Problem::DoneTwice { .. } => {
             suspect.and_then(|it| Some(it.doubled.as_ref()?.text())).unwrap_or_default()
         }
@@ -425,7 +424,6 @@ pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::S
         Problem::SetNotInForce(set) => set.steps(),
         Problem::UnsafeHosts(hosts) => hosts.steps(),
         Problem::ArchiveBehind(archive) => archive.steps(),
-        Problem::SettingsDropped(dropped) => vec![dropped.remedy()],
         Problem::CalendarEnding { calendar, .. } => vec![
             steps::advice(
                 "Add a newer file, with the same filters as before",

@@ -16,7 +16,7 @@ use crate::{OwedKind, OwedWork, deadline, steps, wire};
 /// The advice for a skipped run of a triggered chain, unless a repair names the failed run.
 const REPAIR_UPSTREAM: &str = "If a run before it has failed, repair that one: the chain then continues";
 
-/// Adds the headline, the sentences of the facts, and the steps, for a cluster without repairs.
+/// Adds the headline, the sentences of the facts, and the steps that need no state.
 pub fn complete(answer: &mut pb::RunExplanation) {
     complete_with(answer, None);
 }
@@ -56,10 +56,10 @@ fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>
         (None, _) => on_finding(answer),
     };
     if let Some(repairs) = repairs {
-        let has_repair = repairs.iter().any(|step| step.action() == pb::step::Action::Repair);
+        let has_one = repairs.iter().any(|step| step.action() == pb::step::Action::Repair);
         let is_former = |step: &pb::Step| {
-            matches!(step.action(), pb::step::Action::RepeatRun | pb::step::Action::MakeUp)
-                || (has_repair && step.action() == pb::step::Action::Settle)
+            matches!(step.action(), pb::step::Action::RepeatRun | pb::step::Action::Repair)
+                || (has_one && step.action() == pb::step::Action::Settle)
                 || step.text == REPAIR_UPSTREAM
                 || step.command.contains(" --reprocess ")
         };
@@ -258,12 +258,10 @@ fn on_ended(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
             )]
         }
         Some(_) => vec![steps::repeat(&run.name, "If you still need its work, run it")],
-        // A trigger has no period, and an older node sends none.
+        // A trigger has no period.
         None => {
             let at = wire::instant(run.nominal_time).unwrap_or_default();
-            let ended = Some(EndedRun { name: run.name.clone(), ..EndedRun::default() });
-            let one = OwedWork::one(&answer.schedule, at, OwedKind::of(run.state(), run.reason()), ended);
-            steps::for_owed(&OwedWork { has_coverage: false, ..one })
+            steps::for_ended(&run.name, at, OwedKind::of(run.state(), run.reason()), false)
         }
     }
 }
@@ -313,7 +311,6 @@ pub(crate) fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<pb::Step> {
         | Wait::EndOfFreeze
         | Wait::Run
         | Wait::Rows => Vec::new(),
-        // An older node does not name the reason.
         Wait::Unspecified => vec![list("Look at the executors")],
     });
     all

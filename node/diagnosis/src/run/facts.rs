@@ -7,7 +7,7 @@ use std::time::Duration;
 use belfry_core::run::{Ending, Lease, Reason, RunState, Trigger};
 use belfry_core::schedule::Pause;
 use belfry_core::state::LATE_AFTER_MS;
-use belfry_core::{Feature, Run, Schedule, State, UnixMillis};
+use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::fact::{Kind, Wait};
 
@@ -209,11 +209,8 @@ fn kept_waiting(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> 
             };
             let is_beside_timing =
                 matches!(run.trigger, Trigger::Backfill(_)) && state.next_instant(schedule).is_some();
-            let text = match (is_beside_timing, state.has(Feature::BackfillTurns)) {
-                (true, true) => text + ", and takes turns with the runs of the timing",
-                (true, false) => text + ", and lets every run of the timing go first",
-                (false, _) => text,
-            };
+            let text =
+                if is_beside_timing { text + ", and takes turns with the runs of the timing" } else { text };
             let run = names::run_name(&schedule.key, other);
             facts.push(pb::Fact { run, ..waits_for(text, Wait::Run) });
             facts.extend(holder(state, other));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use belfry_core::chain::Obstacle;
-use belfry_core::{Feature, Run, Schedule, State, UnixMillis};
+use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::period::Cause;
 
@@ -19,9 +19,6 @@ pub(super) fn steps(
     answer: &pb::RunExplanation,
     final_run: Option<&pb::Run>,
 ) -> Option<Vec<pb::Step>> {
-    if !state.has(Feature::Repairs) {
-        return None;
-    }
     let schedule = state.schedule_named(&names::parse_schedule(&answer.schedule, usize::MAX).ok()?)?;
     let run = final_run.and_then(|run| {
         let (_, key) = names::parse_run(&run.name, usize::MAX).ok()?;
@@ -29,7 +26,7 @@ pub(super) fn steps(
     });
     let owed = match (run, &answer.period) {
         (Some(run), _) if run.state.ending().is_none() => return Some(for_waiting(state, run)),
-        (Some(run), _) if run.state.is_unknown() => return Some(vec![for_unknown(state, schedule, run)]),
+        (Some(run), _) if run.state.is_unknown() => return Some(vec![for_unknown(schedule, run)]),
         (Some(run), _) if state.failed_trigger(schedule) == Some(run) => {
             OwedWork::of_trigger(state, schedule)
         }
@@ -52,9 +49,9 @@ pub(super) fn steps(
     Some(vec![steps::remedy(&owed?)])
 }
 
-fn for_unknown(state: &State, schedule: &Schedule, run: &Run) -> pb::Step {
+fn for_unknown(schedule: &Schedule, run: &Run) -> pb::Step {
     let executor = run.state.lease().map_or("", |lease| &lease.executor_name);
-    steps::for_unknown(&names::run_name(&schedule.key, run), executor, steps::can_repair(state, schedule))
+    steps::for_unknown(&names::run_name(&schedule.key, run), executor, steps::can_repair(schedule))
 }
 
 /// For a skipped run of a triggered chain, the repairs of the upstream triggers that failed.
@@ -105,7 +102,7 @@ fn for_waiting(state: &State, run: &Run) -> Vec<pb::Step> {
                 Obstacle::Unknown => {
                     let lost =
                         state.schedule(wait.schedule).zip(state.unknown_runs(wait.schedule).next_back());
-                    all.extend(lost.map(|(schedule, run)| for_unknown(state, schedule, run)));
+                    all.extend(lost.map(|(schedule, run)| for_unknown(schedule, run)));
                 }
                 Obstacle::NoRow | Obstacle::Backfill => {}
             }

@@ -1,7 +1,7 @@
 //! Definitions of schedules: declared in the contract's words, stored in one of two forms.
 //!
-//! A declaration is a `belfry.v1.Schedule` in normal form (`belfry_schedule`). From feature level 6 on it is
-//! stored as it is, so a new field needs no stored form of its own. Below that, [`level_5`] writes and reads it.
+//! A declaration is a `belfry.v1.Schedule` in normal form (`belfry_schedule`). It is stored as it is, so a new
+//! field needs no stored form of its own. [`level_5`] reads and writes those that were stored below feature level 6.
 //!
 //! The rules that follow from a declaration lie beside it in memory, so the state machine knows neither protobuf nor
 //! time zones. Calendars, pools and namespaces are stored field by field, because nearly every field of theirs is a
@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::thread::LocalKey;
 
+use belfry_core::FEATURE_LEVEL;
 use belfry_core::chain::{Chain, Link, When};
 use belfry_core::definition::{
     CompletionAction, Declaration, Definition, History, Liveness, MisfirePolicy, OverlapPolicy, Owes,
@@ -19,7 +20,6 @@ use belfry_core::definition::{
 };
 use belfry_core::each::Each;
 use belfry_core::params::Param;
-use belfry_core::{FEATURE_LEVEL, Feature};
 use belfry_proto::v1 as pb;
 use belfry_schedule::{COMMAND, CONTAINER, HTTP, container, handler_with_secrets, span};
 use bytes::Bytes;
@@ -50,29 +50,18 @@ pub struct TooNew {
 /// Defines a schedule by its normal form. Refuses a field that members at this feature level do not know.
 pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, TooNew> {
     let bytes = schedule.encode_to_vec();
-    // The former form decides by itself which parts of the next level it can hold.
     if level < FEATURE_LEVEL
         && let Some(part) = belfry_schedule::level::newest("Schedule", &bytes)
-        && part.needed > level.max(Feature::Declarations.level())
+        && part.needed > level
     {
         return Err(TooNew { what: part.name, needed: part.needed });
     }
-    let former = if level >= Feature::Declarations.level() {
-        None
-    } else if level_5::holds(&schedule) {
-        Some(level_5::FORM)
-    } else {
-        return Err(TooNew { what: "a field of this schedule", needed: Feature::Declarations.level() });
-    };
-    let is_alike = |last: &Arc<Definition>| {
-        let declaration = &last.declaration;
-        declaration.bytes == bytes && declaration.former.is_some() == former.is_some()
-    };
+    let is_alike = |last: &Arc<Definition>| last.declaration.bytes == bytes;
     if let Some(alike) = DEFINED.with_borrow(|last| last.clone().filter(is_alike)) {
         return Ok(alike);
     }
     let is_small = bytes.len() <= SMALL_BYTES_MAX;
-    let declaration = Declaration { bytes: bytes.into(), former };
+    let declaration = Declaration { bytes: bytes.into(), former: None };
     let defined = Arc::new(rules(schedule, declaration).expect("this release knows its own normal form"));
     DEFINED.set(is_small.then(|| defined.clone()));
     Ok(defined)
@@ -453,7 +442,7 @@ mod tests {
     use belfry_timing::HashSeed;
 
     use super::*;
-    use crate::codec::testing::{at, definition, full_schedule, schedule};
+    use crate::codec::testing::{at, definition, full_schedule, of_level_5, schedule};
 
     #[test]
     fn the_defaults_of_the_core_are_those_of_the_table() {
@@ -475,20 +464,16 @@ mod tests {
     }
 
     #[test]
-    fn level_5_can_say_all_but_what_is_newer() {
+    fn the_form_of_level_5_has_the_same_rules() {
         let full = full_schedule();
         assert_eq!(normal(full.clone()), full, "the sample is in normal form");
-        for known in [full.clone(), normal(schedule(vec![at(1)]))] {
-            let (former, current) = (define(known.clone(), 5).unwrap(), define(known.clone(), 6).unwrap());
+        for known in [full, normal(schedule(vec![at(1)]))] {
+            let (former, current) = (of_level_5(&known), define(known.clone(), FEATURE_LEVEL).unwrap());
             assert!(former.declaration.former.is_some() && current.declaration.former.is_none());
             // The rules are the same ones.
             assert_eq!(former, current);
             assert_eq!(declared(&former), known);
         }
-        let mut newer = full;
-        newer.policies.as_mut().unwrap().window_policy = pb::WindowPolicy::SinceSuccess.into();
-        assert_eq!(define(newer.clone(), 5).unwrap_err().needed, 6);
-        assert!(define(newer, FEATURE_LEVEL).is_ok());
     }
 
     #[test]
@@ -522,8 +507,8 @@ mod tests {
         ] {
             let target = Some(pb::Target { target: Some(target) });
             let declared_as = pb::Schedule { target, ..schedule(vec![at(1)]) };
-            for level in [5, 6] {
-                let definition = define(declared_as.clone(), level).unwrap();
+            for definition in [of_level_5(&declared_as), define(declared_as.clone(), FEATURE_LEVEL).unwrap()]
+            {
                 assert_eq!((&*definition.target.handler, &*definition.target.payload), (handler, &*payload));
                 assert_eq!(declared(&definition), declared_as);
             }
@@ -547,15 +532,16 @@ mod tests {
             Action::CreateSchedule {
                 key: key.clone(),
                 uid: "u".into(),
-                definition: define(declared.clone(), 5).unwrap(),
+                definition: of_level_5(&declared),
                 next_fire_at: Some(UnixMillis(1)),
                 calendars: Revision::default(),
                 pause: None,
             },
         );
         assert!(created.definition.declaration.former.is_some());
-        for (index, level) in [(2, 6), (3, 5)] {
-            let definition = define(declared.clone(), level).unwrap();
+        for (index, definition) in
+            [(2, define(declared.clone(), FEATURE_LEVEL).unwrap()), (3, of_level_5(&declared))]
+        {
             let (expected, calendars) = (None, Revision::default());
             let key = key.clone();
             let update = Action::UpdateSchedule {
@@ -575,87 +561,37 @@ mod tests {
     #[test]
     fn the_contract_and_the_state_machine_have_the_same_levels() {
         assert_eq!(belfry_proto::LEVEL, FEATURE_LEVEL);
-        assert_eq!(belfry_schedule::level::OLDEST, belfry_core::OLDEST_FEATURE_LEVEL);
     }
 
     #[test]
-    fn the_options_of_a_container_need_feature_level_7_and_a_handler_that_older_executors_lack() {
+    fn the_options_of_a_container_need_a_handler_that_older_executors_lack() {
         let container = pb::ContainerTarget { image: "backup:3".into(), pull: true, ..Default::default() };
         let target = Some(pb::Target { target: Some(TargetKind::Container(container)) });
         let pulling = pb::Schedule { target, ..schedule(vec![at(1)]) };
-        assert_eq!(define(pulling.clone(), 6).unwrap_err().needed, 7);
-        assert_eq!(define(pulling, 7).unwrap().target.handler, "container+options");
+        assert_eq!(define(pulling, FEATURE_LEVEL).unwrap().target.handler, "container+options");
     }
 
     #[test]
-    fn items_need_feature_level_7() {
-        let each = pb::Each { items: vec!["a".into()], ..Default::default() };
-        let group = pb::Schedule { each: Some(each.into()), ..schedule(vec![at(1)]) };
-        assert_eq!(define(group.clone(), 6).unwrap_err(), TooNew { what: "each", needed: 7 });
-        assert!(define(group, 7).unwrap().of_items().is_some());
-    }
-
-    #[test]
-    fn owing_each_period_needs_feature_level_7() {
-        let mut owing = schedule(vec![at(1)]);
-        owing.liveness.get_or_insert_default().set_owes(pb::Owes::Each);
-        assert_eq!(define(owing.clone(), 6).unwrap_err().needed, 7);
-        assert_eq!(define(owing, 7).unwrap().liveness.owes, Owes::Each);
-    }
-
-    #[test]
-    fn business_days_need_feature_level_7() {
+    fn a_timing_knows_whether_business_days_move_it() {
         let rule = |text| pb::rule::Rule::Calendar(belfry_schedule::parse_calendar_rule(text).unwrap());
         let mut moved = schedule(vec![rule("days=25 times=09:00")]);
         moved.timing.as_mut().unwrap().set_on_holiday(pb::OnHoliday::Previous);
         let numbered = schedule(vec![rule("workdays=-1 times=09:00")]);
         let weeks = schedule(vec![rule("weekdays=FRI weeks=2 from=2027-01-08 times=09:00")]);
         for (declared_as, moves) in [(moved, true), (numbered, true), (weeks, false)] {
-            assert_eq!(define(declared_as.clone(), 6).unwrap_err().needed, 7);
-            assert_eq!(define(declared_as, 7).unwrap().timing.moves, moves);
-        }
-    }
-
-    #[test]
-    fn a_limit_for_the_end_needs_feature_level_7() {
-        let mut limited = schedule(vec![at(1)]);
-        limited.liveness.get_or_insert_default().done_within =
-            Some(prost_types::Duration { seconds: 60, nanos: 0 });
-        assert_eq!(define(limited.clone(), 6).unwrap_err().needed, 7);
-        assert!(define(limited, 7).unwrap().liveness.done_within.is_some());
-    }
-
-    #[test]
-    fn parameters_need_feature_level_7() {
-        let params = vec![pb::Param { name: "region".into(), ..Default::default() }];
-        let declared_as = pb::Schedule { params, ..schedule(vec![at(1)]) };
-        assert_eq!(define(declared_as.clone(), 6).unwrap_err().needed, 7);
-        assert_eq!(define(declared_as, 7).unwrap().params[0].default.as_deref(), Some(""));
-    }
-
-    #[test]
-    fn a_quartz_rule_needs_feature_level_7_also_as_an_exclude() {
-        let quartz =
-            pb::rule::Rule::Quartz(pb::Quartz { expression: "0 0 9 ? * 2".into(), allow_never: false });
-        let mut excluding = schedule(vec![at(1)]);
-        excluding.timing.as_mut().unwrap().exclude.push(pb::Rule { rule: Some(quartz.clone()) });
-        for declared_as in [schedule(vec![at(1), quartz]), excluding] {
-            assert_eq!(declared(&define(declared_as.clone(), 7).unwrap()), declared_as);
-            for level in [5, 6] {
-                assert_eq!(define(declared_as.clone(), level).unwrap_err().needed, 7);
-            }
+            assert_eq!(define(declared_as, FEATURE_LEVEL).unwrap().timing.moves, moves);
         }
     }
 
     #[test]
     fn a_definition_does_not_keep_what_it_came_in() {
-        for level in [5, 6] {
-            let definition = define(full_schedule(), level).unwrap();
+        for definition in [of_level_5(&full_schedule()), define(full_schedule(), FEATURE_LEVEL).unwrap()] {
+            let is_former = definition.declaration.former.is_some();
             let (definition, declared) = DefinitionEncoder::default().encode(&definition).fields();
             let entry = Bytes::from([&definition[..], &declared[..], &[0; 1000]].concat());
             let (definition, declared) = entry[..entry.len() - 1000].split_at(definition.len());
             let decoded = DefinitionDecoder::default().decode(&Stored::of(definition, declared)).unwrap();
-            assert_eq!(decoded.declaration.former.is_some(), level == 5);
+            assert_eq!(decoded.declaration.former.is_some(), is_former);
             assert!(entry.is_unique());
         }
     }

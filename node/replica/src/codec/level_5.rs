@@ -1,10 +1,10 @@
 //! Declarations of schedules in the form of feature level 5.
 //!
-//! Clusters below feature level 6 store this form, in `belfry.internal.v1.Definition`, and compare digests of
+//! Clusters below feature level 6 have stored this form, in `belfry.internal.v1.Definition`, and digests cover
 //! it. A schedule keeps the form until it is declared anew.
 //!
-//! - LEVEL5-1: nothing here changes. A new field of a schedule has no place in this form, and waits for feature
-//!   level 6. When this form is read, the field stays unset, whatever its default: replicas of two releases must
+//! - LEVEL5-1: nothing here changes. A new field of a schedule has no place in this form.
+//!   When this form is read, the field stays unset, whatever its default: replicas of two releases must
 //!   get the same declaration.
 //! - LEVEL5-2: the payload of a handler keeps its bytes, also if a newer release wrote it.
 
@@ -15,9 +15,7 @@ use belfry_core::definition::{Declaration, Definition, FormerForm};
 use belfry_core::digest::Canonical;
 use belfry_internal as pb;
 use belfry_proto::v1;
-use belfry_schedule::{
-    COMMAND, CONTAINER, HTTP, defaults, duration, handler_with_secrets, instant, span, timestamp,
-};
+use belfry_schedule::{COMMAND, CONTAINER, HTTP, defaults, duration, instant, span, timestamp};
 use belfry_timing::{TimeOfDay, Weekday};
 use bytes::Bytes;
 use prost::Message as _;
@@ -31,15 +29,6 @@ pub(super) const FORM: FormerForm = |declared| {
     let schedule = v1::Schedule::decode(declared.clone()).expect("it was read when the definition was made");
     canonical(&encode(&schedule))
 };
-
-/// Returns true if this form can say all that a schedule declares. It can say every target, but members would run one
-/// that needs secrets without them.
-pub(super) fn holds(schedule: &v1::Schedule) -> bool {
-    let target = schedule.target.clone();
-    let kind = target.as_ref().and_then(|target| target.target.as_ref());
-    kind.is_none_or(|kind| handler_with_secrets(kind).is_none())
-        && decode(encode(schedule)).is_ok_and(|decoded| v1::Schedule { target, ..decoded } == *schedule)
-}
 
 /// Reads a stored definition.
 pub(super) fn read(stored: Bytes) -> Result<Definition, CodecError> {

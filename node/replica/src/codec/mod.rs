@@ -126,7 +126,6 @@ mod tests {
     use prost::Message as _;
     use v1::rule::Rule;
 
-    use super::definition::define;
     use super::testing::{at, cron, defined, definition, every, full_schedule, schedule};
     use super::*;
 
@@ -182,7 +181,7 @@ mod tests {
             name: "default".into(),
             running_max: Some(4),
             schedules_max: Some(100),
-            strict_clients: true,
+            was_strict: true,
             weight: 2,
             spread: Some(Duration::from_secs(9)),
             pools: ["gpu".into()].into(),
@@ -290,7 +289,7 @@ mod tests {
                 Action::CreateSchedule {
                     key: key(),
                     uid: "full".into(),
-                    definition: define(full_schedule(), 5).unwrap(),
+                    definition: testing::of_level_5(&full_schedule()),
                     next_fire_at: Some(UnixMillis(10_000)),
                     calendars: Revision(2),
                     pause: None,

@@ -13,9 +13,16 @@ use belfry_core::{
 use belfry_proto::v1 as pb;
 use belfry_schedule::{defaults, duration};
 use pb::rule::Rule;
+use prost::Message as _;
 
 use super::definition::define;
+use super::level_5;
 use super::normal::timestamp;
+
+/// A definition as a cluster below feature level 6 has stored it.
+pub fn of_level_5(schedule: &pb::Schedule) -> Arc<Definition> {
+    Arc::new(level_5::read(level_5::encode(schedule).encode_to_vec().into()).unwrap())
+}
 
 /// A schedule in normal form, with the defaults of everything that has one.
 pub fn schedule(rules: Vec<Rule>) -> pb::Schedule {
@@ -136,6 +143,18 @@ pub fn cron(expression: &str, resolved: &str) -> Rule {
 /// A state with `schedules` schedules that fire every minute, and with `minutes`
 /// instants of each, all in a freeze.
 pub fn frozen(schedules: u64, minutes: i64) -> State {
+    fired(schedules, minutes, &definition(vec![every(60)]), Freeze::Frozen)
+}
+
+/// A state with `schedules` schedules that fire every minute, and with `minutes` waiting runs of each.
+pub fn waiting(schedules: u64, minutes: i64) -> State {
+    let overlap_policy = pb::OverlapPolicy::BufferAll.into();
+    let policies = pb::Policies { overlap_policy, overlap_limit: 1000, ..Default::default() };
+    let buffering = pb::Schedule { policies: Some(policies), ..schedule(vec![every(60)]) };
+    fired(schedules, minutes, &defined(buffering), Freeze::default())
+}
+
+fn fired(schedules: u64, minutes: i64, definition: &Arc<Definition>, freeze: Freeze) -> State {
     let (mut state, mut index) = (State::default(), 0);
     let mut apply = |now, action| {
         index += 1;
@@ -143,7 +162,7 @@ pub fn frozen(schedules: u64, minutes: i64) -> State {
         state.apply(LogPosition { term: 1, index }, command).outcome.expect("nothing is in its way");
     };
     let at = |minute: i64| UnixMillis(minute * 60_000);
-    let definition = definition(vec![every(60)]);
+    apply(at(0), Action::RaiseFeatureLevel(belfry_core::FEATURE_LEVEL));
     for id in 1..=schedules {
         let (key, uid) = (ScheduleKey::new("n", format!("s{id}")), format!("u{id}").as_str().into());
         let (definition, next_fire_at) = (definition.clone(), Some(at(1)));
@@ -153,7 +172,7 @@ pub fn frozen(schedules: u64, minutes: i64) -> State {
     for minute in 1..=minutes {
         let fire = |id| {
             let fire = Fire::new(ScheduleId(id), Generation(1), Some(at(minute + 1)));
-            Fire { freeze: Freeze::Frozen, ..fire }
+            Fire { freeze, ..fire }
         };
         let fires = (1..=schedules).map(fire).collect();
         apply(at(minute), Action::Fire(vec![FireGroup { nominal_at: at(minute), fires }]));

@@ -14,7 +14,6 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use belfry_core::Feature;
 use belfry_core::digest::Digest;
 use belfry_core::state::{BlockId, Record, digest_of};
 use belfry_internal as pb;
@@ -184,9 +183,6 @@ impl Checkpoints {
                 // A snapshot that could not be loaded leaves an empty state beside its checkpoint (CKPT-5).
                 if let Some(head) = this.head().filter(|head| head.applied >= shared.applied()) {
                     return Ok(head);
-                }
-                if shared.read(|state| state.has(Feature::CheckpointSteps)) {
-                    this.port.allow_steps();
                 }
                 let mut spool = Spool::new(&this.folder);
                 let cut = shared.cut(|records| written(&records, &mut spool))?;

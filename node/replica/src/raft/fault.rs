@@ -49,6 +49,18 @@ pub enum Fault {
         /// The incarnation of the folder.
         found: String,
     },
+    /// A member runs a release that is too old to work beside this one.
+    #[error(
+        "node {node} runs a release of feature level {level}, and this one needs {} of each member: stop all nodes, and start this \
+         release on each; or put this node's former release back, and upgrade by one release at a time",
+        belfry_core::OLDEST_FEATURE_LEVEL
+    )]
+    OlderMember {
+        /// That member.
+        node: u64,
+        /// The newest level that it understands.
+        level: u32,
+    },
     /// The other members removed this node.
     #[error(
         "node {node} was removed from the cluster for good: disable this service; to have the \

@@ -433,7 +433,7 @@ pub(super) mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
-    use crate::codec::definition::{declared, define};
+    use crate::codec::definition::declared;
     use crate::codec::testing::defined;
     use crate::raft::convert;
     use crate::raft::tests::{command, create, entry, entry_of, key};
@@ -551,7 +551,7 @@ pub(super) mod tests {
         if let Action::CreateSchedule { definition, .. } | Action::UpdateSchedule { definition, .. } =
             &mut command.action
         {
-            *definition = define(declared(definition), 5).expect("it has no newer field");
+            *definition = crate::codec::testing::of_level_5(&declared(definition));
         }
         command
     }

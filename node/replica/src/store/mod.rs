@@ -166,10 +166,6 @@ pub trait CheckpointPort: Send + Sync + 'static {
     /// return (STORE-4).
     fn commit(&self, head: Bytes, changed: Changed<'_>) -> io::Result<()>;
 
-    /// Allows later commits to be written in steps, which needs less memory. Releases below feature level 8 cannot
-    /// open a store that was left between two steps.
-    fn allow_steps(&self) {}
-
     /// Replaces everything, for a snapshot that was installed. After a crash either the old or the new
     /// checkpoint is there.
     fn replace(

@@ -4,61 +4,61 @@
 //! - KEEP-2: an element of a list keeps its hidden parts if its visible parts return unchanged. It may be removed, or replaced by
 //!   another kind. Any other edit cannot keep them.
 //!
-//! A client of level 6 reads the rule `workdays=10 times=09:00` as `times=09:00`. If it sends that back, the rule stays monthly.
+//! A client that does not know `workdays` reads the rule `workdays=10 times=09:00` as `times=09:00`. If it sends that back, the rule stays monthly.
 //! If it sends `times=10:00`, it may mean a daily rule or a monthly one.
 
 use std::collections::BTreeSet;
 
-use belfry_proto::marks;
 use prost::Message;
 use prost_reflect::{DynamicMessage, FieldDescriptor, ReflectMessage as _, Value};
 
-/// The stored settings that a write lacked, by the names of their fields.
-#[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub struct Hidden {
-    /// The settings that were put back.
-    pub kept: BTreeSet<String>,
-    /// The settings that could not be put back: those of edited elements (KEEP-2), and a hidden choice that was replaced.
-    pub lost: BTreeSet<String>,
-    /// The settings of elements that were removed, or replaced by another kind.
-    pub removed: BTreeSet<String>,
-}
+use super::{CONTRACT, Levels};
 
-/// Returns `written` with the settings of `stored` above `level`. `message` is their type, such as `Schedule`, and `mask` has the
-/// paths that the write names.
+/// Returns `written` with the settings of `stored` above `level`, or the names of those that cannot be put back. `message` is their
+/// type, such as `Schedule`, and `mask` has the paths that the write names.
 pub fn keep<M: Message + Default>(
     message: &str,
     stored: &M,
     written: &M,
     level: u32,
     mask: &[String],
-) -> (M, Hidden) {
-    let descriptor =
-        belfry_proto::descriptors().get_message_by_name(&format!("belfry.v1.{message}")).expect(SOUND);
-    let dynamic =
-        |it: &M| DynamicMessage::decode(descriptor.clone(), it.encode_to_vec().as_slice()).expect(SOUND);
-    let mut keeper = Keeper { level, mask, hidden: Hidden::default() };
-    let mut written = dynamic(written);
-    keeper.message("", &dynamic(stored), &mut written);
-    (written.transcode_to().expect(SOUND), keeper.hidden)
+) -> Result<M, BTreeSet<String>> {
+    Keeper { levels: CONTRACT, level, mask, lost: BTreeSet::new() }.keep(message, stored, written)
 }
 
 const SOUND: &str = "callers name the type of their messages";
 
 struct Keeper<'a> {
+    levels: Levels,
     level: u32,
     mask: &'a [String],
-    hidden: Hidden,
+    /// The settings of edited elements (KEEP-2), and a hidden choice that was replaced.
+    lost: BTreeSet<String>,
 }
 
 impl Keeper<'_> {
+    fn keep<M: Message + Default>(
+        mut self,
+        message: &str,
+        stored: &M,
+        written: &M,
+    ) -> Result<M, BTreeSet<String>> {
+        let descriptor =
+            belfry_proto::descriptors().get_message_by_name(&format!("belfry.v1.{message}")).expect(SOUND);
+        let dynamic =
+            |it: &M| DynamicMessage::decode(descriptor.clone(), it.encode_to_vec().as_slice()).expect(SOUND);
+        let mut written = dynamic(written);
+        self.message("", &dynamic(stored), &mut written);
+        if self.lost.is_empty() { Ok(written.transcode_to().expect(SOUND)) } else { Err(self.lost) }
+    }
+
     fn message(&mut self, within: &str, stored: &DynamicMessage, written: &mut DynamicMessage) {
         for (field, value) in stored.fields() {
             let path = format!("{within}{}.", field.name());
             if is_replaced(&field, written) {
                 // A client that cannot see a container would move its command to the host.
                 if self.hides(&field, value) {
-                    self.hidden.lost.insert(field.name().to_owned());
+                    self.lost.insert(field.name().to_owned());
                 }
                 continue;
             }
@@ -66,7 +66,6 @@ impl Keeper<'_> {
                 let is_named = self.mask.iter().any(|named| format!("{named}.").starts_with(&path));
                 if !is_named && !written.has_field(&field) {
                     written.set_field(&field, value.clone());
-                    self.hidden.kept.insert(field.name().to_owned());
                 }
                 continue;
             }
@@ -102,9 +101,7 @@ impl Keeper<'_> {
                 let place = places[seen[..index].iter().filter(is_alike).count()];
                 self.message(path, stored[index], written[place]);
             } else if !places.is_empty() || returned.iter().any(is_edit) {
-                self.hidden.lost.extend(hidden);
-            } else {
-                self.hidden.removed.extend(hidden);
+                self.lost.extend(hidden);
             }
         }
     }
@@ -135,8 +132,8 @@ impl Keeper<'_> {
     /// Reports whether a stored value is a setting above the sender's level. The former default of an enum is none.
     fn hides(&self, field: &FieldDescriptor, value: &Value) -> bool {
         let choice = value.as_enum_number().and_then(|number| field.kind().as_enum()?.get_value(number));
-        let of_value = choice.as_ref().map(belfry_proto::level_of_value).filter(|level| *level > 0);
-        of_value.unwrap_or(marks(field).level) > self.level
+        let of_value = choice.as_ref().map(self.levels.of_value).filter(|level| *level > 0);
+        of_value.unwrap_or((self.levels.of_field)(field)) > self.level
     }
 }
 
@@ -160,6 +157,16 @@ mod tests {
 
     use super::*;
 
+    fn keep(
+        stored: &pb::Schedule,
+        written: &pb::Schedule,
+        level: u32,
+        mask: &[String],
+    ) -> Result<pb::Schedule, BTreeSet<String>> {
+        Keeper { levels: super::super::PRETENDED, level, mask, lost: BTreeSet::new() }
+            .keep("Schedule", stored, written)
+    }
+
     /// A schedule with calendar rules. `cron` and `quartz` stand for rules of those kinds, and `?` for an unknown one.
     fn with_rules(rules: &[&str]) -> pb::Schedule {
         let rule = |text: &&str| match *text {
@@ -174,12 +181,8 @@ mod tests {
 
     /// Checks a write of level 6. `None` stands for a loss.
     fn check(stored: &[&str], written: &[&str], expected: Option<&[&str]>) {
-        let (kept, hidden) = keep("Schedule", &with_rules(stored), &with_rules(written), 6, &[]);
-        assert_eq!(
-            hidden.lost.is_empty().then_some(kept),
-            expected.map(with_rules),
-            "{stored:?} to {written:?}"
-        );
+        let kept = keep(&with_rules(stored), &with_rules(written), 6, &[]);
+        assert_eq!(kept.ok(), expected.map(with_rules), "{stored:?} to {written:?}");
     }
 
     #[test]
@@ -201,17 +204,16 @@ mod tests {
             |target| pb::Schedule { target: Some(pb::Target { target: Some(target) }), ..Default::default() };
         let container = with(pb::target::Target::Container(Default::default()));
         let command = with(pb::target::Target::Command(Default::default()));
-        assert_eq!(keep("Schedule", &container, &command, 5, &[]).1.lost, ["container".to_owned()].into());
-        assert_eq!(keep("Schedule", &container, &command, 6, &[]), (command, Hidden::default()));
+        assert_eq!(keep(&container, &command, 5, &[]), Err(["container".to_owned()].into()));
+        assert_eq!(keep(&container, &command, 6, &[]), Ok(command));
     }
 
     #[test]
     fn keep_1_a_newer_field_stays_unless_the_mask_names_it() {
         let liveness = Some(pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() });
         let stored = pb::Schedule { liveness, after: vec![pb::After::default()], ..Default::default() };
-        let kept = |level, path: &str| {
-            keep("Schedule", &stored, &pb::Schedule::default(), level, &[path.to_owned()]).0
-        };
+        let kept =
+            |level, path: &str| keep(&stored, &pb::Schedule::default(), level, &[path.to_owned()]).unwrap();
         assert_eq!(kept(6, "*"), stored);
         assert_eq!(kept(6, "liveness"), stored);
         assert_eq!(kept(6, "after"), pb::Schedule { liveness, ..Default::default() });

@@ -9,43 +9,53 @@ use std::sync::LazyLock;
 
 use belfry_proto::{level_of_value, marks};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
-use prost_reflect::{FieldDescriptor, MessageDescriptor};
+use prost_reflect::{EnumValueDescriptor, FieldDescriptor, MessageDescriptor};
 
-pub use self::keep::{Hidden, keep};
+pub use self::keep::keep;
 
 /// A field that is set in a message, and is newer than its message or has a newer value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Part {
     /// The name of the field.
     pub name: &'static str,
-    /// The level that its sender must have known.
-    pub known: u32,
-    /// The level that a node needs to act on it. 0 if any node will do.
+    /// The level that a node needs to act on it.
     pub needed: u32,
 }
 
-/// The marked parts of an encoded message of the contract, such as `Schedule`.
-pub fn parts(message: &str, bytes: &[u8]) -> Vec<Part> {
-    let mut found = Vec::new();
-    search(TABLES.get(message).map_or(&[], Vec::as_slice), bytes, true, &mut found);
+/// The part of an encoded message of the contract, such as `Schedule`, that needs the highest level. `None` if the last release
+/// knows all of it.
+pub fn newest(message: &str, bytes: &[u8]) -> Option<Part> {
+    let mut found = None;
+    search(TABLES.get(message)?, bytes, &mut found);
     found
 }
 
-/// The part of an encoded message that needs the highest level, if any needs more than the oldest supported one.
-pub fn newest(message: &str, bytes: &[u8]) -> Option<Part> {
-    parts(message, bytes).into_iter().filter(|part| part.needed > OLDEST).rev().max_by_key(|part| part.needed)
+/// The source of the levels of fields and values. 0 stands for no mark.
+#[derive(Clone, Copy)]
+struct Levels {
+    of_field: fn(&FieldDescriptor) -> u32,
+    of_value: fn(&EnumValueDescriptor) -> u32,
 }
 
-/// The level of the first released contract.
-pub const OLDEST: u32 = 5;
+/// The marks of the contract. Those of a level go after its release, so tests bring their own.
+const CONTRACT: Levels = Levels { of_field: |field| marks(field).level, of_value: level_of_value };
+
+#[cfg(test)]
+const PRETENDED: Levels = Levels {
+    of_field: |field| match field.name() {
+        "warn_after" | "container" => 6,
+        "owes" | "workdays" | "quartz" | "after" | "owed_count" => 7,
+        _older => 0,
+    },
+    // The former default.
+    of_value: |value| if value.name().ends_with("LATEST") { 5 } else { 0 },
+};
 
 /// A field that is marked, has marked values, or holds a field that does.
 struct Entry {
     number: u32,
     name: String,
     level: u32,
-    /// False if an older node may drop it.
-    matters: bool,
     /// The marked values of its enum, with their levels.
     values: Vec<(u64, u32)>,
     inner: Vec<Entry>,
@@ -54,34 +64,32 @@ struct Entry {
 /// The entries of each message, by its name without the package.
 static TABLES: LazyLock<HashMap<String, Vec<Entry>>> = LazyLock::new(|| {
     let table = |message: MessageDescriptor| {
-        Some((message.full_name().strip_prefix("belfry.v1.")?.to_owned(), entries(&message)))
+        Some((message.full_name().strip_prefix("belfry.v1.")?.to_owned(), entries(&message, CONTRACT)))
     };
     belfry_proto::descriptors().all_messages().filter_map(table).collect()
 });
 
 /// No message of the contract contains itself, so the recursion ends.
-fn entries(message: &MessageDescriptor) -> Vec<Entry> {
-    let all = message.fields().map(|field| entry(&field));
+fn entries(message: &MessageDescriptor, levels: Levels) -> Vec<Entry> {
+    let all = message.fields().filter(|field| !marks(field).output_only).map(|field| entry(&field, levels));
     all.filter(|entry| entry.level > 0 || !entry.values.is_empty() || !entry.inner.is_empty()).collect()
 }
 
-fn entry(field: &FieldDescriptor) -> Entry {
+fn entry(field: &FieldDescriptor, levels: Levels) -> Entry {
     let kind = field.kind();
     let values = kind.as_enum().into_iter().flat_map(|kind| kind.values());
-    let values = values.map(|value| (value.number().unsigned_abs().into(), level_of_value(&value)));
-    let marks = marks(field);
+    let values = values.map(|value| (value.number().unsigned_abs().into(), (levels.of_value)(&value)));
     Entry {
         number: field.number(),
         name: field.name().to_owned(),
-        level: marks.level,
-        matters: !marks.output_only && !marks.ignorable,
+        level: (levels.of_field)(field),
         values: values.filter(|(_, level)| *level > 0).collect(),
-        inner: kind.as_message().map(entries).unwrap_or_default(),
+        inner: kind.as_message().map(|inner| entries(inner, levels)).unwrap_or_default(),
     }
 }
 
-/// Adds the parts of a message to `found`. It stops at bytes that are no protobuf.
-fn search(entries: &'static [Entry], mut rest: &[u8], matters: bool, found: &mut Vec<Part>) -> Option<()> {
+/// Replaces `found` by a part of a message that needs a higher level. It stops at bytes that are no protobuf.
+fn search(entries: &'static [Entry], mut rest: &[u8], found: &mut Option<Part>) -> Option<()> {
     while !rest.is_empty() && !entries.is_empty() {
         let (number, wire_type) = decode_key(&mut rest).ok()?;
         let start = rest;
@@ -91,17 +99,11 @@ fn search(entries: &'static [Entry], mut rest: &[u8], matters: bool, found: &mut
         if wire_type == WireType::LengthDelimited {
             decode_varint(&mut value).ok()?;
         }
-        let matters = matters && entry.matters;
-        let level = entry.level_of(value);
-        let part = Part {
-            name: &entry.name,
-            known: level.max(entry.level),
-            needed: if matters { level } else { 0 },
-        };
-        if level > 0 && !found.contains(&part) {
-            found.push(part);
+        let needed = entry.level_of(value);
+        if needed > found.map_or(0, |part| part.needed) {
+            *found = Some(Part { name: &entry.name, needed });
         }
-        search(&entry.inner, value, matters, found)?;
+        search(&entry.inner, value, found)?;
     }
     Some(())
 }
@@ -128,9 +130,12 @@ mod tests {
     use super::*;
 
     fn newest_of(schedule: pb::Schedule) -> Option<(&'static str, u32)> {
-        let request =
-            pb::UpdateScheduleRequest { schedule: Some(schedule), allow_past: true, ..Default::default() };
-        newest("UpdateScheduleRequest", &request.encode_to_vec()).map(|part| (part.name, part.needed))
+        let message =
+            belfry_proto::descriptors().get_message_by_name("belfry.v1.UpdateScheduleRequest").unwrap();
+        let request = pb::UpdateScheduleRequest { schedule: Some(schedule), ..Default::default() };
+        let mut found = None;
+        search(entries(&message, PRETENDED).leak(), &request.encode_to_vec(), &mut found);
+        found.map(|part| (part.name, part.needed))
     }
 
     #[test]
@@ -142,10 +147,10 @@ mod tests {
     }
 
     #[test]
-    fn a_status_and_a_former_default_need_no_level() {
+    fn a_status_needs_no_level_and_a_marked_value_its_own() {
         let status = Some(pb::ScheduleStatus { owed_count: 1, ..Default::default() });
         let liveness = Some(pb::Liveness { owes: pb::Owes::Latest.into(), ..Default::default() });
-        let policies = Some(crate::defaults::POLICIES);
-        assert_eq!(newest_of(pb::Schedule { status, liveness, policies, ..Default::default() }), None);
+        assert_eq!(newest_of(pb::Schedule { status, ..Default::default() }), None);
+        assert_eq!(newest_of(pb::Schedule { liveness, ..Default::default() }), Some(("owes", 5)));
     }
 }

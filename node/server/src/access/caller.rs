@@ -26,20 +26,12 @@ pub struct Caller {
     address: Option<IpAddr>,
     /// The name of the call.
     method: &'static str,
-    client: Client,
+    /// The feature level that its program knows.
+    level: u32,
     /// The place among its accounts of the one that has the right for this call.
     acting: u16,
     /// The state, for a caller with a login.
     replica: Option<Replica>,
-}
-
-/// The facts about the program of a caller that its headers give.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Client {
-    /// The feature level that it has stated.
-    pub(crate) level: Option<u32>,
-    /// For a call over REST: the paths of the newer fields that its body names with an empty value, separated by commas.
-    pub(crate) named: Option<ArcStr>,
 }
 
 #[derive(Clone, Debug)]
@@ -68,8 +60,6 @@ struct Holder {
 #[derive(Clone, Debug)]
 pub struct Permit {
     caller: Caller,
-    /// The settings that the change drops, for its note.
-    dropped: ArcStr,
 }
 
 impl Caller {
@@ -98,19 +88,14 @@ impl Caller {
         Self { address, method, ..self }
     }
 
-    /// Adds the facts about its program.
-    pub(crate) fn knowing(self, client: Client) -> Self {
-        Self { client, ..self }
-    }
-
-    /// The facts about its program.
-    pub(crate) fn client(&self) -> &Client {
-        &self.client
+    /// Adds the feature level that its program knows.
+    pub(crate) fn knowing(self, level: u32) -> Self {
+        Self { level, ..self }
     }
 
     /// The caller of the same call as a former one.
     pub(crate) fn like(self, former: &Self) -> Self {
-        self.at(former.address, former.method).knowing(former.client.clone())
+        self.at(former.address, former.method).knowing(former.level)
     }
 
     /// This caller as one that came without a token just now. `None` if it has shown something.
@@ -140,7 +125,7 @@ impl Caller {
     fn permit(&self, has_right: impl Fn(&Account) -> bool) -> Permit {
         let mut accounts = (0..).zip(self.accounts());
         let acting = accounts.find(|(_, account)| has_right(account)).map_or(0, |(place, _)| place);
-        Permit { caller: Self { acting, ..self.clone() }, dropped: ArcStr::new() }
+        Permit { caller: Self { acting, ..self.clone() } }
     }
 
     /// The account, if the caller has one that is no administrator.
@@ -334,7 +319,7 @@ impl Caller {
 
 impl From<Identity> for Caller {
     fn from(identity: Identity) -> Self {
-        Self { identity, address: None, method: "", client: Client::default(), acting: 0, replica: None }
+        Self { identity, address: None, method: "", level: belfry_proto::LEVEL, acting: 0, replica: None }
     }
 }
 
@@ -349,14 +334,9 @@ impl Permit {
         self.caller.token().is_some_and(|token| token.hash == *hash)
     }
 
-    /// The facts about the caller's program.
-    pub(crate) fn client(&self) -> &Client {
-        &self.caller.client
-    }
-
-    /// This permit for a change that drops settings which the client may not know.
-    pub(crate) fn dropping(&self, dropped: &str) -> Self {
-        Self { caller: self.caller.clone(), dropped: dropped.into() }
+    /// The feature level that the caller's program knows.
+    pub(crate) fn level(&self) -> u32 {
+        self.caller.level
     }
 
     /// Notes a change of this caller.
@@ -374,7 +354,7 @@ impl Permit {
             address: caller.address,
             method: method.into(),
             resource: resource.into(),
-            dropped: self.dropped.clone(),
+            dropped: ArcStr::new(),
         }
     }
 

@@ -22,7 +22,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use belfry_core::Feature;
 use belfry_proto::v1::create_session_request::SignOn;
 use belfry_trust::Token;
 use http::HeaderMap;
@@ -30,7 +29,6 @@ use http::header::AUTHORIZATION;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-pub(crate) use self::caller::Client;
 pub use self::caller::{Caller, Permit};
 use self::force::Shown;
 use self::refusals::Refusals;
@@ -144,11 +142,6 @@ impl Guard {
             on.touch.follow(on.replica.leadership()).await;
         }
         std::future::pending().await
-    }
-
-    /// Returns true if the feature level has sessions.
-    pub(crate) fn has_sessions(&self) -> bool {
-        self.0.as_ref().is_some_and(|on| on.replica.read(|state| state.has(Feature::Sessions)))
     }
 
     /// Notes a caller that shows no token, while that is allowed.

@@ -57,7 +57,6 @@ async fn count(inquiry: &Inquiry) -> BTreeMap<CauseLabels, u64> {
     let question = Question { namespaces: None, is_about: &|_| true, now: inquiry.guarded.now() };
     let suspects = inquiry.candidates(&question).await;
     let mut facts = inquiry.facts(&question, suspects);
-    facts.dropped = inquiry.dropped(&question, |_| true);
     facts.channels = inquiry.failing_channels(None, |_| true);
     facts.sets = inquiry.stranded_sets(facts.now, |_| true);
     facts.hosts = inquiry.unsafe_hosts(&facts, |_| true);

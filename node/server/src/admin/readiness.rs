@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use thiserror::Error;
 
 use crate::leader::Watchdog;
+use crate::level_guard::{LevelGuard, OldLevel};
 use crate::raft::{Fault, Leadership, Replica, Role, Stuck};
 
 /// The most committed entries that a node may still have to apply when it counts as caught up. A storm
@@ -36,6 +37,9 @@ pub enum NotReady {
     /// There is no leader, or this node does not hear of it.
     #[error("no leader is known: a majority of nodes must be up and connected")]
     NoLeader,
+    /// The state has a feature level that this release does not serve.
+    #[error(transparent)]
+    OldLevel(OldLevel),
     /// The node leads, and does not do a leader's work.
     #[error("this node leads but creates no runs: it is trying to hand over; see its log")]
     Stalled,
@@ -55,13 +59,14 @@ pub enum NotReady {
 pub struct Readiness {
     replica: Replica,
     watchdog: Arc<Watchdog>,
+    level_guard: LevelGuard,
     stopping: AtomicBool,
 }
 
 impl Readiness {
     /// The readiness of this replica's node.
-    pub fn new(replica: Replica, watchdog: Arc<Watchdog>) -> Self {
-        Self { replica, watchdog, stopping: AtomicBool::new(false) }
+    pub(crate) fn new(replica: Replica, watchdog: Arc<Watchdog>, level_guard: LevelGuard) -> Self {
+        Self { replica, watchdog, level_guard, stopping: AtomicBool::new(false) }
     }
 
     /// Marks the node as stopping. It is not ready from now on, so traffic goes elsewhere
@@ -100,7 +105,10 @@ impl Readiness {
         }
         match status.committed_index.saturating_sub(status.applied_index).max(self.replica.entries_behind()) {
             entries if entries > BEHIND_MAX => Err(NotReady::Behind { entries }),
-            _ => self.replica.stuck().map_or(Ok(()), |stuck| Err(NotReady::Stuck(stuck))),
+            _ => match self.replica.stuck() {
+                Some(stuck) => Err(NotReady::Stuck(stuck)),
+                None => self.level_guard.check().map_err(NotReady::OldLevel),
+            },
         }
     }
 }

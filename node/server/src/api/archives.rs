@@ -11,7 +11,7 @@ use belfry_core::archive::{ALL_NAMESPACES, Archive, Gap, Position};
 use belfry_core::change::Change;
 use belfry_core::object::{Object, ObjectName};
 use belfry_core::run::Reason;
-use belfry_core::{Action, Feature, Outcome, ScheduleKey, State, UnixMillis};
+use belfry_core::{Action, Outcome, ScheduleKey, State, UnixMillis};
 use belfry_diagnosis::now::LateArchive;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::archive_service_server::ArchiveService;
@@ -60,8 +60,7 @@ impl Api {
         let (key, permit) = self.enter_archive(caller, &given.name, found).await?;
         let now = self.0.clock.now();
         let by_administrator = caller.administers().is_ok();
-        let knows_creators = self.0.replica.read(|state| state.has(Feature::ArchiveSeams));
-        let creator = if knows_creators { caller.name() } else { Default::default() };
+        let creator = caller.name();
         if given.validate_only {
             self.0.replica.read(|state| {
                 state.may_register_archive(&key, &given.folder_id, by_administrator, &creator)
@@ -89,7 +88,7 @@ impl Api {
         let record_read = async |until: Position| {
             let is_unread = self.0.replica.read(|state| {
                 let archive = records::opened(state, &key, &given.folder_id, from);
-                archive.map(|archive| state.has(Feature::ArchiveSeams) && archive.is_unread(until))
+                archive.map(|archive| archive.is_unread(until))
             })?;
             if is_unread {
                 let action = Action::ReadArchive {
@@ -200,7 +199,6 @@ impl Api {
         let key = found.or(key)?;
         let permit = caller.may_on(Right::View, namespace_of(&key))?;
         self.barrier(&permit, Freshness::Linearizable).await?;
-        self.needs(Feature::Archives, "archive")?;
         // A reader that skipped the changes of the cluster would lose them without a gap.
         if self.0.replica.read(|state| state.archive(&key).is_some_and(|archive| archive.has_cluster)) {
             caller.administers()?;

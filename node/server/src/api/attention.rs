@@ -74,7 +74,6 @@ impl Api {
         if is_narrowed {
             inquiry.add_upstream(&question, &mut facts);
         }
-        facts.dropped = inquiry.dropped(&question, |namespace| !is_narrowed && caller.sees(namespace));
         let attention = now::attention(&facts);
         let (schedule_count, next) = self.0.replica.read(|state| {
             // A count by a selector would have to look at each schedule.

@@ -16,7 +16,6 @@ use belfry_core::object::{Declared, Object, ObjectKind, ObjectName, token_id};
 use belfry_core::owner::Origin;
 use belfry_core::{Action, Command, Revision, State};
 use belfry_diagnosis::audit::{ORDERED_WITHIN, add_details};
-use belfry_diagnosis::dropped::Dropped;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::audit_service_server::AuditService;
 use belfry_schedule::Violations;
@@ -380,7 +379,10 @@ pub(super) fn encode(id: u64, change: &Change, with_former: bool, work_max: usiz
         reason: change.reason.to_string(),
         rights_before,
         rights_after,
-        warning: Dropped::by(change).map(|it| it.warning()).unwrap_or_default(),
+        warning: match change.note.dropped.as_str() {
+            "" => String::new(),
+            parts => format!("Its client may not have known what it dropped: {parts}"),
+        },
         ..Default::default()
     };
     add_details(change, work_max, &mut message);

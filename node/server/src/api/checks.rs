@@ -66,7 +66,7 @@ impl Api {
     fn unsaved(&self, caller: &Caller, key: ScheduleKey, given: pb::Schedule) -> Result<Schedule, ApiError> {
         caller.may(Right::Edit, &key.namespace)?;
         let mut found = Violations::default();
-        let (schedule, _) = self.read_new(&key, given, Past::Refused, caller.client(), &mut found);
+        let (schedule, _) = self.read_new(&key, given, Past::Refused, &mut found);
         found.check()?;
         Ok(preview(key, self.define(schedule)?, None, None, self.0.clock.now()))
     }

@@ -233,7 +233,6 @@ impl Api {
                 .collect(),
             executors,
             concerns: self.0.inquiry.cluster_concerns(self.0.clock.now()),
-            clients: self.0.clients.list(caller, self.0.clock.now()),
             // The unguarded clock (CLOCK-1): its offset is a field of its own.
             now: Some(timestamp(guarded.raw())),
             // A follower knows a leader only while that leader has a quorum.

@@ -2,7 +2,6 @@
 //!
 //! - Upholds CPU-1 and CPU-2: a forecast is a long step of its caller. It holds the lock only to copy the excerpt.
 
-use belfry_core::Feature;
 use std::cell::RefCell;
 use std::time::Duration;
 
@@ -43,8 +42,7 @@ pub(super) struct Flags {
 }
 
 impl Flags {
-    /// Takes `explain` out of a request before its fingerprint is made. An older leader drops the field, and must see the
-    /// same request in a second try.
+    /// Takes `explain` out of a request before its fingerprint is made, so that a second try may leave it out.
     pub(super) fn take(validate_only: bool, explain: &mut bool) -> Self {
         Self { validate_only, explain: std::mem::take(explain) }
     }
@@ -88,10 +86,7 @@ impl Api {
             consequences.notes.extend(state.schedule_named(key).and_then(|paused| of_pause(state, paused)));
         }
         if let Action::Repair { plan, .. } = action
-            && let Some(note) = self
-                .0
-                .replica
-                .read(|state| if state.has(Feature::Doubts) { of_repair(state, plan) } else { None })
+            && let Some(note) = self.0.replica.read(|state| of_repair(state, plan))
         {
             consequences.notes.push(note);
         }

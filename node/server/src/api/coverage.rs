@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use belfry_core::account::Right;
 use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::run::{Ending, Series};
-use belfry_core::{Action, Feature, Outcome, Rejection, Schedule, ScheduleId, State, UnixMillis};
+use belfry_core::{Action, Outcome, Rejection, Schedule, ScheduleId, State, UnixMillis};
 use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
@@ -89,7 +89,6 @@ impl Api {
         let (namespace, name) = found.or(parent)?;
         let (permit, own) = report::permit(caller, namespace)?;
         self.barrier(&permit, freshness).await?;
-        self.needs(Feature::Coverage, "a list of owed periods")?;
         let question = OwedQuery { scope: Scope::of(namespace, name), own, selector, filter, within, states };
         let (periods, next) = self.0.replica.read(|state| read_page(state, &question, cursor, size));
         let token = |(schedule, after)| pages::token(&list, &Place::Row(schedule, after, Series::Timing));
@@ -110,7 +109,6 @@ impl Api {
         let key = found.or(key)?;
         let permit = caller.may(Right::Run, &key.namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
-        self.needs(Feature::Coverage, "the dismissal of owed periods")?;
         let (actor, reason) = (caller.signed(&request.actor).into(), request.reason.into());
         let action = Action::Dismiss { key, within, actor, reason };
         let Foreseen { checked, consequences } =

@@ -7,9 +7,7 @@ use belfry_core::command::{RequestKey, Retime};
 use belfry_core::definition::{Definition, Timing};
 use belfry_core::object::ObjectName;
 use belfry_core::schedule::Pause;
-use belfry_core::{
-    Action, Command, Feature, Rejection, Revision, Schedule, ScheduleId, ScheduleKey, UnixMillis,
-};
+use belfry_core::{Action, Command, Rejection, Revision, Schedule, ScheduleId, ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
 use belfry_schedule::{INVALID_FIELD, Reader, Violations, is_one_off};
@@ -18,10 +16,9 @@ use pb::rule::Rule;
 use prost::Message as _;
 
 use super::encode::{self, NEXT_TIMES, ScheduleEncoder, ScheduleView};
-use super::older_clients::may_lack;
 use super::propose::request_key;
 use super::{Api, Freshness};
-use crate::access::{Caller, Client, Permit};
+use crate::access::{Caller, Permit};
 use crate::codec::definition::declared_timing;
 use crate::codec::normal::instant;
 use crate::errors::ApiError;
@@ -188,7 +185,7 @@ impl Api {
             found.add("schedule", "is required");
             pb::Schedule::default()
         });
-        let (schedule, pause) = self.read_new(&key, given, past, caller.client(), &mut found);
+        let (schedule, pause) = self.read_new(&key, given, past, &mut found);
         let validate_only = request.validate_only;
         let permit = caller.may(Right::Edit, &key.namespace);
         let permit = permit.map_err(|denied| NoCreation::Refused(Box::new(denied.into())));
@@ -285,7 +282,6 @@ impl Api {
         now: UnixMillis,
     ) -> Result<UnixMillis, ApiError> {
         let Creation { key, definition, assumed, .. } = creation;
-        self.needs(Feature::PastInstants, "after_time")?;
         let fired = self.0.replica.read(|state| state.fired_until(key));
         if definition.timing.fixed_delay.is_some() {
             return Err(
@@ -314,7 +310,6 @@ impl Api {
             && is_one_off(&declared_timing(timing))
             && let (Some(at), _) = self.next_after(key, timing, UnixMillis(-1), assumed)?
         {
-            self.needs(Feature::PastInstants, "a one-off in the past")?;
             return Ok(Some(at));
         }
         check_not_passed(timing)?;
@@ -396,13 +391,11 @@ impl Api {
         key: &ScheduleKey,
         mut given: pb::Schedule,
         past: Past,
-        client: &Client,
         found: &mut Violations,
     ) -> (pb::Schedule, Option<Pause>) {
         let pause = given.pause.take();
         let schedule = past.read(self.reader(key, &pb::Schedule::default()), given, found);
-        let is_by_words = may_lack(client, Feature::HoldKinds);
-        (schedule, pause.map(|pause| self.read_pause("schedule.pause.", &pause, is_by_words, found)))
+        (schedule, pause.map(|pause| self.read_pause("schedule.pause.", &pause, found)))
     }
 
     /// Encodes a schedule that was only validated. It has no uid and no etag.

@@ -4,7 +4,6 @@ use belfry_core::account::Right;
 use belfry_core::command::{Command, Outcome, RequestKey};
 use belfry_core::consequences::Excerpt;
 use belfry_core::{Action, Rejection, Revision, ScheduleKey, State};
-use belfry_diagnosis::dropped::DECLARATION;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use tokio::time::Instant;
@@ -137,16 +136,8 @@ impl Api {
             let why = format!("{} was renamed to {}: give that name to delete it", key.name, present.name);
             return Err(Violations::one("name", why, belfry_schedule::INVALID_FIELD).into());
         }
-        let mut dropped = String::new();
-        let is_declared = |state: &State| {
-            let schedule = state.schedule_named(&key)?;
-            Some(state.owner_of(schedule)?.member(&schedule.key.name).is_some())
-        };
-        if self.0.replica.read(is_declared) == Some(true) {
-            self.protect_unmarked(permit.client(), &key.namespace, DECLARATION, &mut dropped)?;
-        }
         Ok(Deletion {
-            permit: self.dropping(&permit, &dropped),
+            permit,
             key,
             expected,
             request: request_key,

@@ -26,12 +26,12 @@ use super::body;
 use super::failures::{Failure, Failures};
 use super::forward::{Forward, FromLeader, caller_of, disbelieve, is_stale};
 use super::methods::{self, Kind, Method, Needs, Place};
-use super::older_clients::{client_of, stated_level};
-use super::recent_clients::{Client, RecentClients};
+use super::older_clients::level_of_client;
 use crate::access::{Caller, Guard, Purpose};
 use crate::config::Limits;
 use crate::errors::{ApiError, code_name};
 use crate::leader::Leader;
+use crate::level_guard::LevelGuard;
 use crate::metrics::Metrics;
 use crate::raft::{Loads, Reading};
 use crate::shares::{self, Party};
@@ -52,10 +52,10 @@ struct EdgeState {
     forward: Forward,
     guard: Guard,
     loads: Loads,
+    level_guard: LevelGuard,
     metrics: Metrics,
     traces: Traces,
     failures: Failures,
-    clients: RecentClients,
     stocks: Arc<Stocks>,
     timeout_max: Duration,
     /// Hears of executors that are refused here.
@@ -66,7 +66,7 @@ impl Edge {
     pub(super) fn new(
         forward: Forward,
         guard: Guard,
-        loads: Loads,
+        (loads, level_guard): (Loads, LevelGuard),
         metrics: Metrics,
         traces: Traces,
         (limits, memory_bytes): (&Limits, u64),
@@ -74,25 +74,19 @@ impl Edge {
         let (stocks, timeout_max) =
             (Arc::new(Stocks::new(limits, memory_bytes)), limits.request_timeout_max.0);
         let failures = Failures::default();
-        let clients = RecentClients::default();
         let leader = OnceLock::new();
         Self(Arc::new(EdgeState {
             forward,
             guard,
             loads,
+            level_guard,
             metrics,
             traces,
             failures,
-            clients,
             stocks,
             timeout_max,
             leader,
         }))
-    }
-
-    /// The clients whose calls pass this edge.
-    pub(super) fn clients(&self) -> RecentClients {
-        self.0.clients.clone()
     }
 
     /// Tells a leader of the executors that are refused before they reach it.
@@ -123,11 +117,6 @@ impl<S: std::fmt::Debug> std::fmt::Debug for EdgeService<S> {
 }
 
 impl<S> EdgeService<S> {
-    /// The guard that knows the callers.
-    pub(crate) fn guard(&self) -> &Guard {
-        &self.shared.guard
-    }
-
     /// Judges a caller before its request is read, and returns what it may spend. The call itself judges again.
     pub(crate) async fn check_caller(
         &self,
@@ -193,13 +182,6 @@ where
         let is_taken = guard.check_connection(request.extensions().get()).is_ok();
         let caller = if is_taken { guard.identify(request.headers(), purpose).ok() } else { None };
         let party = caller.as_ref().map_or(Party::Strangers, Caller::party);
-        if let Some(caller) = &caller
-            && method.is_of_callers()
-            && let Ok(level) = stated_level(request.headers())
-        {
-            let level = level.unwrap_or_default();
-            self.shared.clients.note(Client { level, caller: caller.name(), address: caller_of(&request) });
-        }
         // Strangers get no place on the threads that schedule. An executor whose token is so new that this node
         // does not know it dials again.
         let is_executor = method.kind == Kind::Executor && caller.is_some_and(|caller| caller.executes());
@@ -349,11 +331,19 @@ impl Call {
         }
     }
 
-    /// Answers a call here, unless it may read the empty state of a node that loads a snapshot (CKPT-5).
+    /// Answers a call here, unless it may read a state of an old level (LEVEL-1), or the empty one of a node that loads a
+    /// snapshot (CKPT-5).
     async fn answer_whole<S>(&self, inner: S, request: Request<Body>) -> Result<Response<Body>, S::Error>
     where
         S: Service<Request<Body>, Response = Response<Body>>,
     {
+        // A probe still answers, so that `belfry cluster status` shows the level.
+        if self.method.needs != Needs::Nothing
+            && self.method.kind != Kind::Probe
+            && let Err(old) = self.shared.level_guard.check_patiently().await
+        {
+            return Ok(ApiError::OldLevel(old).status().into_http());
+        }
         let refuse = |loading| Ok(ApiError::Loading(loading).status().into_http());
         let reading = (self.method.needs != Needs::Nothing).then(|| self.shared.loads.begin_read());
         let reading = match reading.transpose() {
@@ -464,7 +454,8 @@ impl Call {
         if self.method.needs == Needs::Admin {
             caller.administers()?;
         }
-        let caller = caller.at(caller_of(request), self.method.name()).knowing(client_of(request.headers())?);
+        let level = level_of_client(request.headers(), self.method)?;
+        let caller = caller.at(caller_of(request), self.method.name()).knowing(level);
         guard.note_stranger(&caller);
         request.extensions_mut().insert(caller);
         Ok(())

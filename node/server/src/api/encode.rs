@@ -7,7 +7,6 @@ use belfry_core::owner::Ownership;
 use belfry_core::run::{Ending, OutputFile, Report, RunState, Trigger, Verdict};
 use belfry_core::schedule::{HoldKind, Pause};
 use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
-use belfry_diagnosis::dropped::Dropped;
 use belfry_diagnosis::edits::{contradiction, ended_upstream};
 use belfry_proto::v1 as pb;
 use belfry_timing::{Budget, Occurrences};
@@ -48,7 +47,6 @@ pub(super) struct ScheduleView {
     /// The states of the newest runs, as [`recent`] gives them.
     pub(super) recent: String,
     pub(super) failing: bool,
-    pub(super) dropped: Option<Box<Dropped>>,
     /// The warning about links that can never all hold, or whose schedules have ended.
     pub(super) link_warning: Option<String>,
     /// The runs that its own `max_runs` and that of the head of its chain still allow.
@@ -82,7 +80,6 @@ impl ScheduleView {
             unknown: state.unknown_run_ids(schedule.id).count(),
             by_hand: state.runs_by_hand(&schedule),
             ownership: state.ownership(&schedule).map(ownership).map(Box::new),
-            dropped: Dropped::of(state, &schedule).map(Box::new),
             link_warning: contradiction(state, &schedule.key, &schedule.definition)
                 .or_else(|| ended_upstream(state, &schedule)),
             runs_left: schedule.runs_left().into_iter().chain(state.timed_by(&schedule).runs_left()).min(),
@@ -230,10 +227,6 @@ pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) 
     let mut encoded = definition::declared(&view.schedule.definition);
     let warnings = encoded.target.as_ref().map(target_warnings).unwrap_or_default();
     fill_in(&mut encoded, view, warnings, now, next_times);
-    if needs_words(&view.schedule.definition) {
-        let words = Box::new(belfry_schedule::words::of(&encoded));
-        encoded.status.get_or_insert_default().words = Some(words);
-    }
     encoded
 }
 
@@ -248,9 +241,7 @@ impl ScheduleEncoder {
     /// An encoding of [`schedule`]: the declaration as it is stored, and then the other fields. Protobuf allows any order.
     pub(super) fn encode(&mut self, view: &ScheduleView, now: UnixMillis, next_times: usize) -> Vec<u8> {
         let definition = &view.schedule.definition;
-        let Some(warnings) = self.warnings_of(definition) else {
-            return schedule(view, now, next_times).encode_to_vec();
-        };
+        let warnings = self.warnings_of(definition);
         let mut rest = pb::Schedule::default();
         fill_in(&mut rest, view, warnings, now, next_times);
         let mut bytes = Vec::with_capacity(definition.declaration.bytes.len() + FILLED_IN_BYTES);
@@ -259,25 +250,17 @@ impl ScheduleEncoder {
         bytes
     }
 
-    /// The warnings about the target of a definition, or `None` if the definition needs words.
-    fn warnings_of(&mut self, definition: &Arc<Definition>) -> Option<Vec<String>> {
+    /// The warnings about the target of a definition.
+    fn warnings_of(&mut self, definition: &Arc<Definition>) -> Vec<String> {
         if let Some((last, warnings)) = &self.last
             && Arc::ptr_eq(last, definition)
         {
-            return Some(warnings.clone());
-        }
-        if needs_words(definition) {
-            return None;
+            return warnings.clone();
         }
         let warnings = target_warnings(&definition::declared_target(definition));
         self.last = Some((definition.clone(), warnings.clone()));
-        Some(warnings)
+        warnings
     }
-}
-
-/// Returns true if a definition has a newer setting (SENDER-2).
-fn needs_words(definition: &Definition) -> bool {
-    belfry_schedule::level::newest("Schedule", &definition.declaration.bytes).is_some()
 }
 
 fn target_warnings(target: &pb::Target) -> Vec<String> {
@@ -309,7 +292,6 @@ fn fill_in(
     encoded.update_time = Some(timestamp(schedule.updated_at));
     let status = encoded.status.insert(status(view, now, next_times));
     status.warnings.extend(warnings);
-    status.warnings.extend(view.dropped.iter().filter(|it| it.is_recent(now)).map(|it| it.warning()));
     status.warnings.extend(view.link_warning.clone());
 }
 
@@ -376,7 +358,6 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         items,
         recent,
         failing,
-        dropped: _,
         link_warning: _,
         runs_left,
     } = view;
@@ -619,7 +600,7 @@ mod tests {
         let (one, other) = (sample().definition, testing::definition(vec![testing::at(2)]));
         let warnings = vec!["a secret in plain text".to_owned()];
         let mut encoder = ScheduleEncoder { last: Some((one.clone(), warnings.clone())) };
-        assert_eq!(encoder.warnings_of(&one), Some(warnings));
+        assert_eq!(encoder.warnings_of(&one), warnings);
         assert_eq!(encoder.warnings_of(&other), ScheduleEncoder::default().warnings_of(&other));
     }
 

@@ -123,8 +123,7 @@ pub(super) fn recent_count(count: i32, found: &mut Violations) -> usize {
     count.min(RECENT_MAX)
 }
 
-/// Names the list for its tokens. A list without a filter has the name that older releases give it, so that
-/// its tokens are good at all nodes.
+/// Names the list for its tokens.
 fn list_name(request: &pb::ListSchedulesRequest) -> String {
     let pb::ListSchedulesRequest { parent, filter, .. } = request;
     match filter.as_str() {

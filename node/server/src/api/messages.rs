@@ -14,7 +14,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::methods::Method;
-use super::weight;
+use super::{unknown, weight};
 use crate::errors::ApiError;
 use crate::shares::{Party, Place, Places, pace};
 
@@ -61,7 +61,12 @@ impl Messages {
         let place = self.places.take(&self.party, length).map_err(ApiError::from)?;
         message.reserve(length);
         self.fill(&mut message, HEAD_BYTES + length).await?;
-        let check = || weight::check(self.method.path, &message[HEAD_BYTES..]).map_err(ApiError::from);
+        let check = || {
+            let (path, message) = (self.method.path, &message[HEAD_BYTES..]);
+            let weight = weight::check(path, message)?;
+            unknown::check(path, message)?;
+            Ok::<_, ApiError>(weight)
+        };
         let weight = if length >= LARGE_BYTES { pace::aside(check) } else { check() }?;
         Ok(Some((message.freeze(), place, COPIES * (length + weight / 2))))
     }

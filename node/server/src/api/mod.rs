@@ -47,7 +47,6 @@ mod owners;
 mod pages;
 mod preview;
 mod propose;
-mod recent_clients;
 mod recovery;
 mod reminders;
 mod repair;
@@ -61,6 +60,7 @@ mod schedules;
 mod serve;
 mod tail;
 mod timeline;
+mod unknown;
 mod updates;
 mod verbs;
 mod watch;
@@ -100,13 +100,13 @@ use tower::Layer as _;
 use self::edge::Edge;
 use self::forward::Forward;
 use self::health::NodeHealth;
-use self::recent_clients::RecentClients;
 use crate::access::{Guard, Permit};
 use crate::clock::{GuardedClock, SharedClock};
 use crate::config::Limits;
 use crate::errors::ApiError;
 use crate::inquiry::Inquiry;
 use crate::leader::{ExecutorSessions, Leader};
+use crate::level_guard::LevelGuard;
 use crate::metrics::Metrics;
 use crate::notify::Notifier;
 use crate::raft::Replica;
@@ -127,7 +127,6 @@ const QUESTIONS_MAX: u32 = 3_000_000;
 pub(crate) use self::allowance::Allowance;
 pub use self::archives::Reader as ArchiveReader;
 pub(crate) use self::edge::EdgeService;
-pub(crate) use self::older_clients::NAMED_HEADER;
 pub(crate) use self::propose::ANY_ETAG;
 pub(crate) use self::serve::{Runtimes, Server};
 
@@ -157,6 +156,8 @@ pub struct ApiParts<E = ExecutorSessions> {
     pub(crate) long_reads: Arc<Turns>,
     /// The cluster's rate of catch-up.
     pub catch_up_starts_per_second: u32,
+    /// Tells when the feature level is one that this release serves.
+    pub(crate) level_guard: LevelGuard,
     /// Ends forwarded streams and watches.
     pub stop: CancellationToken,
     /// Opens connections to the leader.
@@ -180,20 +181,21 @@ pub(crate) fn server<E: ExecutorService>(
     let forward = Forward::new(parts.replica.node_id(), leadership, parts.stop.clone(), parts.dialer.clone())
         .unless(parts.replica.standing_down());
     let (guard, loads) = (parts.guard.clone(), parts.replica.loads().clone());
+    let state = (loads, parts.level_guard.clone());
     let limits = (&parts.limits, parts.quota.memory_bytes);
-    let edge = Edge::new(forward, guard, loads, parts.metrics.clone(), parts.traces.clone(), limits);
+    let edge = Edge::new(forward, guard, state, parts.metrics.clone(), parts.traces.clone(), limits);
     edge.tell(parts.leader.clone());
     // A forwarding node can send all executor streams and all calls through one connection. Beyond the
     // default of 200 streams, calls would wait without an error.
     let streams_max = parts.limits.executors_max.saturating_add(parts.limits.request_concurrency_max);
     let streams_max = u32::try_from(streams_max).unwrap_or(u32::MAX);
     let keyring = parts.guard.keyring().cloned();
-    let (routes, api) = routes(parts, edge.clients());
+    let (routes, api) = routes(parts);
     let server = Server { service: edge.layer(routes), streams_max, window_bytes, keyring };
     (server, Box::pin(api.follow_executors(roll_back_after)))
 }
 
-fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> (Routes, Api) {
+fn routes<E: ExecutorService>(parts: ApiParts<E>) -> (Routes, Api) {
     let max = parts.limits.message_bytes_max;
     let health = NodeHealth::new(
         parts.replica.leadership(),
@@ -234,7 +236,6 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> (Ro
         large_pages: Turns::of_large_pages(),
         drafts: repair::Drafts::default(),
         catch_up_starts_per_second: parts.catch_up_starts_per_second,
-        clients,
         stop,
         guard,
         forecast: Mutex::default(),
@@ -313,7 +314,6 @@ struct Shared {
     drafts: repair::Drafts,
     /// The cluster's rate of catch-up, for plans.
     catch_up_starts_per_second: u32,
-    clients: RecentClients,
     /// Ends watches and streamed lists.
     stop: CancellationToken,
     /// Knows callers again while their watches go on.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use belfry_core::command::{RequestKey, Retime};
 use belfry_core::object::Declared;
 use belfry_core::{
-    Action, Command, Definition, Feature, LogPosition, Outcome, Rejection, Revision, Schedule, UnixMillis,
+    Action, Command, Definition, LogPosition, Outcome, Rejection, Revision, Schedule, UnixMillis,
 };
 use belfry_proto::methods::Mutation;
 use belfry_proto::v1 as pb;
@@ -148,22 +148,9 @@ impl Api {
         clock.is_in_doubt()
     }
 
-    /// Refuses a part of a request while the cluster lacks the feature for it.
-    pub(super) fn needs(&self, feature: Feature, what: &'static str) -> Result<(), ApiError> {
-        let level = self.0.replica.read(belfry_core::State::feature_level);
-        if level < feature.level() {
-            return Err(ApiError::FeatureLevel { what, level, needed: feature.level() });
-        }
-        Ok(())
-    }
-
     /// Defines a schedule by its normal form. Refuses a field that a member of the cluster does not understand
     /// yet.
     pub(super) fn define(&self, schedule: pb::Schedule) -> Result<Arc<Definition>, ApiError> {
-        // A leader of an older release would refuse each edit of such a schedule.
-        if schedule.history.and_then(|it| it.keep_for).is_some_and(|age| age.seconds > 366 * 86_400) {
-            self.needs(Feature::Archives, "history.keep_for above 366d")?;
-        }
         let level = self.0.replica.read(belfry_core::State::feature_level);
         definition::define(schedule, level).map_err(|TooNew { what, needed }| ApiError::FeatureLevel {
             what,

@@ -1,8 +1,7 @@
 //! The calls of `ClusterService` that end a trial or a recovery, and the record of saved snapshots.
 
 use belfry_core::recovery::Recovery;
-use belfry_core::{Action, FEATURE_LEVEL, Feature, Outcome, ScheduleId, State};
-use belfry_diagnosis::consequences::of_merging;
+use belfry_core::{Action, FEATURE_LEVEL, Outcome, State};
 use belfry_proto::v1 as pb;
 
 use super::{Api, Freshness};
@@ -10,13 +9,6 @@ use crate::access::Caller;
 use crate::errors::ApiError;
 use crate::leader::upgrade;
 use crate::raft::{MemberLevel, MembershipError};
-use crate::shares::pace::breathe;
-
-/// Schedules that are read under one lock: about a millisecond.
-const READ_PER_SLICE: usize = 10_000;
-
-/// Number of schedules that a raise names.
-const NOTES_MAX: usize = 100;
 
 impl Api {
     pub(super) async fn raise_level(
@@ -43,34 +35,7 @@ impl Api {
         if !request.validate_only {
             self.propose(&permit, self.0.clock.now(), None, Action::RaiseFeatureLevel(feature_level)).await?;
         }
-        let has_own_periods = feature_level >= Feature::OwnPeriods.level();
-        let notes = if has_own_periods { self.merging_schedules().await } else { Vec::new() };
-        Ok(pb::RaiseFeatureLevelResponse { former_level, feature_level, notes })
-    }
-
-    /// A note on each of the first schedules that merge periods by accident, and the number of the others.
-    async fn merging_schedules(&self) -> Vec<String> {
-        let (mut notes, mut others, mut from) = (Vec::new(), 0, Some(ScheduleId::default()));
-        while let Some(first) = from {
-            from = self.0.replica.read(|state| {
-                let mut ids = state.schedule_ids_from(first);
-                for note in ids.by_ref().take(READ_PER_SLICE).filter_map(|id| of_merging(state.schedule(id)?))
-                {
-                    if notes.len() < NOTES_MAX {
-                        notes.push(note);
-                    } else {
-                        others += 1;
-                    }
-                }
-                ids.next()
-            });
-            breathe().await;
-        }
-        notes.extend(
-            (others > 0)
-                .then(|| format!("So do {others} more. The report names each one once it has merged.")),
-        );
-        notes
+        Ok(pb::RaiseFeatureLevelResponse { former_level, feature_level, notes: Vec::new() })
     }
 
     pub(super) async fn end_recovery(
@@ -86,7 +51,6 @@ impl Api {
             had_gone_back: before.set_back.is_some() || has_archive,
         };
         let foreseen = answer(self.0.replica.read(State::recovery));
-        // Only a cluster of feature level 9 has anything to resume.
         if request.validate_only || foreseen == pb::ResumeClusterResponse::default() {
             return Ok(foreseen);
         }
@@ -102,8 +66,7 @@ impl Api {
         request: pb::ConfirmSnapshotRequest,
     ) -> Result<pb::ConfirmSnapshotResponse, ApiError> {
         let permit = caller.administers()?;
-        let counts = self.0.replica.cluster_id() == Some(request.cluster_id)
-            && self.0.replica.read(|state| state.has(Feature::Recovery));
+        let counts = self.0.replica.cluster_id() == Some(request.cluster_id);
         if counts && !request.validate_only {
             self.propose(&permit, self.0.clock.now(), None, Action::NoteSnapshot).await?;
         }

@@ -2,7 +2,7 @@
 
 use belfry_core::coverage::Window;
 use belfry_core::repair::Request;
-use belfry_core::{Action, Definition, Feature, ScheduleKey, UnixMillis};
+use belfry_core::{Action, Definition, ScheduleKey, UnixMillis};
 use belfry_diagnosis::reminder::ReminderState;
 
 use super::Api;
@@ -41,7 +41,7 @@ impl Api {
         let range = Some(Window::of_range(at, at.next()));
         let plan = self.0.replica.read(|state| {
             // `again` answers the question about work that may be done.
-            let request = Request { range, takes_doubtful: state.has(Feature::Doubts), ..Request::default() };
+            let request = Request { range, takes_doubtful: true, ..Request::default() };
             state.plan_repair(&request, state.schedule_named(key).map(|it| it.id))
         });
         if plan.has_work() {

@@ -4,7 +4,7 @@ use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
 use belfry_core::run::Verdict;
 use belfry_core::state::Repeats;
-use belfry_core::{Action, Feature, Rejection, Schedule};
+use belfry_core::{Action, Rejection, Schedule};
 use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
@@ -33,7 +33,6 @@ impl Api {
         let (key, run) = found.or(decision)?;
         let permit = caller.may(Right::Run, &key.namespace)?;
         let (run, view) = self.find_run(&permit, &key, run, name).await?;
-        self.needs(Feature::Repeats, "the repetition of a run")?;
         let asked = self.verdict(caller, actor, reason);
         let (planned, period) = self.0.replica.read(|state| {
             let period = state.run(run).and_then(|run| periods::of_run(state, run));
@@ -43,8 +42,7 @@ impl Api {
             }
             (state.repeats_of(run, request.unless_served, &asked).map_err(ApiError::from), period)
         });
-        // Below level 7 only this node can refuse to repeat a period that is done.
-        let unless_done = request.unless_served && self.0.replica.read(|state| state.has(Feature::Coverage));
+        let unless_done = request.unless_served;
         let action = Action::RepeatRun { run, actor: asked.actor, reason: asked.reason, unless_done };
         let repeat =
             self.run_again(&permit, view.into_schedule(), planned, flags, request_key, action).await?;
@@ -70,7 +68,6 @@ impl Api {
         let (key, nominal_at) = found.or(key.zip(nominal_at))?;
         let permit = caller.may(Right::Run, &key.namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
-        self.needs(Feature::Coverage, "making up for a period")?;
         let asked = self.verdict(caller, &request.actor, &request.reason);
         let (planned, schedule) = self.0.replica.read(|state| {
             // A repeated request may find its schedule deleted by the run that it made.

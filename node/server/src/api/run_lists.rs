@@ -103,7 +103,6 @@ impl Api {
             found.add("from_time", "must be before to_time");
         }
         let mut list = format!("ListRuns {} {states:?}", request.parent);
-        // Without a range and a selector, the tokens are good at nodes of older releases, too.
         if from.0 > i64::MIN || to.is_some() || !selector.is_empty() {
             list = format!("{list} {selector} {from:?} {to:?}");
         }

@@ -33,10 +33,10 @@ impl RunService for Api {
         read list_runs(ListRunsRequest) -> pb::ListRunsResponse = runs;
         call cancel_run(CancelRunRequest) -> pb::Run = cancel;
         call resolve_run(ResolveRunRequest) -> pb::Run = resolve;
-        read report_runs(ReportRunsRequest) -> pb::ReportRunsResponse = report_for_client;
-        read explain_run(ExplainRunRequest) -> pb::RunExplanation = explain_for_client;
+        read report_runs(ReportRunsRequest) -> pb::ReportRunsResponse = report;
+        read explain_run(ExplainRunRequest) -> pb::RunExplanation = explain;
         call tail_run(TailRunRequest) -> Self::TailRunStream = tail;
-        read get_attention(GetAttentionRequest) -> pb::Attention = attention_for_client;
+        read get_attention(GetAttentionRequest) -> pb::Attention = attention;
         read get_timeline(GetTimelineRequest) -> pb::Timeline = timeline;
         read forecast_fires(ForecastFiresRequest) -> pb::FireForecast = forecast;
         call watch_runs(WatchRunsRequest) -> Self::WatchRunsStream = watch_runs_from;

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use belfry_core::run::StateSet;
-use belfry_core::{Feature, Run, RunId, Schedule, ScheduleId, State, UnixMillis};
+use belfry_core::{Run, RunId, Schedule, ScheduleId, State, UnixMillis};
 use belfry_diagnosis::timeline::{TROUBLED_STATES, Timeline, USUAL_STATES};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
@@ -50,7 +50,6 @@ impl Api {
         let (namespace, mut timeline) = found.or(namespace.zip(timeline))?;
         let (permit, own) = report::permit(caller, namespace)?;
         self.barrier(&permit, freshness).await?;
-        self.needs(Feature::Coverage, "a timeline")?;
         let _turn = self.0.long_reads.turn(caller.party()).await;
         let namespaces = namespace.map(|only| BTreeSet::from([only.to_owned()])).or(own);
         let is_inside = |name: &str| namespaces.as_ref().is_none_or(|all| all.contains(name));

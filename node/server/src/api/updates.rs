@@ -6,12 +6,11 @@ use belfry_core::account::Right;
 use belfry_core::command::{Command, Fire, FireGroup, Outcome, RequestKey, Retime};
 use belfry_core::definition::Definition;
 use belfry_core::owner::OWNER_LABEL;
-use belfry_core::{Action, Feature, Rejection, Revision, Schedule, ScheduleKey, UnixMillis};
-use belfry_diagnosis::dropped::{Dropped, SIGNATURE};
+use belfry_core::{Action, Rejection, Revision, Schedule, ScheduleKey, UnixMillis};
 use belfry_diagnosis::reminder::ReminderState;
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
-use belfry_schedule::{CRON_JOB, Mask, RUNS_NOTHING, SIGNED_HTTP, Violations};
+use belfry_schedule::{CRON_JOB, Mask, RUNS_NOTHING, Violations};
 use tokio::time::Instant;
 
 use super::batch::Single;
@@ -19,7 +18,7 @@ use super::consequences::{Told, with_consequences};
 use super::creation::{Creation, Past, only_too_late, read_assumed_schedules};
 use super::edit_notes::with_notes;
 use super::encode::{self, NEXT_TIMES, ScheduleView};
-use super::older_clients::Sender;
+use super::older_clients::protect;
 use super::propose::{ANY_ETAG, Patience, check_revision, is_not_caught_up, request_key, revision};
 use super::{Api, Freshness};
 use crate::access::{Caller, Permit};
@@ -39,7 +38,8 @@ pub(super) struct Update {
     permit: Permit,
     key: ScheduleKey,
     mask: Mask,
-    sender: Sender,
+    /// The paths of the mask, as they were given.
+    paths: Vec<String>,
     given: pb::Schedule,
     etag: Option<Revision>,
     request: Option<RequestKey>,
@@ -128,8 +128,8 @@ impl Single for Update {
             return None;
         }
         let current = api.0.replica.read(|state| state.schedule_named(&self.key).cloned())?;
-        let (definition, dropped) = api.merge(self, &current.definition).ok()?;
-        if !dropped.is_empty() || current.rare().ownership.is_some() {
+        let definition = api.merge(self, &current.definition).ok()?;
+        if current.rare().ownership.is_some() {
             return None;
         }
         let now = api.0.clock.now();
@@ -196,7 +196,6 @@ impl Api {
         next_times: usize,
     ) -> Result<Update, ApiError> {
         let mut found = Violations::default();
-        let sender = Sender::of_update(caller.client(), &request);
         let past = Past::take(&mut request.allow_past);
         if request.again && past == Past::Refused {
             found.add("again", "needs allow_past");
@@ -209,6 +208,7 @@ impl Api {
         }
         let request_key = request_key(&mut request, caller, &mut found);
         let mask = Mask::read(request.update_mask.as_ref(), &mut found);
+        let paths = request.update_mask.map(|mask| mask.paths).unwrap_or_default();
         let assumed = self.read_assumed(request.assumed_calendars, request.validate_only, &mut found);
         let assumed_schedules =
             read_assumed_schedules(request.assumed_schedules, request.validate_only, &mut found);
@@ -224,7 +224,7 @@ impl Api {
             permit: caller.may(Right::Edit, &key.namespace)?,
             key,
             mask,
-            sender,
+            paths,
             given,
             etag,
             request: request_key,
@@ -246,7 +246,7 @@ impl Api {
     /// reports all errors.
     async fn explain_update(&self, update: &Update) -> Told {
         let current = self.0.replica.read(|state| state.schedule_named(&update.key).cloned())?;
-        let (definition, _) = self.merge(update, &current.definition).ok()?;
+        let definition = self.merge(update, &current.definition).ok()?;
         let now = self.0.clock.now();
         let (retime, calendars) = self.retimed(update, &current, &definition, now).ok()?;
         let action = update.action(self, &current, definition, (retime, calendars), now);
@@ -258,9 +258,6 @@ impl Api {
         let Update { permit, key, etag, request, allow_missing, validate_only, assumed, next_times, .. } =
             update;
         self.barrier(permit, Freshness::Linearizable).await?;
-        if update.again {
-            self.needs(Feature::Repairs, "again")?;
-        }
         let current = match self.view(key) {
             Ok(current) => current,
             // With an etag, the caller means a schedule that existed. It was deleted, and is not created
@@ -284,7 +281,7 @@ impl Api {
             Err(error) => return Err(error),
         };
         let now = self.0.clock.now();
-        let (definition, dropped) = match self.merge(update, &current.schedule.definition) {
+        let definition = match self.merge(update, &current.schedule.definition) {
             Ok(merged) => merged,
             Err(ApiError::Invalid(violations)) if !validate_only && only_too_late(&violations) => {
                 return self.repeated(permit, key, request.clone(), violations.into(), *next_times).await;
@@ -320,13 +317,13 @@ impl Api {
                 |state: &belfry_core::State| ScheduleView::assuming(state, &self.0.timings, changed, assumed);
             let mut changed = encode::schedule(&self.0.replica.read(changed), now, NEXT_TIMES);
             changed.status.get_or_insert_default().warnings.extend(overruled);
-            return Ok(with_notes(warned(changed, &dropped, now), consequences, notes));
+            return Ok(with_notes(changed, consequences, notes));
         }
         if let Retime::From(next) = retime {
             self.fire_unreadable(permit, &current.schedule, next, now).await?;
         }
-        let outcome = self.propose(&self.dropping(permit, &dropped), now, request.clone(), action).await?;
-        let mut changed = warned(self.encode_outcome(outcome, *next_times)?, &dropped, now);
+        let outcome = self.propose(permit, now, request.clone(), action).await?;
+        let mut changed = self.encode_outcome(outcome, *next_times)?;
         changed.status.get_or_insert_default().warnings.extend(overruled);
         if current.schedule.is_retired() {
             changed.status.get_or_insert_default().warnings.push(format!("{RUNS_NOTHING}{STAYS_RETIRED}"));
@@ -475,8 +472,7 @@ impl Api {
         // Only the cluster creates items.
         found.take("schedule.name", check_segment("schedule", &update.key.name, self.name_max()));
         let given = self.with_caller_owner(update, update.given.clone());
-        let (schedule, pause) =
-            self.read_new(&update.key, given, update.past, update.permit.client(), &mut found);
+        let (schedule, pause) = self.read_new(&update.key, given, update.past, &mut found);
         found.check()?;
         let definition = self.define(schedule)?;
         let (key, request) = (update.key.clone(), update.request.clone());
@@ -499,8 +495,7 @@ impl Api {
     fn with_caller_owner(&self, update: &Update, mut schedule: pb::Schedule) -> pb::Schedule {
         let target = schedule.target.as_ref().and_then(|it| it.target.as_ref());
         let takes_label = |state: &belfry_core::State| {
-            state.has(Feature::Roles)
-                && state.schedule_named(&update.key).is_none_or(|it| state.ownership(it).is_none())
+            state.schedule_named(&update.key).is_none_or(|it| state.ownership(it).is_none())
         };
         if !update.caller_owner.is_empty()
             && matches!(target, Some(pb::target::Target::Handler(_)))
@@ -512,12 +507,11 @@ impl Api {
         schedule
     }
 
-    /// Applies an update to a definition. Also returns the settings that it drops although its sender may not know them.
-    fn merge(&self, update: &Update, current: &Definition) -> Result<(Arc<Definition>, String), ApiError> {
+    /// Applies an update to a definition.
+    fn merge(&self, update: &Update, current: &Definition) -> Result<Arc<Definition>, ApiError> {
         let (stored, mut found) = (declared(current), Violations::default());
         let merged = self.with_caller_owner(update, update.mask.merged(&stored, &update.given));
-        let (merged, mut dropped) =
-            self.protect(&update.sender, &update.key.namespace, "Schedule", &stored, merged)?;
+        let merged = protect(update.permit.level(), "Schedule", &stored, merged, &update.paths)?;
         let merged = update.past.read(self.reader(&update.key, &stored), merged, &mut found);
         found.check()?;
         if current.target.handler == CRON_JOB && !update.from_cron_job {
@@ -526,25 +520,8 @@ impl Api {
                 return Err(ApiError::Adopted { key: update.key.clone() });
             }
         }
-        let definition = self.define(merged)?;
-        if current.target.handler == SIGNED_HTTP && definition.target.handler != SIGNED_HTTP {
-            self.protect_unmarked(update.permit.client(), &update.key.namespace, SIGNATURE, &mut dropped)?;
-        }
-        Ok((definition, dropped))
+        self.define(merged)
     }
-}
-
-/// Adds the warning about dropped settings to an answer. The audit has none after a dry run, or in an older cluster.
-fn warned(mut schedule: pb::Schedule, dropped: &str, at: UnixMillis) -> pb::Schedule {
-    if !dropped.is_empty() {
-        let warning =
-            Dropped { resource: schedule.name.clone(), parts: dropped.to_owned(), at, owner: None }.warning();
-        let warnings = &mut schedule.status.get_or_insert_default().warnings;
-        if !warnings.contains(&warning) {
-            warnings.push(warning);
-        }
-    }
-    schedule
 }
 
 /// Returns true if an assumed calendar can move the next instant: the schedule uses it, and `max_runs` has
@@ -568,7 +545,7 @@ mod tests {
             permit: Caller::anybody().is_known(),
             key: key.clone(),
             mask: Mask::read(None, &mut Violations::default()),
-            sender: Sender::of_update(&Default::default(), &Default::default()),
+            paths: Vec::new(),
             given: pb::Schedule::default(),
             etag,
             request: None,

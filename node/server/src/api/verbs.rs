@@ -7,9 +7,7 @@ use belfry_core::definition::MisfirePolicy;
 use belfry_core::params::Values;
 use belfry_core::run::{Rare, Trigger};
 use belfry_core::schedule::{HoldKind, Pause};
-use belfry_core::{
-    Action, Feature, Outcome, Rejection, Run, RunId, Schedule, ScheduleKey, State, UnixMillis,
-};
+use belfry_core::{Action, Outcome, Rejection, Run, RunId, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_diagnosis::consequences::{of_hand_over, of_resume, pauses_of};
 use belfry_proto::v1 as pb;
 use belfry_schedule::defaults::FIRE_ALL;
@@ -18,7 +16,6 @@ use belfry_schedule::{INVALID_FIELD, Violations};
 use super::consequences::{Flags, Foreseen, with_consequences};
 use super::creation::only_too_late;
 use super::encode::{self, NEXT_TIMES, Output, RunView};
-use super::older_clients::may_lack;
 use super::pages::PAGE_BYTES_MAX;
 use super::propose::{request_key, revision};
 use super::{Api, Freshness};
@@ -49,10 +46,7 @@ impl Api {
             kind: request.kind,
             ..Default::default()
         };
-        // An older import pauses an existing schedule only to give it back.
-        let is_by_words =
-            HoldKind::by_words(&asked.reason).is_hand_over() && may_lack(caller.client(), Feature::HoldKinds);
-        let pause = self.read_pause("", &asked, is_by_words, &mut found);
+        let pause = self.read_pause("", &asked, &mut found);
         let key = found.take("name", names::parse_schedule(&request.name, self.name_max()));
         let Some(key) = key else { return Err(found.into()) };
         let permit = caller.may(Right::Run, &key.namespace)?;
@@ -98,22 +92,17 @@ impl Api {
         let permit = caller.may(Right::Run, &key.namespace)?;
         if let Some(since) = since {
             self.barrier(&permit, Freshness::Linearizable).await?;
-            self.needs(Feature::HandOvers, "missed_since")?;
             self.check_has_rows_since(&key, since)?;
         }
         use pb::resume_schedule_request::Missed;
         let missed = match request.missed() {
-            Missed::Unspecified if since.is_some() && self.fires_all(&key) => self.fire_all_of_pause(&key)?,
+            Missed::Unspecified if since.is_some() && self.fires_all(&key) => self.fire_all_of_pause(&key),
             Missed::Unspecified if since.is_some() => ResumeMissed::Coalesce,
             Missed::Unspecified | Missed::Skip => ResumeMissed::Skip,
             Missed::Coalesce => ResumeMissed::Coalesce,
-            Missed::FireAll => self.fire_all_of_pause(&key)?,
+            Missed::FireAll => self.fire_all_of_pause(&key),
         };
         let reason = Some(request.reason).filter(|reason| !reason.is_empty());
-        if reason.is_some() {
-            self.barrier(&permit, Freshness::Linearizable).await?;
-            self.needs(Feature::Holds, "a resume by reason")?;
-        }
         let actor = caller.signed(&request.actor).into();
         let action = Action::ResumeSchedule { key: key.clone(), expected, reason, missed, since, actor };
         self.change_pause(&permit, &key, flags, request_key, action).await
@@ -158,10 +147,6 @@ impl Api {
         let key = found.take("name", names::parse_schedule(&request.name, self.name_max()));
         let key = found.or(key)?;
         let permit = caller.may(Right::Run, &key.namespace)?;
-        if !request.params.is_empty() {
-            self.barrier(&permit, Freshness::Linearizable).await?;
-            self.needs(Feature::Params, "a parameter")?;
-        }
         use pb::trigger_schedule_request::Overlap as Wire;
         let overlap = match request.overlap() {
             Wire::Unspecified | Wire::Wait => TriggerOverlap::Wait,
@@ -272,7 +257,6 @@ impl Api {
         if !is_wanted {
             return Ok(action);
         }
-        self.needs(Feature::Chains, "downstream")?;
         if let Action::TriggerSchedule { key, .. } | Action::CreateBackfill { key, .. } = &action
             && let Some(count) = self
                 .0
@@ -285,50 +269,26 @@ impl Api {
         Ok(Action::Downstream(Box::new(action)))
     }
 
-    /// Computes the instants of a pause that FIRE_ALL makes up for, by the limits of the misfire policy or
-    /// the defaults.
-    fn fire_all_of_pause(&self, key: &ScheduleKey) -> Result<ResumeMissed, ApiError> {
-        let now = self.0.clock.now();
+    /// The part of a pause that FIRE_ALL makes up for, by the limits of the misfire policy or the defaults.
+    fn fire_all_of_pause(&self, key: &ScheduleKey) -> ResumeMissed {
         let found = self.0.replica.read(|state| {
             let schedule = state.schedule_named(key)?;
-            let timing = &state.timed_by(schedule).definition.timing;
-            let calendars = self.0.timings.calendars(state, &key.namespace, timing);
-            let paused_at =
-                state.items_under(schedule).chain([schedule]).find_map(|it| it.pause.as_ref())?.paused_at;
-            Some((schedule.definition.clone(), timing.fixed_delay, calendars, paused_at))
+            let is_paused = state.items_under(schedule).chain([schedule]).any(|it| it.pause.is_some());
+            let delay = state.timed_by(schedule).definition.timing.fixed_delay;
+            is_paused.then_some((schedule.definition.policies.misfire, delay))
         });
-        let Some((definition, delay, calendars, paused_at)) = found else { return Ok(ResumeMissed::Skip) };
-        if delay.is_some() {
+        let (window, count_max) = match found {
+            None => return ResumeMissed::Skip,
             // A fixed delay has no instants, so one run stands for the pause.
-            return Ok(ResumeMissed::Coalesce);
-        }
-        let (window, count_max) = match definition.policies.misfire {
-            MisfirePolicy::FireAll { window, count_max } => (window, count_max),
-            MisfirePolicy::Coalesce | MisfirePolicy::Skip { .. } => FIRE_ALL,
+            Some((_, Some(_))) => return ResumeMissed::Coalesce,
+            Some((MisfirePolicy::FireAll { window, count_max }, None)) => (window, count_max),
+            Some((MisfirePolicy::Coalesce | MisfirePolicy::Skip { .. }, None)) => FIRE_ALL,
         };
-        if self.0.replica.read(|state| state.has(Feature::Coverage)) {
-            return Ok(ResumeMissed::FireAll { from_at: now.minus(window), expected: count_max.into() });
-        }
-        let earliest = paused_at.max(now.minus(window));
-        let compiled = self.0.timings.compile(&definition.timing, &calendars?)?;
-        let newest = compiled.between_rev(earliest.0, now.0).take(count_max as usize);
-        let newest: Vec<_> = crate::shares::pace::aside(|| newest.collect());
-        Ok(match newest.last() {
-            Some(first) => {
-                ResumeMissed::FireAll { from_at: UnixMillis(*first), expected: newest.len() as u64 }
-            }
-            None => ResumeMissed::Skip,
-        })
+        ResumeMissed::FireAll { from_at: self.0.clock.now().minus(window), expected: count_max.into() }
     }
 
-    /// Reads a pause. The state machine sets its instant. `is_by_words` lets the reason of an older client tell the kind.
-    pub(super) fn read_pause(
-        &self,
-        prefix: &str,
-        pause: &pb::Pause,
-        is_by_words: bool,
-        found: &mut Violations,
-    ) -> Pause {
+    /// Reads a pause. The state machine sets its instant.
+    pub(super) fn read_pause(&self, prefix: &str, pause: &pb::Pause, found: &mut Violations) -> Pause {
         let limits = self.0.limits.of_declarations();
         belfry_schedule::read_pause(prefix, (&pause.actor, &pause.reason), &limits, found);
         let until = pause.until.as_ref().map(|until| match instant(until) {
@@ -348,11 +308,9 @@ impl Api {
                 found.add(format_args!("{prefix}kind"), "must be PLAIN, IMPORT, TAKE_OVER or GIVE_BACK");
                 HoldKind::Plain
             }
-            None if is_by_words => HoldKind::by_words(&reason),
             None => HoldKind::Plain,
         };
-        let kind = self.0.replica.read(|state| state.has(Feature::HoldKinds)).then_some(kind);
-        Pause { reason, actor, until, kind, ..Pause::default() }
+        Pause { reason, actor, until, kind: Some(kind), ..Pause::default() }
     }
 
     /// Pauses or resumes a schedule. A check shows it with the new pause, and with the etag that it still has.
@@ -393,7 +351,7 @@ impl Api {
 fn triggered_with(state: &State, first: &Run) -> Vec<String> {
     let (downstream, rows) = (state.downstream(first.schedule), state.runs_from(first.id.next()));
     // A later trigger may have made the next rows, for a schedule that this one has left out.
-    let is_later = |run: &Run| state.has(Feature::ManualChains) && run.nominal_at != first.nominal_at;
+    let is_later = |run: &Run| run.nominal_at != first.nominal_at;
     let made = rows
         .take(downstream.len())
         .take_while(|run| !is_later(run))

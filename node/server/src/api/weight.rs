@@ -152,7 +152,7 @@ impl Shapes {
             let mut weigh_field = || {
                 if let Some(item_bytes) = field.item_bytes {
                     let items = match (field.holds, content) {
-                        (Holds::Numbers, Some(packed)) => {
+                        (Holds::Numbers, Wire::Content(packed)) => {
                             packed.iter().filter(|byte| **byte < 0x80).take(ITEMS_MAX + 1).count()
                         }
                         _one => 1,
@@ -165,7 +165,9 @@ impl Shapes {
                     *left = left.checked_sub(items * item_bytes).ok_or(RefusalReason::Weight)?;
                 }
                 match (field.holds, content) {
-                    (Holds::Message(inner), Some(content)) => self.weigh(inner, content, depth + 1, left),
+                    (Holds::Message(inner), Wire::Content(content)) => {
+                        self.weigh(inner, content, depth + 1, left)
+                    }
                     _plain => Ok(()),
                 }
             };
@@ -178,19 +180,31 @@ impl Shapes {
     }
 }
 
-/// Reads the number of a field, and its content if that has a length.
-fn next_field<'a>(rest: &mut &'a [u8]) -> Option<(u32, Option<&'a [u8]>)> {
+/// The value of an encoded field.
+#[derive(Clone, Copy)]
+pub(super) enum Wire<'a> {
+    Number(u64),
+    /// A text, a message or a packed list.
+    Content(&'a [u8]),
+    /// A value of a fixed size, or the edge of a group.
+    Other,
+}
+
+/// Reads the number and the value of a field.
+pub(super) fn next_field<'a>(rest: &mut &'a [u8]) -> Option<(u32, Wire<'a>)> {
     let (number, wire_type) = decode_key(rest).ok()?;
-    let length = match wire_type {
-        WireType::Varint => decode_varint(rest).ok().map(|_| 0)?,
+    let value = match wire_type {
+        WireType::Varint => Wire::Number(decode_varint(rest).ok()?),
         // The fields of a group are weighed as if they stood outside of it.
-        WireType::StartGroup | WireType::EndGroup => 0,
-        WireType::ThirtyTwoBit => 4,
-        WireType::SixtyFourBit => 8,
-        WireType::LengthDelimited => usize::try_from(decode_varint(rest).ok()?).ok()?,
+        WireType::StartGroup | WireType::EndGroup => Wire::Other,
+        WireType::ThirtyTwoBit => rest.split_off(..4).map(|_| Wire::Other)?,
+        WireType::SixtyFourBit => rest.split_off(..8).map(|_| Wire::Other)?,
+        WireType::LengthDelimited => {
+            let length = usize::try_from(decode_varint(rest).ok()?).ok()?;
+            Wire::Content(rest.split_off(..length)?)
+        }
     };
-    let content = rest.split_off(..length)?;
-    Some((number, (wire_type == WireType::LengthDelimited).then_some(content)))
+    Some((number, value))
 }
 
 /// Estimates the size of a decoded value. Single messages lie inside their parent, and a choice is as large as its

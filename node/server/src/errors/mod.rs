@@ -26,6 +26,7 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _, pb};
 
 pub use self::callers::{Denied, NoRoom, UnknownCaller};
+use crate::level_guard::OldLevel;
 use crate::names;
 use crate::raft::{
     Leadership, Loading, Member, MembershipError, NodeId, ProposeError, Replica, SavingError, TransferError,
@@ -146,16 +147,26 @@ pub enum ApiError {
         /// The names of their fields.
         parts: String,
     },
-    /// A write drops settings that its client may not know, and the namespace refuses that.
+    /// A change comes from a client below the oldest served level.
     #[error(
-        "this write would drop settings that this client may not know ({parts}), and namespace {namespace} has strict_clients: upgrade the CLI or the SDK, or send the header belfry-level"
+        "this client has feature level {level}, and a change needs {}: upgrade the CLI or the SDK",
+        belfry_core::OLDEST_FEATURE_LEVEL
     )]
-    StrictClients {
-        /// The namespace.
-        namespace: String,
-        /// The names of their fields.
-        parts: String,
+    ClientLevel {
+        /// The level that it states.
+        level: u32,
     },
+    /// A change has a field or a value that the contract of this node lacks.
+    #[error("{message} has {what}, which this node does not know: upgrade the nodes before their clients")]
+    UnknownPart {
+        /// The type that has it.
+        message: &'static str,
+        /// The field or the value, in words.
+        what: String,
+    },
+    /// The state of this node has a level that this release does not serve.
+    #[error(transparent)]
+    OldLevel(OldLevel),
     /// A member of the cluster does not understand the feature yet.
     #[error(
         "{what} needs feature level {needed}, and the cluster is at {level}: it rises once every node runs this release, and a held one by `belfry cluster raise-level`"
@@ -374,9 +385,13 @@ impl ApiError {
             ApiError::RunUnknown { name } => {
                 Row::new(Code::FailedPrecondition, "RUN_UNKNOWN").with("name", name)
             }
-            ApiError::ClientTooOld { parts } | ApiError::StrictClients { parts, .. } => {
+            ApiError::ClientTooOld { parts } => {
                 Row::new(Code::FailedPrecondition, "CLIENT_TOO_OLD").with("parts", parts)
             }
+            ApiError::ClientLevel { level } => {
+                Row::new(Code::FailedPrecondition, "CLIENT_TOO_OLD").with("level", level)
+            }
+            ApiError::UnknownPart { .. } => Row::new(Code::FailedPrecondition, "FEATURE_LEVEL"),
             ApiError::FeatureLevel { level, needed, .. } => {
                 Row::new(Code::FailedPrecondition, "FEATURE_LEVEL")
                     .with("level", level)
@@ -392,9 +407,10 @@ impl ApiError {
             ApiError::Saving(SavingError::Disk(_)) => Row::new(Code::Internal, "SNAPSHOT_NOT_WRITTEN"),
             ApiError::NotLeader { leader } => leader_row(leader),
             // Clients of every release know by this reason that nothing was done, and show the message.
-            ApiError::NoLeader | ApiError::StandingDown { .. } | ApiError::TimeInDoubt => {
-                Row::new(Code::Unavailable, "NO_LEADER").retry(RETRY_LEADER)
-            }
+            ApiError::NoLeader
+            | ApiError::StandingDown { .. }
+            | ApiError::TimeInDoubt
+            | ApiError::OldLevel(_) => Row::new(Code::Unavailable, "NO_LEADER").retry(RETRY_LEADER),
             // The SDK treats every reason of UNAVAILABLE but the two above as "may have been carried out".
             ApiError::ForwardingFailed { .. } => {
                 Row::new(Code::Unavailable, "FORWARDING_FAILED").retry(RETRY_LEADER)

@@ -10,7 +10,7 @@ use std::time::Duration;
 use belfry_core::backfill::{Backfill, LastInstants};
 use belfry_core::command::{Action, Command};
 use belfry_core::definition::Timing;
-use belfry_core::{BackfillId, Feature, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_core::{BackfillId, Schedule, ScheduleKey, State, UnixMillis};
 
 use super::Shared;
 use crate::names;
@@ -71,8 +71,6 @@ pub(crate) struct Wanting {
     until_at: UnixMillis,
     timing: Timing,
     calendars: Calendars,
-    /// True if every member understands `previous` in [`Action::AdvanceBackfill`].
-    has_windows: bool,
 }
 
 /// Collects backfills that need their next instants, at most [`BACKFILLS_PER_ROUND`] to keep the lock short.
@@ -123,7 +121,6 @@ impl Wanting {
             until_at: backfill.until_at,
             timing,
             calendars,
-            has_windows: state.has(Feature::RemedyWindows),
         })
     }
 
@@ -149,15 +146,14 @@ impl Wanting {
                 Err(Spent) => break,
             }
         }
-        let previous = match (self.has_windows, instants.first()) {
-            (true, Some(first)) => {
+        let previous = match instants.first() {
+            Some(first) => {
                 let previous = timings.previous(&self.timing, &self.calendars, *first)?;
                 // The very first instant of a timing has none before it: its window starts at the cursor.
                 Some(previous.unwrap_or(self.cursor))
             }
             // The rest of a window may lie behind the last instant.
-            (true, None) => timings.previous(&self.timing, &self.calendars, self.cursor.next())?,
-            (false, _) => None,
+            None => timings.previous(&self.timing, &self.calendars, self.cursor.next())?,
         };
         Ok(Action::AdvanceBackfill { backfill: self.id, previous, instants, last })
     }

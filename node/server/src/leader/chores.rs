@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_core::{Action, Command, Feature, Outcome, State};
+use belfry_core::{Action, Command, Outcome, State};
 use tokio::time::{Instant, sleep};
 
 use super::Shared;
@@ -15,9 +15,7 @@ const REST_MAX: Duration = Duration::from_millis(50);
 pub(super) async fn run(shared: Arc<Shared>) {
     let mut applied = shared.replica.applied();
     let batch = u32::try_from(shared.limits.fire_batch_max).unwrap_or(u32::MAX);
-    let is_needed = |state: &State| {
-        state.has(Feature::Chores) && (!state.chores().is_empty() || state.chores().batch != batch)
-    };
+    let is_needed = |state: &State| !state.chores().is_empty() || state.chores().batch != batch;
     loop {
         applied.mark_unchanged();
         if !shared.replica.read(is_needed) {

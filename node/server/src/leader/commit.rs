@@ -11,13 +11,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use arcstr::ArcStr;
 use belfry_core::command::{
     Action, Begin, BeginGroup, BeginResult, Command, Completion, CompletionResult, Outcome,
 };
-use belfry_core::{AttemptNo, Feature, State, UnixMillis};
+use belfry_core::{AttemptNo, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -106,12 +105,11 @@ fn joined(batches: Vec<BeginBatch>) -> Vec<BeginBatch> {
 }
 
 async fn commit_begins(shared: &Shared, batch: Vec<BeginBatch>, events: &mpsc::Sender<Event>) {
-    let is_named = shared.replica.read(|state| state.has(Feature::ExecutorNames));
     let mut groups: Vec<_> = batch
         .iter()
         .map(|batch| BeginGroup {
             executor: batch.executor.clone(),
-            executor_name: if is_named { batch.executor_name.clone() } else { ArcStr::new() },
+            executor_name: batch.executor_name.clone(),
             begins: batch.begins.clone(),
         })
         .collect();
@@ -229,18 +227,12 @@ pub(super) async fn run_completions(
 async fn commit_completions(shared: &Shared, mut batch: Vec<CompletionBatch>, haste: Haste) {
     let _turns: Vec<_> = batch.iter_mut().filter_map(|batch| batch.turn.take()).collect();
     let now = shared.clock.now();
-    let is_dated = shared.replica.read(|state| state.has(Feature::EndTimes));
     let mut all = Vec::with_capacity(batch.iter().map(|batch| batch.completions.len()).sum());
     let mut senders = Vec::with_capacity(batch.len());
     for CompletionBatch { session, mut completions, received_at, outbox, .. } in batch {
         let waited = now.since(received_at);
         for completion in &mut completions {
-            if is_dated {
-                completion.ended_ago += waited;
-            } else {
-                completion.ended_ago = Duration::ZERO;
-                (completion.report.output_bytes, completion.report.output_file) = (0, None);
-            }
+            completion.ended_ago += waited;
         }
         senders.push((session, outbox, completions.len()));
         all.append(&mut completions);

@@ -227,16 +227,10 @@ impl DispatchLoop {
 
     fn why_waiting(&mut self, run: RunId) -> Option<WaitExplanation> {
         let (now, clock, timings) = (Instant::now(), self.shared.clock.now(), &self.shared.timings);
-        let halt = if self.shared.marks.is_stuck(&self.shared.replica) {
-            Some("waits for `belfry cluster raise-level`: the cluster went back in time")
-        } else {
-            let is_paused = self.shared.replica.read(|state| state.recovery().is_paused);
-            is_paused.then_some("waits for `belfry cluster resume`: the cluster was restored as paused")
-        };
-        if let Some(text) = halt {
+        if self.shared.replica.read(|state| state.recovery().is_paused) {
             let need = self.shared.replica.read(|state| ready_run(state, clock, run, &mut self.needs))?.need;
             return Some(WaitExplanation {
-                text: text.to_owned(),
+                text: "waits for `belfry cluster resume`: the cluster was restored as paused".to_owned(),
                 wait: pb::fact::Wait::PausedCluster,
                 need,
             });

@@ -248,7 +248,7 @@ impl Overload {
                 name,
                 running_max: slots,
                 schedules_max: None,
-                strict_clients: false,
+                was_strict: false,
                 weight: 1,
                 spread: None,
                 pools: [].into(),

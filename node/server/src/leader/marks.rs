@@ -19,7 +19,7 @@ use std::time::Duration;
 use belfry_core::change::Note;
 use belfry_core::command::{Action, Command, Outcome};
 use belfry_core::recovery::{LostHistory, Standstill};
-use belfry_core::{Feature, FencingToken, State, UnixMillis};
+use belfry_core::{FencingToken, State, UnixMillis};
 use belfry_internal::Mark;
 use belfry_trust::Signer;
 use bytes::Bytes;
@@ -29,7 +29,7 @@ use tokio::time::Instant;
 
 use self::origin::{History, Origin, Start};
 use self::visitors::Visitors;
-use super::outage::{OUTAGE_MIN, Outage};
+use super::outage::OUTAGE_MIN;
 use super::{EXECUTORS_DIAL_FOR, Shared};
 use crate::keyring::Keyring;
 use crate::raft::Replica;
@@ -49,7 +49,7 @@ pub(super) struct Marks {
     cluster: String,
     start: Start,
     wait: Option<Wait>,
-    /// The newest mark, with its index. It is empty below feature level 9.
+    /// The newest mark, with its index.
     newest: Mutex<(u64, Bytes)>,
     /// A mark of a lost history.
     proof: watch::Sender<Option<Mark>>,
@@ -133,12 +133,6 @@ impl Marks {
         self.proof.borrow().is_none() && self.wait.as_ref().is_none_or(Wait::is_over)
     }
 
-    /// Returns true if a proof waits for a higher feature level.
-    pub(super) fn is_stuck(&self, replica: &Replica) -> bool {
-        let has_proof = self.proof.borrow().is_some();
-        has_proof && !replica.read(|state| state.has(Feature::Recovery))
-    }
-
     /// The newest mark. It takes no lock of the state, so a keep-alive never waits for a log entry.
     pub(super) fn newest(&self) -> Bytes {
         self.newest.lock().unwrap_or_else(PoisonError::into_inner).1.clone()
@@ -147,7 +141,7 @@ impl Marks {
     /// Writes a mark of the entries that are applied by now.
     pub(super) fn renew(&self, replica: &Replica, now: UnixMillis) {
         let mark = replica.read_at(|at, state| {
-            (at.term == self.start.term && state.has(Feature::Recovery)).then(|| Mark {
+            (at.term == self.start.term).then(|| Mark {
                 cluster_id: self.cluster.clone(),
                 restored_unix_ms: restored_at(state),
                 reign: self.start.at.0.unsigned_abs(),
@@ -214,7 +208,6 @@ impl Marks {
                 .copied()
                 .chain(state.standstill_until(self.start.term, now))
                 .collect();
-            let outage = || Outage::around(state, UnixMillis(mark.unix_ms)).map(|it| it.from);
             let history = History {
                 start: self.start,
                 now,
@@ -223,8 +216,6 @@ impl Marks {
                 applied_index: at.index,
                 term,
                 standstills: &standstills,
-                outage_from: if state.has(Feature::Standstills) { &|| None } else { &outage },
-                halts_above: (!state.has(Feature::Recovery)).then(|| state.last_token()),
             };
             history.origin_of(mark)
         })
@@ -257,12 +248,12 @@ pub(super) async fn keep_dated(shared: Arc<Shared>) {
 
 /// Commits each proof of a set-back, until the reign ends.
 pub(super) async fn run(shared: Arc<Shared>) {
-    let (marks, mut has_warned) = (&shared.marks, false);
+    let marks = &shared.marks;
     let mut proofs = marks.proof.subscribe();
     loop {
         let proof = proofs.wait_for(Option::is_some).await.ok().and_then(|proof| proof.clone());
         let Some(mark) = proof else { return };
-        if settle(&shared, &mark, &mut has_warned).await {
+        if settle(&shared, &mark).await {
             marks.renew(&shared.replica, shared.clock.now());
             marks.proof.send_if_modified(|proof| proof.take_if(|proof| *proof == mark).is_some());
         } else {
@@ -272,27 +263,18 @@ pub(super) async fn run(shared: Arc<Shared>) {
 }
 
 /// Returns true once the state knows of the set-back that a mark proves.
-async fn settle(shared: &Shared, mark: &Mark, has_warned: &mut bool) -> bool {
+async fn settle(shared: &Shared, mark: &Mark) -> bool {
     let Shared { replica, marks, .. } = shared;
     if !marks.still_leads(replica).await {
         return false;
     }
-    let (expected, has_rule) = replica.read(|state| (restored_at(state), state.has(Feature::Recovery)));
+    let expected = replica.read(restored_at);
     let from = match marks.origin_of(replica, mark, shared.clock.now()).await {
         Origin::Known => return true,
         Origin::Lost(from) => from,
-        // A proof has waited for the feature level until it is too old to be one.
+        // A proof has waited for its commit until it is too old to be one.
         Origin::SecondCluster => marks.start.dated_at,
     };
-    if !has_rule {
-        if !std::mem::replace(has_warned, true) {
-            tracing::error!(
-                "the data of this cluster is an older copy: no run starts before its feature level has risen; upgrade all \
-                 nodes, and give `belfry cluster raise-level`"
-            );
-        }
-        return false;
-    }
     let is_news = mark.restored_unix_ms >= expected;
     let lost = LostHistory {
         cluster: marks.cluster.as_str().into(),

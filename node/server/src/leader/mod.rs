@@ -290,7 +290,7 @@ impl Leader {
         let still =
             |now: &Leadership| matches!(now, Leadership::Leader { term: current } if *current == term);
         let is_new = tokio::select! {
-            is_new = upgrade::raise_new_cluster(&self.replica, &self.clock) => is_new,
+            is_new = upgrade::raise_to_oldest(&self.replica, &self.clock) => is_new,
             _ = leadership.wait_for(|now| !still(now)) => return,
             () = stop.cancelled() => return,
         };
@@ -407,11 +407,6 @@ impl Leader {
     pub(crate) fn held_level(&self) -> Option<HeldLevel> {
         let held = *self.current()?.shared.held_level.lock().unwrap_or_else(PoisonError::into_inner);
         held.filter(|held| held.level > self.replica.read(belfry_core::State::feature_level))
-    }
-
-    /// Returns true if this node leads, and an executor has proved a set-back that the feature level cannot record.
-    pub(crate) fn has_unrecorded_set_back(&self) -> bool {
-        self.current().is_some_and(|reign| reign.shared.marks.is_stuck(&self.replica))
     }
 
     /// Explains why a run waits. Returns `None` if this node does not lead or the run does not wait.

@@ -37,16 +37,6 @@ impl Outage {
         Self { from, until: now }.after(fired_at.max(restored_at))
     }
 
-    /// The outage that a past moment lies in, if the ledger still has the first row after it.
-    pub(super) fn around(state: &State, at: UnixMillis) -> Option<Self> {
-        let rows = state.runs_before(RunId(u64::MAX)).take(LOOKED_AT_MAX);
-        let (later, earlier): (Vec<_>, Vec<_>) =
-            rows.filter(|run| run.series() == Series::Timing).partition(|run| run.created_at > at);
-        let first = later.last().filter(|run| run.scheduled_at <= at)?;
-        Self { from: first.scheduled_at, until: first.created_at }
-            .after(earlier.first().map_or(first.scheduled_at, |run| run.created_at))
-    }
-
     /// The part after `at`, if that is long enough to be an outage.
     pub(crate) fn after(self, at: UnixMillis) -> Option<Self> {
         let from = self.from.max(at);
@@ -104,8 +94,6 @@ mod tests {
         let fires = vec![Fire::new(id, Generation(1), Some(at(7200)))];
         apply(&mut state, at(9000), Action::Fire(vec![FireGroup { nominal_at: at(3600), fires }]));
         assert_eq!(Outage::before(&state, at(9005)), None);
-        let past = [3599, 5000, 9001].map(|second| Outage::around(&state, at(second)));
-        assert_eq!(past, [None, Some(Outage { from: at(3600), until: at(9000) }), None]);
         assert_eq!(Outage::before(&state, at(9060)), Some(Outage { from: at(9000), until: at(9060) }));
     }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use arcstr::ArcStr;
 use belfry_core::command::{Begin, Completion, Retryable};
 use belfry_core::run::{AttemptResult, OutputFile, Report};
-use belfry_core::{AttemptNo, Feature, FencingToken, RunId, State, UnixMillis};
+use belfry_core::{AttemptNo, FencingToken, RunId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::executor_service_server::ExecutorService;
 use bytes::Bytes;
@@ -370,7 +370,7 @@ async fn serve(
             keep_alive_ms: u32::try_from(reign.shared.limits.keep_alive.as_millis()).unwrap_or(u32::MAX),
             term: reign.term,
             attempt_max_ms: u64::try_from(ATTEMPT_MAX.as_millis()).expect("a day fits"),
-            knows_details: reign.shared.replica.read(|state| state.has(Feature::AttemptDetails)),
+            knows_details: true,
             refusal: executor.refusal.clone(),
             declared,
         };
@@ -508,14 +508,7 @@ async fn handle(
                 return None;
             }
             let received_at = reign.shared.clock.now();
-            let mut sent = completions.completions;
-            let is_detailed = sent.iter().any(|completion| completion.detail != 0);
-            if is_detailed {
-                reign
-                    .shared
-                    .replica
-                    .read(|state| sent.iter_mut().for_each(|it| drop_newer_details(state, it)));
-            }
+            let sent = completions.completions;
             let mut completions = Vec::with_capacity(sent.len());
             for sent in sent {
                 completions.push(completion(sent, received_at)?);
@@ -643,22 +636,6 @@ fn in_parts(mut completions: Vec<Completion>) -> Vec<Vec<Completion>> {
 
 /// Length of the path at which signed work is followed. With a longer one the run is UNKNOWN.
 const FOLLOW_AT_BYTES_MAX: usize = 2048;
-
-/// Takes the details out of a completion that some members could not read in the log.
-fn drop_newer_details(state: &belfry_core::State, completion: &mut pb::Completion) {
-    let knows_doubts = state.has(Feature::Doubts);
-    let needed = match completion.detail() {
-        pb::completion::Detail::Killed => Feature::SignsOfWork,
-        pb::completion::Detail::Doubtful => Feature::Doubts,
-        _older => Feature::AttemptDetails,
-    };
-    if !state.has(needed) {
-        completion.detail = 0;
-    }
-    if !knows_doubts {
-        completion.sequel = None;
-    }
-}
 
 /// Reads a completion and cuts its texts to the size that is kept. Returns `None` if it has no result.
 fn completion(completion: pb::Completion, now: UnixMillis) -> Option<Completion> {

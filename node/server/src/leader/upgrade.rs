@@ -4,8 +4,8 @@
 //! of the new one. After the last old node is replaced, the leader proposes the new level.
 //! Older nodes cannot join after that.
 //!
-//! A new cluster begins at feature level 1. Before its first leader schedules anything, it raises that to the level
-//! of the oldest release that can be a member. It asks no member for that: one of them may be away for long.
+//! A new cluster begins at feature level 1, and the data of an earlier release has that release's level. Before a leader schedules
+//! anything, it raises such a level to the oldest one that is served (LEVEL-1). A majority is enough for that: a member may be away for long.
 //!
 //! - TRIAL-1: while a member has `cluster.hold_feature_level`, only a person raises the level. A new cluster has no older
 //!   program to go back to, and is not held.
@@ -18,12 +18,14 @@ use std::time::Duration;
 use belfry_core::change::Note;
 use belfry_core::command::{Action, Command, Prune};
 use belfry_core::schedule::BELFRY;
-use belfry_core::{FEATURE_LEVEL, OLDEST_FEATURE_LEVEL, State, UnixMillis};
+use belfry_core::{FEATURE_LEVEL, OLDEST_FEATURE_LEVEL, ScheduleId, State, UnixMillis};
+use belfry_diagnosis::consequences::of_merging;
 use belfry_diagnosis::now::HeldLevel;
 
 use super::Shared;
 use crate::clock::SharedClock;
-use crate::raft::{MemberLevel, Replica};
+use crate::level_guard::too_old;
+use crate::raft::{MemberLevel, NodeId, Replica};
 
 /// Pause between two rounds of asking all members. A node restarts in seconds.
 const PERIOD: Duration = Duration::from_secs(2);
@@ -34,22 +36,68 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The method of the audit's entry about the beginning of a hold.
 const HOLD: &str = "HoldFeatureLevel";
 
-/// Changes that are read under one lock: about a millisecond.
+/// Changes or schedules that are read under one lock: about a millisecond.
 const SLICE: usize = 10_000;
 
-/// Raises a new cluster to the level of the oldest release that can be a member. Returns true if the cluster was new.
-pub(super) async fn raise_new_cluster(replica: &Replica, clock: &SharedClock) -> bool {
-    let is_new = replica.read(|state| {
-        state.feature_level() < OLDEST_FEATURE_LEVEL
-            || (state.feature_level() == OLDEST_FEATURE_LEVEL && state.schedule_count() == 0)
-    });
+/// Number of schedules that a raise names.
+const NOTES_MAX: usize = 100;
+
+/// Raises the cluster to the oldest level that is served. Returns true if the cluster is new.
+pub(super) async fn raise_to_oldest(replica: &Replica, clock: &SharedClock) -> bool {
+    let (former, is_empty) = replica.read(|state| (state.feature_level(), state.schedule_count() == 0));
+    if former >= OLDEST_FEATURE_LEVEL {
+        return false;
+    }
     while replica.read(State::feature_level) < OLDEST_FEATURE_LEVEL {
+        let voters: Vec<_> = replica.status().members.iter().filter(|it| it.voter).map(|it| it.id).collect();
         let action = Action::RaiseFeatureLevel(OLDEST_FEATURE_LEVEL);
-        if replica.propose(&Command { now: clock.now(), request: None, note: None, action }).await.is_err() {
+        if !may_raise_to_oldest(&voters, &replica.member_levels().await)
+            || replica
+                .propose(&Command { now: clock.now(), request: None, note: None, action })
+                .await
+                .is_err()
+        {
             tokio::time::sleep(RETRY_AFTER).await;
         }
     }
-    is_new
+    if !is_empty {
+        tracing::warn!(
+            from = former,
+            to = OLDEST_FEATURE_LEVEL,
+            "the feature level has risen, also if it was held: programs of a lower level cannot start on this data"
+        );
+        merging_schedules(replica).await.iter().for_each(|note| tracing::warn!("{note}"));
+    }
+    is_empty
+}
+
+/// Upholds LEVEL-2: no member answers with a lower level, and a majority of the voters has answered.
+fn may_raise_to_oldest(voters: &[NodeId], members: &[MemberLevel]) -> bool {
+    let answered = members.iter().filter(|it| it.level.is_some() && voters.contains(&it.node)).count();
+    too_old(members).is_none() && answered > voters.len() / 2
+}
+
+/// A note on each of the first schedules that merge periods by accident, and the number of the others.
+async fn merging_schedules(replica: &Replica) -> Vec<String> {
+    let (mut notes, mut others, mut from) = (Vec::new(), 0, Some(ScheduleId::default()));
+    while let Some(first) = from {
+        from = replica.read(|state| {
+            let mut ids = state.schedule_ids_from(first);
+            for note in ids.by_ref().take(SLICE).filter_map(|id| of_merging(state.schedule(id)?)) {
+                if notes.len() < NOTES_MAX {
+                    notes.push(note);
+                } else {
+                    others += 1;
+                }
+            }
+            ids.next()
+        });
+        tokio::task::yield_now().await;
+    }
+    notes.extend(
+        (others > 0).then(|| format!("So do {others} more. The report names each one once it has merged.")),
+    );
+    notes
 }
 
 /// The member that understands the lowest level. One that does not answer goes first.
@@ -115,10 +163,13 @@ async fn hold(shared: &Shared, level: u32) -> Option<HeldLevel> {
     }
     let note =
         Note { caller: BELFRY.into(), method: HOLD.into(), resource: resource.into(), ..Note::default() };
-    // An empty prune changes nothing in any release. Feature level 5 has no audit.
-    let note = shared.replica.read(|state| state.has(belfry_core::Feature::Audit)).then_some(note);
-    let command =
-        Command { now: shared.clock.now(), request: None, note, action: Action::Prune(Prune::default()) };
+    // An empty prune changes nothing in any release.
+    let command = Command {
+        now: shared.clock.now(),
+        request: None,
+        note: Some(note),
+        action: Action::Prune(Prune::default()),
+    };
     shared.propose("hold feature level", &command).await?;
     Some(HeldLevel { level, since: command.now })
 }
@@ -138,5 +189,24 @@ async fn held_since(replica: &Replica, resource: &str) -> Option<UnixMillis> {
         }
         before = last?;
         tokio::task::yield_now().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn level_2_an_old_level_rises_by_a_majority_and_never_past_an_older_member() {
+        let may_raise = |levels: [Option<u32>; 4]| {
+            let members =
+                (1..).zip(levels).map(|(id, level)| MemberLevel { node: NodeId(id), level, holds: true });
+            may_raise_to_oldest(&[1, 2, 3].map(NodeId), &members.collect::<Vec<_>>())
+        };
+        let (own, oldest, older) =
+            (Some(FEATURE_LEVEL), Some(OLDEST_FEATURE_LEVEL), Some(OLDEST_FEATURE_LEVEL - 1));
+        assert!(may_raise([own, oldest, None, None]));
+        assert!(!may_raise([own, None, None, own]), "the fourth member does not vote");
+        assert!(!may_raise([own, own, older, None]));
     }
 }

@@ -277,7 +277,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::codec::testing::frozen;
+    use crate::codec::testing::{frozen, waiting};
 
     fn slice(from: u64, next: Option<u64>, unwell: &[(u64, Vec<Trouble>)]) -> Slice {
         let condition = |(id, troubles): &(u64, Vec<Trouble>)| {
@@ -308,7 +308,7 @@ mod tests {
     #[test]
     fn a_slice_ends_where_many_rows_had_to_be_looked_at() {
         let (schedules, minutes) = (100, 200);
-        let state = frozen(schedules, minutes);
+        let state = waiting(schedules, minutes);
         let (mut from, mut slices) = (ScheduleId(0), 1);
         while let Some(next) =
             judge_slice(&state, &Timings::default(), from, UnixMillis((minutes + 1) * 60_000)).next

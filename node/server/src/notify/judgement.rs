@@ -73,7 +73,6 @@ impl Notifier {
             );
         }
         let mut facts = inquiry.facts(&question, suspects);
-        facts.dropped = inquiry.dropped(&question, |_| selector.is_empty());
         facts.selector.clone_from(&shown.selector);
         if channels::covers_cluster(shown) {
             facts.channels = inquiry.failing_channels(None, |_| true);

@@ -18,8 +18,7 @@ use super::headers::Conditions;
 use super::rules::{BodyOf, Captured, NoRule, Rule};
 use super::streams::{self, Form, Message};
 use super::warnings::{self, Warnings};
-use super::{Web, body, line, named, patch, read, response_of, spelling};
-use crate::api::NAMED_HEADER;
+use super::{Web, body, line, patch, read, response_of, spelling};
 use crate::outbound::decoded;
 
 /// Time limit of a call that asks for none. A person waits for the answer.
@@ -51,7 +50,7 @@ impl Web {
             }
             Err(refusal) => return *refusal,
         };
-        let (message, named, conditions, warnings) = match message {
+        let (message, conditions, warnings) = match message {
             Ok(read) => read,
             Err(refusal) => return refusal.response(),
         };
@@ -63,7 +62,7 @@ impl Web {
         };
         if !rule.method.is_server_streaming() {
             let call = |message| {
-                let (mut api, request) = (api(), request_of(rule, &parts, &named, message));
+                let (mut api, request) = (api(), request_of(rule, &parts, message));
                 async move { Ok(api.unary(request, rule.grpc.clone(), RawCodec).await?.into_inner()) }
             };
             let answer = async {
@@ -84,10 +83,7 @@ impl Web {
             return answer.await.unwrap_or_else(|status| conditions.failed(&status));
         }
         let form = Form::of(&parts.headers);
-        match api()
-            .server_streaming(request_of(rule, &parts, &named, message), rule.grpc.clone(), RawCodec)
-            .await
-        {
+        match api().server_streaming(request_of(rule, &parts, message), rule.grpc.clone(), RawCodec).await {
             Ok(answer) => {
                 let messages = answer.into_inner().map(move |answer| {
                     let answer = answer?;
@@ -104,12 +100,7 @@ impl Web {
 }
 
 /// The call of the API for a request.
-fn request_of(
-    rule: &Rule,
-    parts: &http::request::Parts,
-    named: &str,
-    message: Bytes,
-) -> tonic::Request<Bytes> {
+fn request_of(rule: &Rule, parts: &http::request::Parts, message: Bytes) -> tonic::Request<Bytes> {
     let mut call = tonic::Request::new(message);
     let headers: &mut HeaderMap = call.metadata_mut().as_mut();
     for name in PASSED_ON {
@@ -117,7 +108,6 @@ fn request_of(
             headers.insert(name, value.clone());
         }
     }
-    headers.insert(NAMED_HEADER, named.parse().expect("the names of fields are plain"));
     let is_timed = headers.contains_key("grpc-timeout");
     if !is_timed && !rule.method.is_server_streaming() {
         call.set_timeout(TIMEOUT);
@@ -132,7 +122,7 @@ fn message(
     captured: Vec<Captured>,
     parts: &http::request::Parts,
     json: Vec<u8>,
-) -> Result<(Bytes, String, Conditions, Warnings), Unread> {
+) -> Result<(Bytes, Conditions, Warnings), Unread> {
     let input = rule.method.input();
     let mut object = body::fields(rule, json)?;
     let query = parts.uri.query().unwrap_or_default();
@@ -173,10 +163,9 @@ fn message(
     {
         object.insert("start_revision".to_owned(), last.into());
     }
-    let named = named::of(rule, &object);
     let (message, times) = read::message(object, &input)?;
     warnings.times = times;
-    Ok((message, named, conditions, warnings))
+    Ok((message, conditions, warnings))
 }
 
 fn no_rule(none: &NoRule) -> Response<Body> {

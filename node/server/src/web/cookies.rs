@@ -3,8 +3,7 @@
 //!
 //! - LOGIN-2: a cookie goes to the pages of this node only. It has no `Path`, so a browser takes the folder of the page,
 //!   which a proxy may have moved.
-//! - LOGIN-3: the cookie holds a session, which logging out ends. Below feature level 7 there are no sessions, and it
-//!   holds the pasted token. Such a cookie stops working when the level rises.
+//! - LOGIN-3: the cookie holds a session, which logging out ends.
 
 use std::time::Duration;
 
@@ -15,8 +14,6 @@ use tonic::body::Body;
 
 /// Stands before the token of a session in the cookie.
 pub(super) const SESSION: &str = "session.";
-/// Longest value. Browsers drop a cookie whose name and value have more than 4096 bytes.
-pub(super) const VALUE_BYTES_MAX: usize = 4000;
 
 /// A cookie of the dashboard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -74,15 +71,16 @@ pub(super) fn session(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// Shows the token of the cookie as a program would (LOGIN-3). A header of the request goes before it.
-pub(super) fn show(headers: &mut HeaderMap, has_sessions: bool) {
+pub(super) fn show(headers: &mut HeaderMap) {
     // A proxy may have asked for a password of its own, which is no token.
     let is_token =
         |shown: &HeaderValue| shown.as_bytes().get(..7).is_some_and(|of| of.eq_ignore_ascii_case(b"bearer "));
     if headers.get(AUTHORIZATION).is_some_and(is_token) {
         return;
     }
-    let token = session(headers).or_else(|| if has_sessions { None } else { Cookie::Login.of(headers) });
-    if let Some(shown) = token.and_then(|token| HeaderValue::try_from(format!("Bearer {token}")).ok()) {
+    if let Some(shown) =
+        session(headers).and_then(|token| HeaderValue::try_from(format!("Bearer {token}")).ok())
+    {
         headers.insert(AUTHORIZATION, shown);
     }
 }
@@ -96,25 +94,24 @@ pub(super) fn fits(token: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn shown(cookies: &'static str, header: Option<&'static str>, has_sessions: bool) -> Option<HeaderValue> {
+    fn shown(cookies: &'static str, header: Option<&'static str>) -> Option<HeaderValue> {
         let mut headers = HeaderMap::new();
         headers.insert(HOST, HeaderValue::from_static("localhost:7403"));
         headers.insert(COOKIE, HeaderValue::from_static(cookies));
         headers.extend(header.map(|header| (AUTHORIZATION, HeaderValue::from_static(header))));
-        show(&mut headers, has_sessions);
+        show(&mut headers);
         headers.remove(AUTHORIZATION)
     }
 
     #[test]
     fn a_cookie_is_shown_unless_a_header_says_more() {
         let cookies = "a=b; belfry-7500=other; belfry-7403=session.belfry_x";
-        assert_eq!(shown(cookies, None, true).unwrap(), "Bearer belfry_x");
-        assert_eq!(shown(cookies, Some("Bearer mine"), true).unwrap(), "Bearer mine");
+        assert_eq!(shown(cookies, None).unwrap(), "Bearer belfry_x");
+        assert_eq!(shown(cookies, Some("Bearer mine")).unwrap(), "Bearer mine");
     }
 
     #[test]
-    fn login_3_a_cookie_with_a_pasted_token_works_below_level_7_alone() {
-        assert_eq!(shown("belfry-7403=belfry_x", None, false).unwrap(), "Bearer belfry_x");
-        assert_eq!(shown("belfry-7403=belfry_x", None, true), None);
+    fn login_3_a_cookie_holds_nothing_but_a_session() {
+        assert_eq!(shown("belfry-7403=belfry_x", None), None);
     }
 }

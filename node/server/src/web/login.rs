@@ -136,7 +136,7 @@ impl Web {
                 let why = format!("this connection has {AT_ONCE_MAX} logins in progress: try again");
                 Err(refuse(StatusCode::TOO_MANY_REQUESTS, "TOO_MANY_CALLS", why))
             }
-            Step::Ways => Ok(self.ways(&parts.headers)),
+            Step::Ways => Ok(self.ways()),
             Step::SignOn => self.begin_sign_on(&parts, body).await,
             Step::LogIn => Box::pin(self.log_in(&parts, body)).await,
             Step::Token => self.give_token(&parts).await,
@@ -148,17 +148,9 @@ impl Web {
         })
     }
 
-    fn ways(&self, asked: &HeaderMap) -> Response<Body> {
+    fn ways(&self) -> Response<Body> {
         let issuer = self.keyring.as_ref().and_then(|keyring| keyring.issuers().of_sign_on());
-        let mut response = answer(&json!({ "sso": issuer.map(|issuer| &issuer.configured.name) }));
-        // LOGIN-3: the browser must not keep a pasted token that is of no use.
-        if self.api.guard().has_sessions()
-            && Cookie::Login.of(asked).is_some()
-            && cookies::session(asked).is_none()
-        {
-            Cookie::Login.clear(&mut response, asked);
-        }
-        response
+        answer(&json!({ "sso": issuer.map(|issuer| &issuer.configured.name) }))
     }
 
     async fn begin_sign_on(&self, parts: &Parts, body: Body) -> Result<Response<Body>, Failure> {
@@ -175,18 +167,9 @@ impl Web {
     async fn log_in(&self, parts: &Parts, body: Body) -> Result<Response<Body>, Failure> {
         let (keyring, is_secure) = self.admit(parts)?;
         let usage = "send a token as {\"token\": \"belfry_…\"}: `belfry account token` makes one";
-        let (token, prefix) = match read(body, usage).await? {
+        let token = match read(body, usage).await? {
             Login::Pasted { token } if !cookies::fits(token.trim()) => return Err(invalid(usage)),
-            Login::Pasted { token } if self.api.guard().has_sessions() => {
-                (self.create_session(parts, token.trim(), None).await?.0.reveal(), SESSION)
-            }
-            // LOGIN-3
-            Login::Pasted { token } if token.len() <= cookies::VALUE_BYTES_MAX => {
-                (token.trim().to_owned(), "")
-            }
-            Login::Pasted { token } => {
-                return Err(needs_upgrade(&format!("a login with a token of {} bytes", token.len())));
-            }
+            Login::Pasted { token } => self.create_session(parts, token.trim(), None).await?.0.reveal(),
             Login::Returned { page, code, state } => {
                 let issuer = self.issuer_for(keyring, &page, &parts.headers)?;
                 let flow = Cookie::SignOn.of(&parts.headers).and_then(Flow::read);
@@ -195,7 +178,7 @@ impl Web {
                 let (sign_on, failure) =
                     issuer.redeem(&flow, &page, &code).await.map_err(|why| provider_failed(issuer, &why))?;
                 let begun = self.create_session_as_node(parts, keyring, sign_on).await;
-                (begun.map_err(|status| with_user_info_failure(status, failure))?.reveal(), SESSION)
+                begun.map_err(|status| with_user_info_failure(status, failure))?.reveal()
             }
         };
         let mut who = Request::new(Body::empty());
@@ -204,7 +187,7 @@ impl Web {
         who.headers_mut().insert(AUTHORIZATION, bearer(&token));
         let mut response = self.call(who).await;
         if response.status() == StatusCode::OK {
-            let (value, lasts) = (format!("{prefix}{token}"), keyring.settings().session_for.0);
+            let (value, lasts) = (format!("{SESSION}{token}"), keyring.settings().session_for.0);
             Cookie::Login.set(&mut response, &parts.headers, &value, lasts, is_secure);
             Cookie::SignOn.clear(&mut response, &parts.headers);
         }
@@ -257,9 +240,6 @@ impl Web {
         let why = "this node has no single sign-on: give one of security.issuers `sso = true`";
         let issuer =
             keyring.issuers().of_sign_on().ok_or_else(|| refuse(StatusCode::BAD_REQUEST, "NO_LOGIN", why))?;
-        if !self.api.guard().has_sessions() {
-            return Err(needs_upgrade("single sign-on"));
-        }
         let path = asked.get(ORIGIN).and_then(|origin| page.strip_prefix(origin.to_str().ok()?));
         if !path.is_some_and(|path| path.starts_with('/')) {
             return Err(invalid("`page` must be an address of the site in the header Origin"));
@@ -329,13 +309,6 @@ fn answer(value: &Value) -> Response<Body> {
 
 fn invalid(why: &str) -> Failure {
     refuse(StatusCode::BAD_REQUEST, "INVALID_LOGIN", why)
-}
-
-fn needs_upgrade(what: &str) -> Failure {
-    let why = format!(
-        "{what} needs feature level 7: upgrade all nodes, or log in with a token from `belfry account token`"
-    );
-    refuse(StatusCode::BAD_REQUEST, "FEATURE_LEVEL", why)
 }
 
 fn provider_failed(issuer: &Issuer, why: &str) -> Failure {

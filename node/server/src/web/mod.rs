@@ -22,7 +22,6 @@ mod guard;
 mod headers;
 mod ignored;
 mod login;
-mod named;
 mod openapi;
 mod patch;
 mod read;
@@ -191,7 +190,7 @@ impl Web {
                 return file;
             }
         }
-        cookies::show(request.headers_mut(), self.api.guard().has_sessions());
+        cookies::show(request.headers_mut());
         self.call(request).await
     }
 }

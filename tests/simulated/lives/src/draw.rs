@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belfry_core::{FEATURE_LEVEL, Feature};
+use belfry_core::{Feature, OLDEST_FEATURE_LEVEL};
 
 use crate::chance::Chance;
 
@@ -213,7 +213,7 @@ pub(crate) fn acts(seed: u64) -> Vec<Act> {
     }
     if seed % 5 == 4 {
         // Lives draw chains and items, which no lower level has.
-        let former = chance.within(Feature::Chains.level().into()..FEATURE_LEVEL.into()) as u32;
+        let former = chance.within(Feature::Chains.level().into()..OLDEST_FEATURE_LEVEL.into()) as u32;
         let at = chance.within(DUSK..dawn);
         acts.push(act(chance, at, Verb::RaiseFrom(former), 0));
     }
@@ -270,7 +270,7 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
         acts.push(first);
     }
     if seed % 5 == 4 {
-        let former = chance.within(Feature::Repairs.level().into()..FEATURE_LEVEL.into()) as u32;
+        let former = chance.within(Feature::Repairs.level().into()..OLDEST_FEATURE_LEVEL.into()) as u32;
         let at = chance.within(DUSK..dawn);
         acts.push(act(chance, at, Verb::RaiseFrom(former), 0));
     }

@@ -100,7 +100,7 @@ impl ClusterView {
         ];
         let saved =
             Instant::of(self.last_snapshot_time.as_ref()).map(|at| ("Last snapshot", at.to_string().into()));
-        let rows = rows.into_iter().chain(saved).chain(self.client_levels().map(|line| ("Clients", line)));
+        let rows = rows.into_iter().chain(saved);
         let rows: Vec<_> = rows.map(|(label, value)| vec![Cell::new(label, Tone::Faint), value]).collect();
         let mut text = printer.lay_out(&mut Table::plain(), &rows);
         if let Some(change) = self.zone_change.as_ref().filter(|change| change.moved_count > 0) {
@@ -130,26 +130,6 @@ impl ClusterView {
                 Cell::new(format!("{level}, held: `belfry cluster raise-level` makes it {held}"), Tone::Open)
             }
         }
-    }
-
-    /// A line for each feature level of the recent clients.
-    fn client_levels(&self) -> impl Iterator<Item = Cell> {
-        self.clients.chunk_by(|one, next| one.level == next.level).map(|alike| {
-            let name = |client: &pb::RecentClient| {
-                let last =
-                    text::relative(client.last_time.as_ref().map_or(0, text::millis), text::now_millis());
-                format!("{} {} ({last})", client.caller, client.address).trim().to_owned()
-            };
-            let names = alike.iter().take(NAMED_MAX).map(name).collect::<Vec<_>>().join(", ");
-            let more = match alike.len().saturating_sub(NAMED_MAX) {
-                0 => String::new(),
-                more => format!(" and {more} more"),
-            };
-            match alike[0].level {
-                0 => Cell::new(format!("level 7 or older: {names}{more}"), Tone::Open),
-                level => format!("level {level}: {names}{more}").into(),
-            }
-        })
     }
 
     /// The way in which callers are known.

@@ -27,9 +27,6 @@ impl NamespaceView {
         if !self.pools.is_empty() {
             facts.push(("Pools", self.pools.join(", ").into()));
         }
-        if self.strict_clients {
-            facts.push(("Clients", "strict: older ones cannot drop newer settings".into()));
-        }
         facts.extend(described(&self.description, self.update_time.as_ref(), now));
         printer.facts(facts)
     }

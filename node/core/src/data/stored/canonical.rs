@@ -213,7 +213,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                     out.each(days.iter(), |out, day| out.text(day))
                 }),
             ObjectKind::Namespace(namespace) => {
-                out.unless_default(80, namespace.strict_clients.into(), Canonical::number)
+                out.unless_default(80, namespace.was_strict.into(), Canonical::number)
             }
             ObjectKind::Token(token) => out.unless_default(120, token.session.as_deref(), |out, session| {
                 out.option(session, write_session)

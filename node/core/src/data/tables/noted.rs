@@ -22,8 +22,6 @@ pub(crate) struct Noted {
     of_triggers: Budget,
     of_one_offs: Budget,
     of_cluster: Budget,
-    /// The changes that dropped settings, by resource.
-    dropping: BTreeSet<(ArcStr, u64)>,
 }
 
 /// Changes that count against one limit.
@@ -78,11 +76,6 @@ impl Noted {
         })
     }
 
-    /// The changes that dropped settings, in order of their resources from `first` on, and then oldest first.
-    pub(crate) fn dropping(&self, first: ArcStr) -> impl Iterator<Item = &Change> {
-        self.dropping.range((first, 0)..).filter_map(|(_, sequence)| self.by_sequence.get(sequence))
-    }
-
     /// Adds a change. Gives the one that had the sequence before.
     pub(crate) fn insert(&mut self, sequence: u64, change: Change) -> Option<Change> {
         let replaced = self.remove(sequence);
@@ -97,9 +90,6 @@ impl Noted {
         part.former_bytes += change.former_bytes();
         part.sequences.insert(sequence);
         part.formers.extend(change.former.as_ref().map(|_| sequence));
-        if !change.note.dropped.is_empty() {
-            self.dropping.insert((change.note.resource.clone(), sequence));
-        }
         self.by_sequence.insert(sequence, change);
         replaced
     }
@@ -119,9 +109,6 @@ impl Noted {
         }
         if parts.is_empty() {
             budget.parts.remove(name);
-        }
-        if !change.note.dropped.is_empty() {
-            self.dropping.remove(&(change.note.resource.clone(), sequence));
         }
         Some(change)
     }

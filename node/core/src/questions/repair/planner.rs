@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::walk::{Position, Walk};
 use crate::data::chain::{Obstacle, When};
 use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, cut_out};
-use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
 use crate::data::repair::{Mode, Plan, Request, Target, WINDOWS_MAX, joined, touches};
@@ -643,13 +642,9 @@ impl Look<'_> {
         owed.extend(open.chain(settled).map(Run::window));
         owed.extend(self.state.repair_ahead(self.schedule.id).into_iter().flat_map(|ahead| &ahead.owed));
         let mut late = entry.target.windows.stale.clone();
-        if self.state.has(Feature::StaleByPeriod) {
-            let repairs = self.state.active_runs(self.schedule.id).filter(|run| self.state.is_repair(run));
-            let ahead = self.state.repair_ahead(self.schedule.id).into_iter().flat_map(|ahead| &ahead.owed);
-            late.extend(joined(
-                ahead.chain(&entry.target.windows.owed).copied().chain(repairs.map(Run::window)),
-            ));
-        }
+        let repairs = self.state.active_runs(self.schedule.id).filter(|run| self.state.is_repair(run));
+        let ahead = self.state.repair_ahead(self.schedule.id).into_iter().flat_map(|ahead| &ahead.owed);
+        late.extend(joined(ahead.chain(&entry.target.windows.owed).copied().chain(repairs.map(Run::window))));
         let late = late.into_iter().map(|window| (window, Passed::Late));
         joined(owed).into_iter().map(|window| (window, Passed::Owed)).chain(late).collect()
     }

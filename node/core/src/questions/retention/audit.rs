@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::{PRUNED_PER_COMMAND, Retention, give_way};
 use crate::data::command::Prune;
-use crate::data::feature::Feature;
 use crate::data::ids::UnixMillis;
 use crate::data::tables::CallerChanges;
 use crate::rules::State;
@@ -16,10 +15,7 @@ pub(super) const AWAITED_TIMES: u64 = 2;
 /// Selects the changes that are too old or too many.
 pub(super) fn select(state: &State, keep: &Retention, now: UnixMillis, prune: &mut Prune) {
     let old = now.minus(keep.changes_for);
-    if !state.has(Feature::AuditBudgets) {
-        return select_oldest(state, old, keep.changes_bytes_max, prune);
-    }
-    select_oldest(state, old, u64::MAX, prune);
+    select_oldest(state, old, prune);
     for budget in state.noted().budgets() {
         let bytes_of = |parts: &BTreeMap<_, CallerChanges>| parts.values().map(|part| part.bytes).sum();
         let namespaces = budget.parts.values().map(|parts| (bytes_of(parts), parts));
@@ -30,14 +26,13 @@ pub(super) fn select(state: &State, keep: &Retention, now: UnixMillis, prune: &m
     }
 }
 
-/// Selects the oldest changes of all, while they are too old or too many.
-fn select_oldest(state: &State, old: UnixMillis, bytes_max: u64, prune: &mut Prune) {
-    let (mut bytes, mut has_passed_one) = (state.changes_bytes(), false);
+/// Selects the oldest changes of all, while they are too old.
+fn select_oldest(state: &State, old: UnixMillis, prune: &mut Prune) {
+    let mut has_passed_one = false;
     for (sequence, change) in state.noted().all().iter().take(PRUNED_PER_COMMAND) {
-        if change.at >= old && bytes <= bytes_max {
+        if change.at >= old {
             break;
         }
-        bytes = bytes.saturating_sub(change.weight_bytes());
         if state.is_change_awaited(sequence, change) {
             has_passed_one = true;
         } else if has_passed_one {

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BinaryHeap};
 
 use super::{PRUNED_PER_COMMAND, Retention, give_way};
 use crate::data::command::Prune;
-use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId};
 use crate::data::tables::{Outputs, Reports};
 use crate::rules::State;
@@ -20,19 +19,14 @@ pub(super) fn select(state: &State, keep: &Retention, prune: &mut Prune) {
 
 /// Selects outputs and reports of a namespace until it fits into its share. Gives their bytes.
 fn select_reports(state: &State, reports: &Reports, share: u64, prune: &mut Prune) -> u64 {
-    let outputs_go_first = state.has(Feature::OutputRetention);
-    let (mut kept, mut selected) = (reports.bytes, 0);
-    if outputs_go_first {
-        selected = select_outputs(state, &reports.outputs, kept - share, &mut prune.outputs);
-        kept -= reports.outputs.bytes_in_all();
-    }
+    let mut selected = select_outputs(state, &reports.outputs, reports.bytes - share, &mut prune.outputs);
+    let mut kept = reports.bytes - reports.outputs.bytes_in_all();
     // Whole reports go if they are too large even without any output.
     for (id, report) in reports.runs.iter().filter_map(|id| Some((id, state.report(id)?))) {
         if kept <= share || prune.reports.len() >= PRUNED_PER_COMMAND {
             break;
         }
-        let bytes =
-            report.weight_bytes() - if outputs_go_first { report.output_tail.len() as u64 } else { 0 };
+        let bytes = report.weight_bytes() - report.output_tail.len() as u64;
         (kept, selected) = (kept - bytes, selected + bytes);
         prune.reports.push(id);
     }

@@ -101,7 +101,7 @@ impl State {
 
     /// Schedules that may have owed periods, in order of creation. No other schedule has any.
     pub fn unwell(&self) -> impl Iterator<Item = ScheduleId> + '_ {
-        self.owing_until_6().chain(self.coverage.owing.iter().copied())
+        self.coverage.owing.iter().copied()
     }
 
     /// Reports whether the stored coverage of a schedule has owed time. A run may hold that time.

@@ -1,7 +1,7 @@
 //! The rules of former feature levels, and the conversions that a raise of the level makes.
 //!
-//! Old log entries keep their meaning, and a cluster decides by these rules until its last member is upgraded. Each
-//! `level_N` has the rules that were last in force at that level, and goes when the oldest supported level is above it.
+//! Old log entries keep their meaning for ever: a new member may be sent the whole log. Each `level_N` has the rules that were last
+//! in force at that level. Levels below the last release's are only replayed, so no question and no caller sees their states.
 //!
 //! An action with a former rule has its line in `actions.rs`. Any other function of today's rules asks for a feature in
 //! its first statement, or not at all. It hands over to this folder, unless the former rule is one expression.

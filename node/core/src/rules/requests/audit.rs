@@ -204,11 +204,6 @@ impl State {
             .map(|sequence| (sequence, &noted.all()[&sequence]))
     }
 
-    /// The changes that [dropped](crate::change::Note::dropped) settings, in order of their resource names from `first` on.
-    pub fn dropping_changes(&self, first: ArcStr) -> impl Iterator<Item = &Change> {
-        self.requests.noted.dropping(first)
-    }
-
     /// The changes of callers.
     pub(crate) fn noted(&self) -> &Noted {
         &self.requests.noted

@@ -26,7 +26,7 @@ use arcstr::ArcStr;
 use crate::data::backfill::{BackfillState, BackfillVerb};
 use crate::data::command::FireTally;
 use crate::data::coverage::{PeriodKind, Window};
-use crate::data::feature::Feature;
+use crate::data::feature::{Feature, OLDEST_FEATURE_LEVEL};
 use crate::data::ids::{BackfillId, LogPosition, ScheduleId, UnixMillis};
 use crate::data::object::ObjectName;
 use crate::data::run::{Reason, Run, RunEvent, RunState, Series, Verdict};
@@ -95,8 +95,7 @@ impl State {
         let from = step.state.totals.dated_at.unwrap_or(now);
         step.state.follow_former_cluster(former_cluster, Window::new(from, now));
         step.state.totals_mut().recovery.is_paused |= is_paused;
-        let needed = if is_paused { Feature::Recovery } else { Feature::RestoreOrigin };
-        step.raise_feature_level(needed.level());
+        step.raise_feature_level(OLDEST_FEATURE_LEVEL);
         let mut tally = step.take_over(skip_until, drop_tokens, Vec::new());
         step.know_of_snapshot(from);
         step.follow_chains(&mut FireTally::default());

@@ -68,9 +68,11 @@ const FEATURES: &[(Feature, &str, Holds)] = &[
         state.calendars_in_use().any(|it| !it.working_days.is_empty())
     }),
     (Feature::StrictClients, "a strict namespace", |state| {
-        state.namespace("night").is_some_and(|it| it.strict_clients)
+        state.namespace("night").is_some_and(|it| it.was_strict)
     }),
-    (Feature::StrictClients, "a dropped setting", |state| state.dropping_changes("".into()).next().is_some()),
+    (Feature::StrictClients, "a dropped setting", |state| {
+        state.changes_before(u64::MAX).any(|(_, change)| !change.note.dropped.is_empty())
+    }),
     (Feature::Doubts, "an open doubt", |state| {
         state.schedule_named(&dawn("wire")).is_some_and(|it| it.has_open_doubt(Window::ALL))
     }),

@@ -128,12 +128,6 @@ impl CheckpointPort for SledCheckpoint {
         Ok(self.write(|opened| opened.commit(&head, changed))?)
     }
 
-    fn allow_steps(&self) {
-        if let State::Open(opened) = &mut *self.lock() {
-            opened.commit_step_bytes = STEP_BYTES;
-        }
-    }
-
     fn replace(
         &self,
         head: Bytes,
@@ -185,10 +179,9 @@ impl Opened {
         let blocks = engine.open_tree(generation)?;
         engine.drop_trees_but(generation)?;
         engine.point_at(generation)?;
-        let opened = Opened { engine, generation, blocks, commit_step_bytes: usize::MAX };
+        let opened = Opened { engine, generation, blocks, commit_step_bytes: STEP_BYTES };
         if Journal::exists(folder)? {
             tracing::info!("the last checkpoint was interrupted: finishing it");
-            // Always in steps: a lack of memory may have ended the commit.
             opened.finish(STEP_BYTES)?;
         }
         Ok(opened)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use arcstr::ArcStr;
 use belfry_core::account::Right;
 use belfry_core::owner::{Origin, Owner, RUNNING_SETS_MAX, Role, Standing};
-use belfry_core::{Feature, OLDEST_FEATURE_LEVEL, ScheduleKey, UnixMillis};
+use belfry_core::{ScheduleKey, UnixMillis};
 use belfry_diagnosis::now::RunningSet;
 use belfry_proto::v1 as pb;
 use belfry_schedule::{INVALID_FIELD, Violations};
@@ -22,8 +22,8 @@ use tonic::{Code, Status};
 use super::presence::{Move, Presence, Sets, step_of_roles};
 use super::{Source, VersionRequest, sets};
 use crate::access::{Caller, Purpose};
-use crate::api::{Api, weight};
-use crate::errors::{self, ApiError};
+use crate::api::{Api, unknown, weight};
+use crate::errors::ApiError;
 use crate::leader::Brought;
 
 /// Time between two rounds.
@@ -152,7 +152,6 @@ impl Api {
 
     /// The owner and the digest of a declaration that a caller may make.
     fn identify(&self, caller: &Caller, bytes: &Bytes) -> Result<(ScheduleKey, u64), ApiError> {
-        self.needs(Feature::RunningSets, "an executor that declares schedules")?;
         let mut request = decode(bytes)?;
         let mut found = Violations::default();
         if request.version != 0 {
@@ -170,15 +169,12 @@ impl Api {
         let oldest =
             service.sets.iter().filter_map(|(digest, set)| Some((*digest, set.executors.first()?.since)));
         let (connected, now) = (oldest.collect(), Instant::now());
-        let mut step = service.presence.decide(owner.as_ref(), &connected, now);
+        let step = service.presence.decide(owner.as_ref(), &connected, now);
         if let (Some(Move::Release), Some(owner)) = (step, &owner) {
             self.set_standing(owner, Standing { is_held: false, ..owner.standing.clone() }).await;
         }
-        let mut roles = Vec::new();
-        if self.0.replica.read(|state| state.has(Feature::Roles)) {
-            roles = service.roles(owner.as_ref(), &connected, step, now);
-            step = step.or_else(|| step_of_roles(owner.as_ref()?, &roles, &connected));
-        }
+        let roles = service.roles(owner.as_ref(), &connected, step, now);
+        let step = step.or_else(|| step_of_roles(owner.as_ref()?, &roles, &connected));
         let mut due = None;
         for (digest, running) in &mut service.sets {
             running.is_next = step == Some(Move::Await(*digest));
@@ -339,21 +335,18 @@ impl Service {
     }
 }
 
-fn decode(bytes: &Bytes) -> Result<pb::DeclareSchedulesRequest, Violations> {
+fn decode(bytes: &Bytes) -> Result<pb::DeclareSchedulesRequest, ApiError> {
     weight::check(METHOD, bytes)?;
+    unknown::check(METHOD, bytes)?;
     pb::DeclareSchedulesRequest::decode(bytes.clone()).map_err(|error| {
-        Violations::one("hello.declaration", format!("is no DeclareSchedulesRequest: {error}"), INVALID_FIELD)
+        let why = format!("is no DeclareSchedulesRequest: {error}");
+        Violations::one("hello.declaration", why, INVALID_FIELD).into()
     })
 }
 
 /// The status of an error. A mistake that waiting cannot end gets a code that ends a new executor.
 fn refusal(error: &ApiError) -> Status {
     match error {
-        // A new cluster has that level until all of its nodes have answered.
-        ApiError::FeatureLevel { level: ..=OLDEST_FEATURE_LEVEL, .. } => {
-            let again = errors::dial_again();
-            Status::with_details(again.code(), error.to_string(), Bytes::copy_from_slice(again.details()))
-        }
         ApiError::Rejected(rejection) if rejection.is_for_open_work() || super::lost_race(error) => {
             error.status()
         }

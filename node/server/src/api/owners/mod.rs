@@ -17,7 +17,7 @@ use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
 use belfry_core::object::ObjectName;
 use belfry_core::owner::{Declare, Origin, Owner, Role, Set, Standing, Terms};
-use belfry_core::{Action, Feature, Rejection, Revision, ScheduleKey, UnixMillis};
+use belfry_core::{Action, Rejection, Revision, ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::owner_service_server::OwnerService;
 use belfry_schedule::Violations;
@@ -66,7 +66,7 @@ enum Source {
         remove: Vec<String>,
         digest: u64,
         origin: Origin,
-        /// Its own role, and then the others with all their members. Empty below feature level 10.
+        /// Its own role, and then the others with all their members.
         roles: Vec<Role>,
         /// The pauses with which the schedules of the others begin.
         pauses: sets::Pauses,
@@ -131,7 +131,6 @@ impl Api {
         let key = self.owner_key(&given.name, found)?;
         let permit = caller.may(Right::Edit, &key.namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
-        self.needs(Feature::Owners, "owner delete")?;
         let running = self.0.leader.declarations().running().get(&key).cloned().unwrap_or_default();
         if running.iter().any(|set| set.executors > 0) {
             let why = format!("executors declare {key}, and would create it again: stop them first");
@@ -164,7 +163,6 @@ impl Api {
 
     async fn put_in_force_once(&self, call: &VersionRequest) -> Result<pb::Declaration, ApiError> {
         self.barrier(&call.permit, Freshness::Linearizable).await?;
-        self.needs(Feature::Owners, "declare")?;
         let owner = self.0.replica.read(|state| state.owner(&call.owner).cloned());
         let now = self.0.clock.now();
         if !call.validate_only && self.has_answered(call.request.as_ref()) {
@@ -177,7 +175,7 @@ impl Api {
             && *version <= owner.highest_version()
         {
             let (answer, ignored) = self.ignored(owner, *version, schedules, now).await;
-            if !call.validate_only && self.has_running_sets() {
+            if !call.validate_only {
                 self.set_standing(owner, Standing { ignored, ..owner.standing.clone() }).await;
             }
             return Ok(answer);
@@ -203,10 +201,6 @@ impl Api {
             Box::pin(self.run_withdrawn(call, withdrawn)).await;
         }
         Ok(pb::Declaration { consequences: consequences.map(|told| *told), ..answer })
-    }
-
-    fn has_running_sets(&self) -> bool {
-        self.0.replica.read(|state| state.has(Feature::RunningSets))
     }
 
     /// Changes the standing of an owner. A failure is no error of any call: the next occasion tries again.

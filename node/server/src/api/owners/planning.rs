@@ -42,7 +42,7 @@ impl Api {
                     if let Source::Running { digest, .. } = call.source { Some(digest) } else { None };
                 // A former name in an old release takes the rename back.
                 let is_old = owner.zip(digest).is_some_and(|(owner, digest)| owner.dropped.contains(&digest));
-                if self.has_running_sets() && !is_old {
+                if !is_old {
                     terms.freed =
                         self.0.replica.read(|state| freed_names(state, &call.owner, &members, remove));
                 }
@@ -137,11 +137,8 @@ impl Api {
         Ok((declare, answer))
     }
 
-    /// The origin of a declaration, and the versions that have executors. Feature level 8 knows neither.
+    /// The origin of a declaration, and the versions that have executors.
     fn terms(&self, call: &VersionRequest, owner: Option<&Owner>) -> Terms {
-        if !self.has_running_sets() {
-            return Terms::default();
-        }
         let running = self.0.leader.declarations().running().get(&call.owner).cloned().unwrap_or_default();
         let roles = match (&call.source, owner) {
             (Source::Kept { version, .. }, Some(owner)) => {
@@ -163,7 +160,7 @@ impl Api {
     /// The pause of a schedule that a roll-back creates again. Any former pause has gone with the deletion.
     fn pause_of_recreated(&self) -> Pause {
         let given = pb::Pause { reason: "created again by a roll-back".to_owned(), ..Default::default() };
-        self.read_pause("", &given, false, &mut Violations::default())
+        self.read_pause("", &given, &mut Violations::default())
     }
 
     fn plan_put(

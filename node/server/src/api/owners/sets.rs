@@ -78,7 +78,7 @@ impl Api {
             if let Some(pause) = given.schedule.as_ref().and_then(|it| it.pause.as_ref())
                 && known == pb::Schedule::default()
             {
-                pauses.insert(id.clone(), self.read_pause("schedule.pause.", pause, false, &mut found));
+                pauses.insert(id.clone(), self.read_pause("schedule.pause.", pause, &mut found));
             }
             for one in found.all() {
                 all_found.add_for(

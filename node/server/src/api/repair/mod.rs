@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use belfry_core::account::Right;
 use belfry_core::repair::{Mode, PAGE_SIZE, Plan, Target, Tracker};
-use belfry_core::{Action, Feature, Outcome, ScheduleId, State, UnixMillis};
+use belfry_core::{Action, Outcome, ScheduleId, State, UnixMillis};
 use belfry_diagnosis::repair_status::Waiting;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::repair_service_server::RepairService;
@@ -64,13 +64,6 @@ impl Api {
             None => report::permit(caller, None)?.0,
         };
         self.barrier(&permit, Freshness::Linearizable).await?;
-        self.needs(Feature::Repairs, "a repair")?;
-        if question.takes_doubtful || given.as_ref().is_some_and(|plan| plan.request.takes_doubtful) {
-            self.needs(Feature::Doubts, "possibly_done")?;
-        }
-        if question.takes_restored || given.as_ref().is_some_and(|plan| plan.request.takes_restored) {
-            self.needs(Feature::Recovery, "restored")?;
-        }
         let turn = self.0.long_reads.turn(caller.party()).await;
         let (plan, mut answer) = match given {
             Some(plan) => {

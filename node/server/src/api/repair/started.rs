@@ -2,7 +2,7 @@
 
 use belfry_core::account::Right;
 use belfry_core::backfill::BackfillVerb;
-use belfry_core::{Action, Feature, State, UnixMillis};
+use belfry_core::{Action, State, UnixMillis};
 use belfry_diagnosis::repair_status::{Draft, Waiting};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
@@ -96,7 +96,6 @@ impl Api {
         let (namespace, at) = found.or(name)?;
         let permit = caller.may(Right::Run, namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
-        self.needs(Feature::WholeRepairs, "stopping a whole repair")?;
         let missing = || ApiError::RepairNotFound { name: request.name.clone() };
         let first = |state: &State| Some(state.parts_of_repair(namespace, at).first()?.backfill.id);
         let backfill = self.0.replica.read(first).ok_or_else(missing)?;

@@ -516,14 +516,14 @@ mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
-    use crate::codec::testing::frozen;
+    use crate::codec::testing::{frozen, waiting};
 
     const SECOND: i64 = 1000;
 
-    /// A missed success depends on rows outside the range.
+    /// A waiting run's lateness depends on rows outside the range.
     #[test]
     fn a_slice_ends_where_many_rows_had_to_be_looked_at() {
-        let (state, rows) = (frozen(100, 200), 100 * 200);
+        let (state, rows) = (waiting(100, 200), 100 * 200);
         let now = UnixMillis(201 * 60 * SECOND);
         let question = ReportQuery {
             scope: Scope::Everything,

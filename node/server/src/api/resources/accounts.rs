@@ -6,7 +6,7 @@ use std::time::Duration;
 use arcstr::ArcStr;
 use belfry_core::account::{self, Account, EVERY_NAMESPACE, Login, Right};
 use belfry_core::object::{Declared, Object, ObjectKind, ObjectName, token_id};
-use belfry_core::{Feature, Rejection, State};
+use belfry_core::{Rejection, State};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::account_service_server::AccountService;
 use belfry_schedule::Violations;
@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status};
 
 use super::sessions::encode_kind;
 use super::{Deletion, Expected, Listing, Putting, etag};
-use crate::access::{Caller, Permit};
+use crate::access::Caller;
 use crate::api::delegate::delegate;
 use crate::api::encode::timestamp;
 use crate::api::propose::request_key;
@@ -56,7 +56,7 @@ impl AccountService for Api {
         let expected = Expected::read("account.etag", &given.etag, &mut found);
         let declared = self.read_account(given, &mut found);
         let declared = Declared::Account(Arc::new(found.or(declared).map_err(ApiError::from)?));
-        let permit = self.may_keep_accounts(&caller)?;
+        let permit = caller.administers().map_err(ApiError::from)?;
         let validate_only = request.validate_only;
         let object =
             self.put(Putting { permit, declared, expected, request: request_key, validate_only }).await?;
@@ -171,11 +171,6 @@ impl AccountService for Api {
 }
 
 impl Api {
-    fn may_keep_accounts(&self, caller: &Caller) -> Result<Permit, ApiError> {
-        self.needs(Feature::Accounts, "an account")?;
-        Ok(caller.administers()?)
-    }
-
     fn account_name(&self, field: &str, name: &str, found: &mut Violations) -> Option<ObjectName> {
         let name = found.take(field, names::parse_account(name, self.name_max()))?;
         Some(ObjectName::Account(name.into()))
@@ -251,7 +246,7 @@ impl Api {
             );
         }
         let (account, hash) = found.or(account.zip(hash))?;
-        let permit = self.may_keep_accounts(caller)?;
+        let permit = caller.administers().map_err(ApiError::from)?;
         let keyring = self.0.guard.keyring().ok_or(ApiError::NoKey)?;
         let own = keyring.now().keys.fingerprints();
         self.barrier(&permit, Freshness::Linearizable).await?;

@@ -7,7 +7,7 @@ use belfry_core::backfill::{
 };
 use belfry_core::coverage::{PeriodKind, Periods, Window};
 use belfry_core::object::{Object, ObjectKind};
-use belfry_core::{Action, BackfillId, Feature, Rejection, ScheduleKey, State, UnixMillis};
+use belfry_core::{Action, BackfillId, Rejection, ScheduleKey, State, UnixMillis};
 use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::backfill_service_server::BackfillService;
@@ -142,9 +142,6 @@ impl Api {
         self.barrier(&permit, Freshness::Linearizable).await?;
         let scope =
             BackfillScope { failed: given.include_failed, partial: given.include_partial, owed_only: false };
-        if scope != BackfillScope::default() {
-            self.needs(Feature::Coverage, "a backfill of failed or partial periods")?;
-        }
         let counted = async {
             has_passed(until_at, now)?;
             self.count_for_backfill(&key, mode, scope, (from_at, until_at)).await
@@ -216,8 +213,7 @@ impl Api {
             state.backfill_possible(schedule.id, mode, from_at, until_at)?;
             let definition = state.timed_by(schedule).definition.clone();
             let calendars = self.0.timings.calendars(state, &key.namespace, &definition.timing)?;
-            let coverage = (state.has(Feature::Coverage) && mode == BackfillMode::Missing)
-                .then(|| state.periods_alone(schedule.id));
+            let coverage = (mode == BackfillMode::Missing).then(|| state.periods_alone(schedule.id));
             Ok::<_, ApiError>((definition, calendars, coverage))
         });
         let mut left_out = Vec::new();

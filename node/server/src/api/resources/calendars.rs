@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use belfry_core::ScheduleKey;
 use belfry_core::account::Right;
 use belfry_core::object::{Calendar, Declared, Object, ObjectKind, ObjectName};
-use belfry_core::{Feature, ScheduleKey};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::calendar_service_server::CalendarService;
 use belfry_schedule::Violations;
@@ -38,16 +38,8 @@ impl CalendarService for Api {
         let given = request.calendar.unwrap_or_default();
         let expected = Expected::read("calendar.etag", &given.etag, &mut found);
         let read = self.read_calendar("calendar", given, &mut found);
-        let (declared, compiled) = found.or(read).map_err(ApiError::from)?;
+        let (declared, _) = found.or(read).map_err(ApiError::from)?;
         let permit = caller.may(Right::Edit, &declared.key.namespace).map_err(ApiError::from)?;
-        if compiled.as_ref().is_some_and(belfry_timing::Calendar::recurs)
-            || !declared.complete_until.is_empty()
-        {
-            self.needs(Feature::RecurringCalendars, "a calendar that recurs or ends")?;
-        }
-        if !declared.working_days.is_empty() {
-            self.needs(Feature::WorkingDays, "working_days")?;
-        }
         let declared = Declared::Calendar(declared);
         let putting = Putting { permit, declared, expected, request: request_key, validate_only };
         let consequences = if explain { Some(Box::new(self.explain_put(&putting).await?)) } else { None };
@@ -109,15 +101,15 @@ impl CalendarService for Api {
 }
 
 impl Api {
-    /// The consequences of a write, with the settings that it keeps for an older sender. A new calendar has none.
+    /// The consequences of a write. A new calendar has none.
     async fn explain_put(&self, putting: &Putting) -> Result<pb::Consequences, ApiError> {
         self.barrier(&putting.permit, Freshness::Linearizable).await?;
         let stored = self.0.replica.read(|state| state.object(&putting.declared.name()).cloned());
         let compile = |calendar: &Calendar| belfry_schedule::calendar(&normal::calendar(calendar)).ok();
-        if let Declared::Calendar(written) = self.protected(putting, stored.clone())?.declared
+        if let Declared::Calendar(written) = &putting.declared
             && let Some(ObjectKind::Calendar(stored)) = stored.map(|object| object.kind)
-            && stored != written
-            && let Some((former, new)) = compile(&stored).zip(compile(&written))
+            && stored != *written
+            && let Some((former, new)) = compile(&stored).zip(compile(written))
         {
             return Ok(self.explain_calendar(&written.key, &former, new).await);
         }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
 use belfry_core::object::{Declared, Object, ObjectName};
-use belfry_core::{Feature, Rejection, Revision, ScheduleKey, State};
+use belfry_core::{Rejection, Revision, ScheduleKey, State};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::channel_service_server::ChannelService;
 use belfry_schedule::Violations;
@@ -21,7 +21,7 @@ use tonic::{Request, Response, Status};
 use super::{Deletion, Expected, Listing, Putting, RACES_MAX, check_expected, etag};
 use crate::access::{Caller, Permit};
 use crate::api::encode::timestamp;
-use crate::api::older_clients::Sender;
+use crate::api::older_clients::protect;
 use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
 use crate::errors::ApiError;
@@ -168,7 +168,6 @@ impl Api {
             |state: &State| change.request.as_ref().is_some_and(|it| state.has_answered(&it.id));
         let (stored, is_repeated) =
             self.0.replica.read(|state| (state.object(&name).cloned(), is_repeated(state)));
-        self.needs(Feature::Channels, "a channel")?;
         let is_of_cluster = stored
             .as_ref()
             .and_then(Object::channel)
@@ -234,11 +233,7 @@ impl Api {
             return Err(ApiError::FeatureLevel { what: part.name, level, needed: part.needed });
         }
         let Some(stored) = stored.and_then(Object::channel) else { return Ok(given.clone()) };
-        let sender = Sender::of(permit.client(), "Channel", given);
-        // Channels came with level 7, so a sender without the header drops nothing by mistake.
-        let (kept, _) =
-            self.protect(&sender, &stored.key.namespace, "Channel", &channels::shown(stored), given.clone())?;
-        Ok(kept)
+        protect(permit.level(), "Channel", &channels::shown(stored), given.clone(), &[])
     }
 
     fn encode_channel(&self, caller: &Caller, object: &Object) -> Result<pb::Channel, ApiError> {

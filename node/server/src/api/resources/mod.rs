@@ -13,16 +13,14 @@ mod sessions;
 
 use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
-use belfry_core::object::{Declared, Object, ObjectKind, ObjectName};
+use belfry_core::object::{Declared, Object, ObjectName};
 use belfry_core::{Action, Outcome, Rejection, Revision, State};
 use belfry_schedule::Violations;
 
-use super::older_clients::Sender;
 use super::pages::{self, Place};
 use super::propose::{ANY_ETAG, revision};
 use super::{Api, Freshness};
 use crate::access::{Caller, Permit};
-use crate::codec::normal;
 use crate::errors::ApiError;
 
 /// Limit on repetitions after concurrent changes.
@@ -92,71 +90,24 @@ impl From<bool> for Listed {
 impl Api {
     /// Writes a document, and returns it. With `validate_only` it has no revision.
     async fn put(&self, putting: Putting) -> Result<Object, ApiError> {
-        let is_of_older = putting.permit.client().level.is_none_or(|level| level < belfry_proto::LEVEL);
-        let may_hide =
-            is_of_older && matches!(putting.declared, Declared::Calendar(_) | Declared::Namespace(_));
-        let mut races = 0;
+        if putting.expected != Expected::Existing {
+            let expected =
+                if let Expected::Only(revision) = putting.expected { Some(revision) } else { None };
+            return self.put_once(&putting, expected).await;
+        }
+        let (name, mut races) = (putting.declared.name(), 0);
         loop {
-            let mut stored = None;
-            if may_hide || putting.expected == Expected::Existing {
-                self.barrier(&putting.permit, Freshness::Linearizable).await?;
-                stored = self.0.replica.read(|state| state.object(&putting.declared.name()).cloned());
-            }
-            // Expect the version that was read, so that no concurrent change is lost.
-            let expected = match (putting.expected, &stored) {
-                (Expected::Only(revision), _) => Some(revision),
-                (Expected::Anything | Expected::Existing, Some(stored)) => Some(stored.revision),
-                (Expected::Anything, None) => None,
-                (Expected::Existing, None) => {
-                    return Err(Rejection::ObjectNotFound { name: putting.declared.name() }.into());
-                }
-            };
-            let may_retry =
-                stored.is_some() && !matches!(putting.expected, Expected::Only(_)) && races < RACES_MAX;
-            match self.put_once(&self.protected(&putting, stored)?, expected).await {
+            self.barrier(&putting.permit, Freshness::Linearizable).await?;
+            let stored = self.0.replica.read(|state| state.object(&name).map(|it| it.revision));
+            let stored = stored.ok_or_else(|| Rejection::ObjectNotFound { name: name.clone() })?;
+            // Expect the version that was read, so that a concurrent deletion is not undone.
+            match self.put_once(&putting, Some(stored)).await {
                 Err(ApiError::Rejected(
                     Rejection::ObjectRevisionMismatch { .. } | Rejection::ObjectNotFound { .. },
-                )) if may_retry => races += 1,
+                )) if races < RACES_MAX => races += 1,
                 put => return put,
             }
         }
-    }
-
-    /// A write with the stored settings that its sender cannot know (SENDER-1). Channels are protected before they are sealed.
-    fn protected(&self, putting: &Putting, stored: Option<Object>) -> Result<Putting, ApiError> {
-        let client = putting.permit.client();
-        let (declared, dropped) = match (&putting.declared, stored.map(|stored| stored.kind)) {
-            (Declared::Calendar(given), Some(ObjectKind::Calendar(stored))) => {
-                let written = normal::calendar(given);
-                let sender = Sender::of(client, "Calendar", &written);
-                let (kept, dropped) = self.protect(
-                    &sender,
-                    &given.key.namespace,
-                    "Calendar",
-                    &normal::calendar(&stored),
-                    written,
-                )?;
-                // The kept working days count towards the limit of days.
-                let mut found = Violations::default();
-                found.take("calendar", belfry_schedule::calendar(&kept));
-                found.check()?;
-                (Declared::Calendar(normal::read_calendar(given.key.clone(), kept)), dropped)
-            }
-            (Declared::Namespace(given), Some(ObjectKind::Namespace(stored))) => {
-                let written = namespaces::declared(given);
-                let sender = Sender::of(client, "Namespace", &written);
-                let (kept, dropped) =
-                    self.protect(&sender, &given.name, "Namespace", &namespaces::declared(&stored), written)?;
-                (Declared::Namespace(namespaces::read(given.name.clone(), kept)), dropped)
-            }
-            (declared, _) => (declared.clone(), String::new()),
-        };
-        Ok(Putting {
-            permit: self.dropping(&putting.permit, &dropped),
-            declared,
-            request: putting.request.clone(),
-            ..*putting
-        })
     }
 
     async fn put_once(&self, putting: &Putting, expected: Option<Revision>) -> Result<Object, ApiError> {

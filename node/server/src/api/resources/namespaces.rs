@@ -1,7 +1,6 @@
 //! `NamespaceService`.
 
 use arcstr::ArcStr;
-use belfry_core::Feature;
 use belfry_core::account::Right;
 use belfry_core::object::{Declared, Namespace, Object, ObjectKind, ObjectName};
 use belfry_proto::v1 as pb;
@@ -33,12 +32,6 @@ impl NamespaceService for Api {
         let declared = self.read_namespace(given, &mut found);
         let declared = Declared::Namespace(found.or(declared).map_err(ApiError::from)?);
         let permit = caller.administers().map_err(ApiError::from)?;
-        if matches!(&declared, Declared::Namespace(namespace) if !namespace.pools.is_empty()) {
-            self.needs(Feature::NamespacePools, "a namespace with pools")?;
-        }
-        if matches!(&declared, Declared::Namespace(namespace) if namespace.strict_clients) {
-            self.needs(Feature::StrictClients, "strict_clients")?;
-        }
         let putting = Putting { permit, declared, expected, request: request_key, validate_only };
         let object = self.put(putting).await?;
         Ok(Response::new(self.encode_namespace(&object)?))
@@ -136,7 +129,7 @@ pub(super) fn read(name: ArcStr, given: pb::Namespace) -> Namespace {
         spread: given.spread.map(span),
         pools: given.pools.into_iter().map(Into::into).collect(),
         description: given.description,
-        strict_clients: given.strict_clients,
+        was_strict: false,
     }
 }
 
@@ -150,7 +143,6 @@ pub(super) fn declared(namespace: &Namespace) -> pb::Namespace {
         weight: namespace.weight,
         spread: namespace.spread.map(duration),
         pools: namespace.pools.iter().map(ToString::to_string).collect(),
-        strict_clients: namespace.strict_clients,
         ..Default::default()
     }
 }

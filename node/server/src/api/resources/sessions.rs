@@ -8,7 +8,7 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 use belfry_core::account::{Session, SessionKind, Token, TokenHash};
 use belfry_core::object::{Declared, ObjectName, token_id};
-use belfry_core::{Action, Feature, State, UnixMillis};
+use belfry_core::{Action, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_trust::Fingerprint;
@@ -35,7 +35,6 @@ impl Api {
         let hash = read_hash(&request.hash, &mut found);
         let hash = found.or(hash)?;
         let keyring = self.0.guard.keyring().ok_or(ApiError::NoKey)?;
-        self.needs(Feature::Sessions, "a session")?;
         let holder = match &request.sign_on {
             None => caller,
             Some(sign_on) if caller.is_key_holder() => self.0.guard.sign_on(sign_on).await?.like(&caller),

@@ -128,12 +128,8 @@ async fn peers_are_checked_like_the_address_and_outlast_an_older_client() {
         assert_eq!(fields(&refusal), [format!("channel.alertmanager.{field}")], "{peer}");
     }
     put(&guarded, alerts("me:pw", &["localhost:0"])).await.unwrap();
-    for (level, peers) in [("7", &["localhost:0"][..]), ("8", &[])] {
-        let mut request = tonic::Request::new(putting(alerts("***", &[])));
-        request.metadata_mut().insert(belfry_proto::LEVEL_HEADER, level.parse().unwrap());
-        admin(&guarded).put_channel(request).await.unwrap();
-        assert_eq!(whole(&guarded), Ok(alerts("me:pw", peers)), "{level}");
-    }
+    put(&guarded, alerts("***", &[])).await.unwrap();
+    assert_eq!(whole(&guarded), Ok(alerts("me:pw", &[])));
     guarded.alone.stop().await;
 }
 
@@ -264,13 +260,7 @@ async fn channel_3_a_channel_of_all_namespaces_never_passes_from_or_to_an_editor
     ] {
         assert_eq!(told(&refused), (Code::PermissionDenied, "NOT_ALLOWED".into()));
     }
-    let mut narrowing = tonic::Request::new(putting(slack("***")));
-    narrowing.metadata_mut().insert(belfry_proto::LEVEL_HEADER, belfry_proto::LEVEL.into());
-    assert_eq!(
-        fields(&admin(&guarded).put_channel(narrowing).await.unwrap_err()),
-        ["channel.all_namespaces"]
-    );
-    assert!(put(&guarded, slack("***")).await.unwrap().all_namespaces, "an older client keeps it");
+    assert_eq!(fields(&put(&guarded, slack("***")).await.unwrap_err()), ["channel.all_namespaces"]);
 
     // The run of another namespace finds no executor.
     let mut schedules = ScheduleServiceClient::new(guarded.by(&guarded.statement()));
@@ -328,7 +318,7 @@ async fn fields_and_the_number_of_channels_have_limits() {
     let wrong = with(
         putting(Receiver::Mail(Mail { to: vec!["a@b.c\r\nBcc: x@y.z".into(), "root".into()] })),
         |channel| {
-            (channel.selector, channel.every_run) = ("a b".into(), vec![9]);
+            (channel.selector, channel.every_run) = ("a b".into(), vec![0]);
             channel.remind = Some(prost_types::Duration { seconds: 1, nanos: 0 });
         },
     );

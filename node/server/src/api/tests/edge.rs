@@ -27,6 +27,7 @@ use crate::access::Guard;
 use crate::api::edge::Edge;
 use crate::api::forward::Forward;
 use crate::api::{Runtimes, Server as ApiServer};
+use crate::level_guard::LevelGuard;
 use crate::metrics::{Format, Metrics, Sample};
 use crate::raft::Loads;
 use crate::raft::{Member, NodeId};
@@ -178,7 +179,7 @@ impl Site {
             .layer(Edge::new(
                 forward,
                 Guard::default(),
-                Loads::default(),
+                (Loads::default(), LevelGuard::open()),
                 metrics.clone(),
                 Traces::default(),
                 (&limits, u64::MAX),
@@ -258,7 +259,7 @@ async fn ckpt_5_no_read_is_answered_that_a_load_may_have_disturbed() {
     let edge = Edge::new(
         forward,
         Guard::default(),
-        loads.clone(),
+        (loads.clone(), LevelGuard::open()),
         Metrics::new(),
         Traces::default(),
         (&limits, u64::MAX),
@@ -294,7 +295,7 @@ async fn a_call_waits_for_a_leader_to_come() {
     let answer = Edge::new(
         forward,
         Guard::default(),
-        Loads::default(),
+        (Loads::default(), LevelGuard::open()),
         Metrics::new(),
         Traces::default(),
         (&limits, u64::MAX),
@@ -464,7 +465,7 @@ async fn answer_within(leadership: Leadership) -> (Status, Metrics) {
     let edge = Edge::new(
         forward,
         Guard::default(),
-        Loads::default(),
+        (Loads::default(), LevelGuard::open()),
         metrics.clone(),
         Traces::default(),
         (&limits, u64::MAX),
@@ -519,7 +520,7 @@ async fn serve_1_executors_are_heard_while_the_threads_of_callers_are_busy() {
     let service = Edge::new(
         forward,
         Guard::default(),
-        Loads::default(),
+        (Loads::default(), LevelGuard::open()),
         Metrics::new(),
         Traces::default(),
         (&limits, u64::MAX),

@@ -409,18 +409,13 @@ async fn a_change_names_the_coming_days_that_go_and_the_fires_that_move() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_working_saturday_doubles_no_payday_and_outlasts_an_older_client() {
+async fn a_working_saturday_doubles_no_payday() {
     let office = Office::open(&[]).await;
     office.put(paying("days=16,23 times=09:00", pb::OnHoliday::Previous)).await;
     office.go_to("01-15T12:00").await;
     assert_eq!(
         office.calendar(&[], &["01-16", "01-23"]).await.notes,
         ["ops/pay will fire at Sat 2027-01-23 09:00:00 UTC, but not at Fri 2027-01-22 09:00:00 UTC."]
-    );
-    // These requests have no header, so they have level 7.
-    assert_eq!(
-        office.holidays(&["03-01"]).await,
-        "The change of calendar ops/holidays affects no fire in the next two years."
     );
     let office = Office(office.0.be_away_for(1).await);
     office.go_to("01-25T12:00").await;

@@ -1,9 +1,10 @@
-//! A rolling deploy: new features are refused until every member understands them.
+//! A rolling deploy: the level rises with the last member, and no level below the last release's is served.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
-use belfry_core::OLDEST_FEATURE_LEVEL;
+use belfry_core::{FEATURE_LEVEL, OLDEST_FEATURE_LEVEL};
 use belfry_internal as wire;
 use belfry_internal::raft_service_server::{RaftService, RaftServiceServer};
 use futures_util::{Stream, StreamExt as _};
@@ -74,32 +75,32 @@ impl RaftService for OldMember {
 }
 
 /// Two nodes of this release, and a third member whose release the test chooses.
-async fn mixed(feature_level: Arc<AtomicU32>) -> (Vec<Alone>, Channel) {
+async fn mixed(feature_level: Arc<AtomicU32>) -> [Alone; 2] {
     let old = OldMember { id: 3, feature_level };
     let served = tonic::transport::Server::builder()
         .add_service(RaftServiceServer::new(old))
         .serve_with_incoming(machine::listen(machine::address(3, machine::PEER)).map(std::io::Result::Ok));
     tokio::spawn(served);
     tokio::spawn(machine::listen(machine::address(3, machine::API)).for_each(async |_| {}));
+    [one_of_three(1).start().await, one_of_three(2).start().await]
+}
 
-    let nodes = vec![one_of_three(1).start().await, one_of_three(2).start().await];
-    let channel = nodes[0].channel.clone();
-    let mut cluster = ClusterServiceClient::new(channel.clone());
-    let mut writable = async || {
-        let status = cluster.get_cluster_status(pb::GetClusterStatusRequest {}).await;
-        status.is_ok_and(|status| status.into_inner().writable)
-    };
-    while !writable().await {
+fn level_of(node: &Alone) -> u32 {
+    node.replica().read(State::feature_level)
+}
+
+async fn until_level(nodes: &[Alone], level: u32) {
+    while nodes.iter().any(|node| level_of(node) < level) {
         rest().await;
     }
-    (nodes, channel)
 }
 
 #[belfry_limit::test(paused)]
 async fn the_events_of_level_11_wait_for_the_last_member() {
     use pb::channel::EveryRun::{Expired, Failed, Slow, Unknown};
     let level = Arc::new(AtomicU32::new(10));
-    let (nodes, channel) = mixed(level.clone()).await;
+    let nodes = mixed(level.clone()).await;
+    let channel = nodes[0].channel.clone();
     let put = async |runs: pb::channel::EveryRun, every_pause| {
         let paging = pb::channel::PagerDuty { routing_key: "k".into(), url: String::new() };
         let mut request = channels::putting(pb::channel::Receiver::Pagerduty(paging));
@@ -131,115 +132,43 @@ async fn the_events_of_level_11_wait_for_the_last_member() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_new_field_waits_for_the_last_member() {
+async fn a_cluster_serves_the_level_of_the_last_release_until_its_last_member_is_replaced() {
     let level = Arc::new(AtomicU32::new(OLDEST_FEATURE_LEVEL));
-    let (nodes, channel) = mixed(level.clone()).await;
-    let until = async |level| {
-        for node in &nodes {
-            let mut applied = node.replica().applied();
-            while node.replica().read(State::feature_level) < level {
-                applied.changed().await.unwrap();
-            }
-        }
-    };
-    // The oldest level needs no answer of the third member.
-    until(OLDEST_FEATURE_LEVEL).await;
-    let mut schedules = ScheduleServiceClient::new(channel.clone());
-    let policies =
-        |since: pb::WindowPolicy| pb::Policies { window_policy: since.into(), ..Default::default() };
-    let since_success = |id: &str| {
-        let policies = Some(policies(pb::WindowPolicy::SinceSuccess));
-        pb::CreateScheduleRequest {
-            schedule: Some(pb::Schedule { policies, ..schedule() }),
-            ..creation("team", id)
-        }
-    };
-    schedules.create_schedule(creation("team", "plain")).await.unwrap();
-    let refused = schedules.create_schedule(since_success("all")).await.unwrap_err();
-    assert_eq!(told(&refused), (Code::FailedPrecondition, "FEATURE_LEVEL".into()));
-    let update = |policy, path: &str| pb::UpdateScheduleRequest {
-        schedule: Some(pb::Schedule {
-            name: "namespaces/team/schedules/plain".into(),
-            policies: Some(policies(policy)),
-            priority: 9,
-            ..Default::default()
-        }),
-        update_mask: Some(prost_types::FieldMask { paths: vec![path.into()] }),
-        ..Default::default()
-    };
-    let newer = update(pb::WindowPolicy::SinceSuccess, "policies.window_policy");
-    let refused = schedules.update_schedule(newer.clone()).await.unwrap_err();
-    assert_eq!(told(&refused), (Code::FailedPrecondition, "FEATURE_LEVEL".into()));
-    let known = update(pb::WindowPolicy::Unspecified, "priority");
-    assert_eq!(schedules.update_schedule(known).await.unwrap().into_inner().priority, 9);
+    let nodes = mixed(level.clone()).await;
+    until_level(&nodes, OLDEST_FEATURE_LEVEL).await;
+    nodes[0].schedules().create_schedule(creation("team", "plain")).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert_eq!(nodes.each_ref().map(level_of), [OLDEST_FEATURE_LEVEL; 2]);
 
-    // The last member is replaced by one of the release before this one.
-    level.store(6, Ordering::SeqCst);
-    until(6).await;
-    let declare = pb::DeclareSchedulesRequest {
-        name: "namespaces/team/owners/a".into(),
-        version: 1,
-        ..Default::default()
-    };
-    let mut owners = pb::owner_service_client::OwnerServiceClient::new(channel.clone());
-    assert_eq!(told(&owners.declare_schedules(declare).await.unwrap_err()).1, "FEATURE_LEVEL");
-    let quartz = pb::Quartz { expression: "0 0 9 ? * 2-6".into(), allow_never: false };
-    let include = vec![pb::Rule { rule: Some(pb::rule::Rule::Quartz(quartz)) }];
-    let quartz = pb::CreateScheduleRequest {
-        schedule: Some(pb::Schedule {
-            timing: Some(pb::Timing { include, ..Default::default() }),
-            ..schedule()
-        }),
-        ..creation("team", "quartz")
-    };
-    let refused = schedules.create_schedule(quartz.clone()).await.unwrap_err();
-    assert_eq!(told(&refused), (Code::FailedPrecondition, "FEATURE_LEVEL".into()));
-    assert!(
-        refused.message().starts_with("quartz needs feature level 7, and the cluster is at 6"),
-        "{refused}"
-    );
-    let one_off = |id: &str, seconds| {
-        let include = vec![pb::Rule {
-            rule: Some(pb::rule::Rule::AtTime(prost_types::Timestamp { seconds, nanos: 0 })),
-        }];
-        let schedule =
-            Some(pb::Schedule { timing: Some(pb::Timing { include, ..Default::default() }), ..schedule() });
-        pb::CreateScheduleRequest { schedule, allow_past: true, ..creation("team", id) }
-    };
-    let refused = schedules.create_schedule(one_off("past", 1_000_000_000)).await.unwrap_err();
-    assert_eq!(told(&refused), (Code::FailedPrecondition, "FEATURE_LEVEL".into()));
-    let taken_over =
-        pb::CreateScheduleRequest { after_time: Some(Default::default()), ..creation("team", "over") };
-    assert_eq!(told(&schedules.create_schedule(taken_over).await.unwrap_err()).1, "FEATURE_LEVEL");
-    schedules.create_schedule(one_off("future", 4_000_000_000)).await.unwrap();
-    let mut receivers = pb::channel_service_client::ChannelServiceClient::new(channel.clone());
-    let paging = channels::putting(pb::channel::Receiver::Pagerduty(pb::channel::PagerDuty {
-        routing_key: "k".into(),
-        url: String::new(),
-    }));
-    // Only a check: a stored channel could send to PagerDuty.
-    let paging = pb::PutChannelRequest { validate_only: true, ..paging };
-    let refused = receivers.put_channel(paging.clone()).await.unwrap_err();
-    assert!(
-        refused.message().starts_with("a channel needs feature level 7, and the cluster is at 6"),
-        "{refused}"
-    );
-
-    // The last member is replaced by one of this release. The level then rises by itself.
-    level.store(belfry_core::FEATURE_LEVEL, Ordering::SeqCst);
-    until(belfry_core::FEATURE_LEVEL).await;
-    schedules.create_schedule(quartz).await.unwrap();
-    receivers.put_channel(paging).await.unwrap();
-    schedules.create_schedule(since_success("all")).await.unwrap();
-    let updated = schedules.update_schedule(newer).await.unwrap().into_inner();
-    assert_eq!(
-        (updated.priority, updated.policies.unwrap().window_policy()),
-        (9, pb::WindowPolicy::SinceSuccess)
-    );
-    let mut cluster = ClusterServiceClient::new(channel.clone());
-    let status = cluster.get_cluster_status(pb::GetClusterStatusRequest {}).await.unwrap().into_inner();
-    assert_eq!(status.feature_level, belfry_core::FEATURE_LEVEL);
+    level.store(FEATURE_LEVEL, Ordering::SeqCst);
+    until_level(&nodes, FEATURE_LEVEL).await;
     for node in nodes {
         node.stop().await;
     }
+}
+
+#[belfry_limit::test(paused)]
+async fn level_2_a_node_ends_beside_a_member_of_an_earlier_release_and_raises_nothing() {
+    for node in mixed(Arc::new(AtomicU32::new(OLDEST_FEATURE_LEVEL - 1))).await {
+        let fault = node.replica().fatal().await.to_string();
+        assert!(
+            fault.starts_with("node 3 runs a release of feature level 9") && fault.contains("stop all nodes"),
+            "{fault}"
+        );
+        assert!(level_of(&node) < OLDEST_FEATURE_LEVEL);
+    }
+}
+
+#[belfry_limit::test(paused)]
+async fn level_1_a_node_below_the_oldest_level_answers_only_for_its_status() {
+    let node = one_of_three(1).start().await;
+    let mut read =
+        Request::new(pb::ListSchedulesRequest { parent: "namespaces/team".into(), ..Default::default() });
+    read.metadata_mut().insert("belfry-consistency", "stale".parse().unwrap());
+    let refusal = node.schedules().list_schedules(read).await.unwrap_err();
+    assert_eq!(refusal.code(), Code::Unavailable);
+    assert!(refusal.message().contains("waits for feature level 10"), "{refusal}");
+    let status = node.cluster().get_cluster_status(pb::GetClusterStatusRequest {}).await.unwrap();
+    assert!(status.into_inner().feature_level < OLDEST_FEATURE_LEVEL);
+    node.stop().await;
 }

@@ -325,9 +325,8 @@ async fn a_failed_trial_of_an_import_leaves_nothing_to_repair() {
 /// THEIRS-1, HANDS-3
 #[belfry_limit::test(paused)]
 async fn an_open_hand_over_is_reported_and_its_resume_runs_only_the_time_after_it() {
-    // A CLI of level 9 states no kind.
     let reason = belfry_schedule::holds::of_hand_over("imported from crontab", "belfry import", "web-1");
-    let mut desk = Box::pin(imported(&reason, pb::pause::Kind::Unspecified)).await;
+    let mut desk = Box::pin(imported(&reason, pb::pause::Kind::TakeOver)).await;
     let since = desk.alone.clock.now().0;
     pass(&desk.alone, MINUTE).await;
     assert_eq!(desk.verdict().await, (vec![Cause::OpenHandOver], false));

@@ -6,8 +6,8 @@
 use std::cmp::Ordering;
 use std::time::Duration;
 
+use belfry_core::UnixMillis;
 use belfry_core::recovery::{SetBack, Standstill};
-use belfry_core::{FencingToken, UnixMillis};
 use belfry_internal::Mark;
 
 /// Time after a start in which a later mark can prove a set-back: the lost history had its clocks ahead, or was stopped late.
@@ -55,10 +55,6 @@ pub(super) struct History<'a> {
     pub(super) term: Option<u64>,
     /// Oldest first, with one that has not ended yet.
     pub(super) standstills: &'a [Standstill],
-    /// Without stored standstills: finds the start of the outage around the mark. It reads many rows, so few marks call it.
-    pub(super) outage_from: &'a dyn Fn() -> Option<UnixMillis>,
-    /// Below feature level 9, where a proof halts the cluster: the last token. Only runs that could begin again are worth a halt.
-    pub(super) halts_above: Option<FencingToken>,
 }
 
 impl History<'_> {
@@ -72,12 +68,7 @@ impl History<'_> {
         {
             return lost;
         }
-        let is_harmless = self.halts_above.is_some_and(|token| mark.fencing_token <= token.0);
-        match self.compare(mark) {
-            Origin::Lost(_) | Origin::SecondCluster if is_harmless => Origin::SecondCluster,
-            Origin::SecondCluster => (self.outage_from)().map_or(Origin::SecondCluster, Origin::Lost),
-            origin => origin,
-        }
+        self.compare(mark)
     }
 
     fn compare(&self, mark: &Mark) -> Origin {
@@ -143,8 +134,7 @@ impl History<'_> {
         unknown.filter(|it| mark.fencing_token > it.token.0)
     }
 
-    /// Reports whether a mark was signed between the last sign of life and the start of this process. This needs no standstill, so
-    /// it also serves feature level 9.
+    /// Reports whether a mark was signed between the last sign of life and the start of this process.
     fn was_down_for(&self, mark: &Mark) -> bool {
         let (signed_at, Start { led_since, alive_at, term, .. }) = (UnixMillis(mark.unix_ms), self.start);
         let began_later = mark.reign > alive_at.0.unsigned_abs();
@@ -160,6 +150,8 @@ impl History<'_> {
 
 #[cfg(test)]
 mod tests {
+    use belfry_core::FencingToken;
+
     use super::*;
 
     fn minute(number: i64) -> UnixMillis {
@@ -178,8 +170,6 @@ mod tests {
             term: None,
             standstills: &[],
             set_back: None,
-            outage_from: &|| None,
-            halts_above: None,
         }
     }
 
@@ -212,20 +202,6 @@ mod tests {
         assert_eq!(of_running_copy.map(|mark| own.origin_of(&mark)), [Origin::SecondCluster; 2]);
         let idle_failover = History { start: Start { led_since: minute(0), ..own.start }, ..own };
         assert_eq!(idle_failover.origin_of(&mark(99, 30)), Origin::SecondCluster);
-    }
-
-    #[test]
-    fn a_held_level_halts_only_for_lost_runs_and_finds_an_outage_by_its_rows() {
-        let level_8 = |token| History { halts_above: Some(FencingToken(token)), ..restarted() };
-        assert_eq!(
-            [11, 10].map(|token| level_8(token).origin_of(&mark(11, 30))),
-            [Origin::SecondCluster, Origin::Lost(minute(10))]
-        );
-        let level_9 = History { outage_from: &|| Some(minute(2)), ..restarted() };
-        assert_eq!(
-            [10, 11].map(|index| level_9.origin_of(&mark(index, 5))),
-            [Origin::Known, Origin::Lost(minute(2))]
-        );
     }
 
     #[test]

@@ -64,7 +64,6 @@ pub(in crate::leader) async fn refuse(
     let executor = pb::ExecutorStatus { refusal, draining: true, ..executor };
     if shared.marks.visitors.note(&executor) {
         tracing::error!(executor = executor.executor_id, cause = executor.refusal, "an executor is refused");
-        // The entry is also a sign of life: an idle node of feature level 9 would take this mark for a proof after its next restart.
         let note = caller.is_known().note("RefuseExecutor", format!("executors/{}", executor.display_name));
         let action = Action::Prune(Prune::default());
         shared

@@ -173,22 +173,3 @@ fn the_marks_name_the_fields_that_no_update_changes() {
         assert_ne!(Mask::takes(field.name()), is_fixed, "{}", field.name());
     }
 }
-
-/// SENDER-5
-#[belfry_limit::test(paused)]
-async fn an_empty_value_is_written_without_the_header_of_a_level() {
-    let site = Site::start().await;
-    for (path, field, set, empty) in [
-        ("/v1/namespaces/default", "strict_clients", json!(true), json!(false)),
-        ("/v1/namespaces/default/calendars/days", "working_days", json!(["2097-07-06"]), json!([])),
-    ] {
-        for (body, stored) in
-            [(json!({ field: set }), &set), (json!({}), &set), (json!({ field: empty }), &empty)]
-        {
-            let answer = site.ask(Method::PUT, path, &[], body).await;
-            let found: Value = serde_json::from_str(&answer.text).unwrap();
-            assert_eq!(found.get(field).unwrap_or(&empty), stored, "{answer:?}");
-            assert_eq!(answer.head.status(), StatusCode::OK, "{answer:?}");
-        }
-    }
-}

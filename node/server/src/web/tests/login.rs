@@ -103,12 +103,11 @@ async fn a_browser_logs_in_and_out() {
     assert_eq!(by_cookie("/v1/whoami").await.head.status(), StatusCode::UNAUTHORIZED);
     assert_eq!(by_token().await, StatusCode::UNAUTHORIZED);
 
-    // LOGIN-3: the cookie of an older release.
+    // LOGIN-3: a token is no session.
     let old = format!("{}={token}", shown.split('=').next().unwrap());
     let by_old =
         async |path: &str| site.send(site.request(Method::GET, path).header("cookie", &old), "").await;
     assert_eq!(by_old("/v1/whoami").await.head.status(), StatusCode::UNAUTHORIZED);
-    assert!(by_old("/login").await.header("set-cookie").contains("=; Max-Age=0"));
     site.node.stop().await;
 }
 

@@ -211,15 +211,9 @@ impl State {
         Periods::of(schedule, (&coverage, handed_until), self.active_runs(schedule.id), unknown)
     }
 
-    /// The number of rows from which the coverage of a schedule is computed. It is 0 from level 7 on.
-    pub(crate) fn coverage_rows_until_6(&self, id: ScheduleId) -> usize {
-        if self.has(Feature::Coverage) { 0 } else { self.row_count(id) as usize }
-    }
-
-    /// The schedules whose rows may show owed periods. There are none from level 7 on.
-    pub(crate) fn owing_until_6(&self) -> impl Iterator<Item = ScheduleId> + '_ {
-        let all = if self.has(Feature::Coverage) { None } else { Some(self.slots.iter()) };
-        all.into_iter().flatten().filter(|(_, slot)| slot.schedule.counters.has_trouble()).map(|(id, _)| id)
+    /// Reports whether waiting rows merge although other windows lie between them.
+    pub(crate) fn merges_across_gaps(&self) -> bool {
+        !self.has(Feature::Coverage)
     }
 }
 
