@@ -70,7 +70,6 @@ dashboard:
     tlsSecret: ""              # a Secret with the certificate for the hosts; without one, the controller's own
 # A CronJob saves snapshots to a claim that you have made in the namespace of the release.
 # `kubectl cp` cannot copy them, because the image has no tar. Belfry reports BACKUPS_STOPPED once the last one is two days old.
-# A paused restore raises the feature level. Leave restorePaused out with an image of level 8 or lower, or to go back to one.
 backup:
   claim: ""
   schedule: "17 2 * * *"       # in UTC
