@@ -1534,15 +1534,15 @@ const file_belfry_v1_accounts_proto_rawDesc = "" +
 	"\x11EndSessionRequest\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\tR\tsessionId\"\x0f\n" +
-	"\rWhoAmIRequest\"\x9c\x03\n" +
+	"\rWhoAmIRequest\"\xfc\x02\n" +
 	"\x0eWhoAmIResponse\x12:\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1e.belfry.v1.WhoAmIResponse.KindB\x06\u0083\x1c\x02\x10\x01R\x04kind\x124\n" +
 	"\aaccount\x18\x02 \x01(\v2\x12.belfry.v1.AccountB\x06\u0083\x1c\x020\x01R\aaccount\x12&\n" +
-	"\x05token\x18\x03 \x01(\v2\x10.belfry.v1.TokenR\x05token\x12\"\n" +
-	"\baccounts\x18\x04 \x03(\tB\x06\u0083\x1c\x028\aR\baccounts\x12 \n" +
-	"\asubject\x18\x05 \x01(\tB\x06\u0083\x1c\x028\aR\asubject\x12\x1e\n" +
-	"\x06person\x18\x06 \x01(\tB\x06\u0083\x1c\x028\aR\x06person\x12B\n" +
-	"\fsession_kind\x18\a \x01(\x0e2\x17.belfry.v1.Session.KindB\x06\u0083\x1c\x028\aR\vsessionKind\"F\n" +
+	"\x05token\x18\x03 \x01(\v2\x10.belfry.v1.TokenR\x05token\x12\x1a\n" +
+	"\baccounts\x18\x04 \x03(\tR\baccounts\x12\x18\n" +
+	"\asubject\x18\x05 \x01(\tR\asubject\x12\x16\n" +
+	"\x06person\x18\x06 \x01(\tR\x06person\x12:\n" +
+	"\fsession_kind\x18\a \x01(\x0e2\x17.belfry.v1.Session.KindR\vsessionKind\"F\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aANYBODY\x10\x01\x12\x0e\n" +

@@ -55,7 +55,7 @@ type AccountServiceClient interface {
 	// Reads who the caller is, and what it may do.
 	WhoAmI(ctx context.Context, in *WhoAmIRequest, opts ...grpc.CallOption) (*WhoAmIResponse, error)
 	// Begins a session with a token that the caller drew. The session has the rights of the caller, and never outlives
-	// the token that the caller shows. It is safe to repeat. From feature level 7 on.
+	// the token that the caller shows. It is safe to repeat.
 	CreateSession(ctx context.Context, in *CreateSessionRequest, opts ...grpc.CallOption) (*CreateSessionResponse, error)
 	// Lists the sessions that have not expired, in order of id.
 	ListSessions(ctx context.Context, in *ListSessionsRequest, opts ...grpc.CallOption) (*ListSessionsResponse, error)
@@ -190,7 +190,7 @@ type AccountServiceServer interface {
 	// Reads who the caller is, and what it may do.
 	WhoAmI(context.Context, *WhoAmIRequest) (*WhoAmIResponse, error)
 	// Begins a session with a token that the caller drew. The session has the rights of the caller, and never outlives
-	// the token that the caller shows. It is safe to repeat. From feature level 7 on.
+	// the token that the caller shows. It is safe to repeat.
 	CreateSession(context.Context, *CreateSessionRequest) (*CreateSessionResponse, error)
 	// Lists the sessions that have not expired, in order of id.
 	ListSessions(context.Context, *ListSessionsRequest) (*ListSessionsResponse, error)

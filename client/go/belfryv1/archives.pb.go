@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: belfry/v1/archives.proto
 
-// Archives: copies of the ended runs and of the audit that retention waits for. From feature level 9 on.
+// Archives: copies of the ended runs and of the audit that retention waits for.
 //
 // `belfry archive export` is the usual client. It registers its folder, and then reads, writes and confirms page after page.
 

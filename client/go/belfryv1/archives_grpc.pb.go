@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: belfry/v1/archives.proto
 
-// Archives: copies of the ended runs and of the audit that retention waits for. From feature level 9 on.
+// Archives: copies of the ended runs and of the audit that retention waits for.
 //
 // `belfry archive export` is the usual client. It registers its folder, and then reads, writes and confirms page after page.
 
@@ -37,7 +37,7 @@ const (
 type ArchiveServiceClient interface {
 	// Registers an archive, so that retention waits for it. A second call with the same `folder_id` changes nothing.
 	RegisterArchive(ctx context.Context, in *RegisterArchiveRequest, opts ...grpc.CallOption) (*Archive, error)
-	// Reads the records from a position on. A page may be empty although more follow. From feature level 10 on, a position
+	// Reads the records from a position on. A page may be empty although more follow. A position
 	// that this cluster has not given out gets a gap, and the archive reports that the cluster may have gone back in time.
 	ReadArchive(ctx context.Context, in *ReadArchiveRequest, opts ...grpc.CallOption) (*ArchivePage, error)
 	// Says that the records before a position are stored safely. Retention may drop them, and they cannot be read again.
@@ -45,7 +45,7 @@ type ArchiveServiceClient interface {
 	// Lists archives, in order of name. `namespaces/-` lists those of all namespaces.
 	ListArchives(ctx context.Context, in *ListArchivesRequest, opts ...grpc.CallOption) (*ListArchivesResponse, error)
 	// Forgets an archive. Retention stops waiting for it, and its folder cannot be continued. The caller that has registered it
-	// at feature level 10 or later needs only the right to view.
+	// needs only the right to view.
 	DeleteArchive(ctx context.Context, in *DeleteArchiveRequest, opts ...grpc.CallOption) (*emptypb.Empty, error)
 }
 
@@ -113,7 +113,7 @@ func (c *archiveServiceClient) DeleteArchive(ctx context.Context, in *DeleteArch
 type ArchiveServiceServer interface {
 	// Registers an archive, so that retention waits for it. A second call with the same `folder_id` changes nothing.
 	RegisterArchive(context.Context, *RegisterArchiveRequest) (*Archive, error)
-	// Reads the records from a position on. A page may be empty although more follow. From feature level 10 on, a position
+	// Reads the records from a position on. A page may be empty although more follow. A position
 	// that this cluster has not given out gets a gap, and the archive reports that the cluster may have gone back in time.
 	ReadArchive(context.Context, *ReadArchiveRequest) (*ArchivePage, error)
 	// Says that the records before a position are stored safely. Retention may drop them, and they cannot be read again.
@@ -121,7 +121,7 @@ type ArchiveServiceServer interface {
 	// Lists archives, in order of name. `namespaces/-` lists those of all namespaces.
 	ListArchives(context.Context, *ListArchivesRequest) (*ListArchivesResponse, error)
 	// Forgets an archive. Retention stops waiting for it, and its folder cannot be continued. The caller that has registered it
-	// at feature level 10 or later needs only the right to view.
+	// needs only the right to view.
 	DeleteArchive(context.Context, *DeleteArchiveRequest) (*emptypb.Empty, error)
 	mustEmbedUnimplementedArchiveServiceServer()
 }

@@ -44,15 +44,15 @@ type Change struct {
 	// The schedule as it was before an update or a deletion: its declaration, name and generation. Only with
 	// `with_former`, and absent once retention has dropped it.
 	Former *Schedule `protobuf:"bytes,9,opt,name=former,proto3" json:"former,omitempty"`
-	// The user and the reason that the request named, if it has such fields. From feature level 7 on.
+	// The user and the reason that the request named, if it has such fields.
 	Actor  string `protobuf:"bytes,70,opt,name=actor,proto3" json:"actor,omitempty"`
 	Reason string `protobuf:"bytes,71,opt,name=reason,proto3" json:"reason,omitempty"`
-	// For a login by an identity provider: the name of the issuer, a colon, and the claim `sub`. From feature level 7 on.
+	// For a login by an identity provider: the name of the issuer, a colon, and the claim `sub`.
 	Subject string `protobuf:"bytes,120,opt,name=subject,proto3" json:"subject,omitempty"`
-	// For a login by an identity provider: the claim `email`, `preferred_username` or `name`. From feature level 7 on.
+	// For a login by an identity provider: the claim `email`, `preferred_username` or `name`.
 	Person string `protobuf:"bytes,121,opt,name=person,proto3" json:"person,omitempty"`
 	// The rights of an account, the expiry of a token or the pools of a namespace, before and after the change:
-	// `admin`, `edit billing`, `execute reports`, `expires never`, `pool gpu`. From feature level 7 on.
+	// `admin`, `edit billing`, `execute reports`, `expires never`, `pool gpu`.
 	RightsBefore []string `protobuf:"bytes,140,rep,name=rights_before,json=rightsBefore,proto3" json:"rights_before,omitempty"`
 	RightsAfter  []string `protobuf:"bytes,141,rep,name=rights_after,json=rightsAfter,proto3" json:"rights_after,omitempty"`
 	// Set if the change dropped settings that its client may not know: a sentence with their names and the way to restore them.
@@ -671,7 +671,7 @@ var File_belfry_v1_audit_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_audit_proto_rawDesc = "" +
 	"\n" +
-	"\x15belfry/v1/audit.proto\x12\tbelfry.v1\x1a\x17belfry/v1/options.proto\x1a\x16belfry/v1/repair.proto\x1a\x14belfry/v1/runs.proto\x1a\x19belfry/v1/schedules.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd5\f\n" +
+	"\x15belfry/v1/audit.proto\x12\tbelfry.v1\x1a\x17belfry/v1/options.proto\x1a\x16belfry/v1/repair.proto\x1a\x14belfry/v1/runs.proto\x1a\x19belfry/v1/schedules.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe5\v\n" +
 	"\x06Change\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12C\n" +
 	"\vchange_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x02\x10\x01R\n" +
@@ -683,27 +683,24 @@ const file_belfry_v1_audit_proto_rawDesc = "" +
 	"\bresource\x18\a \x01(\tR\bresource\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\b \x01(\tR\trequestId\x123\n" +
-	"\x06former\x18\t \x01(\v2\x13.belfry.v1.ScheduleB\x06\u0083\x1c\x020\x01R\x06former\x12\x1c\n" +
-	"\x05actor\x18F \x01(\tB\x06\u0083\x1c\x028\aR\x05actor\x12\x1e\n" +
-	"\x06reason\x18G \x01(\tB\x06\u0083\x1c\x028\aR\x06reason\x12 \n" +
-	"\asubject\x18x \x01(\tB\x06\u0083\x1c\x028\aR\asubject\x12\x1e\n" +
-	"\x06person\x18y \x01(\tB\x06\u0083\x1c\x028\aR\x06person\x12,\n" +
-	"\rrights_before\x18\x8c\x01 \x03(\tB\x06\u0083\x1c\x028\aR\frightsBefore\x12*\n" +
-	"\frights_after\x18\x8d\x01 \x03(\tB\x06\u0083\x1c\x028\aR\vrightsAfter\x12 \n" +
+	"\x06former\x18\t \x01(\v2\x13.belfry.v1.ScheduleB\x06\u0083\x1c\x020\x01R\x06former\x12\x14\n" +
+	"\x05actor\x18F \x01(\tR\x05actor\x12\x16\n" +
+	"\x06reason\x18G \x01(\tR\x06reason\x12\x18\n" +
+	"\asubject\x18x \x01(\tR\asubject\x12\x16\n" +
+	"\x06person\x18y \x01(\tR\x06person\x12$\n" +
+	"\rrights_before\x18\x8c\x01 \x03(\tR\frightsBefore\x12\"\n" +
+	"\frights_after\x18\x8d\x01 \x03(\tR\vrightsAfter\x12\x18\n" +
 	"\awarning\x18\n" +
-	" \x01(\tB\x06\u0083\x1c\x028\bR\awarning\x12F\n" +
-	"\vrepair_mode\x18\v \x01(\x0e2\x1d.belfry.v1.RepairRequest.ModeB\x06\u0083\x1c\x028\tR\n" +
-	"repairMode\x122\n" +
-	"\x04work\x18\f \x03(\v2\x16.belfry.v1.Change.WorkB\x06\u0083\x1c\x028\tR\x04work\x12G\n" +
-	"\vdeclaration\x18\r \x01(\v2\x1d.belfry.v1.Change.DeclarationB\x06\u0083\x1c\x028\tR\vdeclaration\x12+\n" +
-	"\rpossibly_done\x18\x0f \x01(\bB\x06\u0083\x1c\x028\n" +
-	"R\fpossiblyDone\x12\"\n" +
-	"\brestored\x18\x10 \x01(\bB\x06\u0083\x1c\x028\n" +
-	"R\brestored\x12A\n" +
+	" \x01(\tR\awarning\x12>\n" +
+	"\vrepair_mode\x18\v \x01(\x0e2\x1d.belfry.v1.RepairRequest.ModeR\n" +
+	"repairMode\x12*\n" +
+	"\x04work\x18\f \x03(\v2\x16.belfry.v1.Change.WorkR\x04work\x12?\n" +
+	"\vdeclaration\x18\r \x01(\v2\x1d.belfry.v1.Change.DeclarationR\vdeclaration\x12#\n" +
+	"\rpossibly_done\x18\x0f \x01(\bR\fpossiblyDone\x12\x1a\n" +
+	"\brestored\x18\x10 \x01(\bR\brestored\x129\n" +
 	"\n" +
-	"since_time\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x028\n" +
-	"R\tsinceTime\x12 \n" +
-	"\asummary\x18\x0e \x01(\tB\x06\u0083\x1c\x028\tR\asummary\x1a\x8a\x01\n" +
+	"since_time\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\tsinceTime\x12\x18\n" +
+	"\asummary\x18\x0e \x01(\tR\asummary\x1a\x8a\x01\n" +
 	"\x06Period\x12A\n" +
 	"\n" +
 	"start_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x02\x10\x01R\tstartTime\x12=\n" +

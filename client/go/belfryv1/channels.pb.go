@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: belfry/v1/channels.proto
 
-// Channels: the receivers that are told when something needs attention. They need feature level 7.
+// Channels: the receivers that are told when something needs attention.
 
 package belfryv1
 
@@ -37,6 +37,12 @@ const (
 	Channel_SUCCEEDED Channel_EveryRun = 2
 	// Runs that end with output, as with MAILTO in a crontab.
 	Channel_OUTPUT Channel_EveryRun = 3
+	// Runs that become UNKNOWN. A result that the executor reports later is another message, if the channel asks for it.
+	Channel_UNKNOWN Channel_EveryRun = 4
+	// Runs that end EXPIRED.
+	Channel_EXPIRED Channel_EveryRun = 5
+	// Runs whose last attempt took longer than `liveness.warn_after`, at their end.
+	Channel_SLOW Channel_EveryRun = 6
 )
 
 // Enum value maps for Channel_EveryRun.
@@ -46,12 +52,18 @@ var (
 		1: "FAILED",
 		2: "SUCCEEDED",
 		3: "OUTPUT",
+		4: "UNKNOWN",
+		5: "EXPIRED",
+		6: "SLOW",
 	}
 	Channel_EveryRun_value = map[string]int32{
 		"EVERY_RUN_UNSPECIFIED": 0,
 		"FAILED":                1,
 		"SUCCEEDED":             2,
 		"OUTPUT":                3,
+		"UNKNOWN":               4,
+		"EXPIRED":               5,
+		"SLOW":                  6,
 	}
 )
 
@@ -115,6 +127,8 @@ type Channel struct {
 	Remind *durationpb.Duration `protobuf:"bytes,11,opt,name=remind,proto3" json:"remind,omitempty"`
 	// Runs that get a message each, in addition to the causes.
 	EveryRun []Channel_EveryRun `protobuf:"varint,12,rep,packed,name=every_run,json=everyRun,proto3,enum=belfry.v1.Channel_EveryRun" json:"every_run,omitempty"`
+	// Adds a message for each pause of a schedule. A pause of a few seconds may get none.
+	EveryPause bool `protobuf:"varint,20,opt,name=every_pause,json=everyPause,proto3" json:"every_pause,omitempty"`
 	// Adds the causes of the cluster, such as a node that is away or a channel that fails, and a message after each outage.
 	Cluster bool `protobuf:"varint,13,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// Covers the schedules of all namespaces, and the causes of the cluster. It cannot be changed once the channel exists.
@@ -274,6 +288,13 @@ func (x *Channel) GetEveryRun() []Channel_EveryRun {
 		return x.EveryRun
 	}
 	return nil
+}
+
+func (x *Channel) GetEveryPause() bool {
+	if x != nil {
+		return x.EveryPause
+	}
+	return false
 }
 
 func (x *Channel) GetCluster() bool {
@@ -1211,7 +1232,7 @@ var File_belfry_v1_channels_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_channels_proto_rawDesc = "" +
 	"\n" +
-	"\x18belfry/v1/channels.proto\x12\tbelfry.v1\x1a\x17belfry/v1/options.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x93\n" +
+	"\x18belfry/v1/channels.proto\x12\tbelfry.v1\x1a\x17belfry/v1/options.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd3\n" +
 	"\n" +
 	"\aChannel\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x04name\x12\x12\n" +
@@ -1221,17 +1242,19 @@ const file_belfry_v1_channels_proto_rawDesc = "" +
 	"\tpagerduty\x18\x05 \x01(\v2\x1c.belfry.v1.Channel.PagerDutyH\x00R\tpagerduty\x12-\n" +
 	"\x04mail\x18\x06 \x01(\v2\x17.belfry.v1.Channel.MailH\x00R\x04mail\x12E\n" +
 	"\falertmanager\x18\a \x01(\v2\x1f.belfry.v1.Channel.AlertmanagerH\x00R\falertmanager\x126\n" +
-	"\awebhook\x18\b \x01(\v2\x1a.belfry.v1.Channel.WebhookH\x00R\awebhook\x128\n" +
-	"\x05teams\x18\x13 \x01(\v2\x18.belfry.v1.Channel.TeamsB\x06\u0083\x1c\x028\bH\x00R\x05teams\x12\x1a\n" +
+	"\awebhook\x18\b \x01(\v2\x1a.belfry.v1.Channel.WebhookH\x00R\awebhook\x120\n" +
+	"\x05teams\x18\x13 \x01(\v2\x18.belfry.v1.Channel.TeamsH\x00R\x05teams\x12\x1a\n" +
 	"\bselector\x18\t \x01(\tR\bselector\x12\x1f\n" +
 	"\vurgent_only\x18\n" +
 	" \x01(\bR\n" +
-	"urgentOnly\x12-\n" +
-	"\x0eafter_failures\x18\x11 \x01(\rB\x06\u0083\x1c\x028\bR\rafterFailures\x121\n" +
+	"urgentOnly\x12%\n" +
+	"\x0eafter_failures\x18\x11 \x01(\rR\rafterFailures\x121\n" +
 	"\x06remind\x18\v \x01(\v2\x19.google.protobuf.DurationR\x06remind\x128\n" +
-	"\tevery_run\x18\f \x03(\x0e2\x1b.belfry.v1.Channel.EveryRunR\beveryRun\x12\x18\n" +
-	"\acluster\x18\r \x01(\bR\acluster\x12-\n" +
-	"\x0eall_namespaces\x18\x12 \x01(\bB\x06\u0083\x1c\x028\bR\rallNamespaces\x12-\n" +
+	"\tevery_run\x18\f \x03(\x0e2\x1b.belfry.v1.Channel.EveryRunR\beveryRun\x12'\n" +
+	"\vevery_pause\x18\x14 \x01(\bB\x06\u0083\x1c\x028\vR\n" +
+	"everyPause\x12\x18\n" +
+	"\acluster\x18\r \x01(\bR\acluster\x12%\n" +
+	"\x0eall_namespaces\x18\x12 \x01(\bR\rallNamespaces\x12-\n" +
 	"\x0esecret_version\x18\x0e \x01(\x04B\x06\u0083\x1c\x02\x18\x01R\rsecretVersion\x12:\n" +
 	"\x06status\x18\x0f \x01(\v2\x18.belfry.v1.ChannelStatusB\b\u0083\x1c\x04\x10\x01\x18\x01R\x06status\x12E\n" +
 	"\vupdate_time\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampB\b\u0083\x1c\x04\x10\x01\x18\x01R\n" +
@@ -1243,23 +1266,26 @@ const file_belfry_v1_channels_proto_rawDesc = "" +
 	"routingKey\x12\x10\n" +
 	"\x03url\x18\x02 \x01(\tR\x03url\x1a\x1e\n" +
 	"\x04Mail\x12\x16\n" +
-	"\x02to\x18\x01 \x03(\tB\x06\u0083\x1c\x02\b\x01R\x02to\x1a>\n" +
+	"\x02to\x18\x01 \x03(\tB\x06\u0083\x1c\x02\b\x01R\x02to\x1a6\n" +
 	"\fAlertmanager\x12\x10\n" +
-	"\x03url\x18\x01 \x01(\tR\x03url\x12\x1c\n" +
-	"\x05peers\x18\x02 \x03(\tB\x06\u0083\x1c\x028\bR\x05peers\x1a\x19\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12\x14\n" +
+	"\x05peers\x18\x02 \x03(\tR\x05peers\x1a\x19\n" +
 	"\x05Teams\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x1aZ\n" +
 	"\aWebhook\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12*\n" +
 	"\x0esigning_secret\x18\x02 \x01(\tH\x00R\rsigningSecret\x88\x01\x01B\x11\n" +
-	"\x0f_signing_secret\"L\n" +
+	"\x0f_signing_secret\"\x82\x01\n" +
 	"\bEveryRun\x12\x19\n" +
 	"\x15EVERY_RUN_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
 	"\x06FAILED\x10\x01\x12\r\n" +
 	"\tSUCCEEDED\x10\x02\x12\n" +
 	"\n" +
-	"\x06OUTPUT\x10\x03B\n" +
+	"\x06OUTPUT\x10\x03\x12\x11\n" +
+	"\aUNKNOWN\x10\x04\x1a\x04\xc0\x83\x1c\v\x12\x11\n" +
+	"\aEXPIRED\x10\x05\x1a\x04\xc0\x83\x1c\v\x12\x0e\n" +
+	"\x04SLOW\x10\x06\x1a\x04\xc0\x83\x1c\vB\n" +
 	"\n" +
 	"\breceiver\"\xff\x03\n" +
 	"\rChannelStatus\x12H\n" +

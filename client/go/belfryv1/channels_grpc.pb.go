@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: belfry/v1/channels.proto
 
-// Channels: the receivers that are told when something needs attention. They need feature level 7.
+// Channels: the receivers that are told when something needs attention.
 
 package belfryv1
 

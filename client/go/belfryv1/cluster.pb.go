@@ -77,7 +77,7 @@ func (x Security_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Security_Mode.Descriptor instead.
 func (Security_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{3, 0}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{2, 0}
 }
 
 type Member_Role int32
@@ -131,7 +131,7 @@ func (x Member_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Member_Role.Descriptor instead.
 func (Member_Role) EnumDescriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{13, 0}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{12, 0}
 }
 
 type GetClusterStatusRequest struct {
@@ -202,12 +202,8 @@ type ClusterStatus struct {
 	// The last change of that data, and the schedules that it moved.
 	ZoneChange *ZoneChange `protobuf:"bytes,19,opt,name=zone_change,json=zoneChange,proto3" json:"zone_change,omitempty"`
 	// The longest allowed distance of a node's clock from the others, in milliseconds (`clock.offset_max`).
-	ClockOffsetMaxMs uint64 `protobuf:"varint,20,opt,name=clock_offset_max_ms,json=clockOffsetMaxMs,proto3" json:"clock_offset_max_ms,omitempty"`
-	// Absent: the node is of an older release.
-	Security *Security `protobuf:"bytes,21,opt,name=security,proto3" json:"security,omitempty"`
-	// The clients whose calls this node has answered or passed on within a week, the lowest level first: at most 100, since the
-	// node's start. The leader sees all that write. A caller that is no administrator gets only its own.
-	Clients []*RecentClient `protobuf:"bytes,22,rep,name=clients,proto3" json:"clients,omitempty"`
+	ClockOffsetMaxMs uint64    `protobuf:"varint,20,opt,name=clock_offset_max_ms,json=clockOffsetMaxMs,proto3" json:"clock_offset_max_ms,omitempty"`
+	Security         *Security `protobuf:"bytes,21,opt,name=security,proto3" json:"security,omitempty"`
 	// Set while `cluster.hold_feature_level` keeps the level in force below this one, which the answering node understands.
 	HeldFeatureLevel uint32 `protobuf:"varint,23,opt,name=held_feature_level,json=heldFeatureLevel,proto3" json:"held_feature_level,omitempty"`
 	// Absent: the cluster knows of no saved snapshot.
@@ -397,13 +393,6 @@ func (x *ClusterStatus) GetSecurity() *Security {
 	return nil
 }
 
-func (x *ClusterStatus) GetClients() []*RecentClient {
-	if x != nil {
-		return x.Clients
-	}
-	return nil
-}
-
 func (x *ClusterStatus) GetHeldFeatureLevel() uint32 {
 	if x != nil {
 		return x.HeldFeatureLevel
@@ -432,77 +421,6 @@ func (x *ClusterStatus) GetConcerns() []*Concern {
 	return nil
 }
 
-// The calls from one address, by one caller, with one feature level.
-type RecentClient struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The value of the header `belfry-level`. 0: there was none, so the client has level 7 or less.
-	Level uint32 `protobuf:"varint,1,opt,name=level,proto3" json:"level,omitempty"`
-	// Empty if the cluster asks nobody who they are.
-	Caller        string                 `protobuf:"bytes,2,opt,name=caller,proto3" json:"caller,omitempty"`
-	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	LastTime      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RecentClient) Reset() {
-	*x = RecentClient{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RecentClient) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RecentClient) ProtoMessage() {}
-
-func (x *RecentClient) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RecentClient.ProtoReflect.Descriptor instead.
-func (*RecentClient) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *RecentClient) GetLevel() uint32 {
-	if x != nil {
-		return x.Level
-	}
-	return 0
-}
-
-func (x *RecentClient) GetCaller() string {
-	if x != nil {
-		return x.Caller
-	}
-	return ""
-}
-
-func (x *RecentClient) GetAddress() string {
-	if x != nil {
-		return x.Address
-	}
-	return ""
-}
-
-func (x *RecentClient) GetLastTime() *timestamppb.Timestamp {
-	if x != nil {
-		return x.LastTime
-	}
-	return nil
-}
-
 // The way in which the answering node knows its callers.
 type Security struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -522,7 +440,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[3]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -534,7 +452,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[3]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -547,7 +465,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Security) GetMode() Security_Mode {
@@ -599,7 +517,7 @@ type ZoneChange struct {
 
 func (x *ZoneChange) Reset() {
 	*x = ZoneChange{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[4]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -611,7 +529,7 @@ func (x *ZoneChange) String() string {
 func (*ZoneChange) ProtoMessage() {}
 
 func (x *ZoneChange) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[4]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -624,7 +542,7 @@ func (x *ZoneChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneChange.ProtoReflect.Descriptor instead.
 func (*ZoneChange) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ZoneChange) GetFromVersion() string {
@@ -691,7 +609,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[5]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +621,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[5]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,7 +634,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NodeStatus) GetNodeId() uint64 {
@@ -816,7 +734,7 @@ type ExecutorStatus struct {
 	Draining     bool                   `protobuf:"varint,9,opt,name=draining,proto3" json:"draining,omitempty"`
 	Labels       map[string]string      `protobuf:"bytes,10,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	HandlerSlots map[string]uint32      `protobuf:"bytes,11,rep,name=handler_slots,json=handlerSlots,proto3" json:"handler_slots,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// False for an executor that gets no runs of schedules with parameters, such as one of an older release.
+	// False for an executor that gets no runs of schedules with parameters.
 	TakesParams bool `protobuf:"varint,60,opt,name=takes_params,json=takesParams,proto3" json:"takes_params,omitempty"`
 	// As in Hello.
 	KnowsItems   bool `protobuf:"varint,50,opt,name=knows_items,json=knowsItems,proto3" json:"knows_items,omitempty"`
@@ -833,7 +751,7 @@ type ExecutorStatus struct {
 
 func (x *ExecutorStatus) Reset() {
 	*x = ExecutorStatus{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[6]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +763,7 @@ func (x *ExecutorStatus) String() string {
 func (*ExecutorStatus) ProtoMessage() {}
 
 func (x *ExecutorStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[6]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +776,7 @@ func (x *ExecutorStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutorStatus.ProtoReflect.Descriptor instead.
 func (*ExecutorStatus) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ExecutorStatus) GetExecutorId() string {
@@ -990,7 +908,7 @@ type ListExecutorsRequest struct {
 
 func (x *ListExecutorsRequest) Reset() {
 	*x = ListExecutorsRequest{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[7]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1002,7 +920,7 @@ func (x *ListExecutorsRequest) String() string {
 func (*ListExecutorsRequest) ProtoMessage() {}
 
 func (x *ListExecutorsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[7]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1015,7 +933,7 @@ func (x *ListExecutorsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListExecutorsRequest.ProtoReflect.Descriptor instead.
 func (*ListExecutorsRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListExecutorsRequest) GetPool() string {
@@ -1039,7 +957,7 @@ type ListExecutorsResponse struct {
 
 func (x *ListExecutorsResponse) Reset() {
 	*x = ListExecutorsResponse{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[8]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1051,7 +969,7 @@ func (x *ListExecutorsResponse) String() string {
 func (*ListExecutorsResponse) ProtoMessage() {}
 
 func (x *ListExecutorsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[8]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1064,7 +982,7 @@ func (x *ListExecutorsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListExecutorsResponse.ProtoReflect.Descriptor instead.
 func (*ListExecutorsResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListExecutorsResponse) GetExecutors() []*ExecutorStatus {
@@ -1085,8 +1003,7 @@ type TransferLeadershipRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 0: the most caught-up voter.
 	ToNodeId uint64 `protobuf:"varint,1,opt,name=to_node_id,json=toNodeId,proto3" json:"to_node_id,omitempty"`
-	// Only names the node that would lead. A leader of feature level 1 does not know the field and hands
-	// leadership over, so look at the level first.
+	// Only names the node that would lead.
 	ValidateOnly  bool `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1094,7 +1011,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[9]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1106,7 +1023,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[9]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1119,7 +1036,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TransferLeadershipRequest) GetToNodeId() uint64 {
@@ -1145,7 +1062,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[10]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1157,7 +1074,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[10]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1170,7 +1087,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() uint64 {
@@ -1190,7 +1107,7 @@ type DrainExecutorRequest struct {
 
 func (x *DrainExecutorRequest) Reset() {
 	*x = DrainExecutorRequest{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[11]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1119,7 @@ func (x *DrainExecutorRequest) String() string {
 func (*DrainExecutorRequest) ProtoMessage() {}
 
 func (x *DrainExecutorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[11]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1132,7 @@ func (x *DrainExecutorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainExecutorRequest.ProtoReflect.Descriptor instead.
 func (*DrainExecutorRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DrainExecutorRequest) GetExecutorId() string {
@@ -1240,7 +1157,7 @@ type DrainExecutorResponse struct {
 
 func (x *DrainExecutorResponse) Reset() {
 	*x = DrainExecutorResponse{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[12]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1169,7 @@ func (x *DrainExecutorResponse) String() string {
 func (*DrainExecutorResponse) ProtoMessage() {}
 
 func (x *DrainExecutorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[12]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1182,7 @@ func (x *DrainExecutorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainExecutorResponse.ProtoReflect.Descriptor instead.
 func (*DrainExecutorResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 type Member struct {
@@ -1291,7 +1208,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[13]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1303,7 +1220,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[13]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1316,7 +1233,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Member) GetNodeId() uint64 {
@@ -1390,7 +1307,7 @@ type ListMembersRequest struct {
 
 func (x *ListMembersRequest) Reset() {
 	*x = ListMembersRequest{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[14]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1402,7 +1319,7 @@ func (x *ListMembersRequest) String() string {
 func (*ListMembersRequest) ProtoMessage() {}
 
 func (x *ListMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[14]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1415,7 +1332,7 @@ func (x *ListMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersRequest.ProtoReflect.Descriptor instead.
 func (*ListMembersRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 type ListMembersResponse struct {
@@ -1430,7 +1347,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[15]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1359,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[15]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1372,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListMembersResponse) GetMembers() []*Member {
@@ -1486,7 +1403,7 @@ type AddMemberRequest struct {
 
 func (x *AddMemberRequest) Reset() {
 	*x = AddMemberRequest{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[16]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1498,7 +1415,7 @@ func (x *AddMemberRequest) String() string {
 func (*AddMemberRequest) ProtoMessage() {}
 
 func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[16]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1511,7 +1428,7 @@ func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberRequest.ProtoReflect.Descriptor instead.
 func (*AddMemberRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AddMemberRequest) GetPeerAddress() string {
@@ -1547,7 +1464,7 @@ type AddMemberResponse struct {
 
 func (x *AddMemberResponse) Reset() {
 	*x = AddMemberResponse{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[17]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1559,7 +1476,7 @@ func (x *AddMemberResponse) String() string {
 func (*AddMemberResponse) ProtoMessage() {}
 
 func (x *AddMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[17]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1572,7 +1489,7 @@ func (x *AddMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberResponse.ProtoReflect.Descriptor instead.
 func (*AddMemberResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AddMemberResponse) GetMember() *Member {
@@ -1600,7 +1517,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[18]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1612,7 +1529,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[18]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1625,7 +1542,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RemoveMemberRequest) GetNodeId() uint64 {
@@ -1654,7 +1571,7 @@ type RemoveMemberResponse struct {
 
 func (x *RemoveMemberResponse) Reset() {
 	*x = RemoveMemberResponse{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[19]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1583,7 @@ func (x *RemoveMemberResponse) String() string {
 func (*RemoveMemberResponse) ProtoMessage() {}
 
 func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[19]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1596,7 @@ func (x *RemoveMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberResponse.ProtoReflect.Descriptor instead.
 func (*RemoveMemberResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RemoveMemberResponse) GetChanged() bool {
@@ -1705,7 +1622,7 @@ type RaiseFeatureLevelRequest struct {
 
 func (x *RaiseFeatureLevelRequest) Reset() {
 	*x = RaiseFeatureLevelRequest{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[20]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +1634,7 @@ func (x *RaiseFeatureLevelRequest) String() string {
 func (*RaiseFeatureLevelRequest) ProtoMessage() {}
 
 func (x *RaiseFeatureLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[20]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +1647,7 @@ func (x *RaiseFeatureLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevelRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RaiseFeatureLevelRequest) GetValidateOnly() bool {
@@ -1753,7 +1670,7 @@ type RaiseFeatureLevelResponse struct {
 
 func (x *RaiseFeatureLevelResponse) Reset() {
 	*x = RaiseFeatureLevelResponse{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[21]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1682,7 @@ func (x *RaiseFeatureLevelResponse) String() string {
 func (*RaiseFeatureLevelResponse) ProtoMessage() {}
 
 func (x *RaiseFeatureLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[21]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1695,7 @@ func (x *RaiseFeatureLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevelResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RaiseFeatureLevelResponse) GetFormerLevel() uint32 {
@@ -1811,7 +1728,7 @@ type ResumeClusterRequest struct {
 
 func (x *ResumeClusterRequest) Reset() {
 	*x = ResumeClusterRequest{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[22]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1823,7 +1740,7 @@ func (x *ResumeClusterRequest) String() string {
 func (*ResumeClusterRequest) ProtoMessage() {}
 
 func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[22]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1836,7 +1753,7 @@ func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeClusterRequest.ProtoReflect.Descriptor instead.
 func (*ResumeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ResumeClusterRequest) GetValidateOnly() bool {
@@ -1857,7 +1774,7 @@ type ResumeClusterResponse struct {
 
 func (x *ResumeClusterResponse) Reset() {
 	*x = ResumeClusterResponse{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[23]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1869,7 +1786,7 @@ func (x *ResumeClusterResponse) String() string {
 func (*ResumeClusterResponse) ProtoMessage() {}
 
 func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[23]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1882,7 +1799,7 @@ func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeClusterResponse.ProtoReflect.Descriptor instead.
 func (*ResumeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ResumeClusterResponse) GetWasPaused() bool {
@@ -1910,7 +1827,7 @@ type ConfirmSnapshotRequest struct {
 
 func (x *ConfirmSnapshotRequest) Reset() {
 	*x = ConfirmSnapshotRequest{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[24]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1922,7 +1839,7 @@ func (x *ConfirmSnapshotRequest) String() string {
 func (*ConfirmSnapshotRequest) ProtoMessage() {}
 
 func (x *ConfirmSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[24]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1935,7 +1852,7 @@ func (x *ConfirmSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ConfirmSnapshotRequest) GetClusterId() string {
@@ -1960,7 +1877,7 @@ type ConfirmSnapshotResponse struct {
 
 func (x *ConfirmSnapshotResponse) Reset() {
 	*x = ConfirmSnapshotResponse{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[25]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +1889,7 @@ func (x *ConfirmSnapshotResponse) String() string {
 func (*ConfirmSnapshotResponse) ProtoMessage() {}
 
 func (x *ConfirmSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[25]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1985,7 +1902,7 @@ func (x *ConfirmSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 type SaveSnapshotRequest struct {
@@ -1998,7 +1915,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[26]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2010,7 +1927,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[26]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2023,7 +1940,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SaveSnapshotRequest) GetWillConfirm() bool {
@@ -2046,7 +1963,7 @@ type SnapshotPart struct {
 
 func (x *SnapshotPart) Reset() {
 	*x = SnapshotPart{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[27]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2058,7 +1975,7 @@ func (x *SnapshotPart) String() string {
 func (*SnapshotPart) ProtoMessage() {}
 
 func (x *SnapshotPart) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[27]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2071,7 +1988,7 @@ func (x *SnapshotPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPart.ProtoReflect.Descriptor instead.
 func (*SnapshotPart) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SnapshotPart) GetPart() isSnapshotPart_Part {
@@ -2129,7 +2046,7 @@ type Security_CallerWithoutToken struct {
 
 func (x *Security_CallerWithoutToken) Reset() {
 	*x = Security_CallerWithoutToken{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[28]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2141,7 +2058,7 @@ func (x *Security_CallerWithoutToken) String() string {
 func (*Security_CallerWithoutToken) ProtoMessage() {}
 
 func (x *Security_CallerWithoutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[28]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2154,7 +2071,7 @@ func (x *Security_CallerWithoutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security_CallerWithoutToken.ProtoReflect.Descriptor instead.
 func (*Security_CallerWithoutToken) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{3, 0}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{2, 0}
 }
 
 func (x *Security_CallerWithoutToken) GetAddress() string {
@@ -2191,7 +2108,7 @@ type ZoneChange_Move struct {
 
 func (x *ZoneChange_Move) Reset() {
 	*x = ZoneChange_Move{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[29]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2203,7 +2120,7 @@ func (x *ZoneChange_Move) String() string {
 func (*ZoneChange_Move) ProtoMessage() {}
 
 func (x *ZoneChange_Move) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[29]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2216,7 +2133,7 @@ func (x *ZoneChange_Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneChange_Move.ProtoReflect.Descriptor instead.
 func (*ZoneChange_Move) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{4, 0}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{3, 0}
 }
 
 func (x *ZoneChange_Move) GetSchedule() string {
@@ -2254,7 +2171,7 @@ type SnapshotPart_Head struct {
 
 func (x *SnapshotPart_Head) Reset() {
 	*x = SnapshotPart_Head{}
-	mi := &file_belfry_v1_cluster_proto_msgTypes[32]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2266,7 +2183,7 @@ func (x *SnapshotPart_Head) String() string {
 func (*SnapshotPart_Head) ProtoMessage() {}
 
 func (x *SnapshotPart_Head) ProtoReflect() protoreflect.Message {
-	mi := &file_belfry_v1_cluster_proto_msgTypes[32]
+	mi := &file_belfry_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2279,7 +2196,7 @@ func (x *SnapshotPart_Head) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPart_Head.ProtoReflect.Descriptor instead.
 func (*SnapshotPart_Head) Descriptor() ([]byte, []int) {
-	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{27, 0}
+	return file_belfry_v1_cluster_proto_rawDescGZIP(), []int{26, 0}
 }
 
 func (x *SnapshotPart_Head) GetClusterId() string {
@@ -2315,7 +2232,7 @@ var File_belfry_v1_cluster_proto protoreflect.FileDescriptor
 const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x17belfry/v1/cluster.proto\x12\tbelfry.v1\x1a\x17belfry/v1/options.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x19\n" +
-	"\x17GetClusterStatusRequest\"\xcd\b\n" +
+	"\x17GetClusterStatusRequest\"\xf9\a\n" +
 	"\rClusterStatus\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
@@ -2339,24 +2256,18 @@ const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"\x16cluster_tzdata_version\x18\x12 \x01(\tR\x14clusterTzdataVersion\x126\n" +
 	"\vzone_change\x18\x13 \x01(\v2\x15.belfry.v1.ZoneChangeR\n" +
 	"zoneChange\x12-\n" +
-	"\x13clock_offset_max_ms\x18\x14 \x01(\x04R\x10clockOffsetMaxMs\x127\n" +
-	"\bsecurity\x18\x15 \x01(\v2\x13.belfry.v1.SecurityB\x06\u0083\x1c\x028\x06R\bsecurity\x129\n" +
-	"\aclients\x18\x16 \x03(\v2\x17.belfry.v1.RecentClientB\x06\u0083\x1c\x028\bR\aclients\x124\n" +
-	"\x12held_feature_level\x18\x17 \x01(\rB\x06\u0083\x1c\x028\tR\x10heldFeatureLevel\x12P\n" +
-	"\x12last_snapshot_time\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x028\tR\x10lastSnapshotTime\x12\x1e\n" +
-	"\x06paused\x18\x19 \x01(\bB\x06\u0083\x1c\x028\tR\x06paused\x126\n" +
-	"\bconcerns\x18\x1a \x03(\v2\x12.belfry.v1.ConcernB\x06\u0083\x1c\x028\tR\bconcerns\"\x8f\x01\n" +
-	"\fRecentClient\x12\x14\n" +
-	"\x05level\x18\x01 \x01(\rR\x05level\x12\x16\n" +
-	"\x06caller\x18\x02 \x01(\tR\x06caller\x12\x18\n" +
-	"\aaddress\x18\x03 \x01(\tR\aaddress\x127\n" +
-	"\tlast_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\"\xe1\x03\n" +
+	"\x13clock_offset_max_ms\x18\x14 \x01(\x04R\x10clockOffsetMaxMs\x12/\n" +
+	"\bsecurity\x18\x15 \x01(\v2\x13.belfry.v1.SecurityR\bsecurity\x12,\n" +
+	"\x12held_feature_level\x18\x17 \x01(\rR\x10heldFeatureLevel\x12H\n" +
+	"\x12last_snapshot_time\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\x10lastSnapshotTime\x12\x16\n" +
+	"\x06paused\x18\x19 \x01(\bR\x06paused\x12.\n" +
+	"\bconcerns\x18\x1a \x03(\v2\x12.belfry.v1.ConcernR\bconcernsJ\x04\b\x16\x10\x17R\aclients\"\xd9\x03\n" +
 	"\bSecurity\x12,\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x18.belfry.v1.Security.ModeR\x04mode\x12!\n" +
 	"\fcluster_keys\x18\x02 \x03(\tR\vclusterKeys\x12Z\n" +
 	"\x15callers_without_token\x18\x03 \x03(\v2&.belfry.v1.Security.CallerWithoutTokenR\x13callersWithoutToken\x12F\n" +
-	"\x11next_token_expiry\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0fnextTokenExpiry\x12 \n" +
-	"\aissuers\x18x \x03(\tB\x06\u0083\x1c\x028\aR\aissuers\x1a\x7f\n" +
+	"\x11next_token_expiry\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0fnextTokenExpiry\x12\x18\n" +
+	"\aissuers\x18x \x03(\tR\aissuers\x1a\x7f\n" +
 	"\x12CallerWithoutToken\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06method\x18\x02 \x01(\tR\x06method\x127\n" +
@@ -2380,7 +2291,7 @@ const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x12;\n" +
 	"\vformer_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"formerTime\x127\n" +
-	"\tnext_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bnextTime\"\xf2\x03\n" +
+	"\tnext_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bnextTime\"\xd0\x03\n" +
 	"\n" +
 	"NodeStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x1f\n" +
@@ -2391,17 +2302,17 @@ const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"\x06leader\x18\x05 \x01(\bR\x06leader\x12(\n" +
 	"\rmatched_index\x18\x06 \x01(\x04H\x00R\fmatchedIndex\x88\x01\x01\x12 \n" +
 	"\tsilent_ms\x18\a \x01(\x04H\x01R\bsilentMs\x88\x01\x01\x12)\n" +
-	"\x0eclock_ahead_ms\x18\b \x01(\x12H\x02R\fclockAheadMs\x88\x01\x01\x12%\n" +
-	"\aanswers\x18< \x01(\bB\x06\u0083\x1c\x028\x06H\x03R\aanswers\x88\x01\x01\x12:\n" +
-	"\x14api_unreachable_from\x18= \x03(\x04B\b\u0083\x1c\x028\b\x10\x01R\x12apiUnreachableFrom\x12 \n" +
-	"\aversion\x18> \x01(\tB\x06\u0083\x1c\x028\bR\aversion\x12\x1e\n" +
-	"\x06commit\x18? \x01(\tB\x06\u0083\x1c\x028\bR\x06commitB\x10\n" +
+	"\x0eclock_ahead_ms\x18\b \x01(\x12H\x02R\fclockAheadMs\x88\x01\x01\x12\x1d\n" +
+	"\aanswers\x18< \x01(\bH\x03R\aanswers\x88\x01\x01\x120\n" +
+	"\x14api_unreachable_from\x18= \x03(\x04R\x12apiUnreachableFrom\x12\x18\n" +
+	"\aversion\x18> \x01(\tR\aversion\x12\x16\n" +
+	"\x06commit\x18? \x01(\tR\x06commitB\x10\n" +
 	"\x0e_matched_indexB\f\n" +
 	"\n" +
 	"_silent_msB\x11\n" +
 	"\x0f_clock_ahead_msB\n" +
 	"\n" +
-	"\b_answers\"\xfb\x05\n" +
+	"\b_answers\"\xcb\x05\n" +
 	"\x0eExecutorStatus\x12\x1f\n" +
 	"\vexecutor_id\x18\x01 \x01(\tR\n" +
 	"executorId\x12!\n" +
@@ -2415,17 +2326,16 @@ const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"\bdraining\x18\t \x01(\bR\bdraining\x12=\n" +
 	"\x06labels\x18\n" +
 	" \x03(\v2%.belfry.v1.ExecutorStatus.LabelsEntryR\x06labels\x12P\n" +
-	"\rhandler_slots\x18\v \x03(\v2+.belfry.v1.ExecutorStatus.HandlerSlotsEntryR\fhandlerSlots\x12)\n" +
-	"\ftakes_params\x18< \x01(\bB\x06\u0083\x1c\x028\aR\vtakesParams\x12'\n" +
-	"\vknows_items\x182 \x01(\bB\x06\u0083\x1c\x028\aR\n" +
-	"knowsItems\x12,\n" +
-	"\x0ehas_fixed_name\x183 \x01(\bB\x06\u0083\x1c\x028\aR\fhasFixedName\x12&\n" +
+	"\rhandler_slots\x18\v \x03(\v2+.belfry.v1.ExecutorStatus.HandlerSlotsEntryR\fhandlerSlots\x12!\n" +
+	"\ftakes_params\x18< \x01(\bR\vtakesParams\x12\x1f\n" +
+	"\vknows_items\x182 \x01(\bR\n" +
+	"knowsItems\x12$\n" +
+	"\x0ehas_fixed_name\x183 \x01(\bR\fhasFixedName\x12\x1e\n" +
 	"\n" +
-	"namespaces\x18\f \x03(\tB\x06\u0083\x1c\x028\aR\n" +
-	"namespaces\x12 \n" +
-	"\arefusal\x18\r \x01(\tB\x06\u0083\x1c\x028\aR\arefusal\x12\x1c\n" +
-	"\x05owner\x18\x0e \x01(\tB\x06\u0083\x1c\x028\n" +
-	"R\x05owner\x1a9\n" +
+	"namespaces\x18\f \x03(\tR\n" +
+	"namespaces\x12\x18\n" +
+	"\arefusal\x18\r \x01(\tR\arefusal\x12\x14\n" +
+	"\x05owner\x18\x0e \x01(\tR\x05owner\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a?\n" +
@@ -2433,10 +2343,10 @@ const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"*\n" +
 	"\x14ListExecutorsRequest\x12\x12\n" +
-	"\x04pool\x18\x01 \x01(\tR\x04pool\"\x8d\x01\n" +
+	"\x04pool\x18\x01 \x01(\tR\x04pool\"\x85\x01\n" +
 	"\x15ListExecutorsResponse\x127\n" +
-	"\texecutors\x18\x01 \x03(\v2\x19.belfry.v1.ExecutorStatusR\texecutors\x12;\n" +
-	"\arefused\x18\x02 \x03(\v2\x19.belfry.v1.ExecutorStatusB\x06\u0083\x1c\x028\aR\arefused\"^\n" +
+	"\texecutors\x18\x01 \x03(\v2\x19.belfry.v1.ExecutorStatusR\texecutors\x123\n" +
+	"\arefused\x18\x02 \x03(\v2\x19.belfry.v1.ExecutorStatusR\arefused\"^\n" +
 	"\x19TransferLeadershipRequest\x12\x1c\n" +
 	"\n" +
 	"to_node_id\x18\x01 \x01(\x04R\btoNodeId\x12#\n" +
@@ -2447,7 +2357,7 @@ const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"\vexecutor_id\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\n" +
 	"executorId\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"\x17\n" +
-	"\x15DrainExecutorResponse\"\xae\x03\n" +
+	"\x15DrainExecutorResponse\"\xa6\x03\n" +
 	"\x06Member\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12*\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x16.belfry.v1.Member.RoleR\x04role\x12\x1f\n" +
@@ -2457,8 +2367,8 @@ const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"\vincarnation\x18\x05 \x01(\tR\vincarnation\x12\x15\n" +
 	"\x03lag\x18\x06 \x01(\x04H\x00R\x03lag\x88\x01\x01\x12 \n" +
 	"\tsilent_ms\x18\a \x01(\x04H\x01R\bsilentMs\x88\x01\x01\x12(\n" +
-	"\rfeature_level\x18\b \x01(\rH\x02R\ffeatureLevel\x88\x01\x01\x12)\n" +
-	"\fcluster_keys\x18\t \x03(\tB\x06\u0083\x1c\x028\x06R\vclusterKeys\"C\n" +
+	"\rfeature_level\x18\b \x01(\rH\x02R\ffeatureLevel\x88\x01\x01\x12!\n" +
+	"\fcluster_keys\x18\t \x03(\tR\vclusterKeys\"C\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aLEARNER\x10\x01\x12\f\n" +
@@ -2487,12 +2397,11 @@ const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12+\n" +
 	"\amembers\x18\x02 \x03(\v2\x11.belfry.v1.MemberR\amembers\"?\n" +
 	"\x18RaiseFeatureLevelRequest\x12#\n" +
-	"\rvalidate_only\x18\x01 \x01(\bR\fvalidateOnly\"\x81\x01\n" +
+	"\rvalidate_only\x18\x01 \x01(\bR\fvalidateOnly\"y\n" +
 	"\x19RaiseFeatureLevelResponse\x12!\n" +
 	"\fformer_level\x18\x01 \x01(\rR\vformerLevel\x12#\n" +
-	"\rfeature_level\x18\x02 \x01(\rR\ffeatureLevel\x12\x1c\n" +
-	"\x05notes\x18\x03 \x03(\tB\x06\u0083\x1c\x028\n" +
-	"R\x05notes\";\n" +
+	"\rfeature_level\x18\x02 \x01(\rR\ffeatureLevel\x12\x14\n" +
+	"\x05notes\x18\x03 \x03(\tR\x05notes\";\n" +
 	"\x14ResumeClusterRequest\x12#\n" +
 	"\rvalidate_only\x18\x01 \x01(\bR\fvalidateOnly\"Z\n" +
 	"\x15ResumeClusterResponse\x12\x1d\n" +
@@ -2503,9 +2412,9 @@ const file_belfry_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"\x19\n" +
-	"\x17ConfirmSnapshotResponse\"@\n" +
-	"\x13SaveSnapshotRequest\x12)\n" +
-	"\fwill_confirm\x18\x01 \x01(\bB\x06\u0083\x1c\x028\tR\vwillConfirm\"\xdb\x01\n" +
+	"\x17ConfirmSnapshotResponse\"8\n" +
+	"\x13SaveSnapshotRequest\x12!\n" +
+	"\fwill_confirm\x18\x01 \x01(\bR\vwillConfirm\"\xdb\x01\n" +
 	"\fSnapshotPart\x122\n" +
 	"\x04head\x18\x01 \x01(\v2\x1c.belfry.v1.SnapshotPart.HeadH\x00R\x04head\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x1ay\n" +
@@ -2544,100 +2453,97 @@ func file_belfry_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_belfry_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_belfry_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_belfry_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_belfry_v1_cluster_proto_goTypes = []any{
 	(Security_Mode)(0),                  // 0: belfry.v1.Security.Mode
 	(Member_Role)(0),                    // 1: belfry.v1.Member.Role
 	(*GetClusterStatusRequest)(nil),     // 2: belfry.v1.GetClusterStatusRequest
 	(*ClusterStatus)(nil),               // 3: belfry.v1.ClusterStatus
-	(*RecentClient)(nil),                // 4: belfry.v1.RecentClient
-	(*Security)(nil),                    // 5: belfry.v1.Security
-	(*ZoneChange)(nil),                  // 6: belfry.v1.ZoneChange
-	(*NodeStatus)(nil),                  // 7: belfry.v1.NodeStatus
-	(*ExecutorStatus)(nil),              // 8: belfry.v1.ExecutorStatus
-	(*ListExecutorsRequest)(nil),        // 9: belfry.v1.ListExecutorsRequest
-	(*ListExecutorsResponse)(nil),       // 10: belfry.v1.ListExecutorsResponse
-	(*TransferLeadershipRequest)(nil),   // 11: belfry.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),  // 12: belfry.v1.TransferLeadershipResponse
-	(*DrainExecutorRequest)(nil),        // 13: belfry.v1.DrainExecutorRequest
-	(*DrainExecutorResponse)(nil),       // 14: belfry.v1.DrainExecutorResponse
-	(*Member)(nil),                      // 15: belfry.v1.Member
-	(*ListMembersRequest)(nil),          // 16: belfry.v1.ListMembersRequest
-	(*ListMembersResponse)(nil),         // 17: belfry.v1.ListMembersResponse
-	(*AddMemberRequest)(nil),            // 18: belfry.v1.AddMemberRequest
-	(*AddMemberResponse)(nil),           // 19: belfry.v1.AddMemberResponse
-	(*RemoveMemberRequest)(nil),         // 20: belfry.v1.RemoveMemberRequest
-	(*RemoveMemberResponse)(nil),        // 21: belfry.v1.RemoveMemberResponse
-	(*RaiseFeatureLevelRequest)(nil),    // 22: belfry.v1.RaiseFeatureLevelRequest
-	(*RaiseFeatureLevelResponse)(nil),   // 23: belfry.v1.RaiseFeatureLevelResponse
-	(*ResumeClusterRequest)(nil),        // 24: belfry.v1.ResumeClusterRequest
-	(*ResumeClusterResponse)(nil),       // 25: belfry.v1.ResumeClusterResponse
-	(*ConfirmSnapshotRequest)(nil),      // 26: belfry.v1.ConfirmSnapshotRequest
-	(*ConfirmSnapshotResponse)(nil),     // 27: belfry.v1.ConfirmSnapshotResponse
-	(*SaveSnapshotRequest)(nil),         // 28: belfry.v1.SaveSnapshotRequest
-	(*SnapshotPart)(nil),                // 29: belfry.v1.SnapshotPart
-	(*Security_CallerWithoutToken)(nil), // 30: belfry.v1.Security.CallerWithoutToken
-	(*ZoneChange_Move)(nil),             // 31: belfry.v1.ZoneChange.Move
-	nil,                                 // 32: belfry.v1.ExecutorStatus.LabelsEntry
-	nil,                                 // 33: belfry.v1.ExecutorStatus.HandlerSlotsEntry
-	(*SnapshotPart_Head)(nil),           // 34: belfry.v1.SnapshotPart.Head
-	(*timestamppb.Timestamp)(nil),       // 35: google.protobuf.Timestamp
-	(*Concern)(nil),                     // 36: belfry.v1.Concern
+	(*Security)(nil),                    // 4: belfry.v1.Security
+	(*ZoneChange)(nil),                  // 5: belfry.v1.ZoneChange
+	(*NodeStatus)(nil),                  // 6: belfry.v1.NodeStatus
+	(*ExecutorStatus)(nil),              // 7: belfry.v1.ExecutorStatus
+	(*ListExecutorsRequest)(nil),        // 8: belfry.v1.ListExecutorsRequest
+	(*ListExecutorsResponse)(nil),       // 9: belfry.v1.ListExecutorsResponse
+	(*TransferLeadershipRequest)(nil),   // 10: belfry.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),  // 11: belfry.v1.TransferLeadershipResponse
+	(*DrainExecutorRequest)(nil),        // 12: belfry.v1.DrainExecutorRequest
+	(*DrainExecutorResponse)(nil),       // 13: belfry.v1.DrainExecutorResponse
+	(*Member)(nil),                      // 14: belfry.v1.Member
+	(*ListMembersRequest)(nil),          // 15: belfry.v1.ListMembersRequest
+	(*ListMembersResponse)(nil),         // 16: belfry.v1.ListMembersResponse
+	(*AddMemberRequest)(nil),            // 17: belfry.v1.AddMemberRequest
+	(*AddMemberResponse)(nil),           // 18: belfry.v1.AddMemberResponse
+	(*RemoveMemberRequest)(nil),         // 19: belfry.v1.RemoveMemberRequest
+	(*RemoveMemberResponse)(nil),        // 20: belfry.v1.RemoveMemberResponse
+	(*RaiseFeatureLevelRequest)(nil),    // 21: belfry.v1.RaiseFeatureLevelRequest
+	(*RaiseFeatureLevelResponse)(nil),   // 22: belfry.v1.RaiseFeatureLevelResponse
+	(*ResumeClusterRequest)(nil),        // 23: belfry.v1.ResumeClusterRequest
+	(*ResumeClusterResponse)(nil),       // 24: belfry.v1.ResumeClusterResponse
+	(*ConfirmSnapshotRequest)(nil),      // 25: belfry.v1.ConfirmSnapshotRequest
+	(*ConfirmSnapshotResponse)(nil),     // 26: belfry.v1.ConfirmSnapshotResponse
+	(*SaveSnapshotRequest)(nil),         // 27: belfry.v1.SaveSnapshotRequest
+	(*SnapshotPart)(nil),                // 28: belfry.v1.SnapshotPart
+	(*Security_CallerWithoutToken)(nil), // 29: belfry.v1.Security.CallerWithoutToken
+	(*ZoneChange_Move)(nil),             // 30: belfry.v1.ZoneChange.Move
+	nil,                                 // 31: belfry.v1.ExecutorStatus.LabelsEntry
+	nil,                                 // 32: belfry.v1.ExecutorStatus.HandlerSlotsEntry
+	(*SnapshotPart_Head)(nil),           // 33: belfry.v1.SnapshotPart.Head
+	(*timestamppb.Timestamp)(nil),       // 34: google.protobuf.Timestamp
+	(*Concern)(nil),                     // 35: belfry.v1.Concern
 }
 var file_belfry_v1_cluster_proto_depIdxs = []int32{
-	7,  // 0: belfry.v1.ClusterStatus.nodes:type_name -> belfry.v1.NodeStatus
-	8,  // 1: belfry.v1.ClusterStatus.executors:type_name -> belfry.v1.ExecutorStatus
-	35, // 2: belfry.v1.ClusterStatus.now:type_name -> google.protobuf.Timestamp
-	6,  // 3: belfry.v1.ClusterStatus.zone_change:type_name -> belfry.v1.ZoneChange
-	5,  // 4: belfry.v1.ClusterStatus.security:type_name -> belfry.v1.Security
-	4,  // 5: belfry.v1.ClusterStatus.clients:type_name -> belfry.v1.RecentClient
-	35, // 6: belfry.v1.ClusterStatus.last_snapshot_time:type_name -> google.protobuf.Timestamp
-	36, // 7: belfry.v1.ClusterStatus.concerns:type_name -> belfry.v1.Concern
-	35, // 8: belfry.v1.RecentClient.last_time:type_name -> google.protobuf.Timestamp
-	0,  // 9: belfry.v1.Security.mode:type_name -> belfry.v1.Security.Mode
-	30, // 10: belfry.v1.Security.callers_without_token:type_name -> belfry.v1.Security.CallerWithoutToken
-	35, // 11: belfry.v1.Security.next_token_expiry:type_name -> google.protobuf.Timestamp
-	35, // 12: belfry.v1.ZoneChange.change_time:type_name -> google.protobuf.Timestamp
-	31, // 13: belfry.v1.ZoneChange.moves:type_name -> belfry.v1.ZoneChange.Move
-	32, // 14: belfry.v1.ExecutorStatus.labels:type_name -> belfry.v1.ExecutorStatus.LabelsEntry
-	33, // 15: belfry.v1.ExecutorStatus.handler_slots:type_name -> belfry.v1.ExecutorStatus.HandlerSlotsEntry
-	8,  // 16: belfry.v1.ListExecutorsResponse.executors:type_name -> belfry.v1.ExecutorStatus
-	8,  // 17: belfry.v1.ListExecutorsResponse.refused:type_name -> belfry.v1.ExecutorStatus
-	1,  // 18: belfry.v1.Member.role:type_name -> belfry.v1.Member.Role
-	15, // 19: belfry.v1.ListMembersResponse.members:type_name -> belfry.v1.Member
-	15, // 20: belfry.v1.AddMemberResponse.member:type_name -> belfry.v1.Member
-	15, // 21: belfry.v1.RemoveMemberResponse.members:type_name -> belfry.v1.Member
-	34, // 22: belfry.v1.SnapshotPart.head:type_name -> belfry.v1.SnapshotPart.Head
-	35, // 23: belfry.v1.Security.CallerWithoutToken.last_time:type_name -> google.protobuf.Timestamp
-	35, // 24: belfry.v1.ZoneChange.Move.former_time:type_name -> google.protobuf.Timestamp
-	35, // 25: belfry.v1.ZoneChange.Move.next_time:type_name -> google.protobuf.Timestamp
-	2,  // 26: belfry.v1.ClusterService.GetClusterStatus:input_type -> belfry.v1.GetClusterStatusRequest
-	11, // 27: belfry.v1.ClusterService.TransferLeadership:input_type -> belfry.v1.TransferLeadershipRequest
-	9,  // 28: belfry.v1.ClusterService.ListExecutors:input_type -> belfry.v1.ListExecutorsRequest
-	13, // 29: belfry.v1.ClusterService.DrainExecutor:input_type -> belfry.v1.DrainExecutorRequest
-	16, // 30: belfry.v1.ClusterService.ListMembers:input_type -> belfry.v1.ListMembersRequest
-	18, // 31: belfry.v1.ClusterService.AddMember:input_type -> belfry.v1.AddMemberRequest
-	20, // 32: belfry.v1.ClusterService.RemoveMember:input_type -> belfry.v1.RemoveMemberRequest
-	28, // 33: belfry.v1.ClusterService.SaveSnapshot:input_type -> belfry.v1.SaveSnapshotRequest
-	26, // 34: belfry.v1.ClusterService.ConfirmSnapshot:input_type -> belfry.v1.ConfirmSnapshotRequest
-	22, // 35: belfry.v1.ClusterService.RaiseFeatureLevel:input_type -> belfry.v1.RaiseFeatureLevelRequest
-	24, // 36: belfry.v1.ClusterService.ResumeCluster:input_type -> belfry.v1.ResumeClusterRequest
-	3,  // 37: belfry.v1.ClusterService.GetClusterStatus:output_type -> belfry.v1.ClusterStatus
-	12, // 38: belfry.v1.ClusterService.TransferLeadership:output_type -> belfry.v1.TransferLeadershipResponse
-	10, // 39: belfry.v1.ClusterService.ListExecutors:output_type -> belfry.v1.ListExecutorsResponse
-	14, // 40: belfry.v1.ClusterService.DrainExecutor:output_type -> belfry.v1.DrainExecutorResponse
-	17, // 41: belfry.v1.ClusterService.ListMembers:output_type -> belfry.v1.ListMembersResponse
-	19, // 42: belfry.v1.ClusterService.AddMember:output_type -> belfry.v1.AddMemberResponse
-	21, // 43: belfry.v1.ClusterService.RemoveMember:output_type -> belfry.v1.RemoveMemberResponse
-	29, // 44: belfry.v1.ClusterService.SaveSnapshot:output_type -> belfry.v1.SnapshotPart
-	27, // 45: belfry.v1.ClusterService.ConfirmSnapshot:output_type -> belfry.v1.ConfirmSnapshotResponse
-	23, // 46: belfry.v1.ClusterService.RaiseFeatureLevel:output_type -> belfry.v1.RaiseFeatureLevelResponse
-	25, // 47: belfry.v1.ClusterService.ResumeCluster:output_type -> belfry.v1.ResumeClusterResponse
-	37, // [37:48] is the sub-list for method output_type
-	26, // [26:37] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	6,  // 0: belfry.v1.ClusterStatus.nodes:type_name -> belfry.v1.NodeStatus
+	7,  // 1: belfry.v1.ClusterStatus.executors:type_name -> belfry.v1.ExecutorStatus
+	34, // 2: belfry.v1.ClusterStatus.now:type_name -> google.protobuf.Timestamp
+	5,  // 3: belfry.v1.ClusterStatus.zone_change:type_name -> belfry.v1.ZoneChange
+	4,  // 4: belfry.v1.ClusterStatus.security:type_name -> belfry.v1.Security
+	34, // 5: belfry.v1.ClusterStatus.last_snapshot_time:type_name -> google.protobuf.Timestamp
+	35, // 6: belfry.v1.ClusterStatus.concerns:type_name -> belfry.v1.Concern
+	0,  // 7: belfry.v1.Security.mode:type_name -> belfry.v1.Security.Mode
+	29, // 8: belfry.v1.Security.callers_without_token:type_name -> belfry.v1.Security.CallerWithoutToken
+	34, // 9: belfry.v1.Security.next_token_expiry:type_name -> google.protobuf.Timestamp
+	34, // 10: belfry.v1.ZoneChange.change_time:type_name -> google.protobuf.Timestamp
+	30, // 11: belfry.v1.ZoneChange.moves:type_name -> belfry.v1.ZoneChange.Move
+	31, // 12: belfry.v1.ExecutorStatus.labels:type_name -> belfry.v1.ExecutorStatus.LabelsEntry
+	32, // 13: belfry.v1.ExecutorStatus.handler_slots:type_name -> belfry.v1.ExecutorStatus.HandlerSlotsEntry
+	7,  // 14: belfry.v1.ListExecutorsResponse.executors:type_name -> belfry.v1.ExecutorStatus
+	7,  // 15: belfry.v1.ListExecutorsResponse.refused:type_name -> belfry.v1.ExecutorStatus
+	1,  // 16: belfry.v1.Member.role:type_name -> belfry.v1.Member.Role
+	14, // 17: belfry.v1.ListMembersResponse.members:type_name -> belfry.v1.Member
+	14, // 18: belfry.v1.AddMemberResponse.member:type_name -> belfry.v1.Member
+	14, // 19: belfry.v1.RemoveMemberResponse.members:type_name -> belfry.v1.Member
+	33, // 20: belfry.v1.SnapshotPart.head:type_name -> belfry.v1.SnapshotPart.Head
+	34, // 21: belfry.v1.Security.CallerWithoutToken.last_time:type_name -> google.protobuf.Timestamp
+	34, // 22: belfry.v1.ZoneChange.Move.former_time:type_name -> google.protobuf.Timestamp
+	34, // 23: belfry.v1.ZoneChange.Move.next_time:type_name -> google.protobuf.Timestamp
+	2,  // 24: belfry.v1.ClusterService.GetClusterStatus:input_type -> belfry.v1.GetClusterStatusRequest
+	10, // 25: belfry.v1.ClusterService.TransferLeadership:input_type -> belfry.v1.TransferLeadershipRequest
+	8,  // 26: belfry.v1.ClusterService.ListExecutors:input_type -> belfry.v1.ListExecutorsRequest
+	12, // 27: belfry.v1.ClusterService.DrainExecutor:input_type -> belfry.v1.DrainExecutorRequest
+	15, // 28: belfry.v1.ClusterService.ListMembers:input_type -> belfry.v1.ListMembersRequest
+	17, // 29: belfry.v1.ClusterService.AddMember:input_type -> belfry.v1.AddMemberRequest
+	19, // 30: belfry.v1.ClusterService.RemoveMember:input_type -> belfry.v1.RemoveMemberRequest
+	27, // 31: belfry.v1.ClusterService.SaveSnapshot:input_type -> belfry.v1.SaveSnapshotRequest
+	25, // 32: belfry.v1.ClusterService.ConfirmSnapshot:input_type -> belfry.v1.ConfirmSnapshotRequest
+	21, // 33: belfry.v1.ClusterService.RaiseFeatureLevel:input_type -> belfry.v1.RaiseFeatureLevelRequest
+	23, // 34: belfry.v1.ClusterService.ResumeCluster:input_type -> belfry.v1.ResumeClusterRequest
+	3,  // 35: belfry.v1.ClusterService.GetClusterStatus:output_type -> belfry.v1.ClusterStatus
+	11, // 36: belfry.v1.ClusterService.TransferLeadership:output_type -> belfry.v1.TransferLeadershipResponse
+	9,  // 37: belfry.v1.ClusterService.ListExecutors:output_type -> belfry.v1.ListExecutorsResponse
+	13, // 38: belfry.v1.ClusterService.DrainExecutor:output_type -> belfry.v1.DrainExecutorResponse
+	16, // 39: belfry.v1.ClusterService.ListMembers:output_type -> belfry.v1.ListMembersResponse
+	18, // 40: belfry.v1.ClusterService.AddMember:output_type -> belfry.v1.AddMemberResponse
+	20, // 41: belfry.v1.ClusterService.RemoveMember:output_type -> belfry.v1.RemoveMemberResponse
+	28, // 42: belfry.v1.ClusterService.SaveSnapshot:output_type -> belfry.v1.SnapshotPart
+	26, // 43: belfry.v1.ClusterService.ConfirmSnapshot:output_type -> belfry.v1.ConfirmSnapshotResponse
+	22, // 44: belfry.v1.ClusterService.RaiseFeatureLevel:output_type -> belfry.v1.RaiseFeatureLevelResponse
+	24, // 45: belfry.v1.ClusterService.ResumeCluster:output_type -> belfry.v1.ResumeClusterResponse
+	35, // [35:46] is the sub-list for method output_type
+	24, // [24:35] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_belfry_v1_cluster_proto_init() }
@@ -2647,9 +2553,9 @@ func file_belfry_v1_cluster_proto_init() {
 	}
 	file_belfry_v1_options_proto_init()
 	file_belfry_v1_runs_proto_init()
-	file_belfry_v1_cluster_proto_msgTypes[5].OneofWrappers = []any{}
-	file_belfry_v1_cluster_proto_msgTypes[13].OneofWrappers = []any{}
-	file_belfry_v1_cluster_proto_msgTypes[27].OneofWrappers = []any{
+	file_belfry_v1_cluster_proto_msgTypes[4].OneofWrappers = []any{}
+	file_belfry_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{}
+	file_belfry_v1_cluster_proto_msgTypes[26].OneofWrappers = []any{
 		(*SnapshotPart_Head_)(nil),
 		(*SnapshotPart_Data)(nil),
 	}
@@ -2659,7 +2565,7 @@ func file_belfry_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_belfry_v1_cluster_proto_rawDesc), len(file_belfry_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   33,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -59,7 +59,7 @@ type ClusterServiceClient interface {
 	// Saves the committed state to a file, at one position of the log. A node saves one snapshot at a time:
 	// RESOURCE_EXHAUSTED.
 	SaveSnapshot(ctx context.Context, in *SaveSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotPart], error)
-	// Tells the cluster that a snapshot is stored and verified. Below feature level 9 the cluster keeps no record of that.
+	// Tells the cluster that a snapshot is stored and verified.
 	ConfirmSnapshot(ctx context.Context, in *ConfirmSnapshotRequest, opts ...grpc.CallOption) (*ConfirmSnapshotResponse, error)
 	// Raises a held feature level to the highest one that all members understand. Older programs cannot start afterwards.
 	// FAILED_PRECONDITION names a member that does not answer, or runs an older program.
@@ -221,7 +221,7 @@ type ClusterServiceServer interface {
 	// Saves the committed state to a file, at one position of the log. A node saves one snapshot at a time:
 	// RESOURCE_EXHAUSTED.
 	SaveSnapshot(*SaveSnapshotRequest, grpc.ServerStreamingServer[SnapshotPart]) error
-	// Tells the cluster that a snapshot is stored and verified. Below feature level 9 the cluster keeps no record of that.
+	// Tells the cluster that a snapshot is stored and verified.
 	ConfirmSnapshot(context.Context, *ConfirmSnapshotRequest) (*ConfirmSnapshotResponse, error)
 	// Raises a held feature level to the highest one that all members understand. Older programs cannot start afterwards.
 	// FAILED_PRECONDITION names a member that does not answer, or runs an older program.

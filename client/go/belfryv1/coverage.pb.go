@@ -697,7 +697,7 @@ var File_belfry_v1_coverage_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_coverage_proto_rawDesc = "" +
 	"\n" +
-	"\x18belfry/v1/coverage.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x17belfry/v1/options.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x94\x05\n" +
+	"\x18belfry/v1/coverage.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x17belfry/v1/options.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8e\x05\n" +
 	"\x06Period\x129\n" +
 	"\n" +
 	"start_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
@@ -720,7 +720,7 @@ const file_belfry_v1_coverage_proto_rawDesc = "" +
 	"\x04OWED\x10\x03\x12\v\n" +
 	"\aEXCUSED\x10\x04\x12\v\n" +
 	"\aUNKNOWN\x10\x05\x12\v\n" +
-	"\aBLURRED\x10\x06\"\x97\x01\n" +
+	"\aBLURRED\x10\x06\"\x91\x01\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -735,8 +735,8 @@ const file_belfry_v1_coverage_proto_rawDesc = "" +
 	"\tDISMISSED\x10\x06\x12\f\n" +
 	"\bUPSTREAM\x10(\x12\n" +
 	"\n" +
-	"\x06BEFORE\x10\a\x12\x0f\n" +
-	"\x05STALE\x10V\x1a\x04\xc0\x83\x1c\b\"\x9e\x01\n" +
+	"\x06BEFORE\x10\a\x12\t\n" +
+	"\x05STALE\x10V\"\x9e\x01\n" +
 	"\bCoverage\x12+\n" +
 	"\aperiods\x18\x01 \x03(\v2\x11.belfry.v1.PeriodR\aperiods\x12F\n" +
 	"\x11handed_until_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0fhandedUntilTime\x12\x1d\n" +
@@ -745,7 +745,7 @@ const file_belfry_v1_coverage_proto_rawDesc = "" +
 	"\x12GetCoverageRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\tfrom_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bfromTime\x123\n" +
-	"\ato_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06toTime\"\x89\x02\n" +
+	"\ato_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06toTime\"\xff\x01\n" +
 	"\rMakeUpRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12E\n" +
 	"\fnominal_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x02\b\x01R\vnominalTime\x12\x1e\n" +
@@ -753,8 +753,8 @@ const file_belfry_v1_coverage_proto_rawDesc = "" +
 	"\x05actor\x18\x04 \x01(\tR\x05actor\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\"\xb5\x02\n" +
+	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\"\xab\x02\n" +
 	"\x12DismissDebtRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\tfrom_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bfromTime\x123\n" +
@@ -763,13 +763,13 @@ const file_belfry_v1_coverage_proto_rawDesc = "" +
 	"\x05actor\x18\x05 \x01(\tR\x05actor\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x06 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\a \x01(\bR\fvalidateOnly\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\"\xa5\x01\n" +
+	"\rvalidate_only\x18\a \x01(\bR\fvalidateOnly\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\"\xa3\x01\n" +
 	"\x13DismissDebtResponse\x12'\n" +
 	"\x0fdismissed_count\x18\x01 \x01(\x04R\x0edismissedCount\x12\x1d\n" +
 	"\n" +
-	"owed_count\x18\x02 \x01(\x04R\towedCount\x12F\n" +
-	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\b\u0083\x1c\x04\x18\x018\bR\fconsequencesB!\n" +
+	"owed_count\x18\x02 \x01(\x04R\towedCount\x12D\n" +
+	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\x06\u0083\x1c\x02\x18\x01R\fconsequencesB!\n" +
 	"\tbelfry.v1P\x01Z\x12belfry/v1;belfryv1b\x06proto3"
 
 var (

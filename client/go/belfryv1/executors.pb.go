@@ -100,7 +100,7 @@ func (Completion_Result) EnumDescriptor() ([]byte, []int) {
 	return file_belfry_v1_executors_proto_rawDescGZIP(), []int{31, 0}
 }
 
-// Refines a result. A cluster below feature level 7 ignores it, and so does every cluster with another result.
+// Refines a result. It is ignored with another result.
 type Completion_Detail int32
 
 const (
@@ -118,10 +118,10 @@ const (
 	// After the last attempt it is as UNKNOWN.
 	Completion_UNANSWERED Completion_Detail = 4
 	// With FAILED: a proxy may have answered in the place of the receiver. The run fails and is retried as usual, and a
-	// repair asks before it runs that period. A cluster below feature level 9 ignores it.
+	// repair asks before it runs that period.
 	Completion_DOUBTFUL Completion_Detail = 5
 	// With FAILED: a signal or a shutdown has ended the work. The run fails and is retried as usual. If its schedule owes each
-	// period, a repair asks before it runs that period. A cluster below feature level 10 ignores it.
+	// period, a repair asks before it runs that period.
 	Completion_KILLED Completion_Detail = 6
 )
 
@@ -641,8 +641,7 @@ type Hello struct {
 	HasFixedName bool `protobuf:"varint,51,opt,name=has_fixed_name,json=hasFixedName,proto3" json:"has_fixed_name,omitempty"`
 	// This executor answers OutputRequests.
 	SendsOutput bool `protobuf:"varint,10,opt,name=sends_output,json=sendsOutput,proto3" json:"sends_output,omitempty"`
-	// The namespaces whose runs it takes, at most 1024. Empty: all. An older leader ignores this, so decline offers of
-	// other namespaces.
+	// The namespaces whose runs it takes, at most 1024. Empty: all. Decline offers of other namespaces.
 	Namespaces []string `protobuf:"bytes,11,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	// This executor reads `Grant.siblings`. Other executors get a grant for each run.
 	TakesSiblings bool `protobuf:"varint,61,opt,name=takes_siblings,json=takesSiblings,proto3" json:"takes_siblings,omitempty"`
@@ -903,7 +902,7 @@ type Welcome struct {
 	// Set if the executor gets no offers, because its token has expired: the cause and the fix, for its log. It can
 	// still report how its runs ended.
 	Refusal string `protobuf:"bytes,7,opt,name=refusal,proto3" json:"refusal,omitempty"`
-	// The answer to `Hello.declaration`. A cluster below feature level 9 may ignore the declaration, and then leaves this unset.
+	// The answer to `Hello.declaration`.
 	Declared      *Declared `protobuf:"bytes,8,opt,name=declared,proto3" json:"declared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2851,7 +2850,7 @@ func (x *CompletionAck) GetAccepted() bool {
 	return false
 }
 
-// Wishes for the next attempt. A cluster below feature level 9 ignores them.
+// Wishes for the next attempt.
 type Completion_Sequel struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// With BLOCKED: the least time until the next try, within the attempt timeout.

@@ -288,11 +288,9 @@ type FieldRule struct {
 	Partial bool `protobuf:"varint,6,opt,name=partial,proto3" json:"partial,omitempty"`
 	// The first feature level whose nodes and clients know the field. Without it, the field is as old as its message.
 	//
-	// An older node drops the field from a request, so a client must not send it there. An older client cannot see it, so a
-	// node keeps its stored value. Clients state their level in the header `belfry-level`; no header means 7.
-	Level uint32 `protobuf:"varint,7,opt,name=level,proto3" json:"level,omitempty"`
-	// A request with this field may go to an older node, because dropping it does no harm.
-	Ignorable     bool `protobuf:"varint,8,opt,name=ignorable,proto3" json:"ignorable,omitempty"`
+	// A node refuses a change with a field that it does not know. An older client cannot see the field, so a node keeps its stored
+	// value. Clients state their level in the header `belfry-level`. The marks of a level go once it is released.
+	Level         uint32 `protobuf:"varint,7,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -374,13 +372,6 @@ func (x *FieldRule) GetLevel() uint32 {
 		return x.Level
 	}
 	return 0
-}
-
-func (x *FieldRule) GetIgnorable() bool {
-	if x != nil {
-		return x.Ignorable
-	}
-	return false
 }
 
 var file_belfry_v1_options_proto_extTypes = []protoimpl.ExtensionInfo{
@@ -468,7 +459,7 @@ const file_belfry_v1_options_proto_rawDesc = "" +
 	"\x13LEADER_UNLESS_STALE\x10\x03\"1\n" +
 	"\aExample\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04body\x18\x02 \x01(\tR\x04body\"\xf0\x01\n" +
+	"\x04body\x18\x02 \x01(\tR\x04body\"\xe3\x01\n" +
 	"\tFieldRule\x12\x1a\n" +
 	"\brequired\x18\x01 \x01(\bR\brequired\x12\x1d\n" +
 	"\n" +
@@ -479,8 +470,7 @@ const file_belfry_v1_options_proto_rawDesc = "" +
 	"createOnly\x12\x18\n" +
 	"\ainstead\x18\x05 \x01(\tR\ainstead\x12\x18\n" +
 	"\apartial\x18\x06 \x01(\bR\apartial\x12\x14\n" +
-	"\x05level\x18\a \x01(\rR\x05level\x12\x1c\n" +
-	"\tignorable\x18\b \x01(\bR\tignorable:O\n" +
+	"\x05level\x18\a \x01(\rR\x05levelJ\x04\b\b\x10\tR\tignorable:O\n" +
 	"\x06method\x12\x1e.google.protobuf.MethodOptions\x18\xb8\xc0\x03 \x01(\v2\x15.belfry.v1.MethodRuleR\x06method:N\n" +
 	"\aexample\x12\x1e.google.protobuf.MethodOptions\x18\xb9\xc0\x03 \x03(\v2\x12.belfry.v1.ExampleR\aexample:K\n" +
 	"\x05field\x12\x1d.google.protobuf.FieldOptions\x18\xb8\xc0\x03 \x01(\v2\x14.belfry.v1.FieldRuleR\x05field:9\n" +

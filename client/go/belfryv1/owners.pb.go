@@ -974,7 +974,7 @@ var File_belfry_v1_owners_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_owners_proto_rawDesc = "" +
 	"\n" +
-	"\x16belfry/v1/owners.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x17belfry/v1/options.proto\x1a\x19belfry/v1/schedules.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8b\x02\n" +
+	"\x16belfry/v1/owners.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x17belfry/v1/options.proto\x1a\x19belfry/v1/schedules.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x81\x02\n" +
 	"\x17DeclareSchedulesRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\aversion\x18\x02 \x01(\x04B\x06\u0083\x1c\x02\b\x01R\aversion\x129\n" +
@@ -982,20 +982,20 @@ const file_belfry_v1_owners_proto_rawDesc = "" +
 	"\x06remove\x18\x04 \x03(\tR\x06remove\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\t@\x01R\aexplain\"\xa9\x01\n" +
+	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\"\xa9\x01\n" +
 	"\x10DeclaredSchedule\x12'\n" +
 	"\vschedule_id\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\n" +
 	"scheduleId\x127\n" +
 	"\bschedule\x18\x02 \x01(\v2\x13.belfry.v1.ScheduleB\x06\u0083\x1c\x02\b\x01R\bschedule\x12\x1a\n" +
 	"\bformerly\x18\x03 \x01(\tR\bformerly\x12\x17\n" +
-	"\aby_hand\x18\x04 \x01(\bR\x06byHand\"\xab\x04\n" +
+	"\aby_hand\x18\x04 \x01(\bR\x06byHand\"\xa9\x04\n" +
 	"\vDeclaration\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\bR\aapplied\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12:\n" +
 	"\tschedules\x18\x03 \x03(\v2\x1c.belfry.v1.Declaration.EntryR\tschedules\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12F\n" +
-	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\b\u0083\x1c\x04\x18\x018\tR\fconsequences\x1a\xc7\x01\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12D\n" +
+	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\x06\u0083\x1c\x02\x18\x01R\fconsequences\x1a\xc7\x01\n" +
 	"\x05Entry\x12\x1f\n" +
 	"\vschedule_id\x18\x01 \x01(\tR\n" +
 	"scheduleId\x125\n" +
@@ -1011,29 +1011,28 @@ const file_belfry_v1_owners_proto_rawDesc = "" +
 	"\aRENAMED\x10\x04\x12\v\n" +
 	"\aADOPTED\x10\x05\x12\v\n" +
 	"\aRETIRED\x10\x06\x12\f\n" +
-	"\bRESTORED\x10\a\"\xcd\x01\n" +
+	"\bRESTORED\x10\a\"\xc3\x01\n" +
 	"\x16UseOwnerVersionRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\aversion\x18\x02 \x01(\x04B\x06\u0083\x1c\x02\b\x01R\aversion\x12\x14\n" +
 	"\x05reset\x18\x03 \x01(\bR\x05reset\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\t@\x01R\aexplain\"\x8b\x05\n" +
+	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\"\xf3\x04\n" +
 	"\x05Owner\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12'\n" +
 	"\x0fhighest_version\x18\x03 \x01(\x04R\x0ehighestVersion\x124\n" +
 	"\bversions\x18\x04 \x03(\v2\x18.belfry.v1.Owner.VersionR\bversions\x124\n" +
-	"\tschedules\x18\x05 \x03(\v2\x16.belfry.v1.Owner.EntryR\tschedules\x123\n" +
-	"\x11follows_executors\x18\x06 \x01(\bB\x06\u0083\x1c\x028\tR\x10followsExecutors\x12 \n" +
-	"\awarning\x18\a \x01(\tB\x06\u0083\x1c\x028\n" +
-	"R\awarning\x1a\xb8\x01\n" +
+	"\tschedules\x18\x05 \x03(\v2\x16.belfry.v1.Owner.EntryR\tschedules\x12+\n" +
+	"\x11follows_executors\x18\x06 \x01(\bR\x10followsExecutors\x12\x18\n" +
+	"\awarning\x18\a \x01(\tR\awarning\x1a\xb0\x01\n" +
 	"\aVersion\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12=\n" +
 	"\fdeclare_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vdeclareTime\x12%\n" +
-	"\x0eschedule_count\x18\x03 \x01(\rR\rscheduleCount\x12-\n" +
-	"\x0eexecutor_count\x18\x04 \x01(\rB\x06\u0083\x1c\x028\tR\rexecutorCount\x1a\xa4\x01\n" +
+	"\x0eschedule_count\x18\x03 \x01(\rR\rscheduleCount\x12%\n" +
+	"\x0eexecutor_count\x18\x04 \x01(\rR\rexecutorCount\x1a\xa4\x01\n" +
 	"\x05Entry\x12\x1f\n" +
 	"\vschedule_id\x18\x01 \x01(\tR\n" +
 	"scheduleId\x12#\n" +

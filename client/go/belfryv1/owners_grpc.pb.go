@@ -33,13 +33,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Needs feature level 8. An executor declares its own set without a version, in `Hello.declaration`.
+// An executor declares its own set without a version, in `Hello.declaration`.
 type OwnerServiceClient interface {
 	// Makes the schedules of an owner equal to a set, all or nothing. Schedules that the set lacks are retired. A version
 	// that is not the highest so far changes nothing and is no error, so every process may call this when it starts.
 	DeclareSchedules(ctx context.Context, in *DeclareSchedulesRequest, opts ...grpc.CallOption) (*Declaration, error)
-	// Puts a kept version in force, as after a roll-back. Versions that were declared before stay ignored. From feature level 9
-	// on, waiting runs and retries get its definitions.
+	// Puts a kept version in force, as after a roll-back. Versions that were declared before stay ignored.
+	// Waiting runs and retries get its definitions.
 	UseOwnerVersion(ctx context.Context, in *UseOwnerVersionRequest, opts ...grpc.CallOption) (*Declaration, error)
 	// Reads an owner, with its schedules and the edits that were made to them.
 	GetOwner(ctx context.Context, in *GetOwnerRequest, opts ...grpc.CallOption) (*Owner, error)
@@ -112,13 +112,13 @@ func (c *ownerServiceClient) DeleteOwner(ctx context.Context, in *DeleteOwnerReq
 // All implementations must embed UnimplementedOwnerServiceServer
 // for forward compatibility.
 //
-// Needs feature level 8. An executor declares its own set without a version, in `Hello.declaration`.
+// An executor declares its own set without a version, in `Hello.declaration`.
 type OwnerServiceServer interface {
 	// Makes the schedules of an owner equal to a set, all or nothing. Schedules that the set lacks are retired. A version
 	// that is not the highest so far changes nothing and is no error, so every process may call this when it starts.
 	DeclareSchedules(context.Context, *DeclareSchedulesRequest) (*Declaration, error)
-	// Puts a kept version in force, as after a roll-back. Versions that were declared before stay ignored. From feature level 9
-	// on, waiting runs and retries get its definitions.
+	// Puts a kept version in force, as after a roll-back. Versions that were declared before stay ignored.
+	// Waiting runs and retries get its definitions.
 	UseOwnerVersion(context.Context, *UseOwnerVersionRequest) (*Declaration, error)
 	// Reads an owner, with its schedules and the edits that were made to them.
 	GetOwner(context.Context, *GetOwnerRequest) (*Owner, error)

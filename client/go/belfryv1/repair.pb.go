@@ -1432,19 +1432,19 @@ var File_belfry_v1_repair_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_repair_proto_rawDesc = "" +
 	"\n" +
-	"\x16belfry/v1/repair.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x17belfry/v1/options.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb5\x06\n" +
+	"\x16belfry/v1/repair.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x17belfry/v1/options.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9d\x06\n" +
 	"\rRepairRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x1c\n" +
 	"\tschedules\x18\x02 \x03(\tR\tschedules\x12\x1a\n" +
 	"\bselector\x18\x03 \x01(\tR\bselector\x12\x16\n" +
-	"\x06filter\x18\x0f \x01(\tR\x06filter\x12\"\n" +
-	"\bexcluded\x18\x11 \x03(\tB\x06\u0083\x1c\x028\tR\bexcluded\x127\n" +
+	"\x06filter\x18\x0f \x01(\tR\x06filter\x12\x1a\n" +
+	"\bexcluded\x18\x11 \x03(\tR\bexcluded\x127\n" +
 	"\tfrom_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bfromTime\x123\n" +
 	"\ato_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x06toTime\x121\n" +
 	"\x04mode\x18\x06 \x01(\x0e2\x1d.belfry.v1.RepairRequest.ModeR\x04mode\x12<\n" +
-	"\bverdicts\x18\a \x03(\v2 .belfry.v1.RepairRequest.VerdictR\bverdicts\x12+\n" +
-	"\rpossibly_done\x18\x10 \x01(\bB\x06\u0083\x1c\x028\tR\fpossiblyDone\x12\"\n" +
-	"\brestored\x18\x12 \x01(\bB\x06\u0083\x1c\x028\tR\brestored\x12\x12\n" +
+	"\bverdicts\x18\a \x03(\v2 .belfry.v1.RepairRequest.VerdictR\bverdicts\x12#\n" +
+	"\rpossibly_done\x18\x10 \x01(\bR\fpossiblyDone\x12\x1a\n" +
+	"\brestored\x18\x12 \x01(\bR\brestored\x12\x12\n" +
 	"\x04plan\x18\b \x01(\fR\x04plan\x12\x16\n" +
 	"\x06reason\x18\t \x01(\tR\x06reason\x12\x14\n" +
 	"\x05actor\x18\n" +
@@ -1462,7 +1462,7 @@ const file_belfry_v1_repair_proto_rawDesc = "" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\a\n" +
 	"\x03RUN\x10\x01\x12\b\n" +
 	"\x04DONE\x10\x02\x12\t\n" +
-	"\x05STALE\x10\x03\"\xf0\t\n" +
+	"\x05STALE\x10\x03\"\xd8\t\n" +
 	"\x0eRepairResponse\x129\n" +
 	"\aentries\x18\x01 \x03(\v2\x1f.belfry.v1.RepairResponse.EntryR\aentries\x12!\n" +
 	"\funknown_runs\x18\x02 \x03(\tR\vunknownRuns\x12\x12\n" +
@@ -1473,11 +1473,11 @@ const file_belfry_v1_repair_proto_rawDesc = "" +
 	"start_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12;\n" +
 	"\fconsequences\x18\a \x01(\v2\x17.belfry.v1.ConsequencesR\fconsequences\x12&\n" +
 	"\x0fnext_page_token\x18\b \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06parent\x18\t \x01(\tR\x06parent\x12D\n" +
+	"\x06parent\x18\t \x01(\tR\x06parent\x12<\n" +
 	"\bleft_out\x18\n" +
-	" \x03(\v2!.belfry.v1.RepairResponse.LeftOutB\x06\u0083\x1c\x028\tR\aleftOut\x12X\n" +
-	"\runknown_notes\x18\v \x03(\v2+.belfry.v1.RepairResponse.UnknownNotesEntryB\x06\u0083\x1c\x028\tR\funknownNotes\x12 \n" +
-	"\arepairs\x18\f \x03(\tB\x06\u0083\x1c\x028\tR\arepairs\x1a\xa8\x02\n" +
+	" \x03(\v2!.belfry.v1.RepairResponse.LeftOutR\aleftOut\x12P\n" +
+	"\runknown_notes\x18\v \x03(\v2+.belfry.v1.RepairResponse.UnknownNotesEntryR\funknownNotes\x12\x18\n" +
+	"\arepairs\x18\f \x03(\tR\arepairs\x1a\xa8\x02\n" +
 	"\x05Entry\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x129\n" +
 	"\n" +

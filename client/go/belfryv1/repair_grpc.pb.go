@@ -31,8 +31,6 @@ const (
 // RepairServiceClient is the client API for RepairService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
-//
-// Needs feature level 8.
 type RepairServiceClient interface {
 	// Runs each owed window once, with the current definition. With `validate_only` it only returns the plan.
 	// The cluster stores a repair, so it goes on without its caller. Giving it twice doubles nothing.
@@ -42,7 +40,7 @@ type RepairServiceClient interface {
 	// Lists repairs, newest first. A schedule remembers its last 20 backfills and repairs.
 	ListRepairs(ctx context.Context, in *ListRepairsRequest, opts ...grpc.CallOption) (*ListRepairsResponse, error)
 	GetRepair(ctx context.Context, in *GetRepairRequest, opts ...grpc.CallOption) (*RepairStatus, error)
-	// Ends a repair. Its waiting runs become CANCELLED, its running attempts are the last ones, and the rest stays owed. Needs feature level 9.
+	// Ends a repair. Its waiting runs become CANCELLED, its running attempts are the last ones, and the rest stays owed.
 	StopRepair(ctx context.Context, in *StopRepairRequest, opts ...grpc.CallOption) (*RepairStatus, error)
 }
 
@@ -107,8 +105,6 @@ func (c *repairServiceClient) StopRepair(ctx context.Context, in *StopRepairRequ
 // RepairServiceServer is the server API for RepairService service.
 // All implementations must embed UnimplementedRepairServiceServer
 // for forward compatibility.
-//
-// Needs feature level 8.
 type RepairServiceServer interface {
 	// Runs each owed window once, with the current definition. With `validate_only` it only returns the plan.
 	// The cluster stores a repair, so it goes on without its caller. Giving it twice doubles nothing.
@@ -118,7 +114,7 @@ type RepairServiceServer interface {
 	// Lists repairs, newest first. A schedule remembers its last 20 backfills and repairs.
 	ListRepairs(context.Context, *ListRepairsRequest) (*ListRepairsResponse, error)
 	GetRepair(context.Context, *GetRepairRequest) (*RepairStatus, error)
-	// Ends a repair. Its waiting runs become CANCELLED, its running attempts are the last ones, and the rest stays owed. Needs feature level 9.
+	// Ends a repair. Its waiting runs become CANCELLED, its running attempts are the last ones, and the rest stays owed.
 	StopRepair(context.Context, *StopRepairRequest) (*RepairStatus, error)
 	mustEmbedUnimplementedRepairServiceServer()
 }

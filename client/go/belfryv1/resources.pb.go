@@ -149,7 +149,7 @@ type Calendar struct {
 	// At most 1024.
 	Periods []*Calendar_Period `protobuf:"bytes,6,rep,name=periods,proto3" json:"periods,omitempty"`
 	// The last day for which the calendar is complete: `2027-12-31`. From 30 days before it, a calendar in use is the cause
-	// CALENDAR_ENDING. It changes no instant. Empty: the calendar does not end. Needs feature level 7.
+	// CALENDAR_ENDING. It changes no instant. Empty: the calendar does not end.
 	CompleteUntil string `protobuf:"bytes,65,opt,name=complete_until,json=completeUntil,proto3" json:"complete_until,omitempty"`
 	// Dates such as `2027-02-20` that are working days for the schedules that exclude this calendar, whatever their workweek
 	// is. They override `days`, but neither `periods` nor other calendars. They count towards the limit of `days`.
@@ -388,10 +388,7 @@ type Namespace struct {
 	// Pools that the schedules of its editors may use, at most 256. Empty: `default` and the pool with the name of
 	// the namespace. That pool is left out if another namespace names it, unless a schedule of this one is in it
 	// already. Administrators may use all.
-	Pools []string `protobuf:"bytes,11,rep,name=pools,proto3" json:"pools,omitempty"`
-	// Refuses a write that drops a setting if its client may not know that setting: FAILED_PRECONDITION, with the reason
-	// CLIENT_TOO_OLD. Clients that send the header `belfry-level` are not affected.
-	StrictClients bool `protobuf:"varint,12,opt,name=strict_clients,json=strictClients,proto3" json:"strict_clients,omitempty"`
+	Pools         []string `protobuf:"bytes,11,rep,name=pools,proto3" json:"pools,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -503,13 +500,6 @@ func (x *Namespace) GetPools() []string {
 	return nil
 }
 
-func (x *Namespace) GetStrictClients() bool {
-	if x != nil {
-		return x.StrictClients
-	}
-	return false
-}
-
 type Backfill struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Output only. `namespaces/{namespace}/schedules/{schedule}/backfills/{number}`.
@@ -543,7 +533,7 @@ type Backfill struct {
 	ChangedBy    string                 `protobuf:"bytes,16,opt,name=changed_by,json=changedBy,proto3" json:"changed_by,omitempty"`
 	ChangeReason string                 `protobuf:"bytes,17,opt,name=change_reason,json=changeReason,proto3" json:"change_reason,omitempty"`
 	ChangeTime   *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=change_time,json=changeTime,proto3" json:"change_time,omitempty"`
-	// Input, with MISSING: also periods that are FAILED. Needs feature level 7, like the next field.
+	// Input, with MISSING: also periods that are FAILED.
 	IncludeFailed bool `protobuf:"varint,70,opt,name=include_failed,json=includeFailed,proto3" json:"include_failed,omitempty"`
 	// Input, with MISSING: also the rest of a window that is partly handed out, such as the one around the creation.
 	IncludePartial bool `protobuf:"varint,71,opt,name=include_partial,json=includePartial,proto3" json:"include_partial,omitempty"`
@@ -1659,7 +1649,7 @@ type CreateBackfillRequest struct {
 	// Counts the instants, and makes nothing.
 	ValidateOnly bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// Makes the same backfill for the schedules that take their instants from it, directly or through others. Their runs
-	// wait for the periods before them in the chain. Needs feature level 7.
+	// wait for the periods before them in the chain.
 	Downstream bool `protobuf:"varint,40,opt,name=downstream,proto3" json:"downstream,omitempty"`
 	// Fills `consequences` in the answer.
 	Explain       bool `protobuf:"varint,160,opt,name=explain,proto3" json:"explain,omitempty"`
@@ -1960,8 +1950,8 @@ func (x *ControlBackfillRequest) GetExplain() bool {
 
 type Calendar_Period struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// `2026-11-27T18:00` by the clocks of the zone, or `2026-11-27T17:00:00Z`. Half-open. From feature level 7
-	// on also `SAT 22:00` for every week, or `22:00` for every day.
+	// `2026-11-27T18:00` by the clocks of the zone, or `2026-11-27T17:00:00Z`. Half-open.
+	// Also `SAT 22:00` for every week, or `22:00` for every day.
 	Start         string `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"`
 	End           string `protobuf:"bytes,2,opt,name=end,proto3" json:"end,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2068,19 +2058,19 @@ var File_belfry_v1_resources_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_resources_proto_rawDesc = "" +
 	"\n" +
-	"\x19belfry/v1/resources.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x18belfry/v1/coverage.proto\x1a\x17belfry/v1/options.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\x03\n" +
+	"\x19belfry/v1/resources.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x18belfry/v1/coverage.proto\x1a\x17belfry/v1/options.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdc\x03\n" +
 	"\bCalendar\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x04name\x12\x12\n" +
 	"\x04etag\x18\x02 \x01(\tR\x04etag\x12 \n" +
 	"\vdescription\x18\x03 \x01(\tR\vdescription\x12\x1b\n" +
 	"\ttime_zone\x18\x04 \x01(\tR\btimeZone\x12\x12\n" +
 	"\x04days\x18\x05 \x03(\tR\x04days\x124\n" +
-	"\aperiods\x18\x06 \x03(\v2\x1a.belfry.v1.Calendar.PeriodR\aperiods\x12-\n" +
-	"\x0ecomplete_until\x18A \x01(\tB\x06\u0083\x1c\x028\aR\rcompleteUntil\x12)\n" +
-	"\fworking_days\x18B \x03(\tB\x06\u0083\x1c\x028\bR\vworkingDays\x12E\n" +
+	"\aperiods\x18\x06 \x03(\v2\x1a.belfry.v1.Calendar.PeriodR\aperiods\x12%\n" +
+	"\x0ecomplete_until\x18A \x01(\tR\rcompleteUntil\x12!\n" +
+	"\fworking_days\x18B \x03(\tR\vworkingDays\x12E\n" +
 	"\vupdate_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampB\b\u0083\x1c\x04\x10\x01\x18\x01R\n" +
-	"updateTime\x12F\n" +
-	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\b\u0083\x1c\x04\x18\x018\bR\fconsequences\x1a@\n" +
+	"updateTime\x12D\n" +
+	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\x06\u0083\x1c\x02\x18\x01R\fconsequences\x1a@\n" +
 	"\x06Period\x12\x1c\n" +
 	"\x05start\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x05start\x12\x18\n" +
 	"\x03end\x18\x02 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x03end\"\x91\x03\n" +
@@ -2096,7 +2086,7 @@ const file_belfry_v1_resources_proto_rawDesc = "" +
 	"updateTime\x1aY\n" +
 	"\x04Rate\x12\x1c\n" +
 	"\x05count\x18\x01 \x01(\rB\x06\u0083\x1c\x02\b\x01R\x05count\x123\n" +
-	"\x03per\x18\x02 \x01(\v2\x19.google.protobuf.DurationB\x06\u0083\x1c\x02\b\x01R\x03per\"\xde\x03\n" +
+	"\x03per\x18\x02 \x01(\v2\x19.google.protobuf.DurationB\x06\u0083\x1c\x02\b\x01R\x03per\"\xbd\x03\n" +
 	"\tNamespace\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x04name\x12\x12\n" +
 	"\x04etag\x18\x02 \x01(\tR\x04etag\x12 \n" +
@@ -2110,9 +2100,8 @@ const file_belfry_v1_resources_proto_rawDesc = "" +
 	"\x0eschedule_count\x18\t \x01(\x04B\x06\u0083\x1c\x02\x18\x01R\rscheduleCount\x12E\n" +
 	"\vupdate_time\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampB\b\u0083\x1c\x04\x10\x01\x18\x01R\n" +
-	"updateTime\x12\x1c\n" +
-	"\x05pools\x18\v \x03(\tB\x06\u0083\x1c\x028\x06R\x05pools\x12-\n" +
-	"\x0estrict_clients\x18\f \x01(\bB\x06\u0083\x1c\x028\bR\rstrictClients\"\xff\v\n" +
+	"updateTime\x12\x14\n" +
+	"\x05pools\x18\v \x03(\tR\x05poolsJ\x04\b\f\x10\rR\x0estrict_clients\"\xe1\v\n" +
 	"\bBackfill\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\x18\x01R\x04name\x12A\n" +
 	"\n" +
@@ -2120,9 +2109,9 @@ const file_belfry_v1_resources_proto_rawDesc = "" +
 	"\bend_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x02\b\x01R\aendTime\x12,\n" +
 	"\x04mode\x18\x04 \x01(\x0e2\x18.belfry.v1.Backfill.ModeR\x04mode\x12\x1e\n" +
 	"\x06reason\x18\x05 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x06reason\x12\x14\n" +
-	"\x05actor\x18\x06 \x01(\tR\x05actor\x12 \n" +
-	"\x06repair\x18P \x01(\bB\b\u0083\x1c\x04\x18\x018\bR\x06repair\x12*\n" +
-	"\vrepair_name\x18\xb4\x01 \x01(\tB\b\u0083\x1c\x04\x18\x018\tR\n" +
+	"\x05actor\x18\x06 \x01(\tR\x05actor\x12\x1e\n" +
+	"\x06repair\x18P \x01(\bB\x06\u0083\x1c\x02\x18\x01R\x06repair\x12(\n" +
+	"\vrepair_name\x18\xb4\x01 \x01(\tB\x06\u0083\x1c\x02\x18\x01R\n" +
 	"repairName\x12Z\n" +
 	"\x05state\x18\a \x01(\x0e2\x19.belfry.v1.Backfill.StateB)\u0083\x1c%\x10\x01\x18\x01*\x1fcall :pause, :resume or :cancelR\x05state\x12E\n" +
 	"\vcreate_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampB\b\u0083\x1c\x04\x10\x01\x18\x01R\n" +
@@ -2140,17 +2129,17 @@ const file_belfry_v1_resources_proto_rawDesc = "" +
 	"changed_by\x18\x10 \x01(\tB\x06\u0083\x1c\x02\x18\x01R\tchangedBy\x12+\n" +
 	"\rchange_reason\x18\x11 \x01(\tB\x06\u0083\x1c\x02\x18\x01R\fchangeReason\x12C\n" +
 	"\vchange_time\x18\x12 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x02\x18\x01R\n" +
-	"changeTime\x12-\n" +
-	"\x0einclude_failed\x18F \x01(\bB\x06\u0083\x1c\x028\aR\rincludeFailed\x12/\n" +
-	"\x0finclude_partial\x18G \x01(\bB\x06\u0083\x1c\x028\aR\x0eincludePartial\x126\n" +
-	"\bleft_out\x18H \x03(\v2\x11.belfry.v1.PeriodB\b\u0083\x1c\x04\x18\x018\aR\aleftOut\x12)\n" +
+	"changeTime\x12%\n" +
+	"\x0einclude_failed\x18F \x01(\bR\rincludeFailed\x12'\n" +
+	"\x0finclude_partial\x18G \x01(\bR\x0eincludePartial\x124\n" +
+	"\bleft_out\x18H \x03(\v2\x11.belfry.v1.PeriodB\x06\u0083\x1c\x02\x18\x01R\aleftOut\x12'\n" +
 	"\n" +
-	"downstream\x18\x8c\x01 \x03(\tB\b\u0083\x1c\x04\x18\x018\bR\n" +
-	"downstream\x12*\n" +
-	"\vchain_count\x18\x8d\x01 \x01(\x04B\b\u0083\x1c\x04\x18\x018\bR\n" +
-	"chainCount\x127\n" +
-	"\x12schedules_left_out\x18\x8e\x01 \x03(\tB\b\u0083\x1c\x04\x18\x018\bR\x10schedulesLeftOut\x12F\n" +
-	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\b\u0083\x1c\x04\x18\x018\bR\fconsequences\"U\n" +
+	"downstream\x18\x8c\x01 \x03(\tB\x06\u0083\x1c\x02\x18\x01R\n" +
+	"downstream\x12(\n" +
+	"\vchain_count\x18\x8d\x01 \x01(\x04B\x06\u0083\x1c\x02\x18\x01R\n" +
+	"chainCount\x125\n" +
+	"\x12schedules_left_out\x18\x8e\x01 \x03(\tB\x06\u0083\x1c\x02\x18\x01R\x10schedulesLeftOut\x12D\n" +
+	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\x06\u0083\x1c\x02\x18\x01R\fconsequences\"U\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aRUNNING\x10\x01\x12\n" +
@@ -2161,13 +2150,13 @@ const file_belfry_v1_resources_proto_rawDesc = "" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aMISSING\x10\x01\x12\r\n" +
-	"\tREPROCESS\x10\x02\"\xae\x01\n" +
+	"\tREPROCESS\x10\x02\"\xa4\x01\n" +
 	"\x12PutCalendarRequest\x12/\n" +
 	"\bcalendar\x18\x01 \x01(\v2\x13.belfry.v1.CalendarR\bcalendar\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\"(\n" +
+	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\"(\n" +
 	"\x12GetCalendarRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"j\n" +
 	"\x14ListCalendarsRequest\x12\x16\n" +
@@ -2228,31 +2217,31 @@ const file_belfry_v1_resources_proto_rawDesc = "" +
 	"\rallow_missing\x18\x03 \x01(\bR\fallowMissing\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\"\xf1\x01\n" +
+	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\"\xdf\x01\n" +
 	"\x15CreateBackfillRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12/\n" +
 	"\bbackfill\x18\x02 \x01(\v2\x13.belfry.v1.BackfillR\bbackfill\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\x12&\n" +
+	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\x12\x1e\n" +
 	"\n" +
-	"downstream\x18( \x01(\bB\x06\u0083\x1c\x028\aR\n" +
-	"downstream\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\"(\n" +
+	"downstream\x18( \x01(\bR\n" +
+	"downstream\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\"(\n" +
 	"\x12GetBackfillRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\".\n" +
 	"\x14ListBackfillsRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\"J\n" +
 	"\x15ListBackfillsResponse\x121\n" +
-	"\tbackfills\x18\x01 \x03(\v2\x13.belfry.v1.BackfillR\tbackfills\"\xc3\x01\n" +
+	"\tbackfills\x18\x01 \x03(\v2\x13.belfry.v1.BackfillR\tbackfills\"\xb9\x01\n" +
 	"\x16ControlBackfillRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05actor\x18\x03 \x01(\tR\x05actor\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain2\xd8\x04\n" +
+	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain2\xd8\x04\n" +
 	"\x0fCalendarService\x12\xbe\x01\n" +
 	"\vPutCalendar\x12\x1d.belfry.v1.PutCalendarRequest\x1a\x13.belfry.v1.Calendar\"{\u0083\x1c\x06\b\x04\x10\x02\x18\x01ʃ\x1c/\n" +
 	"\bholidays\x12#{\"days\": [\"*-12-25\", \"2027-03-29\"]}\x82\xd3\xe4\x93\x028:\bcalendar\x1a,/v1/{calendar.name=namespaces/*/calendars/*}\x12v\n" +

@@ -534,9 +534,6 @@ const (
 	Concern_DISK_SLOW Concern_Cause = 21
 	// The last token of an account is about to expire, or has expired. For administrators only. `subject`: the account.
 	Concern_TOKEN_EXPIRING Concern_Cause = 19
-	// Within the last week, a write dropped settings that its client may not know, and they are still missing.
-	// `subject`: the schedule or the calendar.
-	Concern_SETTINGS_DROPPED Concern_Cause = 20
 	// Runs began before upstream work for their time succeeded, or their reruns broke off. It can wait unless the schedule owes each period.
 	// `subject`: the schedule.
 	Concern_STALE_RUNS Concern_Cause = 86
@@ -595,7 +592,6 @@ var (
 		18: "DISK_LOW",
 		21: "DISK_SLOW",
 		19: "TOKEN_EXPIRING",
-		20: "SETTINGS_DROPPED",
 		86: "STALE_RUNS",
 		22: "DONE_TWICE",
 		23: "MERGED_PERIODS",
@@ -636,7 +632,6 @@ var (
 		"DISK_LOW":             18,
 		"DISK_SLOW":            21,
 		"TOKEN_EXPIRING":       19,
-		"SETTINGS_DROPPED":     20,
 		"STALE_RUNS":           86,
 		"DONE_TWICE":           22,
 		"MERGED_PERIODS":       23,
@@ -4794,7 +4789,7 @@ var File_belfry_v1_runs_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\n" +
-	"\x14belfry/v1/runs.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x18belfry/v1/coverage.proto\x1a\x19belfry/v1/executors.proto\x1a\x17belfry/v1/options.proto\x1a\x18belfry/v1/timeline.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd3\x17\n" +
+	"\x14belfry/v1/runs.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x18belfry/v1/coverage.proto\x1a\x19belfry/v1/executors.proto\x1a\x17belfry/v1/options.proto\x1a\x18belfry/v1/timeline.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf9\x15\n" +
 	"\x03Run\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x04name\x12!\n" +
 	"\fschedule_uid\x18\x02 \x01(\tR\vscheduleUid\x12/\n" +
@@ -4821,10 +4816,10 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\amessage\x18\x13 \x01(\tR\amessage\x12\x1f\n" +
 	"\voutput_tail\x18\x14 \x01(\fR\n" +
 	"outputTail\x12/\n" +
-	"\x0fidempotency_key\x18\x15 \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x0eidempotencyKey\x12%\n" +
+	"\x0fidempotency_key\x18\x15 \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x0eidempotencyKey\x12\x1d\n" +
 	"\n" +
-	"period_key\x18# \x01(\tB\x06\u0083\x1c\x028\tR\tperiodKey\x12:\n" +
-	"\x06params\x18< \x03(\v2\x1a.belfry.v1.Run.ParamsEntryB\x06\u0083\x1c\x028\aR\x06params\x12\x14\n" +
+	"period_key\x18# \x01(\tR\tperiodKey\x122\n" +
+	"\x06params\x18< \x03(\v2\x1a.belfry.v1.Run.ParamsEntryR\x06params\x12\x14\n" +
 	"\x05actor\x18\x16 \x01(\tR\x05actor\x12*\n" +
 	"\x06cancel\x18\x17 \x01(\v2\x12.belfry.v1.VerdictR\x06cancel\x122\n" +
 	"\n" +
@@ -4832,30 +4827,30 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"resolution\x12F\n" +
 	"\x11next_attempt_time\x18\x19 \x01(\v2\x1a.google.protobuf.TimestampR\x0fnextAttemptTime\x12\x1a\n" +
 	"\bbackfill\x18\x1a \x01(\tR\bbackfill\x12\x1a\n" +
-	"\bprogress\x18\x1b \x01(\tR\bprogress\x12+\n" +
-	"\rexecutor_name\x18\x1c \x01(\tB\x06\u0083\x1c\x028\x06R\fexecutorName\x12-\n" +
-	"\x0eoutput_dropped\x18\x1d \x01(\bB\x06\u0083\x1c\x028\x06R\routputDropped\x12 \n" +
-	"\arepeats\x18\x1e \x01(\tB\x06\u0083\x1c\x028\x06R\arepeats\x12+\n" +
-	"\rrepeat_reason\x18\x1f \x01(\tB\x06\u0083\x1c\x028\x06R\frepeatReason\x12'\n" +
-	"\vrepeated_by\x18  \x01(\tB\x06\u0083\x1c\x028\x06R\n" +
-	"repeatedBy\x12)\n" +
-	"\foutput_bytes\x18! \x01(\x04B\x06\u0083\x1c\x028\x06R\voutputBytes\x12>\n" +
-	"\voutput_file\x18\" \x01(\v2\x15.belfry.v1.OutputFileB\x06\u0083\x1c\x028\x06R\n" +
-	"outputFile\x12\x1e\n" +
-	"\x06passed\x18( \x03(\tB\x06\u0083\x1c\x028\aR\x06passed\x12&\n" +
+	"\bprogress\x18\x1b \x01(\tR\bprogress\x12#\n" +
+	"\rexecutor_name\x18\x1c \x01(\tR\fexecutorName\x12%\n" +
+	"\x0eoutput_dropped\x18\x1d \x01(\bR\routputDropped\x12\x18\n" +
+	"\arepeats\x18\x1e \x01(\tR\arepeats\x12#\n" +
+	"\rrepeat_reason\x18\x1f \x01(\tR\frepeatReason\x12\x1f\n" +
+	"\vrepeated_by\x18  \x01(\tR\n" +
+	"repeatedBy\x12!\n" +
+	"\foutput_bytes\x18! \x01(\x04R\voutputBytes\x126\n" +
+	"\voutput_file\x18\" \x01(\v2\x15.belfry.v1.OutputFileR\n" +
+	"outputFile\x12\x16\n" +
+	"\x06passed\x18( \x03(\tR\x06passed\x12\x1e\n" +
 	"\n" +
-	"downstream\x18) \x03(\tB\x06\u0083\x1c\x028\aR\n" +
-	"downstream\x125\n" +
-	"\x12schedules_left_out\x18\x8c\x01 \x03(\tB\x06\u0083\x1c\x028\bR\x10schedulesLeftOut\x12\x1a\n" +
-	"\x04item\x182 \x01(\tB\x06\u0083\x1c\x028\aR\x04item\x12#\n" +
-	"\titem_runs\x183 \x03(\tB\x06\u0083\x1c\x028\bR\bitemRuns\x12'\n" +
-	"\vreason_text\x18Z \x01(\tB\x06\u0083\x1c\x028\aR\n" +
-	"reasonText\x12'\n" +
-	"\voutput_note\x18[ \x01(\tB\x06\u0083\x1c\x028\aR\n" +
-	"outputNote\x121\n" +
-	"\x06period\x18F \x01(\v2\x11.belfry.v1.PeriodB\x06\u0083\x1c\x028\aR\x06period\x12K\n" +
-	"\x0fmissed_deadline\x18\xaa\x01 \x01(\v2\x19.belfry.v1.MissedDeadlineB\x06\u0083\x1c\x028\bR\x0emissedDeadline\x12F\n" +
-	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\b\u0083\x1c\x04\x18\x018\bR\fconsequences\x1a9\n" +
+	"downstream\x18) \x03(\tR\n" +
+	"downstream\x12-\n" +
+	"\x12schedules_left_out\x18\x8c\x01 \x03(\tR\x10schedulesLeftOut\x12\x12\n" +
+	"\x04item\x182 \x01(\tR\x04item\x12\x1b\n" +
+	"\titem_runs\x183 \x03(\tR\bitemRuns\x12\x1f\n" +
+	"\vreason_text\x18Z \x01(\tR\n" +
+	"reasonText\x12\x1f\n" +
+	"\voutput_note\x18[ \x01(\tR\n" +
+	"outputNote\x12)\n" +
+	"\x06period\x18F \x01(\v2\x11.belfry.v1.PeriodR\x06period\x12C\n" +
+	"\x0fmissed_deadline\x18\xaa\x01 \x01(\v2\x19.belfry.v1.MissedDeadlineR\x0emissedDeadline\x12D\n" +
+	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\x06\u0083\x1c\x02\x18\x01R\fconsequences\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x01\n" +
@@ -4873,7 +4868,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x06MERGED\x10\b\x12\v\n" +
 	"\aEXPIRED\x10\t\x12\r\n" +
 	"\tCANCELLED\x10\n" +
-	"\"\xc7\x04\n" +
+	"\"\x85\x04\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aOVERLAP\x10\x01\x12\n" +
@@ -4896,20 +4891,19 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\bMAX_RUNS\x10\x0f\x12\f\n" +
 	"\bRESOLVED\x10\x10\x12\x16\n" +
 	"\x12BACKFILL_CANCELLED\x10\x11\x12\f\n" +
-	"\bRESTORED\x10\x12\x12\x13\n" +
-	"\tPOOL_FULL\x10\x13\x1a\x04\xc0\x83\x1c\x06\x12\x15\n" +
-	"\vPOOL_PAUSED\x10\x14\x1a\x04\xc0\x83\x1c\x06\x12\x18\n" +
-	"\x0eNAMESPACE_FULL\x10\x15\x1a\x04\xc0\x83\x1c\x06\x12\x0f\n" +
-	"\x05AFTER\x10(\x1a\x04\xc0\x83\x1c\a\x12\x17\n" +
-	"\rAFTER_EXCUSED\x10)\x1a\x04\xc0\x83\x1c\a\x12\x14\n" +
+	"\bRESTORED\x10\x12\x12\r\n" +
+	"\tPOOL_FULL\x10\x13\x12\x0f\n" +
+	"\vPOOL_PAUSED\x10\x14\x12\x12\n" +
+	"\x0eNAMESPACE_FULL\x10\x15\x12\t\n" +
+	"\x05AFTER\x10(\x12\x11\n" +
+	"\rAFTER_EXCUSED\x10)\x12\x0e\n" +
 	"\n" +
-	"NOT_NEEDED\x10*\x1a\x04\xc0\x83\x1c\a\x12\x18\n" +
-	"\x0eRESULT_UNKNOWN\x10d\x1a\x04\xc0\x83\x1c\a\x12\x16\n" +
-	"\fCANNOT_START\x10e\x1a\x04\xc0\x83\x1c\a\x12\x18\n" +
-	"\x0eCLUSTER_PAUSED\x10Z\x1a\x04\xc0\x83\x1c\t\x12\x13\n" +
-	"\tWITHDRAWN\x10[\x1a\x04\xc0\x83\x1c\t\x12\x12\n" +
-	"\bLEFT_OUT\x10f\x1a\x04\xc0\x83\x1c\n" +
-	"\"y\n" +
+	"NOT_NEEDED\x10*\x12\x12\n" +
+	"\x0eRESULT_UNKNOWN\x10d\x12\x10\n" +
+	"\fCANNOT_START\x10e\x12\x12\n" +
+	"\x0eCLUSTER_PAUSED\x10Z\x12\r\n" +
+	"\tWITHDRAWN\x10[\x12\f\n" +
+	"\bLEFT_OUT\x10f\"s\n" +
 	"\aTrigger\x12\x17\n" +
 	"\x13TRIGGER_UNSPECIFIED\x10\x00\x12\t\n" +
 	"\x05TIMER\x10\x01\x12\x12\n" +
@@ -4918,8 +4912,9 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x06MANUAL\x10\x03\x12\f\n" +
 	"\bBACKFILL\x10\x04\x12\n" +
 	"\n" +
-	"\x06RESUME\x10\x05\x12\x10\n" +
-	"\x06REPEAT\x10\x06\x1a\x04\xc0\x83\x1c\x06B\f\n" +
+	"\x06RESUME\x10\x05\x12\n" +
+	"\n" +
+	"\x06REPEAT\x10\x06B\f\n" +
 	"\n" +
 	"_exit_code\"o\n" +
 	"\aVerdict\x12\x14\n" +
@@ -4927,31 +4922,31 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x126\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x02\x18\x01R\x04time\"#\n" +
 	"\rGetRunRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xaf\x03\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xff\x02\n" +
 	"\x0fListRunsRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12,\n" +
-	"\x06states\x18\x04 \x03(\x0e2\x14.belfry.v1.Run.StateR\x06states\x12\"\n" +
-	"\bselector\x18\x05 \x01(\tB\x06\u0083\x1c\x028\x06R\bselector\x12?\n" +
-	"\tfrom_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x028\x06R\bfromTime\x12;\n" +
-	"\ato_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x028\x06R\x06toTime\x12+\n" +
-	"\rinclude_ended\x18n \x01(\bB\x06\u0083\x1c\x028\aR\fincludeEnded\x12\x1f\n" +
-	"\x06filter\x18\x96\x01 \x01(\tB\x06\u0083\x1c\x028\aR\x06filter\x12*\n" +
-	"\fwith_periods\x18\x97\x01 \x01(\bB\x06\u0083\x1c\x028\aR\vwithPeriods\"z\n" +
+	"\x06states\x18\x04 \x03(\x0e2\x14.belfry.v1.Run.StateR\x06states\x12\x1a\n" +
+	"\bselector\x18\x05 \x01(\tR\bselector\x127\n" +
+	"\tfrom_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\bfromTime\x123\n" +
+	"\ato_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x06toTime\x12#\n" +
+	"\rinclude_ended\x18n \x01(\bR\fincludeEnded\x12\x17\n" +
+	"\x06filter\x18\x96\x01 \x01(\tR\x06filter\x12\"\n" +
+	"\fwith_periods\x18\x97\x01 \x01(\bR\vwithPeriods\"z\n" +
 	"\x10ListRunsResponse\x12\"\n" +
 	"\x04runs\x18\x01 \x03(\v2\x0e.belfry.v1.RunR\x04runs\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1a\n" +
-	"\brevision\x18\x03 \x01(\x04R\brevision\"\xc5\x01\n" +
+	"\brevision\x18\x03 \x01(\x04R\brevision\"\xbb\x01\n" +
 	"\x10CancelRunRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\x06reason\x18\x02 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x06reason\x12\x14\n" +
 	"\x05actor\x18\x03 \x01(\tR\x05actor\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\"\xde\x02\n" +
+	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\"\xd4\x02\n" +
 	"\x11ResolveRunRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12F\n" +
 	"\aoutcome\x18\x02 \x01(\x0e2$.belfry.v1.ResolveRunRequest.OutcomeB\x06\u0083\x1c\x02\b\x01R\aoutcome\x12\x1e\n" +
@@ -4959,24 +4954,24 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x05actor\x18\x04 \x01(\tR\x05actor\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\"N\n" +
+	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\"N\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tSUCCEEDED\x10\x01\x12\n" +
 	"\n" +
 	"\x06FAILED\x10\x02\x12\x0f\n" +
-	"\vDID_NOT_RUN\x10\x03\"\xa1\x02\n" +
+	"\vDID_NOT_RUN\x10\x03\"\x87\x02\n" +
 	"\x10RepeatRunRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\x06reason\x18\x02 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x06reason\x12\x14\n" +
 	"\x05actor\x18\x03 \x01(\tR\x05actor\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12+\n" +
-	"\runless_served\x18F \x01(\bB\x06\u0083\x1c\x028\aR\funlessServed\x12-\n" +
-	"\x0eunless_unknown\x18G \x01(\bB\x06\u0083\x1c\x028\bR\runlessUnknown\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\"Z\n" +
+	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12#\n" +
+	"\runless_served\x18F \x01(\bR\funlessServed\x12%\n" +
+	"\x0eunless_unknown\x18G \x01(\bR\runlessUnknown\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\"Z\n" +
 	"\x0eTailRunRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1a\n" +
@@ -4989,23 +4984,23 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\bposition\x18\x05 \x01(\x04R\bposition\"I\n" +
 	"\x13GetAttentionRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x1a\n" +
-	"\bselector\x18\x02 \x01(\tR\bselector\"\xd2\x05\n" +
+	"\bselector\x18\x02 \x01(\tR\bselector\"\x82\x05\n" +
 	"\tAttention\x12.\n" +
 	"\bconcerns\x18\x01 \x03(\v2\x12.belfry.v1.ConcernR\bconcerns\x12#\n" +
 	"\rfurther_count\x18\x02 \x01(\rR\ffurtherCount\x12%\n" +
 	"\x0eschedule_count\x18\x03 \x01(\x04R\rscheduleCount\x127\n" +
 	"\tnext_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bnextTime\x12#\n" +
-	"\rnext_schedule\x18\x05 \x01(\tR\fnextSchedule\x12#\n" +
-	"\tall_clear\x18P \x01(\bB\x06\u0083\x1c\x028\aR\ballClear\x12\"\n" +
-	"\bheadline\x18Q \x01(\tB\x06\u0083\x1c\x028\aR\bheadline\x12 \n" +
-	"\asummary\x18R \x01(\tB\x06\u0083\x1c\x028\aR\asummary\x12\"\n" +
-	"\bunjudged\x18S \x03(\tB\x06\u0083\x1c\x028\aR\bunjudged\x12)\n" +
-	"\furgent_count\x18T \x01(\rB\x06\u0083\x1c\x028\aR\vurgentCount\x12-\n" +
-	"\x0eunserved_count\x18U \x01(\x04B\x06\u0083\x1c\x028\aR\runservedCount\x12>\n" +
-	"\x17unserved_schedule_count\x18V \x01(\x04B\x06\u0083\x1c\x028\aR\x15unservedScheduleCount\x12?\n" +
-	"\rpast_concerns\x18W \x03(\v2\x12.belfry.v1.ConcernB\x06\u0083\x1c\x028\aR\fpastConcerns\x12D\n" +
-	"\rnext_deadline\x18X \x01(\v2\x17.belfry.v1.NextDeadlineB\x06\u0083\x1c\x028\bR\fnextDeadline\x12;\n" +
-	"\bupcoming\x18Y \x03(\v2\x17.belfry.v1.ScheduleTimeB\x06\u0083\x1c\x028\bR\bupcoming\"\xad\x03\n" +
+	"\rnext_schedule\x18\x05 \x01(\tR\fnextSchedule\x12\x1b\n" +
+	"\tall_clear\x18P \x01(\bR\ballClear\x12\x1a\n" +
+	"\bheadline\x18Q \x01(\tR\bheadline\x12\x18\n" +
+	"\asummary\x18R \x01(\tR\asummary\x12\x1a\n" +
+	"\bunjudged\x18S \x03(\tR\bunjudged\x12!\n" +
+	"\furgent_count\x18T \x01(\rR\vurgentCount\x12%\n" +
+	"\x0eunserved_count\x18U \x01(\x04R\runservedCount\x126\n" +
+	"\x17unserved_schedule_count\x18V \x01(\x04R\x15unservedScheduleCount\x127\n" +
+	"\rpast_concerns\x18W \x03(\v2\x12.belfry.v1.ConcernR\fpastConcerns\x12<\n" +
+	"\rnext_deadline\x18X \x01(\v2\x17.belfry.v1.NextDeadlineR\fnextDeadline\x123\n" +
+	"\bupcoming\x18Y \x03(\v2\x17.belfry.v1.ScheduleTimeR\bupcoming\"\xad\x03\n" +
 	"\fNextDeadline\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x125\n" +
 	"\bdue_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\adueTime\x12F\n" +
@@ -5019,7 +5014,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\bend_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"Z\n" +
 	"\fScheduleTime\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xde\x03\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xcc\x03\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12.\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x16.belfry.v1.Step.ActionR\x06action\x12\x18\n" +
@@ -5027,7 +5022,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
 	"\acommand\x18\x05 \x01(\tR\acommand\x129\n" +
 	"\n" +
-	"first_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tfirstTime\"\xf2\x01\n" +
+	"first_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tfirstTime\"\xe0\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aINSPECT\x10\x01\x12\x0e\n" +
@@ -5044,11 +5039,11 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\aTRIGGER\x10\b\x12\x0f\n" +
 	"\vRESUME_POOL\x10\t\x12\x12\n" +
 	"\x0eSTART_EXECUTOR\x10\n" +
-	"\x12\x10\n" +
-	"\x06REPAIR\x10\v\x1a\x04\xc0\x83\x1c\b\x12\x16\n" +
-	"\fREPAIR_STALE\x10\f\x1a\x04\xc0\x83\x1c\b\x12\x15\n" +
-	"\vRECORD_DONE\x10\r\x1a\x04\xc0\x83\x1c\n" +
-	"\"\xaf\f\n" +
+	"\x12\n" +
+	"\n" +
+	"\x06REPAIR\x10\v\x12\x10\n" +
+	"\fREPAIR_STALE\x10\f\x12\x0f\n" +
+	"\vRECORD_DONE\x10\r\"\x89\v\n" +
 	"\aConcern\x12.\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x18.belfry.v1.Concern.CauseR\x05cause\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
@@ -5058,9 +5053,9 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x0eschedule_count\x18\x06 \x01(\x04R\rscheduleCount\x12\x1c\n" +
 	"\tschedules\x18\a \x03(\tR\tschedules\x12\x12\n" +
 	"\x04runs\x18\b \x03(\tR\x04runs\x12\x19\n" +
-	"\bcan_wait\x18\t \x01(\bR\acanWait\x12-\n" +
-	"\x05steps\x18P \x03(\v2\x0f.belfry.v1.StepB\x06\u0083\x1c\x028\aR\x05steps\x123\n" +
-	"\x04card\x18Q \x01(\v2\x17.belfry.v1.Concern.CardB\x06\u0083\x1c\x028\bR\x04card\x1a\xd8\x02\n" +
+	"\bcan_wait\x18\t \x01(\bR\acanWait\x12%\n" +
+	"\x05steps\x18P \x03(\v2\x0f.belfry.v1.StepR\x05steps\x12+\n" +
+	"\x04card\x18Q \x01(\v2\x17.belfry.v1.Concern.CardR\x04card\x1a\xd0\x02\n" +
 	"\x04Card\x12\x14\n" +
 	"\x05title\x18\x01 \x01(\tR\x05title\x12\x1a\n" +
 	"\bschedule\x18\x02 \x01(\tR\bschedule\x12\x14\n" +
@@ -5073,8 +5068,8 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\rheld_up_count\x18\b \x01(\x04R\vheldUpCount\x12&\n" +
 	"\x0fheld_up_partial\x18\t \x01(\bR\rheldUpPartial\x122\n" +
 	"\fprimary_step\x18\n" +
-	" \x01(\v2\x0f.belfry.v1.StepR\vprimaryStep\x12$\n" +
-	"\tredundant\x18\v \x01(\bB\x06\u0083\x1c\x028\tR\tredundant\"\xc8\x06\n" +
+	" \x01(\v2\x0f.belfry.v1.StepR\vprimaryStep\x12\x1c\n" +
+	"\tredundant\x18\v \x01(\bR\tredundant\"\xba\x05\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tNO_LEADER\x10\x01\x12\r\n" +
@@ -5089,53 +5084,52 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\aOVERDUE\x10\n" +
 	"\x12\x12\n" +
 	"\x0eSUCCESS_MISSED\x10\v\x12\b\n" +
-	"\x04SLOW\x10\f\x12\x12\n" +
-	"\bNOT_DONE\x10-\x1a\x04\xc0\x83\x1c\a\x12\x11\n" +
-	"\aAT_RISK\x10.\x1a\x04\xc0\x83\x1c\a\x12\x0e\n" +
+	"\x04SLOW\x10\f\x12\f\n" +
+	"\bNOT_DONE\x10-\x12\v\n" +
+	"\aAT_RISK\x10.\x12\x0e\n" +
 	"\n" +
 	"LONG_PAUSE\x10\r\x12\t\n" +
-	"\x05AHEAD\x10\x0e\x12\x14\n" +
+	"\x05AHEAD\x10\x0e\x12\x0e\n" +
 	"\n" +
-	"NOT_SERVED\x10\x0f\x1a\x04\xc0\x83\x1c\a\x12\x16\n" +
-	"\fCANNOT_START\x10\x10\x1a\x04\xc0\x83\x1c\a\x12\x19\n" +
-	"\x0fCHANNEL_FAILING\x10\x11\x1a\x04\xc0\x83\x1c\a\x12\x19\n" +
-	"\x0fCALENDAR_ENDING\x10A\x1a\x04\xc0\x83\x1c\a\x12\x12\n" +
-	"\bDISK_LOW\x10\x12\x1a\x04\xc0\x83\x1c\a\x12\x13\n" +
-	"\tDISK_SLOW\x10\x15\x1a\x04\xc0\x83\x1c\t\x12\x18\n" +
-	"\x0eTOKEN_EXPIRING\x10\x13\x1a\x04\xc0\x83\x1c\a\x12\x1a\n" +
-	"\x10SETTINGS_DROPPED\x10\x14\x1a\x04\xc0\x83\x1c\b\x12\x14\n" +
+	"NOT_SERVED\x10\x0f\x12\x10\n" +
+	"\fCANNOT_START\x10\x10\x12\x13\n" +
+	"\x0fCHANNEL_FAILING\x10\x11\x12\x13\n" +
+	"\x0fCALENDAR_ENDING\x10A\x12\f\n" +
+	"\bDISK_LOW\x10\x12\x12\r\n" +
+	"\tDISK_SLOW\x10\x15\x12\x12\n" +
+	"\x0eTOKEN_EXPIRING\x10\x13\x12\x0e\n" +
 	"\n" +
-	"STALE_RUNS\x10V\x1a\x04\xc0\x83\x1c\b\x12\x14\n" +
+	"STALE_RUNS\x10V\x12\x0e\n" +
 	"\n" +
-	"DONE_TWICE\x10\x16\x1a\x04\xc0\x83\x1c\t\x12\x18\n" +
-	"\x0eMERGED_PERIODS\x10\x17\x1a\x04\xc0\x83\x1c\t\x12\x18\n" +
-	"\x0eFROZEN_PERIODS\x10\x18\x1a\x04\xc0\x83\x1c\t\x12\x18\n" +
-	"\x0eARCHIVE_BEHIND\x10\x19\x1a\x04\xc0\x83\x1c\t\x12\x19\n" +
-	"\x0fSETTINGS_DIFFER\x10\x1a\x1a\x04\xc0\x83\x1c\t\x12\x13\n" +
-	"\tWENT_BACK\x10\x1b\x1a\x04\xc0\x83\x1c\t\x12\x18\n" +
-	"\x0eCLUSTER_PAUSED\x10\x1c\x1a\x04\xc0\x83\x1c\t\x12\x19\n" +
-	"\x0fBACKUPS_STOPPED\x10\x1d\x1a\x04\xc0\x83\x1c\t\x12\x14\n" +
+	"DONE_TWICE\x10\x16\x12\x12\n" +
+	"\x0eMERGED_PERIODS\x10\x17\x12\x12\n" +
+	"\x0eFROZEN_PERIODS\x10\x18\x12\x12\n" +
+	"\x0eARCHIVE_BEHIND\x10\x19\x12\x13\n" +
+	"\x0fSETTINGS_DIFFER\x10\x1a\x12\r\n" +
+	"\tWENT_BACK\x10\x1b\x12\x12\n" +
+	"\x0eCLUSTER_PAUSED\x10\x1c\x12\x13\n" +
+	"\x0fBACKUPS_STOPPED\x10\x1d\x12\x0e\n" +
 	"\n" +
-	"LEVEL_HELD\x10\x1e\x1a\x04\xc0\x83\x1c\t\x12\x1e\n" +
-	"\x14CERTIFICATE_EXPIRING\x10\x1f\x1a\x04\xc0\x83\x1c\t\x12\x17\n" +
-	"\rZONE_DATA_OLD\x10 \x1a\x04\xc0\x83\x1c\t\x12\x1a\n" +
-	"\x10SET_NOT_IN_FORCE\x10!\x1a\x04\xc0\x83\x1c\t\x12\x18\n" +
-	"\x0eOPEN_HAND_OVER\x10\"\x1a\x04\xc0\x83\x1c\t\"T\n" +
+	"LEVEL_HELD\x10\x1e\x12\x18\n" +
+	"\x14CERTIFICATE_EXPIRING\x10\x1f\x12\x11\n" +
+	"\rZONE_DATA_OLD\x10 \x12\x14\n" +
+	"\x10SET_NOT_IN_FORCE\x10!\x12\x12\n" +
+	"\x0eOPEN_HAND_OVER\x10\"\"\x04\b\x14\x10\x14*\x10SETTINGS_DROPPED\"L\n" +
 	"\x14ForecastFiresRequest\x12\x16\n" +
-	"\x06parent\x18\x01 \x01(\tR\x06parent\x12$\n" +
-	"\twhole_day\x18\x96\x01 \x01(\bB\x06\u0083\x1c\x028\aR\bwholeDay\"\x8d\x03\n" +
+	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x1c\n" +
+	"\twhole_day\x18\x96\x01 \x01(\bR\bwholeDay\"\xfd\x02\n" +
 	"\fFireForecast\x127\n" +
 	"\tfrom_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\bfromTime\x122\n" +
 	"\x05pools\x18\x02 \x03(\v2\x1c.belfry.v1.FireForecast.PoolR\x05pools\x12\x18\n" +
-	"\apartial\x18\x03 \x01(\bR\apartial\x126\n" +
-	"\x04step\x18\x96\x01 \x01(\v2\x19.google.protobuf.DurationB\x06\u0083\x1c\x028\aR\x04step\x12<\n" +
-	"\x05steps\x18\x97\x01 \x03(\v2\x1d.belfry.v1.FireForecast.NamesB\x06\u0083\x1c\x028\aR\x05steps\x1a2\n" +
+	"\apartial\x18\x03 \x01(\bR\apartial\x12.\n" +
+	"\x04step\x18\x96\x01 \x01(\v2\x19.google.protobuf.DurationR\x04step\x124\n" +
+	"\x05steps\x18\x97\x01 \x03(\v2\x1d.belfry.v1.FireForecast.NamesR\x05steps\x1a2\n" +
 	"\x04Pool\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x16\n" +
 	"\x06counts\x18\x02 \x03(\rR\x06counts\x1aL\n" +
 	"\x05Names\x12\x1c\n" +
 	"\tschedules\x18\x01 \x03(\tR\tschedules\x12%\n" +
-	"\x0eschedule_count\x18\x02 \x01(\x04R\rscheduleCount\"\xa8\x03\n" +
+	"\x0eschedule_count\x18\x02 \x01(\x04R\rscheduleCount\"\x90\x03\n" +
 	"\x11ReportRunsRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x1a\n" +
 	"\bselector\x18\x02 \x01(\tR\bselector\x127\n" +
@@ -5145,21 +5139,21 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12-\n" +
 	"\x12only_discrepancies\x18\a \x01(\bR\x11onlyDiscrepancies\x12\x16\n" +
-	"\x06strict\x18\b \x01(\bR\x06strict\x12$\n" +
-	"\tsummarize\x18\t \x01(\bB\x06\u0083\x1c\x028\bR\tsummarize\x12#\n" +
+	"\x06strict\x18\b \x01(\bR\x06strict\x12\x1c\n" +
+	"\tsummarize\x18\t \x01(\bR\tsummarize\x12\x1b\n" +
 	"\tsum_clean\x18\n" +
-	" \x01(\bB\x06\u0083\x1c\x028\tR\bsumClean\x12#\n" +
-	"\tsum_label\x18\v \x01(\tB\x06\u0083\x1c\x028\tR\bsumLabel\"\xa3\x04\n" +
+	" \x01(\bR\bsumClean\x12\x1b\n" +
+	"\tsum_label\x18\v \x01(\tR\bsumLabel\"\x83\x04\n" +
 	"\x12ReportRunsResponse\x127\n" +
 	"\tschedules\x18\x01 \x03(\v2\x19.belfry.v1.ScheduleReportR\tschedules\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x127\n" +
 	"\tfrom_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bfromTime\x123\n" +
-	"\ato_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x06toTime\x12G\n" +
-	"\averdict\x18\x05 \x01(\x0e2%.belfry.v1.ReportRunsResponse.VerdictB\x06\u0083\x1c\x028\bR\averdict\x12:\n" +
-	"\tattention\x18\x06 \x01(\v2\x14.belfry.v1.AttentionB\x06\u0083\x1c\x028\bR\tattention\x12/\n" +
-	"\x06repair\x18\a \x01(\v2\x0f.belfry.v1.StepB\x06\u0083\x1c\x028\bR\x06repair\x12:\n" +
+	"\ato_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x06toTime\x12?\n" +
+	"\averdict\x18\x05 \x01(\x0e2%.belfry.v1.ReportRunsResponse.VerdictR\averdict\x122\n" +
+	"\tattention\x18\x06 \x01(\v2\x14.belfry.v1.AttentionR\tattention\x12'\n" +
+	"\x06repair\x18\a \x01(\v2\x0f.belfry.v1.StepR\x06repair\x122\n" +
 	"\n" +
-	"clean_sums\x18\b \x03(\v2\x13.belfry.v1.CleanSumB\x06\u0083\x1c\x028\tR\tcleanSums\"L\n" +
+	"clean_sums\x18\b \x03(\v2\x13.belfry.v1.CleanSumR\tcleanSums\"L\n" +
 	"\aVerdict\x12\x17\n" +
 	"\x13VERDICT_UNSPECIFIED\x10\x00\x12\t\n" +
 	"\x05CLEAN\x10\x01\x12\r\n" +
@@ -5168,7 +5162,8 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"INCOMPLETE\x10\x03\"^\n" +
 	"\bCleanSum\x12%\n" +
 	"\x0eschedule_count\x18\x01 \x01(\x04R\rscheduleCount\x12+\n" +
-	"\x03sum\x18\x02 \x01(\v2\x19.belfry.v1.ScheduleReportR\x03sum\"\x8a\v\n" +
+	"\x03sum\x18\x02 \x01(\v2\x19.belfry.v1.ScheduleReportR\x03sum\"\xea\n" +
+	"\n" +
 	"\x0eScheduleReport\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x12!\n" +
 	"\fschedule_uid\x18\x02 \x01(\tR\vscheduleUid\x12=\n" +
@@ -5190,11 +5185,11 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\vdelete_time\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"deleteTime\x12\x16\n" +
 	"\x06paused\x18\x10 \x01(\bR\x06paused\x12J\n" +
-	"\x13success_missed_time\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\x11successMissedTime\x12+\n" +
-	"\ritems_summary\x182 \x01(\tB\x06\u0083\x1c\x028\aR\fitemsSummary\x12F\n" +
-	"\boutcomes\x18< \x01(\v2\".belfry.v1.ScheduleReport.OutcomesB\x06\u0083\x1c\x028\x06R\boutcomes\x12;\n" +
-	"\x15missed_deadline_count\x18\xaa\x01 \x01(\x04B\x06\u0083\x1c\x028\bR\x13missedDeadlineCount\x12V\n" +
-	"\x15deadline_lateness_max\x18\xab\x01 \x01(\v2\x19.google.protobuf.DurationB\x06\u0083\x1c\x028\bR\x13deadlineLatenessMax\x1aN\n" +
+	"\x13success_missed_time\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\x11successMissedTime\x12#\n" +
+	"\ritems_summary\x182 \x01(\tR\fitemsSummary\x12>\n" +
+	"\boutcomes\x18< \x01(\v2\".belfry.v1.ScheduleReport.OutcomesR\boutcomes\x123\n" +
+	"\x15missed_deadline_count\x18\xaa\x01 \x01(\x04R\x13missedDeadlineCount\x12N\n" +
+	"\x15deadline_lateness_max\x18\xab\x01 \x01(\v2\x19.google.protobuf.DurationR\x13deadlineLatenessMax\x1aN\n" +
 	"\n" +
 	"StateCount\x12*\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x14.belfry.v1.Run.StateR\x05state\x12\x14\n" +
@@ -5207,7 +5202,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x03bad\x18\x05 \x01(\x04R\x03bad\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc6\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x90\x05\n" +
 	"\vDiscrepancy\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.belfry.v1.Discrepancy.KindR\x04kind\x12=\n" +
 	"\fnominal_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vnominalTime\x12\x10\n" +
@@ -5215,10 +5210,10 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\x0e2\x14.belfry.v1.Run.StateR\x05state\x12-\n" +
 	"\x06reason\x18\x05 \x01(\x0e2\x15.belfry.v1.Run.ReasonR\x06reason\x12\x18\n" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x125\n" +
-	"\blateness\x18\a \x01(\v2\x19.google.protobuf.DurationR\blateness\x12\"\n" +
-	"\bsentence\x18P \x01(\tB\x06\u0083\x1c\x028\aR\bsentence\x126\n" +
-	"\x05cause\x18Q \x01(\x0e2\x18.belfry.v1.Concern.CauseB\x06\u0083\x1c\x028\aR\x05cause\x12-\n" +
-	"\x05steps\x18R \x03(\v2\x0f.belfry.v1.StepB\x06\u0083\x1c\x028\aR\x05steps\"\xfd\x01\n" +
+	"\blateness\x18\a \x01(\v2\x19.google.protobuf.DurationR\blateness\x12\x1a\n" +
+	"\bsentence\x18P \x01(\tR\bsentence\x12.\n" +
+	"\x05cause\x18Q \x01(\x0e2\x18.belfry.v1.Concern.CauseR\x05cause\x12%\n" +
+	"\x05steps\x18R \x03(\v2\x0f.belfry.v1.StepR\x05steps\"\xdf\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rNOT_SUCCEEDED\x10\x01\x12\x1c\n" +
@@ -5228,15 +5223,15 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\n" +
 	"\x06NO_ROW\x10\x05\x12\b\n" +
 	"\x04LATE\x10\x06\x12\b\n" +
-	"\x04OPEN\x10\a\x12\x18\n" +
-	"\x0eSUCCESS_MISSED\x10<\x1a\x04\xc0\x83\x1c\x06\x12\x0f\n" +
-	"\x05AHEAD\x10=\x1a\x04\xc0\x83\x1c\x06\x12\x0e\n" +
-	"\x04OWED\x10P\x1a\x04\xc0\x83\x1c\a\x12\x11\n" +
-	"\aBLURRED\x10Q\x1a\x04\xc0\x83\x1c\a\x12\x1a\n" +
-	"\x0fDEADLINE_MISSED\x10\xaa\x01\x1a\x04\xc0\x83\x1c\b\"7\n" +
+	"\x04OPEN\x10\a\x12\x12\n" +
+	"\x0eSUCCESS_MISSED\x10<\x12\t\n" +
+	"\x05AHEAD\x10=\x12\b\n" +
+	"\x04OWED\x10P\x12\v\n" +
+	"\aBLURRED\x10Q\x12\x14\n" +
+	"\x0fDEADLINE_MISSED\x10\xaa\x01\"7\n" +
 	"\x11ExplainRunRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
-	"\x02at\x18\x02 \x01(\tR\x02at\"\xbe\x06\n" +
+	"\x02at\x18\x02 \x01(\tR\x02at\"\x8e\x06\n" +
 	"\x0eRunExplanation\x12;\n" +
 	"\afinding\x18\x01 \x01(\x0e2!.belfry.v1.RunExplanation.FindingR\afinding\x12\x1a\n" +
 	"\bschedule\x18\x02 \x01(\tR\bschedule\x12\x1b\n" +
@@ -5247,14 +5242,14 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"stands_for\x18\x06 \x01(\v2\x0e.belfry.v1.RunR\tstandsFor\x12%\n" +
 	"\x05facts\x18\a \x03(\v2\x0f.belfry.v1.FactR\x05facts\x12?\n" +
 	"\rprevious_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\fpreviousTime\x127\n" +
-	"\tnext_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\bnextTime\x12!\n" +
+	"\tnext_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\bnextTime\x12\x19\n" +
 	"\btrace_id\x18\n" +
-	" \x01(\tB\x06\u0083\x1c\x028\x06R\atraceId\x12\"\n" +
-	"\bheadline\x18P \x01(\tB\x06\u0083\x1c\x028\aR\bheadline\x126\n" +
-	"\bconcerns\x18Q \x03(\v2\x12.belfry.v1.ConcernB\x06\u0083\x1c\x028\aR\bconcerns\x12-\n" +
-	"\x05steps\x18R \x03(\v2\x0f.belfry.v1.StepB\x06\u0083\x1c\x028\aR\x05steps\x12\"\n" +
-	"\bunjudged\x18S \x03(\tB\x06\u0083\x1c\x028\aR\bunjudged\x121\n" +
-	"\x06period\x18T \x01(\v2\x11.belfry.v1.PeriodB\x06\u0083\x1c\x028\aR\x06period\"\x8e\x01\n" +
+	" \x01(\tR\atraceId\x12\x1a\n" +
+	"\bheadline\x18P \x01(\tR\bheadline\x12.\n" +
+	"\bconcerns\x18Q \x03(\v2\x12.belfry.v1.ConcernR\bconcerns\x12%\n" +
+	"\x05steps\x18R \x03(\v2\x0f.belfry.v1.StepR\x05steps\x12\x1a\n" +
+	"\bunjudged\x18S \x03(\tR\bunjudged\x12)\n" +
+	"\x06period\x18T \x01(\v2\x11.belfry.v1.PeriodR\x06period\"\x8e\x01\n" +
 	"\aFinding\x12\x17\n" +
 	"\x13FINDING_UNSPECIFIED\x10\x00\x12\a\n" +
 	"\x03ROW\x10\x01\x12\x12\n" +
@@ -5264,7 +5259,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x06NO_ROW\x10\x04\x12\x13\n" +
 	"\x0fBEFORE_SCHEDULE\x10\x05\x12\x12\n" +
 	"\x0eAFTER_SCHEDULE\x10\x06\x12\v\n" +
-	"\aDROPPED\x10\a\"\xee\x0e\n" +
+	"\aDROPPED\x10\a\"\xc6\r\n" +
 	"\x04Fact\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.belfry.v1.Fact.KindR\x04kind\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x10\n" +
@@ -5279,16 +5274,16 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	" \x01(\rR\aattempt\x125\n" +
 	"\bduration\x18\v \x01(\v2\x19.google.protobuf.DurationR\bduration\x12 \n" +
 	"\texit_code\x18\f \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x14\n" +
-	"\x05count\x18\r \x01(\rR\x05count\x120\n" +
-	"\x04wait\x18< \x01(\x0e2\x14.belfry.v1.Fact.WaitB\x06\u0083\x1c\x028\x06R\x04wait\x12\x1a\n" +
-	"\x04pool\x18= \x01(\tB\x06\u0083\x1c\x028\x06R\x04pool\x12 \n" +
-	"\ahandler\x18> \x01(\tB\x06\u0083\x1c\x028\x06R\ahandler\x12T\n" +
-	"\x0fexecutor_labels\x18? \x03(\v2#.belfry.v1.Fact.ExecutorLabelsEntryB\x06\u0083\x1c\x028\x06R\x0eexecutorLabels\x12+\n" +
-	"\rexecutor_name\x18@ \x01(\tB\x06\u0083\x1c\x028\x06R\fexecutorName\x12\"\n" +
-	"\bsentence\x18P \x01(\tB\x06\u0083\x1c\x028\aR\bsentence\x1aA\n" +
+	"\x05count\x18\r \x01(\rR\x05count\x12(\n" +
+	"\x04wait\x18< \x01(\x0e2\x14.belfry.v1.Fact.WaitR\x04wait\x12\x12\n" +
+	"\x04pool\x18= \x01(\tR\x04pool\x12\x18\n" +
+	"\ahandler\x18> \x01(\tR\ahandler\x12L\n" +
+	"\x0fexecutor_labels\x18? \x03(\v2#.belfry.v1.Fact.ExecutorLabelsEntryR\x0eexecutorLabels\x12#\n" +
+	"\rexecutor_name\x18@ \x01(\tR\fexecutorName\x12\x1a\n" +
+	"\bsentence\x18P \x01(\tR\bsentence\x1aA\n" +
 	"\x13ExecutorLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe7\x04\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aCREATED\x10\x01\x12\v\n" +
@@ -5321,21 +5316,23 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x0eSTART_DEADLINE\x10\x16\x12\x14\n" +
 	"\x10ATTEMPT_DEADLINE\x10\x17\x12\x10\n" +
 	"\fNEXT_INSTANT\x10\x18\x12\x11\n" +
-	"\rNEEDS_VERDICT\x10\x19\x12\x10\n" +
-	"\x06PASSED\x10(\x1a\x04\xc0\x83\x1c\a\x12\x10\n" +
-	"\x06HOLDER\x10<\x1a\x04\xc0\x83\x1c\x06\x12\x15\n" +
-	"\vFREEZE_ENDS\x10=\x1a\x04\xc0\x83\x1c\x06\x12\x1a\n" +
-	"\x10OLDER_DEFINITION\x10>\x1a\x04\xc0\x83\x1c\x06\x12\x0f\n" +
-	"\x05AHEAD\x10?\x1a\x04\xc0\x83\x1c\x06\x12\x13\n" +
-	"\tCOMPLETED\x10@\x1a\x04\xc0\x83\x1c\x06\x12\x12\n" +
-	"\aRETIRED\x10\xc7\x01\x1a\x04\xc0\x83\x1c\b\x12\x13\n" +
-	"\bLEFT_OUT\x10\xc8\x01\x1a\x04\xc0\x83\x1c\b\x12\x12\n" +
-	"\bREPEATED\x10A\x1a\x04\xc0\x83\x1c\x06\x12\x11\n" +
-	"\aBLOCKED\x10d\x1a\x04\xc0\x83\x1c\a\x12\x13\n" +
-	"\bDEADLINE\x10\xaa\x01\x1a\x04\xc0\x83\x1c\b\x12\x17\n" +
-	"\fEXPECTED_END\x10\xab\x01\x1a\x04\xc0\x83\x1c\b\x12\x1a\n" +
-	"\x0fDEADLINE_MISSED\x10\xac\x01\x1a\x04\xc0\x83\x1c\b\x12\x11\n" +
-	"\aAUDITED\x10B\x1a\x04\xc0\x83\x1c\t\"\x84\x03\n" +
+	"\rNEEDS_VERDICT\x10\x19\x12\n" +
+	"\n" +
+	"\x06PASSED\x10(\x12\n" +
+	"\n" +
+	"\x06HOLDER\x10<\x12\x0f\n" +
+	"\vFREEZE_ENDS\x10=\x12\x14\n" +
+	"\x10OLDER_DEFINITION\x10>\x12\t\n" +
+	"\x05AHEAD\x10?\x12\r\n" +
+	"\tCOMPLETED\x10@\x12\f\n" +
+	"\aRETIRED\x10\xc7\x01\x12\r\n" +
+	"\bLEFT_OUT\x10\xc8\x01\x12\f\n" +
+	"\bREPEATED\x10A\x12\v\n" +
+	"\aBLOCKED\x10d\x12\r\n" +
+	"\bDEADLINE\x10\xaa\x01\x12\x11\n" +
+	"\fEXPECTED_END\x10\xab\x01\x12\x14\n" +
+	"\x0fDEADLINE_MISSED\x10\xac\x01\x12\v\n" +
+	"\aAUDITED\x10B\"\xe0\x02\n" +
 	"\x04Wait\x12\x14\n" +
 	"\x10WAIT_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -5351,13 +5348,13 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\rEXECUTOR_SLOT\x10\n" +
 	"\x12\a\n" +
 	"\x03RUN\x10\v\x12\b\n" +
-	"\x04ROWS\x10\f\x12\x0f\n" +
-	"\x05AFTER\x10(\x1a\x04\xc0\x83\x1c\a\x12\x13\n" +
-	"\tITEM_SLOT\x102\x1a\x04\xc0\x83\x1c\a\x12\x17\n" +
-	"\rEND_OF_FREEZE\x10n\x1a\x04\xc0\x83\x1c\a\x12 \n" +
-	"\x15EXECUTOR_OF_NAMESPACE\x10\x82\x01\x1a\x04\xc0\x83\x1c\a\x12\x1e\n" +
-	"\x13EXECUTOR_WITH_TOKEN\x10\x83\x01\x1a\x04\xc0\x83\x1c\a\x12\x18\n" +
-	"\x0ePAUSED_CLUSTER\x10Z\x1a\x04\xc0\x83\x1c\tB\f\n" +
+	"\x04ROWS\x10\f\x12\t\n" +
+	"\x05AFTER\x10(\x12\r\n" +
+	"\tITEM_SLOT\x102\x12\x11\n" +
+	"\rEND_OF_FREEZE\x10n\x12\x1a\n" +
+	"\x15EXECUTOR_OF_NAMESPACE\x10\x82\x01\x12\x18\n" +
+	"\x13EXECUTOR_WITH_TOKEN\x10\x83\x01\x12\x12\n" +
+	"\x0ePAUSED_CLUSTER\x10ZB\f\n" +
 	"\n" +
 	"_exit_code\"\x9b\x01\n" +
 	"\x10WatchRunsRequest\x12\x16\n" +

@@ -69,7 +69,7 @@ type RunServiceClient interface {
 	// Schedules and runs of namespaces that the caller may not view are counted where they wait for a pool, and not named.
 	GetAttention(ctx context.Context, in *GetAttentionRequest, opts ...grpc.CallOption) (*Attention, error)
 	// Tells a range of time, such as last night: the fate of the work that was due, by namespace and time, with edits,
-	// pauses and changes of leader. From feature level 7 on.
+	// pauses and changes of leader.
 	GetTimeline(ctx context.Context, in *GetTimelineRequest, opts ...grpc.CallOption) (*Timeline, error)
 	// Counts the fires of the next hour or day, by time and pool.
 	ForecastFires(ctx context.Context, in *ForecastFiresRequest, opts ...grpc.CallOption) (*FireForecast, error)
@@ -262,7 +262,7 @@ type RunServiceServer interface {
 	// Schedules and runs of namespaces that the caller may not view are counted where they wait for a pool, and not named.
 	GetAttention(context.Context, *GetAttentionRequest) (*Attention, error)
 	// Tells a range of time, such as last night: the fate of the work that was due, by namespace and time, with edits,
-	// pauses and changes of leader. From feature level 7 on.
+	// pauses and changes of leader.
 	GetTimeline(context.Context, *GetTimelineRequest) (*Timeline, error)
 	// Counts the fires of the next hour or day, by time and pool.
 	ForecastFires(context.Context, *ForecastFiresRequest) (*FireForecast, error)

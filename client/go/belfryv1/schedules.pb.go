@@ -1007,12 +1007,11 @@ type Schedule struct {
 	Timing *Timing `protobuf:"bytes,7,opt,name=timing,proto3" json:"timing,omitempty"`
 	// Schedules of the same namespace whose work its runs wait for, at most 16. A schedule without rules in its timing
 	// follows the first one: it has the instants and windows of that one. An edit applies to waiting runs, too.
-	// Needs feature level 7.
 	After []*After `protobuf:"bytes,40,rep,name=after,proto3" json:"after,omitempty"`
 	// Required.
 	Target   *Target   `protobuf:"bytes,8,opt,name=target,proto3" json:"target,omitempty"`
 	Policies *Policies `protobuf:"bytes,9,opt,name=policies,proto3" json:"policies,omitempty"`
-	// The values that a trigger may give to a run: at most 32 names, and 4 KiB in all. Needs feature level 7.
+	// The values that a trigger may give to a run: at most 32 names, and 4 KiB in all.
 	Params []*Param `protobuf:"bytes,60,rep,name=params,proto3" json:"params,omitempty"`
 	// The pool whose executors run it. Empty: `default`.
 	Pool string `protobuf:"bytes,10,opt,name=pool,proto3" json:"pool,omitempty"`
@@ -1034,7 +1033,7 @@ type Schedule struct {
 	CompletionAction CompletionAction `protobuf:"varint,18,opt,name=completion_action,json=completionAction,proto3,enum=belfry.v1.CompletionAction" json:"completion_action,omitempty"`
 	// Only executors with all of these labels run it.
 	ExecutorLabels map[string]string `protobuf:"bytes,19,rep,name=executor_labels,json=executorLabels,proto3" json:"executor_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// One run for each item at every instant. Needs feature level 7.
+	// One run for each item at every instant.
 	Each *Each `protobuf:"bytes,50,opt,name=each,proto3" json:"each,omitempty"`
 	// The limits of its ledger. Unset fields: the cluster's `[retention]`.
 	History *History `protobuf:"bytes,20,opt,name=history,proto3" json:"history,omitempty"`
@@ -1614,9 +1613,9 @@ type Liveness struct {
 	// A run whose attempt takes longer is reported, and goes on. Unset: none is.
 	WarnAfter *durationpb.Duration `protobuf:"bytes,4,opt,name=warn_after,json=warnAfter,proto3" json:"warn_after,omitempty"`
 	// A run of the timing is reported if it is not done this long after its instant, whether it has begun or not. It is
-	// reported earlier if its usual duration says that it will not be. It goes on. Unset: no limit. Needs feature level 7.
+	// reported earlier if its usual duration says that it will not be. It goes on. Unset: no limit.
 	DoneWithin *durationpb.Duration `protobuf:"bytes,45,opt,name=done_within,json=doneWithin,proto3" json:"done_within,omitempty"`
-	// The owed periods that need a person. It may change at any time. Needs feature level 7.
+	// The owed periods that need a person. It may change at any time.
 	Owes          Owes `protobuf:"varint,5,opt,name=owes,proto3,enum=belfry.v1.Owes" json:"owes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1713,9 +1712,8 @@ type Timing struct {
 	// the uid, and always ends before the next instant. Unset: the default of the namespace, or else none.
 	Spread *durationpb.Duration `protobuf:"bytes,7,opt,name=spread,proto3" json:"spread,omitempty"`
 	// The days of the week that are working days, unless an EXCLUDE calendar covers the whole day: `SUN-THU`, or
-	// `MON,WED-SAT`. Empty: `MON-FRI`. It goes with `on_holiday` or `workdays`. Needs feature level 7.
-	Workweek string `protobuf:"bytes,65,opt,name=workweek,proto3" json:"workweek,omitempty"`
-	// Needs feature level 7.
+	// `MON,WED-SAT`. Empty: `MON-FRI`. It goes with `on_holiday` or `workdays`.
+	Workweek      string    `protobuf:"bytes,65,opt,name=workweek,proto3" json:"workweek,omitempty"`
 	OnHoliday     OnHoliday `protobuf:"varint,66,opt,name=on_holiday,json=onHoliday,proto3,enum=belfry.v1.OnHoliday" json:"on_holiday,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1962,7 +1960,6 @@ type Rule_FixedDelay struct {
 }
 
 type Rule_Quartz struct {
-	// Needs feature level 7.
 	Quartz *Quartz `protobuf:"bytes,7,opt,name=quartz,proto3,oneof"`
 }
 
@@ -1992,9 +1989,9 @@ type CalendarRule struct {
 	Weekdays  []*Weekday `protobuf:"bytes,4,rep,name=weekdays,proto3" json:"weekdays,omitempty"`
 	// `09:00` or `09:00:30`. Required.
 	Times []string `protobuf:"bytes,5,rep,name=times,proto3" json:"times,omitempty"`
-	// Working days of the month: 1 (the first) to 31, or -1 (the last) to -31. See Timing.workweek. Needs feature level 7.
+	// Working days of the month: 1 (the first) to 31, or -1 (the last) to -31. See Timing.workweek.
 	Workdays []int32 `protobuf:"varint,65,rep,packed,name=workdays,proto3" json:"workdays,omitempty"`
-	// Only every nth week, 1 to 520. It needs `from_date` and `weekdays`, and feature level 7.
+	// Only every nth week, 1 to 520. It needs `from_date` and `weekdays`.
 	Weeks int32 `protobuf:"varint,66,opt,name=weeks,proto3" json:"weeks,omitempty"`
 	// The first day of the first of those weeks: `2027-01-08`.
 	FromDate      string `protobuf:"bytes,67,opt,name=from_date,json=fromDate,proto3" json:"from_date,omitempty"`
@@ -2735,7 +2732,7 @@ type ContainerTarget struct {
 	// runs. Folder and user are those of the container.
 	Command *CommandTarget `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
 	// Paths of the executor's host or named volumes, each as `SOURCE:TARGET` or `SOURCE:TARGET:ro`. The executor must
-	// allow the source (`--allow-volume`). This field and the following ones need feature level 7.
+	// allow the source (`--allow-volume`).
 	Volumes []string `protobuf:"bytes,3,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	// The name of a network that the executor allows (`--allow-network`), or `none`. Empty: the engine's default.
 	Network string `protobuf:"bytes,4,opt,name=network,proto3" json:"network,omitempty"`
@@ -3231,8 +3228,7 @@ type ScheduleStatus struct {
 	Failing bool `protobuf:"varint,190,opt,name=failing,proto3" json:"failing,omitempty"`
 	// UNKNOWN runs. They count for `failing` and `consecutive_failures`, but their work may be done: call such a schedule unknown.
 	UnknownCount uint32 `protobuf:"varint,191,opt,name=unknown_count,json=unknownCount,proto3" json:"unknown_count,omitempty"`
-	// In lists and batches that ask for it, and whenever the schedule has a setting with a `level`. A client without the header
-	// `belfry-level` that writes the status back shows by this field that it knows those settings.
+	// In lists and batches that ask for it.
 	Words *ScheduleWords `protobuf:"bytes,90,opt,name=words,proto3" json:"words,omitempty"`
 	// OWED periods, and the nominal time of the oldest. Owing BLURRED time counts as one period.
 	OwedCount      uint64                 `protobuf:"varint,70,opt,name=owed_count,json=owedCount,proto3" json:"owed_count,omitempty"`
@@ -3643,11 +3639,11 @@ type CreateScheduleRequest struct {
 	AssumedSchedules []string `protobuf:"bytes,40,rep,name=assumed_schedules,json=assumedSchedules,proto3" json:"assumed_schedules,omitempty"`
 	// Accepts a one-off, which is a timing of one `at_time` or `at_local_time`, whose instant has passed. It runs at once,
 	// within its start deadline. An instant that a deleted schedule of this name has had is refused while the ledger keeps
-	// that schedule. An instant of the past needs feature level 7.
+	// that schedule.
 	AllowPast bool `protobuf:"varint,110,opt,name=allow_past,json=allowPast,proto3" json:"allow_past,omitempty"`
 	// For a schedule that takes over from another scheduler: the last instant that the other one has run. The newest 1000
 	// instants that have passed since then count as missed, so the misfire policy applies. Instants that a deleted schedule
-	// of this name has had are left out while the ledger keeps that schedule. Unset: now. Needs feature level 7.
+	// of this name has had are left out while the ledger keeps that schedule. Unset: now.
 	AfterTime     *timestamppb.Timestamp `protobuf:"bytes,111,opt,name=after_time,json=afterTime,proto3" json:"after_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4779,8 +4775,7 @@ type TriggerScheduleRequest struct {
 	Params map[string]string `protobuf:"bytes,60,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Also triggers the schedules that take their instants from it, directly or through others. Each of these runs waits
 	// for the runs of this trigger that its `after` names. A schedule is left out if the first one that it names takes no
-	// part, or if it lacks a parameter whose default this trigger overrides. Needs feature level 7, and leaves schedules
-	// out from level 8 on.
+	// part, or if it lacks a parameter whose default this trigger overrides.
 	Downstream bool                           `protobuf:"varint,40,opt,name=downstream,proto3" json:"downstream,omitempty"`
 	Overlap    TriggerScheduleRequest_Overlap `protobuf:"varint,5,opt,name=overlap,proto3,enum=belfry.v1.TriggerScheduleRequest_Overlap" json:"overlap,omitempty"`
 	// Fills `consequences` in the answer.
@@ -5838,7 +5833,7 @@ var File_belfry_v1_schedules_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\n" +
-	"\x19belfry/v1/schedules.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x18belfry/v1/coverage.proto\x1a\x17belfry/v1/options.proto\x1a\x19belfry/v1/resources.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\"\xfe\n" +
+	"\x19belfry/v1/schedules.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x18belfry/v1/coverage.proto\x1a\x17belfry/v1/options.proto\x1a\x19belfry/v1/resources.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1bgoogle/protobuf/empty.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\"\xe6\n" +
 	"\n" +
 	"\bSchedule\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x04name\x12\x18\n" +
@@ -5849,11 +5844,11 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"generation\x127\n" +
 	"\x06labels\x18\x05 \x03(\v2\x1f.belfry.v1.Schedule.LabelsEntryR\x06labels\x12 \n" +
 	"\vdescription\x18\x06 \x01(\tR\vdescription\x121\n" +
-	"\x06timing\x18\a \x01(\v2\x11.belfry.v1.TimingB\x06\u0083\x1c\x02\x10\x01R\x06timing\x12.\n" +
-	"\x05after\x18( \x03(\v2\x10.belfry.v1.AfterB\x06\u0083\x1c\x028\aR\x05after\x121\n" +
+	"\x06timing\x18\a \x01(\v2\x11.belfry.v1.TimingB\x06\u0083\x1c\x02\x10\x01R\x06timing\x12&\n" +
+	"\x05after\x18( \x03(\v2\x10.belfry.v1.AfterR\x05after\x121\n" +
 	"\x06target\x18\b \x01(\v2\x11.belfry.v1.TargetB\x06\u0083\x1c\x02\b\x01R\x06target\x127\n" +
-	"\bpolicies\x18\t \x01(\v2\x13.belfry.v1.PoliciesB\x06\u0083\x1c\x02\x10\x01R\bpolicies\x120\n" +
-	"\x06params\x18< \x03(\v2\x10.belfry.v1.ParamB\x06\u0083\x1c\x028\aR\x06params\x12\x1a\n" +
+	"\bpolicies\x18\t \x01(\v2\x13.belfry.v1.PoliciesB\x06\u0083\x1c\x02\x10\x01R\bpolicies\x12(\n" +
+	"\x06params\x18< \x03(\v2\x10.belfry.v1.ParamR\x06params\x12\x1a\n" +
 	"\x04pool\x18\n" +
 	" \x01(\tB\x06\u0083\x1c\x02\x10\x01R\x04pool\x12Q\n" +
 	"\x05state\x18\v \x01(\x0e2\x19.belfry.v1.Schedule.StateB \u0083\x1c\x1c\x10\x01\x18\x01*\x16call :pause or :resumeR\x05state\x12F\n" +
@@ -5866,8 +5861,8 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\bpriority\x18\x10 \x01(\rR\bpriority\x12\x19\n" +
 	"\bmax_runs\x18\x11 \x01(\x04R\amaxRuns\x12H\n" +
 	"\x11completion_action\x18\x12 \x01(\x0e2\x1b.belfry.v1.CompletionActionR\x10completionAction\x12P\n" +
-	"\x0fexecutor_labels\x18\x13 \x03(\v2'.belfry.v1.Schedule.ExecutorLabelsEntryR\x0eexecutorLabels\x12+\n" +
-	"\x04each\x182 \x01(\v2\x0f.belfry.v1.EachB\x06\u0083\x1c\x028\aR\x04each\x12,\n" +
+	"\x0fexecutor_labels\x18\x13 \x03(\v2'.belfry.v1.Schedule.ExecutorLabelsEntryR\x0eexecutorLabels\x12#\n" +
+	"\x04each\x182 \x01(\v2\x0f.belfry.v1.EachR\x04each\x12,\n" +
 	"\ahistory\x18\x14 \x01(\v2\x12.belfry.v1.HistoryR\ahistory\x12/\n" +
 	"\bliveness\x18\x15 \x01(\v2\x13.belfry.v1.LivenessR\bliveness\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
@@ -5917,17 +5912,17 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\aHistory\x124\n" +
 	"\bkeep_for\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\akeepFor\x12\x1d\n" +
 	"\n" +
-	"keep_count\x18\x02 \x01(\rR\tkeepCount\"\xd7\x02\n" +
+	"keep_count\x18\x02 \x01(\rR\tkeepCount\"\xbf\x02\n" +
 	"\bLiveness\x12:\n" +
 	"\vstart_grace\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"startGrace\x12@\n" +
 	"\x0esuccess_within\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\rsuccessWithin\x12\x1a\n" +
-	"\bdisabled\x18\x03 \x01(\bR\bdisabled\x12@\n" +
+	"\bdisabled\x18\x03 \x01(\bR\bdisabled\x128\n" +
 	"\n" +
-	"warn_after\x18\x04 \x01(\v2\x19.google.protobuf.DurationB\x06\u0083\x1c\x028\x06R\twarnAfter\x12B\n" +
-	"\vdone_within\x18- \x01(\v2\x19.google.protobuf.DurationB\x06\u0083\x1c\x028\aR\n" +
-	"doneWithin\x12+\n" +
-	"\x04owes\x18\x05 \x01(\x0e2\x0f.belfry.v1.OwesB\x06\u0083\x1c\x028\aR\x04owes\"\xb7\x03\n" +
+	"warn_after\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\twarnAfter\x12:\n" +
+	"\vdone_within\x18- \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"doneWithin\x12#\n" +
+	"\x04owes\x18\x05 \x01(\x0e2\x0f.belfry.v1.OwesR\x04owes\"\xa7\x03\n" +
 	"\x06Timing\x12)\n" +
 	"\ainclude\x18\x01 \x03(\v2\x0f.belfry.v1.RuleR\ainclude\x12\x1b\n" +
 	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x12)\n" +
@@ -5936,10 +5931,10 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\n" +
 	"start_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
 	"\bend_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x121\n" +
-	"\x06spread\x18\a \x01(\v2\x19.google.protobuf.DurationR\x06spread\x12\"\n" +
-	"\bworkweek\x18A \x01(\tB\x06\u0083\x1c\x028\aR\bworkweek\x12;\n" +
+	"\x06spread\x18\a \x01(\v2\x19.google.protobuf.DurationR\x06spread\x12\x1a\n" +
+	"\bworkweek\x18A \x01(\tR\bworkweek\x123\n" +
 	"\n" +
-	"on_holiday\x18B \x01(\x0e2\x14.belfry.v1.OnHolidayB\x06\u0083\x1c\x028\aR\tonHoliday\"\xeb\x02\n" +
+	"on_holiday\x18B \x01(\x0e2\x14.belfry.v1.OnHolidayR\tonHoliday\"\xe3\x02\n" +
 	"\x04Rule\x12%\n" +
 	"\x04cron\x18\x01 \x01(\v2\x0f.belfry.v1.CronH\x00R\x04cron\x121\n" +
 	"\binterval\x18\x02 \x01(\v2\x13.belfry.v1.IntervalH\x00R\binterval\x125\n" +
@@ -5947,19 +5942,19 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\rat_local_time\x18\x04 \x01(\tH\x00R\vatLocalTime\x125\n" +
 	"\bcalendar\x18\x05 \x01(\v2\x17.belfry.v1.CalendarRuleH\x00R\bcalendar\x128\n" +
 	"\vfixed_delay\x18\x06 \x01(\v2\x15.belfry.v1.FixedDelayH\x00R\n" +
-	"fixedDelay\x123\n" +
-	"\x06quartz\x18\a \x01(\v2\x11.belfry.v1.QuartzB\x06\u0083\x1c\x028\aH\x00R\x06quartzB\x06\n" +
-	"\x04rule\"\x92\x02\n" +
+	"fixedDelay\x12+\n" +
+	"\x06quartz\x18\a \x01(\v2\x11.belfry.v1.QuartzH\x00R\x06quartzB\x06\n" +
+	"\x04rule\"\xf8\x01\n" +
 	"\fCalendarRule\x12\x14\n" +
 	"\x05years\x18\x01 \x03(\x05R\x05years\x12\x16\n" +
 	"\x06months\x18\x02 \x03(\x05R\x06months\x12\x1d\n" +
 	"\n" +
 	"month_days\x18\x03 \x03(\x05R\tmonthDays\x12.\n" +
 	"\bweekdays\x18\x04 \x03(\v2\x12.belfry.v1.WeekdayR\bweekdays\x12\x1c\n" +
-	"\x05times\x18\x05 \x03(\tB\x06\u0083\x1c\x02\b\x01R\x05times\x12$\n" +
-	"\bworkdays\x18A \x03(\x05B\b\u0083\x1c\x028\a\x10\x01R\bworkdays\x12\x1c\n" +
-	"\x05weeks\x18B \x01(\x05B\x06\u0083\x1c\x028\aR\x05weeks\x12#\n" +
-	"\tfrom_date\x18C \x01(\tB\x06\u0083\x1c\x028\aR\bfromDate\"5\n" +
+	"\x05times\x18\x05 \x03(\tB\x06\u0083\x1c\x02\b\x01R\x05times\x12\x1a\n" +
+	"\bworkdays\x18A \x03(\x05R\bworkdays\x12\x14\n" +
+	"\x05weeks\x18B \x01(\x05R\x05weeks\x12\x1b\n" +
+	"\tfrom_date\x18C \x01(\tR\bfromDate\"5\n" +
 	"\aWeekday\x12\x18\n" +
 	"\x03day\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x03day\x12\x10\n" +
 	"\x03nth\x18\x02 \x01(\x05R\x03nth\"E\n" +
@@ -5974,15 +5969,15 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\aINCLUDE\x10\x01\x12\v\n" +
 	"\aEXCLUDE\x10\x02\x12\n" +
 	"\n" +
-	"\x06FREEZE\x10\x03\"\x80\x02\n" +
+	"\x06FREEZE\x10\x03\"\xf8\x01\n" +
 	"\x04Cron\x12&\n" +
 	"\n" +
 	"expression\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\n" +
 	"expression\x12\x1f\n" +
 	"\vallow_never\x18\x02 \x01(\bR\n" +
 	"allowNever\x127\n" +
-	"\x13resolved_expression\x18\x03 \x01(\tB\x06\u0083\x1c\x02\x18\x01R\x12resolvedExpression\x12:\n" +
-	"\adialect\x18\xaa\x01 \x01(\x0e2\x17.belfry.v1.Cron.DialectB\x06\u0083\x1c\x028\tR\adialect\":\n" +
+	"\x13resolved_expression\x18\x03 \x01(\tB\x06\u0083\x1c\x02\x18\x01R\x12resolvedExpression\x122\n" +
+	"\adialect\x18\xaa\x01 \x01(\x0e2\x17.belfry.v1.Cron.DialectR\adialect\":\n" +
 	"\aDialect\x12\x17\n" +
 	"\x13DIALECT_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -5997,52 +5992,52 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"allowNever\"t\n" +
 	"\bInterval\x127\n" +
 	"\x05every\x18\x01 \x01(\v2\x19.google.protobuf.DurationB\x06\u0083\x1c\x02\b\x01R\x05every\x12/\n" +
-	"\x05phase\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05phase\"\xef\x01\n" +
+	"\x05phase\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05phase\"\xe7\x01\n" +
 	"\x06Target\x124\n" +
 	"\acommand\x18\x01 \x01(\v2\x18.belfry.v1.CommandTargetH\x00R\acommand\x12+\n" +
 	"\x04http\x18\x02 \x01(\v2\x15.belfry.v1.HttpTargetH\x00R\x04http\x124\n" +
-	"\ahandler\x18\x03 \x01(\v2\x18.belfry.v1.HandlerTargetH\x00R\ahandler\x12B\n" +
-	"\tcontainer\x18\x04 \x01(\v2\x1a.belfry.v1.ContainerTargetB\x06\u0083\x1c\x028\x06H\x00R\tcontainerB\b\n" +
-	"\x06target\"\xa2\x03\n" +
+	"\ahandler\x18\x03 \x01(\v2\x18.belfry.v1.HandlerTargetH\x00R\ahandler\x12:\n" +
+	"\tcontainer\x18\x04 \x01(\v2\x1a.belfry.v1.ContainerTargetH\x00R\tcontainerB\b\n" +
+	"\x06target\"\x9a\x03\n" +
 	"\rCommandTarget\x12\x12\n" +
 	"\x04argv\x18\x01 \x03(\tR\x04argv\x12\x14\n" +
 	"\x05shell\x18\x02 \x01(\tR\x05shell\x12K\n" +
 	"\venvironment\x18\x03 \x03(\v2).belfry.v1.CommandTarget.EnvironmentEntryR\venvironment\x12+\n" +
 	"\x11working_directory\x18\x04 \x01(\tR\x10workingDirectory\x12\x12\n" +
 	"\x04user\x18\x05 \x01(\tR\x04user\x12\x14\n" +
-	"\x05stdin\x18\x06 \x01(\fR\x05stdin\x12G\n" +
-	"\asecrets\x18\a \x03(\v2%.belfry.v1.CommandTarget.SecretsEntryB\x06\u0083\x1c\x028\x06R\asecrets\x1a>\n" +
+	"\x05stdin\x18\x06 \x01(\fR\x05stdin\x12?\n" +
+	"\asecrets\x18\a \x03(\v2%.belfry.v1.CommandTarget.SecretsEntryR\asecrets\x1a>\n" +
 	"\x10EnvironmentEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fSecretsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\x03\n" +
 	"\n" +
 	"HttpTarget\x12\x18\n" +
 	"\x03url\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x03url\x12\x16\n" +
 	"\x06method\x18\x02 \x01(\tR\x06method\x12<\n" +
 	"\aheaders\x18\x03 \x03(\v2\".belfry.v1.HttpTarget.HeadersEntryR\aheaders\x12\x12\n" +
 	"\x04body\x18\x04 \x01(\fR\x04body\x12#\n" +
-	"\rsuccess_codes\x18\x05 \x03(\rR\fsuccessCodes\x12W\n" +
-	"\x0esecret_headers\x18\x06 \x03(\v2(.belfry.v1.HttpTarget.SecretHeadersEntryB\x06\u0083\x1c\x028\x06R\rsecretHeaders\x1a:\n" +
+	"\rsuccess_codes\x18\x05 \x03(\rR\fsuccessCodes\x12O\n" +
+	"\x0esecret_headers\x18\x06 \x03(\v2(.belfry.v1.HttpTarget.SecretHeadersEntryR\rsecretHeaders\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a@\n" +
 	"\x12SecretHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xff\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd7\x01\n" +
 	"\x0fContainerTarget\x12\x1c\n" +
 	"\x05image\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x05image\x122\n" +
-	"\acommand\x18\x02 \x01(\v2\x18.belfry.v1.CommandTargetR\acommand\x12 \n" +
-	"\avolumes\x18\x03 \x03(\tB\x06\u0083\x1c\x028\aR\avolumes\x12 \n" +
-	"\anetwork\x18\x04 \x01(\tB\x06\u0083\x1c\x028\aR\anetwork\x12\x1e\n" +
-	"\x06memory\x18\x05 \x01(\tB\x06\u0083\x1c\x028\aR\x06memory\x12\x1a\n" +
-	"\x04cpus\x18\x06 \x01(\tB\x06\u0083\x1c\x028\aR\x04cpus\x12\x1a\n" +
-	"\x04pull\x18\a \x01(\bB\x06\u0083\x1c\x028\aR\x04pull\"K\n" +
+	"\acommand\x18\x02 \x01(\v2\x18.belfry.v1.CommandTargetR\acommand\x12\x18\n" +
+	"\avolumes\x18\x03 \x03(\tR\avolumes\x12\x18\n" +
+	"\anetwork\x18\x04 \x01(\tR\anetwork\x12\x16\n" +
+	"\x06memory\x18\x05 \x01(\tR\x06memory\x12\x12\n" +
+	"\x04cpus\x18\x06 \x01(\tR\x04cpus\x12\x12\n" +
+	"\x04pull\x18\a \x01(\bR\x04pull\"K\n" +
 	"\rHandlerTarget\x12 \n" +
 	"\ahandler\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\ahandler\x12\x18\n" +
-	"\apayload\x18\x02 \x01(\fR\apayload\"\x95\x06\n" +
+	"\apayload\x18\x02 \x01(\fR\apayload\"\x8d\x06\n" +
 	"\bPolicies\x12?\n" +
 	"\x0eoverlap_policy\x18\x01 \x01(\x0e2\x18.belfry.v1.OverlapPolicyR\roverlapPolicy\x12?\n" +
 	"\x0emisfire_policy\x18\x02 \x01(\x0e2\x18.belfry.v1.MisfirePolicyR\rmisfirePolicy\x12U\n" +
@@ -6056,30 +6051,30 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x05retry\x18\n" +
 	" \x01(\v2\x10.belfry.v1.RetryR\x05retry\x120\n" +
 	"\x14pause_after_failures\x18\v \x01(\rR\x12pauseAfterFailures\x12<\n" +
-	"\fcancel_grace\x18\f \x01(\v2\x19.google.protobuf.DurationR\vcancelGrace\x12D\n" +
-	"\rwindow_policy\x18\r \x01(\x0e2\x17.belfry.v1.WindowPolicyB\x06\u0083\x1c\x028\x06R\fwindowPolicy\"\xda\x01\n" +
+	"\fcancel_grace\x18\f \x01(\v2\x19.google.protobuf.DurationR\vcancelGrace\x12<\n" +
+	"\rwindow_policy\x18\r \x01(\x0e2\x17.belfry.v1.WindowPolicyR\fwindowPolicy\"\xda\x01\n" +
 	"\x05Retry\x12!\n" +
 	"\fmax_attempts\x18\x01 \x01(\rR\vmaxAttempts\x12B\n" +
 	"\x0finitial_backoff\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0einitialBackoff\x12:\n" +
 	"\vmax_backoff\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"maxBackoff\x12.\n" +
-	"\x13non_retryable_codes\x18\x04 \x03(\x05R\x11nonRetryableCodes\"\xe8\x02\n" +
+	"\x13non_retryable_codes\x18\x04 \x03(\x05R\x11nonRetryableCodes\"\xde\x02\n" +
 	"\x05Pause\x12\x1e\n" +
 	"\x06reason\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x06reason\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12A\n" +
 	"\n" +
 	"pause_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x02\x18\x01R\tpauseTime\x120\n" +
 	"\x05until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12+\n" +
-	"\rskipped_count\x18\x05 \x01(\x04B\x06\u0083\x1c\x02\x18\x01R\fskippedCount\x124\n" +
-	"\x04kind\x18\xc8\x01 \x01(\x0e2\x15.belfry.v1.Pause.KindB\b\u0083\x1c\x048\n" +
-	"@\x01R\x04kind\"Q\n" +
+	"\rskipped_count\x18\x05 \x01(\x04B\x06\u0083\x1c\x02\x18\x01R\fskippedCount\x12*\n" +
+	"\x04kind\x18\xc8\x01 \x01(\x0e2\x15.belfry.v1.Pause.KindR\x04kind\"Q\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\t\n" +
 	"\x05PLAIN\x10\x01\x12\n" +
 	"\n" +
 	"\x06IMPORT\x10\x02\x12\r\n" +
 	"\tTAKE_OVER\x10\x03\x12\r\n" +
-	"\tGIVE_BACK\x10\x04\"\xc8\v\n" +
+	"\tGIVE_BACK\x10\x04\"\xe8\n" +
+	"\n" +
 	"\x0eScheduleStatus\x129\n" +
 	"\n" +
 	"next_times\x18\x01 \x03(\v2\x1a.google.protobuf.TimestampR\tnextTimes\x12L\n" +
@@ -6095,25 +6090,25 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	" \x03(\tR\bwarnings\x121\n" +
 	"\x14consecutive_failures\x18\v \x01(\rR\x13consecutiveFailures\x12\x1f\n" +
 	"\vbegun_count\x18\f \x01(\x04R\n" +
-	"begunCount\x12&\n" +
+	"begunCount\x12\x1e\n" +
 	"\n" +
-	"dependents\x18( \x03(\tB\x06\u0083\x1c\x028\aR\n" +
-	"dependents\x120\n" +
-	"\x10leader_time_zone\x18) \x01(\tB\x06\u0083\x1c\x028\aR\x0eleaderTimeZone\x12 \n" +
-	"\aby_hand\x18\x8c\x01 \x01(\bB\x06\u0083\x1c\x028\bR\x06byHand\x123\n" +
-	"\x05items\x182 \x01(\v2\x15.belfry.v1.ItemCountsB\x06\u0083\x1c\x028\aR\x05items\x12@\n" +
-	"\x06freeze\x18< \x01(\v2 .belfry.v1.ScheduleStatus.FreezeB\x06\u0083\x1c\x028\x06R\x06freeze\x12\x1e\n" +
-	"\x06recent\x18= \x01(\tB\x06\u0083\x1c\x028\x06R\x06recent\x12!\n" +
-	"\afailing\x18\xbe\x01 \x01(\bB\x06\u0083\x1c\x028\bR\afailing\x12.\n" +
-	"\runknown_count\x18\xbf\x01 \x01(\rB\b\u0083\x1c\x04\x18\x018\tR\funknownCount\x126\n" +
-	"\x05words\x18Z \x01(\v2\x18.belfry.v1.ScheduleWordsB\x06\u0083\x1c\x028\aR\x05words\x12%\n" +
+	"dependents\x18( \x03(\tR\n" +
+	"dependents\x12(\n" +
+	"\x10leader_time_zone\x18) \x01(\tR\x0eleaderTimeZone\x12\x18\n" +
+	"\aby_hand\x18\x8c\x01 \x01(\bR\x06byHand\x12+\n" +
+	"\x05items\x182 \x01(\v2\x15.belfry.v1.ItemCountsR\x05items\x128\n" +
+	"\x06freeze\x18< \x01(\v2 .belfry.v1.ScheduleStatus.FreezeR\x06freeze\x12\x16\n" +
+	"\x06recent\x18= \x01(\tR\x06recent\x12\x19\n" +
+	"\afailing\x18\xbe\x01 \x01(\bR\afailing\x12,\n" +
+	"\runknown_count\x18\xbf\x01 \x01(\rB\x06\u0083\x1c\x02\x18\x01R\funknownCount\x12.\n" +
+	"\x05words\x18Z \x01(\v2\x18.belfry.v1.ScheduleWordsR\x05words\x12\x1d\n" +
 	"\n" +
-	"owed_count\x18F \x01(\x04B\x06\u0083\x1c\x028\aR\towedCount\x12L\n" +
-	"\x10oldest_owed_time\x18G \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x028\aR\x0eoldestOwedTime\x12.\n" +
-	"\x05holds\x18H \x03(\v2\x10.belfry.v1.PauseB\x06\u0083\x1c\x028\aR\x05holds\x12@\n" +
-	"\bdeadline\x18\xaa\x01 \x01(\v2\x19.belfry.v1.DeadlineStatusB\b\u0083\x1c\x04\x18\x018\bR\bdeadline\x12F\n" +
-	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\b\u0083\x1c\x04\x18\x018\bR\fconsequences\x12=\n" +
-	"\townership\x18\xc8\x01 \x01(\v2\x14.belfry.v1.OwnershipB\b\u0083\x1c\x04\x18\x018\bR\townership\x1a[\n" +
+	"owed_count\x18F \x01(\x04R\towedCount\x12D\n" +
+	"\x10oldest_owed_time\x18G \x01(\v2\x1a.google.protobuf.TimestampR\x0eoldestOwedTime\x12&\n" +
+	"\x05holds\x18H \x03(\v2\x10.belfry.v1.PauseR\x05holds\x12>\n" +
+	"\bdeadline\x18\xaa\x01 \x01(\v2\x19.belfry.v1.DeadlineStatusB\x06\u0083\x1c\x02\x18\x01R\bdeadline\x12D\n" +
+	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\x06\u0083\x1c\x02\x18\x01R\fconsequences\x12;\n" +
+	"\townership\x18\xc8\x01 \x01(\v2\x14.belfry.v1.OwnershipB\x06\u0083\x1c\x02\x18\x01R\townership\x1a[\n" +
 	"\x06Freeze\x12\x1a\n" +
 	"\bcalendar\x18\x01 \x01(\tR\bcalendar\x125\n" +
 	"\bend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"\x81\x01\n" +
@@ -6121,15 +6116,14 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12;\n" +
 	"\vretire_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"retireTime\x12!\n" +
-	"\fformer_names\x18\x03 \x03(\tR\vformerNames\"\x8b\x04\n" +
+	"\fformer_names\x18\x03 \x03(\tR\vformerNames\"\xfb\x03\n" +
 	"\rScheduleWords\x12\x16\n" +
-	"\x06timing\x18\x01 \x01(\tR\x06timing\x12+\n" +
-	"\rtiming_phrase\x18\x14 \x01(\tB\x06\u0083\x1c\x028\bR\ftimingPhrase\x12\x16\n" +
+	"\x06timing\x18\x01 \x01(\tR\x06timing\x12#\n" +
+	"\rtiming_phrase\x18\x14 \x01(\tR\ftimingPhrase\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12$\n" +
 	"\rcircumstances\x18\x03 \x03(\tR\rcircumstances\x12<\n" +
-	"\bsettings\x18\x04 \x03(\v2 .belfry.v1.ScheduleWords.SettingR\bsettings\x12?\n" +
-	"\x06health\x18\x15 \x03(\v2\x1f.belfry.v1.ScheduleWords.HealthB\x06\u0083\x1c\x028\n" +
-	"R\x06health\x1a3\n" +
+	"\bsettings\x18\x04 \x03(\v2 .belfry.v1.ScheduleWords.SettingR\bsettings\x127\n" +
+	"\x06health\x18\x15 \x03(\v2\x1f.belfry.v1.ScheduleWords.HealthR\x06health\x1a3\n" +
 	"\aSetting\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\tR\x05label\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x1a\xc2\x01\n" +
@@ -6144,7 +6138,7 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x04HELD\x10\x04\x12\b\n" +
 	"\x04IDLE\x10\x05\x12\v\n" +
 	"\aUNKNOWN\x10\x06\x12\a\n" +
-	"\x03BAD\x10\a\"\xc2\x03\n" +
+	"\x03BAD\x10\a\"\xa6\x03\n" +
 	"\x15CreateScheduleRequest\x12\x1e\n" +
 	"\x06parent\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x06parent\x12'\n" +
 	"\vschedule_id\x18\x02 \x01(\tB\x06\u0083\x1c\x02\b\x01R\n" +
@@ -6153,27 +6147,27 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12@\n" +
-	"\x11assumed_calendars\x18\x06 \x03(\v2\x13.belfry.v1.CalendarR\x10assumedCalendars\x125\n" +
-	"\x11assumed_schedules\x18( \x03(\tB\b\u0083\x1c\x048\a@\x01R\x10assumedSchedules\x12'\n" +
+	"\x11assumed_calendars\x18\x06 \x03(\v2\x13.belfry.v1.CalendarR\x10assumedCalendars\x12+\n" +
+	"\x11assumed_schedules\x18( \x03(\tR\x10assumedSchedules\x12\x1d\n" +
 	"\n" +
-	"allow_past\x18n \x01(\bB\b\u0083\x1c\x048\a@\x01R\tallowPast\x12A\n" +
+	"allow_past\x18n \x01(\bR\tallowPast\x129\n" +
 	"\n" +
-	"after_time\x18o \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x028\aR\tafterTime\"(\n" +
+	"after_time\x18o \x01(\v2\x1a.google.protobuf.TimestampR\tafterTime\"(\n" +
 	"\x12GetScheduleRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xdc\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xc4\x01\n" +
 	"\x14ListSchedulesRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\x12\x1e\n" +
-	"\x06filter\x18\x04 \x01(\tB\x06\u0083\x1c\x028\x06R\x06filter\x12)\n" +
-	"\frecent_count\x18\x05 \x01(\x05B\x06\u0083\x1c\x028\x06R\vrecentCount\x12%\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\x12\x16\n" +
+	"\x06filter\x18\x04 \x01(\tR\x06filter\x12!\n" +
+	"\frecent_count\x18\x05 \x01(\x05R\vrecentCount\x12\x1d\n" +
 	"\n" +
-	"with_words\x18Z \x01(\bB\x06\u0083\x1c\x028\aR\twithWords\"\x8e\x01\n" +
+	"with_words\x18Z \x01(\bR\twithWords\"\x8e\x01\n" +
 	"\x15ListSchedulesResponse\x121\n" +
 	"\tschedules\x18\x01 \x03(\v2\x13.belfry.v1.ScheduleR\tschedules\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1a\n" +
-	"\brevision\x18\x03 \x01(\x04R\brevision\"\xba\x04\n" +
+	"\brevision\x18\x03 \x01(\x04R\brevision\"\x80\x04\n" +
 	"\x15UpdateScheduleRequest\x129\n" +
 	"\bschedule\x18\x01 \x01(\v2\x13.belfry.v1.ScheduleB\b\u0083\x1c\x04\b\x010\x01R\bschedule\x12;\n" +
 	"\vupdate_mask\x18\x02 \x01(\v2\x1a.google.protobuf.FieldMaskR\n" +
@@ -6182,44 +6176,43 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12@\n" +
-	"\x11assumed_calendars\x18\x06 \x03(\v2\x13.belfry.v1.CalendarR\x10assumedCalendars\x125\n" +
-	"\x11assumed_schedules\x18( \x03(\tB\b\u0083\x1c\x048\a@\x01R\x10assumedSchedules\x12'\n" +
+	"\x11assumed_calendars\x18\x06 \x03(\v2\x13.belfry.v1.CalendarR\x10assumedCalendars\x12+\n" +
+	"\x11assumed_schedules\x18( \x03(\tR\x10assumedSchedules\x12\x1d\n" +
 	"\n" +
-	"allow_past\x18n \x01(\bB\b\u0083\x1c\x048\a@\x01R\tallowPast\x12,\n" +
-	"\rfrom_cron_job\x18o \x01(\bB\b\u0083\x1c\x048\a@\x01R\vfromCronJob\x12\x1d\n" +
-	"\x05again\x18\xc8\x01 \x01(\bB\x06\u0083\x1c\x028\bR\x05again\x12,\n" +
-	"\fcaller_owner\x18\xc9\x01 \x01(\tB\b\u0083\x1c\x048\n" +
-	"@\x01R\vcallerOwner\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\"\xb0\x02\n" +
+	"allow_past\x18n \x01(\bR\tallowPast\x12\"\n" +
+	"\rfrom_cron_job\x18o \x01(\bR\vfromCronJob\x12\x15\n" +
+	"\x05again\x18\xc8\x01 \x01(\bR\x05again\x12\"\n" +
+	"\fcaller_owner\x18\xc9\x01 \x01(\tR\vcallerOwner\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\"\x92\x02\n" +
 	"\x15DeleteScheduleRequest\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x04name\x12\x12\n" +
 	"\x04etag\x18\x02 \x01(\tR\x04etag\x12#\n" +
 	"\rallow_missing\x18\x03 \x01(\bR\fallowMissing\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x125\n" +
-	"\x11assumed_schedules\x18( \x03(\tB\b\u0083\x1c\x048\a@\x01R\x10assumedSchedules\x12\"\n" +
-	"\adismiss\x18F \x01(\bB\b\u0083\x1c\x048\a@\x01R\adismiss\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\"\x8a\x01\n" +
+	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12+\n" +
+	"\x11assumed_schedules\x18( \x03(\tR\x10assumedSchedules\x12\x18\n" +
+	"\adismiss\x18F \x01(\bR\adismiss\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\"z\n" +
 	"\x18BatchGetSchedulesRequest\x12\x1c\n" +
-	"\x05names\x18\x01 \x03(\tB\x06\u0083\x1c\x02\b\x01R\x05names\x12)\n" +
-	"\frecent_count\x18\x02 \x01(\x05B\x06\u0083\x1c\x028\x06R\vrecentCount\x12%\n" +
+	"\x05names\x18\x01 \x03(\tB\x06\u0083\x1c\x02\b\x01R\x05names\x12!\n" +
+	"\frecent_count\x18\x02 \x01(\x05R\vrecentCount\x12\x1d\n" +
 	"\n" +
-	"with_words\x18Z \x01(\bB\x06\u0083\x1c\x028\aR\twithWords\"c\n" +
+	"with_words\x18Z \x01(\bR\twithWords\"c\n" +
 	"\x1bBatchCreateSchedulesRequest\x12D\n" +
 	"\brequests\x18\x01 \x03(\v2 .belfry.v1.CreateScheduleRequestB\x06\u0083\x1c\x02\b\x01R\brequests\"c\n" +
 	"\x1bBatchUpdateSchedulesRequest\x12D\n" +
 	"\brequests\x18\x01 \x03(\v2 .belfry.v1.UpdateScheduleRequestB\x06\u0083\x1c\x02\b\x01R\brequests\"c\n" +
 	"\x1bBatchDeleteSchedulesRequest\x12D\n" +
-	"\brequests\x18\x01 \x03(\v2 .belfry.v1.DeleteScheduleRequestB\x06\u0083\x1c\x02\b\x01R\brequests\"\xdc\x02\n" +
+	"\brequests\x18\x01 \x03(\v2 .belfry.v1.DeleteScheduleRequestB\x06\u0083\x1c\x02\b\x01R\brequests\"\xda\x02\n" +
 	"\x16BatchSchedulesResponse\x12J\n" +
-	"\aresults\x18\x01 \x03(\v2(.belfry.v1.BatchSchedulesResponse.ResultB\x06\u0083\x1c\x02\x10\x01R\aresults\x1a\xf5\x01\n" +
+	"\aresults\x18\x01 \x03(\v2(.belfry.v1.BatchSchedulesResponse.ResultB\x06\u0083\x1c\x02\x10\x01R\aresults\x1a\xf3\x01\n" +
 	"\x06Result\x129\n" +
 	"\bschedule\x18\x01 \x01(\v2\x13.belfry.v1.ScheduleB\x06\u0083\x1c\x020\x01H\x00R\bschedule\x122\n" +
 	"\adeleted\x18\x02 \x01(\v2\x16.google.protobuf.EmptyH\x00R\adeleted\x12*\n" +
-	"\x05error\x18\x03 \x01(\v2\x12.google.rpc.StatusH\x00R\x05error\x12F\n" +
-	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\b\u0083\x1c\x04\x18\x018\bR\fconsequencesB\b\n" +
-	"\x06result\"\xc5\x02\n" +
+	"\x05error\x18\x03 \x01(\v2\x12.google.rpc.StatusH\x00R\x05error\x12D\n" +
+	"\fconsequences\x18\xa0\x01 \x01(\v2\x17.belfry.v1.ConsequencesB\x06\u0083\x1c\x02\x18\x01R\fconsequencesB\b\n" +
+	"\x06result\"\xb1\x02\n" +
 	"\x14PauseScheduleRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\x06reason\x18\x02 \x01(\tB\x06\u0083\x1c\x02\b\x01R\x06reason\x12\x14\n" +
@@ -6228,10 +6221,9 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x06 \x01(\bR\fvalidateOnly\x120\n" +
-	"\x05until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x124\n" +
-	"\x04kind\x18\xc8\x01 \x01(\x0e2\x15.belfry.v1.Pause.KindB\b\u0083\x1c\x048\n" +
-	"@\x01R\x04kind\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\"\xc4\x03\n" +
+	"\x05until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12*\n" +
+	"\x04kind\x18\xc8\x01 \x01(\x0e2\x15.belfry.v1.Pause.KindR\x04kind\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\"\xaa\x03\n" +
 	"\x15ResumeScheduleRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x12\n" +
@@ -6239,10 +6231,10 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12?\n" +
-	"\x06missed\x18\x06 \x01(\x0e2'.belfry.v1.ResumeScheduleRequest.MissedR\x06missed\x12\x1e\n" +
-	"\x06reason\x18F \x01(\tB\x06\u0083\x1c\x028\aR\x06reason\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\x12F\n" +
-	"\fmissed_since\x18\xaa\x01 \x01(\v2\x1a.google.protobuf.TimestampB\x06\u0083\x1c\x028\tR\vmissedSince\"[\n" +
+	"\x06missed\x18\x06 \x01(\x0e2'.belfry.v1.ResumeScheduleRequest.MissedR\x06missed\x12\x16\n" +
+	"\x06reason\x18F \x01(\tR\x06reason\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\x12>\n" +
+	"\fmissed_since\x18\xaa\x01 \x01(\v2\x1a.google.protobuf.TimestampR\vmissedSince\"[\n" +
 	"\x06Missed\x12\x16\n" +
 	"\x12MISSED_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vMISSED_SKIP\x10\x01\x12\x13\n" +
@@ -6263,19 +6255,19 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x12RESULT_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tCAN_START\x10\x01\x12\x10\n" +
 	"\fCANNOT_START\x10\x02\x12\x0f\n" +
-	"\vNOT_CHECKED\x10\x03\"\xff\x03\n" +
+	"\vNOT_CHECKED\x10\x03\"\xe5\x03\n" +
 	"\x16TriggerScheduleRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\x12M\n" +
-	"\x06params\x18< \x03(\v2-.belfry.v1.TriggerScheduleRequest.ParamsEntryB\x06\u0083\x1c\x028\aR\x06params\x12&\n" +
+	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\x12E\n" +
+	"\x06params\x18< \x03(\v2-.belfry.v1.TriggerScheduleRequest.ParamsEntryR\x06params\x12\x1e\n" +
 	"\n" +
-	"downstream\x18( \x01(\bB\x06\u0083\x1c\x028\aR\n" +
+	"downstream\x18( \x01(\bR\n" +
 	"downstream\x12C\n" +
-	"\aoverlap\x18\x05 \x01(\x0e2).belfry.v1.TriggerScheduleRequest.OverlapR\aoverlap\x12#\n" +
-	"\aexplain\x18\xa0\x01 \x01(\bB\b\u0083\x1c\x048\b@\x01R\aexplain\x1a9\n" +
+	"\aoverlap\x18\x05 \x01(\x0e2).belfry.v1.TriggerScheduleRequest.OverlapR\aoverlap\x12\x19\n" +
+	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"[\n" +
@@ -6339,10 +6331,10 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x10CompletionAction\x12!\n" +
 	"\x1dCOMPLETION_ACTION_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16COMPLETION_ACTION_KEEP\x10\x01\x12\x1c\n" +
-	"\x18COMPLETION_ACTION_DELETE\x10\x02*B\n" +
+	"\x18COMPLETION_ACTION_DELETE\x10\x02*<\n" +
 	"\x04Owes\x12\x14\n" +
-	"\x10OWES_UNSPECIFIED\x10\x00\x12\x15\n" +
-	"\vOWES_LATEST\x10\x01\x1a\x04\xc0\x83\x1c\x05\x12\r\n" +
+	"\x10OWES_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vOWES_LATEST\x10\x01\x12\r\n" +
 	"\tOWES_EACH\x10\x02*j\n" +
 	"\tOnHoliday\x12\x1a\n" +
 	"\x16ON_HOLIDAY_UNSPECIFIED\x10\x00\x12\x13\n" +
@@ -6366,10 +6358,10 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x1bUNKNOWN_OUTCOME_POLICY_HOLD\x10\x01\x12 \n" +
 	"\x1cUNKNOWN_OUTCOME_POLICY_RETRY\x10\x02\x12 \n" +
 	"\x1cUNKNOWN_OUTCOME_POLICY_PAUSE\x10\x03\x12\x1f\n" +
-	"\x1bUNKNOWN_OUTCOME_POLICY_FAIL\x10\x04*u\n" +
+	"\x1bUNKNOWN_OUTCOME_POLICY_FAIL\x10\x04*o\n" +
 	"\fWindowPolicy\x12\x1d\n" +
-	"\x19WINDOW_POLICY_UNSPECIFIED\x10\x00\x12%\n" +
-	"\x1bWINDOW_POLICY_SINCE_INSTANT\x10\x01\x1a\x04\xc0\x83\x1c\x05\x12\x1f\n" +
+	"\x19WINDOW_POLICY_UNSPECIFIED\x10\x00\x12\x1f\n" +
+	"\x1bWINDOW_POLICY_SINCE_INSTANT\x10\x01\x12\x1f\n" +
 	"\x1bWINDOW_POLICY_SINCE_SUCCESS\x10\x022\xe6\x1e\n" +
 	"\x0fScheduleService\x12\x91\x05\n" +
 	"\x0eCreateSchedule\x12 .belfry.v1.CreateScheduleRequest\x1a\x13.belfry.v1.Schedule\"\xc7\x04\u0083\x1c\x06\b\x04\x10\x02\x18\x01ʃ\x1c\x98\x01\n" +

@@ -55,11 +55,10 @@ def by_cli(cluster: DevCluster, question: str, name: str) -> str:
 
 
 def by_rest(cluster: DevCluster, question: str, name: str) -> str:
-    level = str(cluster.ask("cluster", "status")["feature_level"])
 
     def call(path: str, body: object = None, tries: int = 100) -> Any:
         data = None if body is None else json.dumps(body).encode()
-        headers = {"content-type": "application/json", "belfry-level": level}
+        headers = {"content-type": "application/json"}
         request = urllib.request.Request(f"http://{cluster.web}/v1/{path}", data, headers)
         try:
             with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=PATIENCE) as answer:
@@ -111,8 +110,6 @@ def check(cluster: DevCluster, question: str, name: str, expected: str) -> None:
     with ThreadPoolExecutor(len(clients)) as pool:
         answers = dict(pool.map(lambda client: (client, clients[client](cluster, question, name)), clients))
     assert answers == dict.fromkeys(answers, expected)
-    status = cluster.ask("cluster", "status")
-    assert {client["level"] for client in status["clients"]} == {status["feature_level"]}
 
 
 def create(cluster: DevCluster, name: str, *flags: str) -> str:
