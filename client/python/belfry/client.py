@@ -29,9 +29,9 @@ from belfry.results import (
     ScheduleInfo,
     repair_of,
     repair_result_of,
-    result_of,
     run_of,
     schedule_of,
+    with_instants,
 )
 from belfry.settings import ReminderSettings, Settings, for_rust
 
@@ -139,7 +139,7 @@ class Client(_Base):
         With ``downstream`` the schedules that take their instants from it run after it.
         """
         run = _wait(self._client.trigger(name, _request_id(request_id), dict(params or {}), downstream))
-        return result_of(Triggered, run | {"client": self, "has_items": "@" in run["name"] and "@" not in name})
+        return Triggered(**with_instants(run), client=self, has_items="@" in run["name"] and "@" not in name)
 
     def wait(self, run: str, timeout: float | None = None, *, all_items: bool = True) -> RunInfo:
         """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`.
@@ -197,9 +197,7 @@ class Client(_Base):
         NOT_OWED if it is done or another run holds it, and with RUN_UNKNOWN until the run is resolved. A run
         that has failed by ``on_unknown="fail"`` is repeated.
         """
-        return result_of(
-            Triggered, _wait(self._client.repeat(run, reason, force)) | {"client": self, "has_items": False}
-        )
+        return Triggered(**with_instants(_wait(self._client.repeat(run, reason, force))), client=self)
 
     def dismiss(self, name: str, reason: str, *, start: datetime | None = None, end: datetime | None = None) -> int:
         """Excuses the owed periods of a schedule, from ``start`` on and before ``end``. Gives back their number."""
@@ -246,7 +244,7 @@ class Client(_Base):
 class Triggered(RunInfo):
     """A run that was triggered or repeated."""
 
-    client: Client = field(repr=False, compare=False)
+    client: Client = field(repr=False, compare=False, kw_only=True)
     has_items: bool = field(default=False, repr=False, compare=False)
     """It is the first of the runs that the trigger has made for all items of its schedule."""
 

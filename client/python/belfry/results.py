@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 from belfry import _belfry
 from belfry.errors import NotEnded
@@ -36,24 +35,8 @@ RepairMode = Literal["run", "done", "stale"]
 """A repair runs the owed work, records that it was done by hand, or also runs stale work again."""
 
 
-class _Result:
-    """Keeps the values of properties beside the fields of a dataclass.
-
-    The fields stay as they were released, because programs build, compare and unpack results by them.
-    """
-
-    __slots__ = ("_more",)
-    _more: dict[str, Any]
-
-    def _get(self, name: str, default: Any) -> Any:
-        return getattr(self, "_more", {}).get(name, default)
-
-    def __reduce__(self) -> tuple[Callable[..., Any], tuple[Any, ...]]:
-        return _made, (type(self), _all_of(self))
-
-
 @dataclass(frozen=True, slots=True)
-class RunInfo(_Result):
+class RunInfo:
     """A row of the ledger. Instants are aware datetimes in UTC."""
 
     name: str
@@ -72,26 +55,17 @@ class RunInfo(_Result):
     end_time: datetime | None
     attempt: int
     executor_name: str
+    reason_text: str = ""
+    """:attr:`reason` in words. Empty without a reason."""
+    progress: str = ""
+    """The latest progress note of a running run. Empty if there is none."""
+    params: dict[str, str] = field(default_factory=dict, hash=False)
+    """The values of its parameters."""
 
     @property
     def schedule(self) -> str:
         """The name of the schedule, without its namespace."""
         return self.name.split("/")[3]
-
-    @property
-    def reason_text(self) -> str:
-        """:attr:`reason` in words. Empty without a reason."""
-        return str(self._get("reason_text", ""))
-
-    @property
-    def progress(self) -> str:
-        """The latest progress note of a running run. Empty if there is none."""
-        return str(self._get("progress", ""))
-
-    @property
-    def params(self) -> dict[str, str]:
-        """The values of its parameters."""
-        return dict(self._get("params", {}))
 
     @property
     def succeeded(self) -> bool:
@@ -104,7 +78,7 @@ class RunInfo(_Result):
 
 
 @dataclass(frozen=True, slots=True)
-class ScheduleInfo(_Result):
+class ScheduleInfo:
     """A schedule, with the changes that people made. Instants are aware datetimes in UTC."""
 
     name: str
@@ -117,6 +91,7 @@ class ScheduleInfo(_Result):
     last_failure_time: datetime | None
     warnings: tuple[str, ...]
     """Surprises in its timing, such as an hour that the clocks jump over."""
+    _settings: dict[str, Any] = field(default_factory=dict, repr=False, compare=False)
 
     @property
     def settings(self) -> Settings:
@@ -125,21 +100,21 @@ class ScheduleInfo(_Result):
         Settings that are unset or empty are left out. Each read gives a new dict. Times are cut to milliseconds.
         Compare definitions by this property, because ``==`` on a ScheduleInfo ignores it.
         """
-        return from_rust(self._get("settings", {}))
+        return from_rust(self._settings)
 
     @property
     def tz(self) -> str:
         """The zone of its timing, such as ``Europe/Berlin`` or ``UTC``."""
-        return str(self._get("settings", {}).get("tz", "UTC"))
+        return str(self._settings.get("tz", "UTC"))
 
     @property
     def labels(self) -> dict[str, str]:
-        return dict(self._get("settings", {}).get("labels", {}))
+        return dict(self._settings.get("labels", {}))
 
     @property
     def payload(self) -> Any:
         """The input of its handler: the value of its JSON, or else its bytes. None if it has none."""
-        return payload_value(self._get("settings", {}).get("payload", b""))
+        return payload_value(self._settings.get("payload", b""))
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,33 +162,19 @@ class RepairResult:
         return self.left_count == 0
 
 
-_R = TypeVar("_R", bound=_Result)
-
-
-def _made(cls: type[_R], values: dict[str, Any]) -> _R:
-    """A result with these values. Those that are not fields are for its properties."""
-    more = dict(values)
-    result = cls(**{one.name: more.pop(one.name) for one in fields(cls)})  # type: ignore[arg-type]
-    object.__setattr__(result, "_more", more)
-    return result
-
-
-def _all_of(result: Any) -> dict[str, Any]:
-    return {one.name: getattr(result, one.name) for one in fields(result)} | getattr(result, "_more", {})
-
-
-def result_of(cls: type[_R], values: dict[str, Any]) -> _R:
-    """A result from the values of Rust, with datetimes in place of milliseconds."""
+def with_instants(values: dict[str, Any]) -> dict[str, Any]:
+    """The values of Rust, with datetimes in place of milliseconds."""
     times = {name: instant(value) for name, value in values.items() if name.endswith("_time") and value is not None}
-    return _made(cls, values | times)
+    return values | times
 
 
 def run_of(values: dict[str, Any]) -> RunInfo:
-    return result_of(RunInfo, values)
+    return RunInfo(**with_instants(values))
 
 
 def schedule_of(values: dict[str, Any]) -> ScheduleInfo:
-    return result_of(ScheduleInfo, values | {"warnings": tuple(values["warnings"])})
+    own = with_instants(values) | {"warnings": tuple(values["warnings"])}
+    return ScheduleInfo(_settings=own.pop("settings"), **own)
 
 
 def repair_of(pages: _belfry.Repair, dry_run: bool) -> Repair:

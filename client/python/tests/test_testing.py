@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import copy
-import dataclasses
 import itertools
 import pickle
 from datetime import datetime, timedelta, timezone
@@ -253,17 +252,11 @@ def test_the_stand_in_says_what_it_does_not_do() -> None:
     assert FakeClient().find_schedule("export") is None
 
 
-def test_results_are_built_unpacked_and_copied_by_their_released_fields() -> None:
+def test_results_are_hashed_and_copied() -> None:
     client = FakeClient()
     schedule, run = client.ensure("export", handler="export", payload=7), client.trigger("export")
-    name, state, _, _, _, _, warnings = dataclasses.astuple(schedule)
-    built = belfry.ScheduleInfo(name, state, None, None, None, None, warnings)
-    assert (built, hash(built), built.settings) == (schedule, hash(schedule), {})
     assert pickle.loads(pickle.dumps(schedule)).payload == copy.deepcopy(schedule).payload == 7
-    by_place = belfry.Triggered(
-        run.name, "DUE", None, "", None, "", run.nominal_time, run.scheduled_time, None, None, 0, "", client
-    )
-    assert (by_place, by_place.progress) == (run, "")
+    assert len({schedule, copy.deepcopy(schedule), run}) == 2
 
 
 def book(client: belfry.Client, appointment: int, at: datetime) -> None:
