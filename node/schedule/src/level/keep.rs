@@ -1,6 +1,7 @@
 //! Puts the stored settings that a sender cannot see back into its write.
 //!
-//! - KEEP-1: a field above the sender's level keeps its stored value, unless the write sets it or its mask names it.
+//! - KEEP-1: a field above the sender's level keeps its stored value, unless the write sets it or its mask names it. A list
+//!   keeps its values above that level.
 //! - KEEP-2: an element of a list keeps its hidden parts if its visible parts return unchanged. It may be removed, or replaced by
 //!   another kind. Any other edit cannot keep them.
 //!
@@ -72,6 +73,10 @@ impl Keeper<'_> {
             let mut inner = written.get_field(&field).into_owned();
             match (value, &mut inner) {
                 (Value::Message(stored), Value::Message(inner)) => self.message(&path, stored, inner),
+                (Value::List(stored), Value::List(inner)) if field.kind().as_enum().is_some() => {
+                    let hidden = stored.iter().filter(|it| self.hides(&field, it) && !inner.contains(it));
+                    inner.extend(hidden.cloned().collect::<Vec<_>>());
+                }
                 (Value::List(stored), Value::List(inner)) => self.list(&path, stored, inner),
                 _plain => continue,
             }

@@ -54,7 +54,8 @@ async fn sender_1_a_write_of_the_last_release_keeps_the_newer_settings() {
     };
     let all = vec![Failed.into(), Slow.into()];
     put(Some("11"), all.clone(), true).await;
-    assert_eq!(put(Some("10"), all.clone(), false).await, (all, true));
+    assert_eq!(put(Some("10"), all.clone(), false).await, (all.clone(), true));
+    assert_eq!(put(Some("10"), vec![Failed.into()], false).await, (all, true));
     assert_eq!(put(None, vec![], false).await, (vec![], false));
     alone.stop().await;
 }
