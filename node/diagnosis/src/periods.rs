@@ -8,11 +8,6 @@ use pb::period::{Cause, State as Wire};
 use crate::names;
 use crate::wire::timestamp;
 
-/// The state of a period in words.
-pub fn kind_in_words(kind: PeriodKind) -> &'static str {
-    in_contract(kind).2
-}
-
 /// Converts a stretch to one entry, with the number of its periods.
 pub fn stretch(stretch: &Stretch) -> pb::Period {
     let count = if stretch.kind.has_periods() { stretch.count.into() } else { 0 };

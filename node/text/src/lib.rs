@@ -19,7 +19,7 @@ pub struct Undecodable {
 #[derive(Debug)]
 pub struct Text {
     text: String,
-    /// Whether U+FFFD stands for bytes that could not be decoded. Otherwise the file has that character itself.
+    /// True if U+FFFD stands for bytes that could not be decoded. Otherwise the file has that character itself.
     has_errors: bool,
 }
 

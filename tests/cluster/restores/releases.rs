@@ -149,7 +149,7 @@ async fn check_that_doubts_and_stops_hold(cluster: &mut Cluster) {
 async fn check_that_killed_work_stays_in_doubt(cluster: &Cluster) {
     let plan = cli(cluster, "repair noon/settle --reason again --yes").await;
     assert!(plan.contains("leaves out 1 period that may already be done"), "{plan}");
-    until_at(cluster, &[1], "schedule list -N noon", "true PAUSED").await;
+    until_at(cluster, &[1], "schedule list -N noon", "true Paused").await;
 }
 
 /// The records of one track of an archive, in the order of its files.
