@@ -183,7 +183,7 @@ def test_the_guide_shows_the_answer_for_march() -> None:
 def test_why_names_the_person(shop: Shop) -> None:
     with shop.on("08-27T09:00:00"):
         said = shop.cluster.run(*block("belfry why").split()[1:], account="archive")
-    assert re.match("The run of .* failed", said)
+    assert re.match(".* is FAILED; a person has recorded its work as done", said)
     assert re.search("anna.*paid by hand", said)
 
 
