@@ -57,12 +57,14 @@ CHANGING = re.compile(
     r"(?<!nominal)_time$|_times$|^time$|since|uid|etag|_key$|token|executor$|lateness|duration|plan|trace_id|repairs"
     r"|^(text|sentence|headline|advice|remedy|summary|card|facts)$"
 )
+# Fields that CHANGELOG.md names as gone.
+REMOVED = {"words"}
 
 
 def differences(path: str, old: Any, new: Any) -> list[str]:
     """The places in which `new` lacks or changes something of `old`. It may have further fields."""
     if isinstance(old, dict) and isinstance(new, dict):
-        kept = [key for key in old if key not in new or not CHANGING.search(key)]
+        kept = [key for key in old if key not in REMOVED and (key not in new or not CHANGING.search(key))]
         return [found for key in kept for found in differences(f"{path}.{key}", old[key], new.get(key))]
     if isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
         return [found for pair in zip(old, new, strict=True) for found in differences(f"{path}[]", *pair)]
