@@ -173,7 +173,7 @@ def run_of(values: dict[str, Any]) -> RunInfo:
 
 
 def schedule_of(values: dict[str, Any]) -> ScheduleInfo:
-    own = with_instants(values) | {"warnings": tuple(values["warnings"])}
+    own: dict[str, Any] = with_instants(values) | {"warnings": tuple(values["warnings"])}
     return ScheduleInfo(_settings=own.pop("settings"), **own)
 
 
