@@ -163,7 +163,14 @@ async fn a_request_without_an_answer_is_unknown_unless_it_only_reads_or_is_retri
         ("post", &[][..], 1, State::Unknown, 1),
         ("get", &["--http-method", "GET"], 1, State::Failed, 1),
         ("fail", &["--on-unknown", "fail"], 1, State::Failed, 1),
-        ("retried", &["--retries", "1", "--retry-backoff", "1s"], 1, State::Succeeded, 2),
+        ("held", &["--retries", "1", "--retry-backoff", "1s"], 1, State::Unknown, 1),
+        (
+            "retried",
+            &["--retries", "1", "--retry-backoff", "1s", "--on-unknown", "retry"],
+            1,
+            State::Succeeded,
+            2,
+        ),
     ] {
         let (url, witness) = Bank::closed(&site, name).serve(unanswered);
         let run = site.run(name, &[&["--url", &url], flags].concat()).await;

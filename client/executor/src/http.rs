@@ -17,7 +17,7 @@
 use crate::status::{self, Meaning};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use belfry_sdk::executor::{Cancellation, Handler, OUTPUT_TAIL_BYTES, Outcome, RunContext};
 use belfry_sdk::pb;
@@ -94,14 +94,7 @@ impl HttpHandler {
         let (is_unsent, cause) = tokio::select! {
             biased;
             response = dial.send(request) => match response {
-                Ok(response) => {
-                    let is_of_proxy = status::meaning(response.status()) == Meaning::OfProxy;
-                    let outcome = judge(response, &call.success_codes, run).await;
-                    if is_of_proxy && !only_reads && matches!(outcome, Outcome::Failed { .. }) {
-                        run.doubt_failure();
-                    }
-                    return Ok(outcome);
-                }
+                Ok(response) => return Ok(judge(response, &call.success_codes, only_reads, run).await),
                 Err(error) => (error.is_connect(), innermost(&error)),
             },
             () = run.cancelled.cancelled() => {
@@ -119,7 +112,7 @@ impl HttpHandler {
         } else if only_reads {
             Outcome::failed(format!("no answer from {host}: {cause}"))
         } else {
-            run.unanswered(format!("no answer from {host}, the request may have been carried out: {cause}"))
+            run.unknown(format!("no answer from {host}, the request may have been carried out: {cause}"))
         })
     }
 }
@@ -378,9 +371,26 @@ pub(crate) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<()
 }
 
 /// Judges a response by its status. The start of the body becomes the output, as far as it arrives in time.
-async fn judge(response: Response, success_codes: &[StatusCode], run: &RunContext) -> Outcome {
-    let answer = Answer::read(response, run, OUTPUT_TAIL_BYTES).await;
-    answer.outcome(success_codes, run)
+async fn judge(
+    response: Response,
+    success_codes: &[StatusCode],
+    only_reads: bool,
+    run: &RunContext,
+) -> Outcome {
+    let meaning = status::meaning(response.status());
+    let wait = status::retry_after(response.headers(), SystemTime::now());
+    let outcome = Answer::read(response, run, OUTPUT_TAIL_BYTES).await.outcome(success_codes, run);
+    match (meaning, outcome) {
+        (Meaning::Throttled, Outcome::Failed { message, .. }) => {
+            run.retry_after(wait.unwrap_or_default());
+            Outcome::NotStarted { message: format!("the server asks to try later: {message}") }
+        }
+        (Meaning::Unsure(_), failed @ Outcome::Failed { .. }) if !only_reads => {
+            run.doubt_failure();
+            failed
+        }
+        (_, outcome) => outcome,
+    }
 }
 
 /// A response with the start of its body.
@@ -512,7 +522,7 @@ mod tests {
         let (response, _open) = tokio::join!(request, answer(&listener, &begun));
         let run = run(&pb::HttpTarget::default());
         end(&run);
-        let outcome = judge(response.unwrap(), &[], &run).await;
+        let outcome = judge(response.unwrap(), &[], true, &run).await;
         (outcome, run.output.bytes())
     }
 

@@ -5,22 +5,25 @@ use std::time::{Duration, SystemTime};
 use reqwest::StatusCode;
 use reqwest::header::{HeaderMap, RETRY_AFTER};
 
-/// The one who has written a status.
+/// The state of the work behind a status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Meaning {
-    /// The work has not begun, and the sender is to come back later.
+    /// It has not begun, and the sender is to come back later.
     Throttled,
-    /// A proxy may have written it, before, during or after the work. Varnish adds `Retry-After` to its own timeouts.
-    OfProxy,
-    /// It is the answer of the receiver.
+    /// It may be done, or go on, for this reason.
+    Unsure(&'static str),
+    /// The status is the receiver's word on it.
     OfReceiver,
 }
 
 pub(crate) fn meaning(status: StatusCode) -> Meaning {
     match status.as_u16() {
         429 => Meaning::Throttled,
-        // Cloudflare answers 520 for a broken connection, and 524 for a receiver that is still working.
-        502..=504 | 520 | 524 => Meaning::OfProxy,
+        // A web application redirects after a POST that has succeeded, and PHP turns 202 with a Location into 302.
+        300..=399 => Meaning::Unsure("the answer states no result"),
+        // Envoy answers 408 for an idle stream. Cloudflare answers 520 for a broken connection, and 524 for a receiver that is
+        // still working. Varnish adds `Retry-After` to its own timeouts, so that header proves nothing.
+        408 | 502..=504 | 520 | 524 => Meaning::Unsure("a proxy may have passed the request on"),
         _ => Meaning::OfReceiver,
     }
 }

@@ -177,7 +177,7 @@ impl ContainerHandler {
         loop {
             match self.engine.state(name).await {
                 Ok(state) => {
-                    let was_stopped = state.may_hide_a_stop() && stops.was_stopped(daemon_was_away).await;
+                    let was_stopped = state.phase == Phase::Ended && stops.was_stopped(daemon_was_away).await;
                     return (state, was_stopped);
                 }
                 Err(error) => {
@@ -398,7 +398,7 @@ fn token(name: &str) -> Option<u64> {
     name.rsplit('-').next()?.parse().ok()
 }
 
-/// The label on the containers of all attempts of a run, and of a run that takes over from one in doubt.
+/// The label on the containers of all attempts for a period.
 fn label(run: &RunContext) -> String {
     format!("belfry.idempotency-key={}", run.idempotency_key)
 }
@@ -406,8 +406,13 @@ fn label(run: &RunContext) -> String {
 /// The outcome for the end of a container (STOCK-4). If the engine remembers no error, its last message
 /// is in the output.
 fn judge(state: State, was_stopped: bool, run: &RunContext) -> Outcome {
+    let hides_result = state.may_hide_a_stop();
     let State { phase, exit_code, out_of_memory, error } = state;
     let failed = |message| Outcome::Failed { exit_code: Some(exit_code), message };
+    let killed = |message| {
+        run.note_killed();
+        failed(message)
+    };
     match phase {
         Phase::NeverStarted if error.is_empty() => {
             let output = run.output.text();
@@ -418,7 +423,7 @@ fn judge(state: State, was_stopped: bool, run: &RunContext) -> Outcome {
         Phase::NeverStarted => failed(format!("the container could not start: {error}")),
         Phase::Running => run.unknown("the container is still running"),
         Phase::Absent => run.unknown("the container was removed before its exit code was read"),
-        Phase::Ended if was_stopped => run.unknown(format!(
+        Phase::Ended if was_stopped && hides_result => run.unknown(format!(
             "the container was stopped from outside, or its daemon restarted: exit code {exit_code} does not say whether its work is done"
         )),
         // The engine sets the flag if any process in the container was killed, such as a worker that its parent replaces.
@@ -426,9 +431,10 @@ fn judge(state: State, was_stopped: bool, run: &RunContext) -> Outcome {
             let message = if out_of_memory { "a process in the container was killed for lack of memory" } else { "" };
             Outcome::SucceededWith { exit_code, message: message.to_owned() }
         }
-        Phase::Ended if out_of_memory => failed(format!(
-            "exit code {exit_code}: the container was killed, because it ran out of memory"
-        )),
+        Phase::Ended if out_of_memory => {
+            killed(format!("exit code {exit_code}: the container was killed, because it ran out of memory"))
+        }
+        Phase::Ended if was_stopped => killed(format!("exit code {exit_code}: the container was stopped from outside")),
         Phase::Ended => failed(format!("exit code {exit_code}")),
     }
 }
@@ -509,6 +515,19 @@ mod tests {
         assert!(refusal(container(both)).contains("two programs"));
         let nul = pb::CommandTarget { shell: "a\0b".to_owned(), ..Default::default() };
         assert!(refusal(container(nul)).contains("NUL"));
+    }
+
+    #[test]
+    fn a_stop_from_outside_counts_whatever_the_exit_code_is() {
+        use pb::completion::Detail;
+        let detail = |exit_code, was_stopped| {
+            let run = RunContext::trial();
+            let state = State { phase: Phase::Ended, exit_code, out_of_memory: false, error: String::new() };
+            assert!(matches!(judge(state, was_stopped, &run), Outcome::Failed { .. }));
+            run.detail()
+        };
+        assert_eq!([detail(1, true), detail(137, true)], [Detail::Killed; 2]);
+        assert_eq!([detail(0, true), detail(1, false)], [Detail::Unknown, Detail::Unspecified]);
     }
 
     #[test]

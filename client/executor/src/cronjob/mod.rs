@@ -37,7 +37,7 @@ pub use plan::Translate;
 use crate::JobHandler;
 use crate::job::create::{Created, Creation, not_created};
 use crate::job::follow::follow;
-use crate::job::manifest::{Manifest, job_name};
+use crate::job::manifest::{Manifest, job_name, schedule_uid};
 use crate::job::site::Site;
 use adoption::Adoption;
 use events::Event;
@@ -172,11 +172,6 @@ async fn read(site: &Site, run: &RunContext) -> Result<CronJob, Outcome> {
 /// Returns true if Kubernetes would make a Job for this attempt, too. It knows no triggers, remedies or further attempts.
 fn is_of_timing(run: &RunContext) -> bool {
     !run.manual && !run.backfill && run.attempt == 1
-}
-
-/// The uid of a run's schedule, with which its idempotency key begins.
-fn schedule_uid(run: &RunContext) -> &str {
-    run.idempotency_key.split('-').next().unwrap_or_default()
 }
 
 fn is_had(cron_job: &CronJob, run: &RunContext) -> bool {

@@ -113,7 +113,12 @@ impl JobWatcher<'_> {
                 (Stage::Over(Outcome::TimedOut { message }), _) => {
                     return self.with_logs(Outcome::TimedOut { message: self.after_waits(message) }).await;
                 }
-                (Stage::Over(outcome), _) => return self.with_logs(outcome).await,
+                (Stage::Over(outcome), _) => {
+                    if matches!(outcome, Outcome::Failed { .. }) && self.tracker.seen().was_stopped() {
+                        self.run.note_killed();
+                    }
+                    return self.with_logs(outcome).await;
+                }
                 (Stage::Unknown(why), _) => return self.with_logs(self.run.unknown(why)).await,
                 (Stage::NeverBegan(why), _) => Some(why),
                 (Stage::Works { .. } | Stage::Waits(_), Some(error)) => {

@@ -157,11 +157,17 @@ pub(crate) fn schedule_of(metadata: &Metadata) -> Option<&str> {
     metadata.annotations.get(RUN)?.rsplit_once("/runs/").map(|(schedule, _)| schedule)
 }
 
+/// The uid of a run's schedule, with which its idempotency key begins.
+pub(crate) fn schedule_uid(run: &RunContext) -> &str {
+    run.idempotency_key.split('-').next().unwrap_or_default()
+}
+
 /// The key of a run in labels and names.
 fn run_key(run: &RunContext) -> String {
-    // No other run has this idempotency key: none of another cluster, and none of a former schedule
-    // with the same name.
-    let digest = digest(&SHA256, run.idempotency_key.as_bytes());
+    // The runs of one period share their key. The uid sets a run apart from those of another cluster, and of a former
+    // schedule with the same name.
+    let id = run.run.as_str().rsplit('/').next().unwrap_or_default();
+    let digest = digest(&SHA256, format!("{}-{id}", schedule_uid(run)).as_bytes());
     digest.as_ref()[..KEY_BYTES].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

@@ -132,6 +132,20 @@ impl SeenJob {
             || self.pods.iter().any(|pod| pod.has_begun() || is_lost(pod) || pod.status.reason == VANISHED)
     }
 
+    /// Returns true if a pod that may have begun did not choose its own end, whatever its exit code is.
+    pub(super) fn was_stopped(&self) -> bool {
+        let is_killed = |ended: &Terminated| ended.reason == "OOMKilled";
+        self.pods.iter().filter(|pod| pod.has_begun() || pod.status.reason == VANISHED).any(|pod| {
+            match restarted(pod) {
+                // Its Job has deleted the pod at the limit of its restarts.
+                Some((_, ended)) => is_killed(ended),
+                None => {
+                    was_turned_away(pod) || failed_container(pod).is_some_and(|(_, ended)| is_killed(ended))
+                }
+            }
+        })
+    }
+
     /// The container whose failure is the cause of the Job's.
     pub(super) fn culprit(&self) -> Option<(&Arc<Pod>, &Container)> {
         let pod = self.failed_pod()?;
@@ -399,6 +413,23 @@ mod tests {
         assert_eq!(none, Stage::Over(Outcome::failed("words")));
         let late = of(Some(("Failed", "DeadlineExceeded")), json!([]));
         assert!(matches!(late, Stage::Over(Outcome::TimedOut { .. })));
+    }
+
+    #[test]
+    fn a_stop_from_outside_counts_whatever_the_exit_code_is() {
+        let exit = |code: i32, reason: &str| {
+            pod("Failed", json!({"terminated": {"exitCode": code, "reason": reason}}))
+        };
+        let was_stopped = |pod: Value| seen(json!({}), json!([pod])).was_stopped();
+        let mut drained = exit(1, "Error");
+        drained["status"]["conditions"] =
+            json!([{"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}]);
+        let mut evicted = pod("Failed", json!({"running": {}}));
+        evicted["status"]["reason"] = json!("Evicted");
+        for stopped in [drained, evicted, exit(1, "OOMKilled")] {
+            assert!(was_stopped(stopped.clone()), "{stopped}");
+        }
+        assert!(!was_stopped(exit(1, "Error")));
     }
 
     #[test]

@@ -157,20 +157,7 @@ impl Handler for SignedHandler {
         let guard = UnknownIfDropped(&run);
         let outcome = self.try_run(&run).await.unwrap_or_else(|error| match run.follow_at() {
             Some(_) => run.unknown(format!("the work cannot be followed: {error}")),
-            None => {
-                // Only the receiver can end the doubt of a run whose key this one has taken over.
-                if run.backfill
-                    && run
-                        .run
-                        .as_str()
-                        .rsplit('/')
-                        .next()
-                        .is_some_and(|id| !run.idempotency_key.ends_with(id))
-                {
-                    run.doubt_failure();
-                }
-                error.outcome()
-            }
+            None => error.outcome(),
         });
         std::mem::forget(guard);
         outcome

@@ -63,10 +63,10 @@ pub(super) fn of_start(url: &Url, status: StatusCode, headers: &HeaderMap, body:
         (Poll::Running, _) => accepted(),
         (stated @ (Poll::Ended { .. } | Poll::Unknown { .. }), _) => StartAnswer::Stated(stated),
         (_, Meaning::Throttled) => StartAnswer::Deferred,
-        (_, Meaning::OfProxy) => StartAnswer::Unknown("a proxy may have passed the request on"),
+        (_, Meaning::Unsure(why)) => StartAnswer::Unknown(why),
         _ if status == StatusCode::ACCEPTED => accepted(),
-        // Azure writes 500 for a receiver that is still working, and PHP turns 202 with a Location into 302.
-        _ if status == StatusCode::INTERNAL_SERVER_ERROR || status.is_redirection() => {
+        // Azure writes 500 for a receiver that is still working.
+        _ if status == StatusCode::INTERNAL_SERVER_ERROR => {
             StartAnswer::Unknown("the answer states no result")
         }
         _ => StartAnswer::Ended,

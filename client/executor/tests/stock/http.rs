@@ -141,6 +141,36 @@ async fn the_status_decides() {
 }
 
 #[belfry_limit::test]
+async fn only_the_receivers_own_word_is_a_sure_failure() {
+    for (status, detail) in [
+        ("302 Found", Detail::Doubtful),
+        ("303 See Other", Detail::Doubtful),
+        ("408 Request Timeout", Detail::Doubtful),
+        ("504 Gateway Timeout", Detail::Doubtful),
+        ("409 Conflict", Detail::Unspecified),
+        ("500 Internal Server Error", Detail::Unspecified),
+    ] {
+        for (method, detail) in [("POST", detail), ("GET", Detail::Unspecified)] {
+            let server = Server::answering(answer(status, "")).await;
+            let run =
+                run(&pb::HttpTarget { url: server.url, method: method.to_owned(), ..Default::default() });
+            assert!(matches!(outcome_of(run.clone()).await.0, Outcome::Failed { .. }), "{status}");
+            assert_eq!(run.detail(), detail, "{method} {status}");
+        }
+    }
+}
+
+#[belfry_limit::test]
+async fn a_throttled_request_has_not_begun_and_waits_as_it_is_told() {
+    let server =
+        Server::answering("HTTP/1.1 429 Too Many Requests\r\nretry-after: 8\r\ncontent-length: 0\r\n\r\n")
+            .await;
+    let run = run(&pb::HttpTarget { url: server.url, ..Default::default() });
+    assert!(matches!(outcome_of(run.clone()).await.0, Outcome::NotStarted { .. }));
+    assert_eq!(run.wanted_wait(), Duration::from_secs(8));
+}
+
+#[belfry_limit::test]
 async fn follows_no_redirect() {
     let redirect = "HTTP/1.1 302 Found\r\nlocation: http://elsewhere/\r\ncontent-length: 0\r\n\r\n";
     let server = Server::answering(redirect).await;
@@ -219,7 +249,7 @@ async fn says_that_nothing_was_sent_when_nobody_listens() {
 #[belfry_limit::test]
 async fn says_that_the_request_may_have_been_carried_out_when_the_answer_is_lost() {
     for (method, detail) in
-        [("POST", Detail::Unanswered), ("DELETE", Detail::Unanswered), ("get", Detail::Unspecified)]
+        [("POST", Detail::Unknown), ("DELETE", Detail::Unknown), ("get", Detail::Unspecified)]
     {
         let server = Server::answering("").await;
         let run = run(&pb::HttpTarget { url: server.url, method: method.to_owned(), ..Default::default() });
@@ -227,7 +257,7 @@ async fn says_that_the_request_may_have_been_carried_out_when_the_answer_is_lost
             panic!("it failed")
         };
         assert_eq!(run.detail(), detail, "{method}");
-        assert_eq!(message.contains("may have been carried out"), detail == Detail::Unanswered, "{message}");
+        assert_eq!(message.contains("may have been carried out"), detail == Detail::Unknown, "{message}");
     }
 }
 
@@ -250,7 +280,7 @@ async fn a_request_that_is_told_to_end_says_whether_it_was_sent() {
     let timeout = Cancellation::AttemptTimeout { timeout: Duration::from_secs(1) };
     let expected = Outcome::cancelled("no answer yet, the request may have been carried out");
     assert_eq!(told_to_end("http", timeout.clone()).await.0, expected);
-    assert_eq!(told_to_end("http", Cancellation::Draining).await.1, Detail::Unanswered);
+    assert_eq!(told_to_end("http", Cancellation::Draining).await.1, Detail::Unknown);
     // The server does not answer the handshake of TLS.
     for cancellation in [timeout, Cancellation::Draining] {
         let (outcome, _) = told_to_end("https", cancellation).await;
