@@ -51,9 +51,9 @@ type Run struct {
 	Attempt     int
 	MaxAttempts int
 	// PeriodKey names the work. It is equal for all attempts, repairs and backfills of one period. Guard effects with it.
-	// A run for several periods has the key of the newest, so the schedule must owe each period.
+	// A run for several periods has the key of the newest.
 	PeriodKey string
-	// IdempotencyKey is equal for all attempts of this run.
+	// IdempotencyKey is equal to PeriodKey.
 	IdempotencyKey string
 	// FencingToken is larger for every later attempt of the schedule.
 	FencingToken uint64

@@ -152,7 +152,7 @@ async fn a_repaired_night_reaches_a_default_chain_and_the_plan_names_all_that_it
 
     let plain = cli(&cluster, "repair --reason back --yes --wait").await;
     assert!(plain.code == Some(0) && !plain.stderr.contains("complete"), "{plain:?}");
-    let ranged = follow(&cluster, &plain.stderr, "before a later success", "--dry-run").await;
+    let ranged = follow(&cluster, &plain.stderr, "before a later run", "--dry-run").await;
     kill_the_leader(&mut cluster).await;
     let whole = follow(&cluster, &ranged.stderr, "stale run", "--yes --wait").await;
     assert!(whole.stderr.contains("The repair is complete"), "{whole:?}");

@@ -120,8 +120,8 @@ const (
 	// With FAILED: a proxy may have answered in the place of the receiver. The run fails and is retried as usual, and a
 	// repair asks before it runs that period.
 	Completion_DOUBTFUL Completion_Detail = 5
-	// With FAILED: a signal or a shutdown has ended the work. The run fails and is retried as usual. If its schedule owes each
-	// period, a repair asks before it runs that period.
+	// With FAILED: a signal, a shutdown or an eviction has ended the work, whatever its exit code is. The run fails and is
+	// retried as usual, and a repair asks before it runs that period.
 	Completion_KILLED Completion_Detail = 6
 )
 
@@ -1945,7 +1945,7 @@ type Grant struct {
 	Run            string `protobuf:"bytes,2,opt,name=run,proto3" json:"run,omitempty"`
 	Attempt        uint32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	// The key that names the work: see Run.period_key. Empty if it equals `idempotency_key`, as it does for most runs.
+	// The key that names the work: see Run.period_key. Empty if it equals `idempotency_key`, as it does from feature level 11 on.
 	PeriodKey string `protobuf:"bytes,19,opt,name=period_key,json=periodKey,proto3" json:"period_key,omitempty"`
 	// The `follow_at` of the former attempt, whose work goes on. Only for the handler `belfry.http+follow`.
 	FollowAt string `protobuf:"bytes,20,opt,name=follow_at,json=followAt,proto3" json:"follow_at,omitempty"`

@@ -86,7 +86,7 @@ const (
 	RepairResponse_LeftOut_KIND_UNSPECIFIED RepairResponse_LeftOut_Kind = 0
 	// Owed work that may be done already. `possibly_done` takes it.
 	RepairResponse_LeftOut_POSSIBLY_DONE RepairResponse_LeftOut_Kind = 1
-	// Owed periods that a later success has overtaken. A `from_time` of `first_time` takes them.
+	// Owed periods that a later run has overtaken. A `from_time` of `first_time` takes them.
 	RepairResponse_LeftOut_OVERTAKEN RepairResponse_LeftOut_Kind = 2
 	// Runs that are stale, or will be after this repair. The mode STALE takes them.
 	RepairResponse_LeftOut_STALE RepairResponse_LeftOut_Kind = 3
@@ -234,7 +234,10 @@ type RepairRequest struct {
 	// Also takes the periods that a restore has left as possibly done. It needs `from_time`: the caller vouches that no work of
 	// that range was done. In the mode DONE it needs `to_time` too, and takes only those periods: the caller vouches that all of them were done.
 	Restored bool `protobuf:"varint,18,opt,name=restored,proto3" json:"restored,omitempty"`
-	// The `plan` of an answer to `validate_only`. It stands for the fields from `schedules` to `restored`, and for
+	// Gives the owed work new keys, for a receiver that has stored a refusal for the former ones. That receiver then cannot
+	// recognise work that it has done.
+	NewKey bool `protobuf:"varint,19,opt,name=new_key,json=newKey,proto3" json:"new_key,omitempty"`
+	// The `plan` of an answer to `validate_only`. It stands for the fields from `schedules` to `new_key`, and for
 	// `page_token`. The repair does no more than this plan, and is refused with PLAN_CHANGED if a definition has changed.
 	Plan []byte `protobuf:"bytes,8,opt,name=plan,proto3" json:"plan,omitempty"`
 	// Required, unless `validate_only` is set. The audit keeps it.
@@ -352,6 +355,13 @@ func (x *RepairRequest) GetPossiblyDone() bool {
 func (x *RepairRequest) GetRestored() bool {
 	if x != nil {
 		return x.Restored
+	}
+	return false
+}
+
+func (x *RepairRequest) GetNewKey() bool {
+	if x != nil {
+		return x.NewKey
 	}
 	return false
 }
@@ -1432,7 +1442,7 @@ var File_belfry_v1_repair_proto protoreflect.FileDescriptor
 
 const file_belfry_v1_repair_proto_rawDesc = "" +
 	"\n" +
-	"\x16belfry/v1/repair.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x17belfry/v1/options.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9d\x06\n" +
+	"\x16belfry/v1/repair.proto\x12\tbelfry.v1\x1a\x1cbelfry/v1/consequences.proto\x1a\x17belfry/v1/options.proto\x1a\x14belfry/v1/runs.proto\x1a\x1cgoogle/api/annotations.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbe\x06\n" +
 	"\rRepairRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x1c\n" +
 	"\tschedules\x18\x02 \x03(\tR\tschedules\x12\x1a\n" +
@@ -1444,7 +1454,8 @@ const file_belfry_v1_repair_proto_rawDesc = "" +
 	"\x04mode\x18\x06 \x01(\x0e2\x1d.belfry.v1.RepairRequest.ModeR\x04mode\x12<\n" +
 	"\bverdicts\x18\a \x03(\v2 .belfry.v1.RepairRequest.VerdictR\bverdicts\x12#\n" +
 	"\rpossibly_done\x18\x10 \x01(\bR\fpossiblyDone\x12\x1a\n" +
-	"\brestored\x18\x12 \x01(\bR\brestored\x12\x12\n" +
+	"\brestored\x18\x12 \x01(\bR\brestored\x12\x1f\n" +
+	"\anew_key\x18\x13 \x01(\bB\x06\u0083\x1c\x028\vR\x06newKey\x12\x12\n" +
 	"\x04plan\x18\b \x01(\fR\x04plan\x12\x16\n" +
 	"\x06reason\x18\t \x01(\tR\x06reason\x12\x14\n" +
 	"\x05actor\x18\n" +

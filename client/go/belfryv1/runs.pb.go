@@ -1240,11 +1240,11 @@ type Run struct {
 	Message string `protobuf:"bytes,19,opt,name=message,proto3" json:"message,omitempty"`
 	// The last 64 KiB of its output. Only in GetRun. See `output_dropped`.
 	OutputTail []byte `protobuf:"bytes,20,opt,name=output_tail,json=outputTail,proto3" json:"output_tail,omitempty"`
-	// A key that all attempts of this run share. So does a run that takes over from an attempt whose result is in doubt.
+	// Equal to `period_key`.
 	IdempotencyKey string `protobuf:"bytes,21,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// The key that names the work, for payment APIs and unique columns. All runs for one period of a schedule or item share
-	// it, and so do a trigger and its repeats. Only a run for work that is done has another. A run for several
-	// periods has the key of the newest, so rely on the key only with OWES_EACH.
+	// it, and so do a trigger and its repeats. It changes only if done work is redone, or a repair has `new_key`. A run
+	// that catches up on several periods has the key of the newest.
 	PeriodKey string `protobuf:"bytes,35,opt,name=period_key,json=periodKey,proto3" json:"period_key,omitempty"`
 	// The values of all parameters. If the run has the defaults and its schedule was edited since, only GetRun has them,
 	// and only while the cluster keeps the former definition.

@@ -153,13 +153,13 @@ class Run:
     def period_key(self) -> str:
         """Names the work: equal for all attempts, repairs and backfills of one period. Guard effects with it.
 
-        A run for several periods has the key of the newest, so the schedule must owe each period.
+        A run for several periods has the key of the newest.
         """
         return self._attempt.period_key
 
     @property
     def idempotency_key(self) -> str:
-        """Equal for all attempts of this run. A repair has another one, unless the result of this run is in doubt."""
+        """Equal to :attr:`period_key`."""
         return self._attempt.idempotency_key
 
     @property

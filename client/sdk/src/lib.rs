@@ -24,7 +24,7 @@
 //! - [`pb`] has the messages of the contract, for everything that has no words of its own here.
 //!
 //! A handler that has effects outside passes [`RunContext::period_key`] on, which is equal for
-//! all attempts of one run, or has the other side refuse a [`RunContext::fencing_token`] older than
+//! all attempts for one period, or has the other side refuse a [`RunContext::fencing_token`] older than
 //! one it has seen.
 //!
 //! # Credentials

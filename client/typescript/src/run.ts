@@ -27,10 +27,10 @@ export interface Facts {
   maxAttempts: number;
   /**
    * Names the work: equal for all attempts, repairs and backfills of one period. Guard effects with it.
-   * A run for several periods has the key of the newest, so the schedule must owe each period.
+   * A run for several periods has the key of the newest.
    */
   periodKey: string;
-  /** Equal for all attempts of this run. A repair has another one, unless the result of this run is in doubt. */
+  /** Equal to `periodKey`. */
   idempotencyKey: string;
   /** Larger for every later attempt of the schedule. */
   fencingToken: bigint;

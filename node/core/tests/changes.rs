@@ -58,8 +58,15 @@ impl Log {
         };
         let (key, calendars) = (ScheduleKey::new(namespace, "s"), Default::default());
         let (uid, definition, next_fire_at, pause) = (namespace.into(), sized(0), None, None);
-        let create =
-            Action::CreateSchedule { key: key.clone(), uid, definition, next_fire_at, calendars, pause };
+        let create = Action::CreateSchedule {
+            key: key.clone(),
+            uid,
+            definition,
+            previous: None,
+            next_fire_at,
+            calendars,
+            pause,
+        };
         self.change("editor", create);
         for definition in (1..=edits).map(sized) {
             let (key, expected, retime) = (key.clone(), None, Retime::Keep);
@@ -134,6 +141,7 @@ fn create() -> Action {
         key: key(),
         uid: "u".into(),
         definition: definition("first"),
+        previous: None,
         next_fire_at: Some(UnixMillis(1_000_000)),
         calendars: Default::default(),
         pause: None,
@@ -275,7 +283,15 @@ impl Log {
             let (next_fire_at, calendars, pause) = (None, Default::default(), None);
             self.change(
                 "shop",
-                Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause },
+                Action::CreateSchedule {
+                    key,
+                    uid,
+                    definition,
+                    previous: None,
+                    next_fire_at,
+                    calendars,
+                    pause,
+                },
             );
         }
     }
@@ -336,7 +352,7 @@ fn noted_3_a_program_with_many_standing_schedules_pushes_out_no_edit_of_a_person
         let (next_fire_at, calendars, pause) = (None, Default::default(), None);
         log.change(
             "program",
-            Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause },
+            Action::CreateSchedule { key, uid, definition, previous: None, next_fire_at, calendars, pause },
         );
     }
     log.retain(10_000);

@@ -329,6 +329,7 @@ impl World {
             key: key(name),
             uid: format!("uid-{name}").into(),
             definition,
+            previous: None,
             next_fire_at,
             calendars: Revision::default(),
             pause: None,

@@ -81,6 +81,7 @@ impl Life {
             key: key(),
             uid: "u".into(),
             definition,
+            previous: None,
             next_fire_at,
             calendars,
             pause: None,

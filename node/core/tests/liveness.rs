@@ -58,6 +58,7 @@ impl World {
                 key: ScheduleKey::new("n", "s"),
                 uid: "u".into(),
                 definition: Arc::new(definition),
+                previous: None,
                 next_fire_at: Some(UnixMillis(10 * MINUTE)),
                 calendars,
                 pause: None,

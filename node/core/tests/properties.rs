@@ -171,7 +171,7 @@ fn action() -> impl Strategy<Value = Action> {
                 key,
                 uid: "uid".into(),
                 definition,
-                next_fire_at: None,
+                previous: None, next_fire_at: None,
                 calendars: Revision::default(),
                 pause: paused.then(|| Pause {
                     reason: "r".into(),
@@ -292,14 +292,14 @@ fn action() -> impl Strategy<Value = Action> {
             let target = repair::Target {
                 schedule: ScheduleId(id),
                 generation: Generation(generation),
-                windows: repair::Windows { owed: vec![window; 2], stale: vec![window] },
+                windows: repair::Windows { owed: vec![window; 2], stale: vec![window], renewed: vec![window] },
                 triggers: vec![run; 2],
                 replaced: vec![run],
                 resumes: true,
             };
             let mode = [repair::Mode::Run, repair::Mode::Done, repair::Mode::Stale][mode];
             let verdicts = [(run, Resolution::Failed)].into();
-            let request = repair::Request { mode, range: None, verdicts, takes_doubtful: run.0 % 2 == 0, takes_restored: run.0 % 3 > 0 };
+            let request = repair::Request { mode, range: None, verdicts, takes_doubtful: run.0 % 2 == 0, takes_restored: run.0 % 3 > 0, renews_keys: run.0 % 5 == 0 };
             let plan = Box::new(repair::Plan { request, targets: vec![target; 2] });
             Action::Repair { namespace: "default".into(), plan, actor: "a".into(), reason: "r".into() }
         }),
@@ -411,6 +411,7 @@ fn planned(state: &State, mut declare: Box<Declare>, now: UnixMillis) -> Action 
         let Member { name, definition, .. } = pair.member;
         let next = UnixMillis((after.0.div_euclid(SECOND) + 1) * SECOND);
         declare.puts.push(Put {
+            previous: None,
             name,
             current: pair.current.map(|it| (it.id, it.revision)),
             uid: "uid".into(),
@@ -456,7 +457,15 @@ fn proposed(state: &State, action: Action, now: UnixMillis) -> Action {
         },
         Action::CreateSchedule { key, uid, definition, pause, .. } => {
             let calendars = calendars_of(state, &definition);
-            Action::CreateSchedule { key, uid, definition, calendars, pause, next_fire_at: Some(next) }
+            Action::CreateSchedule {
+                key,
+                uid,
+                definition,
+                calendars,
+                pause,
+                previous: None,
+                next_fire_at: Some(next),
+            }
         }
         Action::UpdateSchedule { key, expected, definition, retime, slip, .. } => {
             let timing = state.schedule_named(&key).map(|schedule| &schedule.definition.timing);
@@ -676,6 +685,7 @@ fn linked() -> impl Strategy<Value = Vec<Action>> {
                 key,
                 uid,
                 definition: definition.into(),
+                previous: None,
                 next_fire_at: None,
                 calendars: Revision::default(),
                 pause: None,

@@ -65,6 +65,7 @@ impl World {
             key: key(name),
             uid: name.into(),
             definition: Arc::new(Definition::new(Declaration::default(), Timing::of("every 10s"), target)),
+            previous: None,
             next_fire_at: Some(at(next)),
             calendars: Default::default(),
             pause: None,
@@ -267,6 +268,7 @@ fn restore_3_items_and_backfills_share_no_key_with_those_of_the_former_cluster()
                 of_items: Some(with(Each::default())),
                 ..Each::default()
             }),
+            previous: None,
             next_fire_at: Some(at(TODAY + 100)),
             calendars: Default::default(),
             pause: None,

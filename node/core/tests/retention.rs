@@ -57,6 +57,7 @@ impl World {
                 key: ScheduleKey::new(namespace, format!("s{number}")),
                 uid: format!("uid-{number}").into(),
                 definition: Arc::new(definition),
+                previous: None,
                 next_fire_at: Some(UnixMillis(10)),
                 calendars: Default::default(),
                 pause: None,

@@ -1,16 +1,17 @@
 //! Describes the consequences of a call: the work that it starts, redoes or drops, and notes about effects that are easy to miss.
 
+use std::time::Duration;
+
 use crate::steps;
 use belfry_core::Definition;
 use belfry_core::backfill::BackfillMode;
 use belfry_core::command::ResumeMissed;
 use belfry_core::consequences::{Consequences, Fate, Work};
 use belfry_core::coverage::{self, Window};
-use belfry_core::definition::Owes;
 use belfry_core::owner::Origin;
 use belfry_core::repair::{Mode, Plan, Tally, Target, joined};
-use belfry_core::run::{Run, RunState};
-use belfry_core::{Action, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_core::run::{Ending, Run, RunState};
+use belfry_core::{Action, Feature, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::consequence::Kind;
 
@@ -132,62 +133,75 @@ pub fn of_left_out(after: &State, action: &Action) -> Option<String> {
     })
 }
 
-/// The note about the failed runs that a repair does again. A run has the period key of its last period, so that key guards the
-/// work of a failed run only if no later period shares its rerun.
-pub fn of_repair(state: &State, plan: &Plan) -> Option<String> {
-    let has_failed = |target: &&Target| {
-        let periods = state.periods_alone(target.schedule);
-        let mut spans = target.windows.owed.iter().flat_map(|window| periods.spans(*window));
-        !target.triggers.is_empty() || spans.any(|span| span.kind == coverage::PeriodKind::Failed)
-    };
+/// The age from which a plan does not count on a receiver's memory of a key. Stripe and others keep one for a day, and a repair takes time.
+const KEY_KEPT_FOR: Duration = Duration::from_secs(12 * 3600);
+
+/// The note about the failed runs that a repair does again, and about their keys.
+pub fn of_repair(state: &State, plan: &Plan, now: UnixMillis) -> Option<String> {
     let targets = plan.targets.iter().filter(|target| state.schedule(target.schedule).is_some());
-    let mut failed = targets.filter(has_failed).peekable();
-    if plan.request.mode == Mode::Done || failed.peek().is_none() {
-        return None;
-    }
-    // A shared run also takes the periods that fail after the plan was made.
-    let shares_runs = |target: &Target| {
-        !target.windows.owed.is_empty()
-            && state.schedule(target.schedule).is_some_and(|it| !it.definition.repairs_each_period())
-    };
+    let failed: Vec<_> =
+        targets.flat_map(|target| failures(state, target).into_iter().map(move |at| (target, at))).collect();
+    let oldest = failed.iter().map(|(_, at)| *at).min().filter(|_| plan.request.mode != Mode::Done)?;
     // One run of a resume has failed for several periods, and a repeat has divided them since.
-    let is_divided = |target: &Target| {
-        let periods = state.periods_alone(target.schedule);
-        let spans = target.windows.owed.iter().flat_map(|window| periods.spans(*window));
-        let mut rows = spans
-            .filter(|span| span.kind == coverage::PeriodKind::Failed)
-            .filter_map(|span| state.left_owed_by(target.schedule, span.first));
-        rows.any(|run| run.attempt.0 == 0)
+    let is_divided = |(target, at): &(&Target, UnixMillis)| {
+        state.left_owed_by(target.schedule, *at).is_some_and(|run| run.attempt.0 == 0)
     };
-    let has_other_run = |target: &Target| {
+    let has_other_run = |(target, _): &(&Target, UnixMillis)| {
         let mut signs = state.schedule(target.schedule).into_iter().flat_map(|it| it.signs_of_other_runs());
         signs.any(|doubted| target.windows.owed.iter().any(|owed| !owed.within(doubted).is_empty()))
     };
-    let key = if failed.clone().any(has_other_run) {
-        "Another run may have done the rest under another period key."
-    } else if failed.clone().any(shares_runs) {
-        "Without `--owes each`, its rerun may have another period key."
-    } else if failed.any(is_divided) {
-        "It covered several periods, so its rerun has another period key."
-    } else {
-        "Its rerun has the same period key."
+    // A rerun from below feature level 11 has had two keys.
+    let had_two_keys = |(target, at): &(&Target, UnixMillis)| {
+        state
+            .left_owed_by(target.schedule, *at)
+            .is_some_and(|run| run.keys().period != run.keys().idempotency)
     };
-    Some(format!("A run that failed may have done a part of its work. {key}"))
+    let key = if plan.request.renews_keys {
+        "The named schedules get new keys, so no receiver can recognise that work.".to_owned()
+    } else if !state.has(Feature::Periods) || failed.iter().any(had_two_keys) {
+        "Its rerun may have another idempotency key.".to_owned()
+    } else if failed.iter().any(has_other_run) {
+        "Another run may have done the rest under another key.".to_owned()
+    } else if failed.iter().any(is_divided) {
+        "It covered several periods, so its rerun has another key.".to_owned()
+    } else if now.since(oldest) >= KEY_KEPT_FOR {
+        let age = counted(now.since(oldest).as_secs() / 3600, "hour", "hours");
+        format!(
+            "Its rerun has the same key, but its period is {age} old, and many receivers forget a key after a day. Look that work up first."
+        )
+    } else {
+        "Its rerun has the same key.".to_owned()
+    };
+    let is_refused = !plan.request.renews_keys
+        && failed.iter().any(|(target, at)| was_refused_alike(state, target.schedule, *at));
+    let refusal = if is_refused {
+        " A rerun has failed with the same answer. If the receiver has stored that answer for the key, and has not done the work, add `--new-key`."
+    } else {
+        ""
+    };
+    Some(format!("A run that failed may have done a part of its work. {key}{refusal}"))
 }
 
-/// The note about a new command that relies on the period key, although several periods can share one run.
-pub fn of_period_key(key: &ScheduleKey, before: Option<&Definition>, after: &Definition) -> Option<String> {
-    const VARIABLE: &[u8] = b"BELFRY_PERIOD_KEY";
-    let is_unguarded = |it: &Definition| {
-        it.liveness.owes == Owes::Latest
-            && !it.timing.is_one_off
-            && it.target.payload.windows(VARIABLE.len()).any(|part| part == VARIABLE)
+/// The nominal times of the failed triggers of a target, and the first one of each stretch of its failed periods.
+fn failures(state: &State, target: &Target) -> Vec<UnixMillis> {
+    let periods = state.periods_alone(target.schedule);
+    let spans = target.windows.owed.iter().flat_map(|window| periods.spans(*window));
+    let of_periods = spans.filter(|span| span.kind == coverage::PeriodKind::Failed).map(|span| span.first);
+    of_periods.chain(target.triggers.iter().filter_map(|run| Some(state.run(*run)?.nominal_at))).collect()
+}
+
+/// Reports whether the last two runs for a nominal time were refused with the same key, HTTP status and body.
+fn was_refused_alike(state: &State, schedule: ScheduleId, at: UnixMillis) -> bool {
+    let rows = state.rows_from(schedule, at).take_while(|run| run.nominal_at == at);
+    let mut begun: Vec<_> = rows.filter(|run| run.attempt.0 > 0).collect();
+    begun.sort_unstable_by_key(|run| run.id);
+    let answer = |run: &Run| {
+        let report =
+            state.report(run.id).filter(|_| matches!(run.state.ending(), Some(Ending::Failed(_))))?;
+        let status = report.exit_code.filter(|code| (400..600).contains(code))?;
+        Some((run.keys().idempotency, status, &report.output_tail))
     };
-    (is_unguarded(after) && !before.is_some_and(is_unguarded)).then(|| {
-        format!(
-            "{key} uses the period key, which guards each period only with `--owes each`. Without that, one run can cover several periods under the key of the last."
-        )
-    })
+    matches!(begun[..], [.., former, last] if answer(last).is_some() && answer(former) == answer(last))
 }
 
 /// The note about a schedule whose stored policies [merge periods by accident](Definition::merges_by_accident).
@@ -234,7 +248,7 @@ pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
     let open = || all().flat_map(|it| state.active_runs(it.id));
     if !owes && let Some(run) = open().find(|run| run.is_second_try() && !state.fills_history(run)) {
         return Some(format!(
-            "{name} will try its run of {} again by itself. A trigger would do that work a second time, with another period key.",
+            "{name} will try its run of {} again by itself. A trigger would do that work a second time, with another key.",
             time(run.nominal_at)
         ));
     }
@@ -248,7 +262,7 @@ pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
     }
     owes.then(|| {
         format!(
-            "{name} owes work. A trigger does not count for it, and has another period key. To run the owed work: `belfry repair {name} --reason …`."
+            "{name} owes work. A trigger does not count for it, and has another key. To run the owed work: `belfry repair {name} --reason …`."
         )
     })
 }

@@ -131,7 +131,7 @@ pub fn sentences(all: &[LeftOut]) -> String {
 pub(crate) fn in_words(omission: Omission, count: u64) -> String {
     let (one, many) = match omission {
         Omission::PossiblyDone => ("period that may already be done", "periods that may already be done"),
-        Omission::Overtaken => ("owed period before a later success", "owed periods before a later success"),
+        Omission::Overtaken => ("owed period before a later run", "owed periods before a later run"),
         Omission::Restored => {
             ("period that may have run before the restore", "periods that may have run before the restore")
         }
@@ -164,6 +164,7 @@ impl Selection<'_> {
         }
         words.extend((request.mode == Mode::Stale).then(|| "--stale".to_owned()));
         words.extend(request.takes_doubtful.then(|| "--possibly-done".to_owned()));
+        words.extend(request.renews_keys.then(|| "--new-key".to_owned()));
         words.extend(request.takes_restored.then(|| "--restored".to_owned()));
         words.extend((request.takes_restored && request.mode == Mode::Done).then(|| "--done".to_owned()));
         words.join(" ") + " --reason …"

@@ -273,7 +273,7 @@ pub fn period_key(schedule: &Schedule, run: &Run) -> String {
     RunIds::default().key(schedule, RunKey { nominal_at: run.nominal_at, series: run.keys().period })
 }
 
-/// The key that all attempts of a run share (KEY-2). A repair has a new one, unless the attempt before it is in doubt.
+/// The [`period_key`]. Only a remedy from below feature level 11 has another one.
 /// The repair of a Job of Kubernetes always has a new one.
 pub fn idempotency_key(schedule: &Schedule, run: &Run) -> String {
     RunIds::default().idempotency_key(schedule, run)

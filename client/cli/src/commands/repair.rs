@@ -50,6 +50,9 @@ pub(crate) struct RepairArgs {
     /// Also run work that may be done already, as after a 504, a kill or a trigger. Check that first.
     #[arg(long, conflicts_with = "done")]
     possibly_done: bool,
+    /// Give the work new keys, for a receiver that repeats a stored refusal. It then cannot recognise work that it has done.
+    #[arg(long, requires = "names", conflicts_with = "done")]
+    new_key: bool,
     /// After a restore: also run the possibly done periods from --from on. With --done: record those from --from to --to as done.
     #[arg(long)]
     restored: bool,
@@ -226,6 +229,7 @@ async fn requests(context: &Context, args: &RepairArgs) -> Result<Vec<pb::Repair
         mode: mode.into(),
         possibly_done: args.possibly_done,
         restored: args.restored,
+        new_key: args.new_key,
         validate_only: true,
         explain: true,
         ..Default::default()

@@ -117,8 +117,7 @@ pub struct RunContext {
     pub attempt: u32,
     /// The most attempts that the run may have. If the last one fails, the run has failed.
     pub max_attempts: u32,
-    /// A key that all attempts of this run share. A repair has another one, unless the result of this run is in doubt.
-    /// Prefer [`RunContext::period_key`].
+    /// Equal to [`RunContext::period_key`].
     pub idempotency_key: String,
     taken_over: Option<Box<TakenOver>>,
     /// A number that grows with every lease of the schedule. A system that the run writes to can refuse
@@ -293,8 +292,7 @@ impl RunContext {
     /// The key that names the work. Pass it to a payment API, or store it in a unique column, and the work is done once.
     ///
     /// All runs for one period and item share it: attempts, repairs, repeats and backfills. Only a run that a person asks
-    /// for although the work is done has another. A run for several periods has the key of the newest, so rely on the key only
-    /// if the schedule owes each period.
+    /// for although the work is done has another. A run for several periods has the key of the newest.
     #[must_use]
     pub fn period_key(&self) -> &str {
         self.taken_over
@@ -417,8 +415,8 @@ impl RunContext {
         }
     }
 
-    /// Notes that a signal has ended the work whose failure the handler returns. The run fails and is retried as usual. If its
-    /// schedule owes each period, a repair asks before it runs that period.
+    /// Notes that a signal or its platform has ended the work whose failure the handler returns. The run fails and is retried as
+    /// usual, and a repair asks before it runs that period.
     pub fn note_killed(&self) {
         if self.told.detail() == Detail::Unspecified {
             self.told.choose(Detail::Killed);

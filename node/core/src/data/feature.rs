@@ -205,4 +205,6 @@ features! {
     LimitsInAll = 10,
 
     // The levels above this line are released and frozen. A new rule needs the next level.
+    /// A period has one key and one state, whatever its schedule owes. A schedule's first period is whole.
+    Periods = 11,
 }

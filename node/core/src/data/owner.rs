@@ -396,6 +396,8 @@ pub struct Put {
     pub pause: Option<Pause>,
     /// Its settings, with the edits that survive.
     pub definition: Arc<Definition>,
+    /// The due time before the first one of a new schedule. Feature level 11.
+    pub previous: Option<UnixMillis>,
     /// Its next instant. That of a restored schedule may have passed.
     pub retime: Retime,
     /// The revision of the calendars with which that instant was computed.
@@ -407,7 +409,7 @@ pub struct Put {
 impl Put {
     /// The creation or the edit of the schedule of a key. The slip comes after all edits of a set.
     pub(crate) fn action(&self, key: ScheduleKey) -> Action {
-        let Put { uid, pause, definition, retime, calendars, .. } = self.clone();
+        let Put { uid, pause, definition, previous, retime, calendars, .. } = self.clone();
         if self.current.is_some() {
             return Action::UpdateSchedule { key, expected: None, definition, retime, calendars, slip: None };
         }
@@ -415,6 +417,6 @@ impl Put {
             Retime::From(next) => next,
             Retime::Keep => None,
         };
-        Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause }
+        Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause }
     }
 }

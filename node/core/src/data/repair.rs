@@ -11,8 +11,8 @@
 //!   the mode [`Mode::Stale`]. Restored periods that a person vouches for no longer count as possibly done.
 //! - REPAIR-2: a plan is a ceiling. Time that is done meanwhile drops out, so a plan that is given twice doubles nothing.
 //! - REPAIR-3: once faults are fixed, pauses lifted and UNKNOWN runs settled, one repair leaves nothing owed that needs attention.
-//! - REPAIR-4: adjoining periods share one run, unless the schedule asks for each of them, or one is in doubt. The repair of a schedule
-//!   stops at its first unsuccessful run.
+//! - REPAIR-4: adjoining periods share one run, unless the schedule asks for each of them, or one has had an attempt or is in doubt. The
+//!   repair of a schedule stops at its first unsuccessful run.
 
 use std::collections::BTreeMap;
 
@@ -42,6 +42,8 @@ pub struct Request {
     pub takes_doubtful: bool,
     /// Also takes restored periods, for which the person vouches. The mode [`Mode::Done`] then takes no other work.
     pub takes_restored: bool,
+    /// The owed work of the selected schedules gets new keys (KEY-1). Feature level 11.
+    pub renews_keys: bool,
 }
 
 /// The fate of the work. The numbers are those of the wire.
@@ -89,6 +91,8 @@ pub struct Windows {
     pub owed: Vec<Window>,
     /// The windows of stale runs.
     pub stale: Vec<Window>,
+    /// The owed time whose runs get new keys. Feature level 11.
+    pub renewed: Vec<Window>,
 }
 
 impl Plan {
@@ -138,6 +142,11 @@ impl Definition {
             && self.policies.overlap == OverlapPolicy::HoldOne
             && self.policies.misfire == MisfirePolicy::Coalesce
             && self.policies.window != WindowPolicy::SinceSuccess
+    }
+
+    /// Reports whether a failed run has covered the failed periods before it, too. Its rerun then needs that window, for its key.
+    pub(crate) fn covers_failures(&self) -> bool {
+        self.policies.window == WindowPolicy::SinceSuccess
     }
 
     /// Reports whether a repair gives each period a run of its own (REPAIR-4).

@@ -45,6 +45,8 @@ pub struct Schedule {
     pub pause: Option<Box<Pause>>,
     /// Instant of its creation.
     pub created_at: UnixMillis,
+    /// The start of its first window: the due time before its creation, or else that creation. Earlier time is not its work.
+    pub first_window_at: UnixMillis,
     /// Instant of the last change by a user.
     pub updated_at: UnixMillis,
     /// The newest revision of the calendars that its next instant was computed with.
@@ -162,6 +164,7 @@ impl Schedule {
             catching_up: false,
             pause: None,
             created_at: now,
+            first_window_at: now,
             updated_at: now,
             timed_with: Revision::default(),
             counters: CountersBox::default(),
@@ -211,7 +214,7 @@ impl Schedule {
     pub fn unmoved_rows(&self, new: &crate::data::definition::Timing) -> Option<Vec<u8>> {
         let former = &self.definition.timing;
         let begins_to_move = new.moves && !former.moves;
-        (begins_to_move && self.handed_until > self.created_at).then(|| {
+        (begins_to_move && self.handed_until > self.first_window_at).then(|| {
             let next = self.next_fire_at.map_or(String::new(), |next| next.0.to_string());
             let line = format!("~{} {next} {}\n", self.handed_until.0, former.time_zone);
             [line.as_bytes(), &self.rare().occurrences].concat()

@@ -163,6 +163,7 @@ mod tests {
                 key: ScheduleKey::new(namespace, name.as_str()),
                 uid: name.into(),
                 definition: definition.clone().into(),
+                previous: None,
                 next_fire_at: Some(UnixMillis(1)),
                 calendars: Revision(0),
                 pause: None,

@@ -35,6 +35,7 @@ impl World {
                 key: key(name),
                 uid: format!("uid-{name}-{}", self.index).into(),
                 definition: Arc::new(with_items(definition(words), words)),
+                previous: instant(words.options.get("previous")),
                 next_fire_at: instant(words.options.get("next")),
                 calendars: revision("calendars"),
                 pause: words.options.get("paused").map(|reason| Pause {

@@ -72,6 +72,7 @@ impl World {
                 || pair.current.is_none()
                 || definition.timing_upstream().is_some();
             puts.push(Put {
+                previous: None,
                 uid: format!("uid-{name}-{}", self.index).into(),
                 name,
                 current: pair.current.map(|it| (it.id, it.revision)),

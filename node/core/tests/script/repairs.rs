@@ -99,6 +99,7 @@ fn request(words: &Words<'_>) -> Request {
         range: words.options.get("from").map(|from| Window::of_range(at(from), at(words.options["until"]))),
         verdicts: verdicts.collect(),
         takes_restored: words.options.contains_key("restored"),
+        renews_keys: words.options.contains_key("new-key"),
         takes_doubtful: words.options.contains_key("possibly-done"),
     }
 }

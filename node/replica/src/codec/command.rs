@@ -82,7 +82,7 @@ impl CommandDecoder {
 
 fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
     match action {
-        Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause } => {
+        Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause } => {
             let (definition, declared) = definitions.encode(definition).fields();
             let create = pb::CreateSchedule {
                 key: encode_key(key),
@@ -90,6 +90,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
                 definition,
                 declared,
                 next_fire_unix_ms: next_fire_at.map(|at| at.0),
+                first_period_ms: super::creation::encode_previous(*previous, *next_fire_at),
                 pause: pause.as_ref().map(encode_pause),
                 calendars_revision: calendars.0,
             };

@@ -16,6 +16,7 @@ pub(super) fn decode(
 ) -> Result<Action, CodecError> {
     let (mut key, mut uid, mut next_fire_at, mut pause, mut calendars) = (None, "", None, None, 0);
     let (mut definition, mut declared): (&[u8], &[u8]) = (&[], &[]);
+    let mut period_ms = 0;
     let mut fields = Fields::of("CreateSchedule", message);
     while let Some(field) = fields.next()? {
         match field.number {
@@ -26,6 +27,7 @@ pub(super) fn decode(
             5 => pause = Some(decode_pause(field.message()?)),
             6 => calendars = field.unsigned()?,
             7 => declared = field.bytes()?,
+            8 => period_ms = field.signed()?,
             _ => {}
         }
     }
@@ -33,10 +35,20 @@ pub(super) fn decode(
         key: required(key, "Command", "key")?,
         uid: uid.into(),
         definition: definitions.decode(&Stored::of(definition, declared))?,
+        previous: decode_previous(period_ms, next_fire_at),
         next_fire_at,
         calendars: Revision(calendars),
         pause,
     })
+}
+
+/// The length of a first period, which is shorter on the wire than its start. 0 stands for none.
+pub(super) fn encode_previous(previous: Option<UnixMillis>, next: Option<UnixMillis>) -> i64 {
+    previous.zip(next).map_or(0, |(previous, next)| next.0.wrapping_sub(previous.0))
+}
+
+pub(super) fn decode_previous(period_ms: i64, next: Option<UnixMillis>) -> Option<UnixMillis> {
+    next.filter(|_| period_ms != 0).map(|next| UnixMillis(next.0.wrapping_sub(period_ms)))
 }
 
 fn decode_key(message: &[u8], last: &mut ArcStr) -> Result<ScheduleKey, CodecError> {

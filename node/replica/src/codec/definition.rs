@@ -533,6 +533,7 @@ mod tests {
                 key: key.clone(),
                 uid: "u".into(),
                 definition: of_level_5(&declared),
+                previous: None,
                 next_fire_at: Some(UnixMillis(1)),
                 calendars: Revision::default(),
                 pause: None,

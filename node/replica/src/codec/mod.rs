@@ -137,6 +137,7 @@ mod tests {
             key: ScheduleKey::new("default", name),
             uid: format!("uid-{name}").into(),
             definition: defined(declared),
+            previous: None,
             next_fire_at: Some(UnixMillis(10_000)),
             calendars: Revision::default(),
             pause,
@@ -290,6 +291,7 @@ mod tests {
                     key: key(),
                     uid: "full".into(),
                     definition: testing::of_level_5(&full_schedule()),
+                    previous: None,
                     next_fire_at: Some(UnixMillis(10_000)),
                     calendars: Revision(2),
                     pause: None,
@@ -533,6 +535,7 @@ mod tests {
             key,
             uid: "u".into(),
             definition: defined(declared.clone()),
+            previous: None,
             next_fire_at: Some(UnixMillis(10_000)),
             calendars: Revision::default(),
             pause: None,
@@ -646,6 +649,7 @@ mod tests {
                     key: key.clone(),
                     uid,
                     definition,
+                    previous: None,
                     next_fire_at,
                     calendars,
                     pause: None,
@@ -694,6 +698,7 @@ mod tests {
             let member =
                 Member { name: name.into(), formerly: Some("a".into()), definition: definition.clone() };
             let put = Put {
+                previous: None,
                 name: name.into(),
                 current,
                 uid: name.into(),

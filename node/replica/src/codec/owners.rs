@@ -185,6 +185,10 @@ pub(super) fn decode_declare(
 }
 
 fn encode_put(put: &Put) -> pb::declare::Put {
+    let next = match put.retime {
+        Retime::From(next) => next,
+        Retime::Keep => None,
+    };
     pb::declare::Put {
         name: put.name.to_string(),
         schedule: put.current.map(|(id, _)| id.0),
@@ -193,10 +197,8 @@ fn encode_put(put: &Put) -> pb::declare::Put {
         pause: put.pause.as_ref().map(encode_pause),
         declared: put.definition.declaration.bytes.clone(),
         retime: put.retime != Retime::Keep,
-        next_fire_unix_ms: match put.retime {
-            Retime::From(next) => next.map(|at| at.0),
-            Retime::Keep => None,
-        },
+        next_fire_unix_ms: next.map(|at| at.0),
+        first_period_ms: super::creation::encode_previous(put.previous, next),
         calendars_revision: put.calendars.0,
         slip: put.slip.map(encode_slip),
     }
@@ -209,6 +211,10 @@ fn decode_put(put: pb::declare::Put, definitions: &mut DefinitionDecoder) -> Res
         uid: put.uid.into(),
         pause: put.pause.map(decode_pause),
         definition: definitions.decode(&Stored::Declared(&put.declared[..]))?,
+        previous: super::creation::decode_previous(
+            put.first_period_ms,
+            put.next_fire_unix_ms.map(UnixMillis),
+        ),
         retime: if put.retime { Retime::From(put.next_fire_unix_ms.map(UnixMillis)) } else { Retime::Keep },
         calendars: Revision(put.calendars_revision),
         slip: put.slip.map(decode_slip),

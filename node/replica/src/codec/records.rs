@@ -231,6 +231,7 @@ impl BlockDecoder {
         decoded.next_fire_at = schedule.next_fire_unix_ms.map(UnixMillis);
         decoded.watermark = UnixMillis(schedule.watermark_unix_ms);
         decoded.handed_until = UnixMillis(schedule.watermark_unix_ms.wrapping_add(schedule.handed_after_ms));
+        decoded.first_window_at = UnixMillis(created_at.0.wrapping_sub(schedule.first_window_before_ms));
         decoded.catching_up = schedule.catching_up;
         decoded.pause = schedule.pause.map(decode_pause).map(Box::new);
         decoded.updated_at = UnixMillis(schedule.updated_unix_ms);
@@ -374,6 +375,7 @@ fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> 
         redefined_unix_ms: rare.redefined_at.map(|at| at.0),
         left_out_until_unix_ms: rare.left_out_until.map(|at| at.0),
         doubles_next: rare.doubles_next,
+        first_window_before_ms: schedule.created_at.0.wrapping_sub(schedule.first_window_at.0),
         absences: coverage::encode_stretches(&rare.absences),
         deleted_unix_ms: schedule.deleted_at().map(|at| at.0),
         former_target: schedule.former_target().map_or(0, u64::from),
@@ -454,6 +456,7 @@ struct StoredSchedule<'a> {
     redefined_unix_ms: Option<i64>,
     left_out_until_unix_ms: Option<i64>,
     doubles_next: bool,
+    first_window_before_ms: i64,
     absences: Vec<pb::coverage::Stretch>,
     handed_after_ms: i64,
     coverage: Option<pb::Coverage>,
@@ -500,6 +503,7 @@ impl<'a> StoredSchedule<'a> {
                 170 => read.trials_until_unix_ms = Some(field.signed()?),
                 200 => read.redefined_unix_ms = Some(field.signed()?),
                 201 => read.left_out_until_unix_ms = Some(field.signed()?),
+                24 => read.first_window_before_ms = field.signed()?,
                 202 => read.doubles_next = field.flag()?,
                 203 => read.absences.push(field.message()?),
                 204 => read.former_target = field.unsigned()?,
@@ -643,6 +647,7 @@ fn encode_run(run: &Run) -> pb::Run {
         entry: run.rare.entry,
         period_key: run.rare.keys.as_ref().map(|keys| encode_series(keys.period)),
         idempotency_key: run.rare.keys.as_ref().map(|keys| encode_series(keys.idempotency)),
+        has_renewed_key: run.keys().is_renewed,
     }
 }
 
@@ -676,8 +681,11 @@ pub(super) fn decode_series(pb::Series { series, id }: pb::Series) -> Result<Ser
     }
 }
 
-fn decode_keys((period, idempotency): (pb::Series, pb::Series)) -> Result<Keys, CodecError> {
-    Ok(Keys { period: decode_series(period)?, idempotency: decode_series(idempotency)? })
+fn decode_keys(
+    (period, idempotency): (pb::Series, pb::Series),
+    is_renewed: bool,
+) -> Result<Keys, CodecError> {
+    Ok(Keys { period: decode_series(period)?, idempotency: decode_series(idempotency)?, is_renewed })
 }
 
 pub(super) fn encode_verdict(verdict: &Verdict) -> pb::Verdict {
@@ -723,7 +731,12 @@ fn decode_run(run: pb::Run) -> Result<Run, CodecError> {
         resolution: run.resolution.map(decode_verdict).map(Box::new),
         repeats: run.repeats.map(decode_repeated).transpose()?.map(Box::new),
         entry: run.entry,
-        keys: run.period_key.zip(run.idempotency_key).map(decode_keys).transpose()?.map(Box::new),
+        keys: run
+            .period_key
+            .zip(run.idempotency_key)
+            .map(|keys| decode_keys(keys, run.has_renewed_key))
+            .transpose()?
+            .map(Box::new),
     };
     Ok(Run {
         id: RunId(run.id),

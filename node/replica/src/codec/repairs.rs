@@ -35,6 +35,7 @@ pub(super) fn encode_plan(Plan { request, targets }: &Plan) -> pb::RepairPlan {
         targets: targets.iter().map(target).collect(),
         takes_doubtful: request.takes_doubtful,
         takes_restored: request.takes_restored,
+        renews_keys: request.renews_keys,
     }
 }
 
@@ -54,6 +55,7 @@ pub(super) fn decode_plan(plan: pb::RepairPlan) -> Result<Plan, CodecError> {
         range: decode_list(&plan.range).pop(),
         takes_doubtful: plan.takes_doubtful,
         takes_restored: plan.takes_restored,
+        renews_keys: plan.renews_keys,
         verdicts: verdicts.collect::<Result<_, CodecError>>()?,
     };
     Ok(Plan { request, targets: plan.targets.into_iter().map(target).collect() })
@@ -69,11 +71,19 @@ pub(super) fn decode_mode(mode: u32) -> Result<Mode, CodecError> {
 }
 
 pub(super) fn encode_windows(windows: &Windows) -> pb::RepairWindows {
-    pb::RepairWindows { owed: encode_list(&windows.owed), stale: encode_list(&windows.stale) }
+    pb::RepairWindows {
+        owed: encode_list(&windows.owed),
+        stale: encode_list(&windows.stale),
+        renewed: encode_list(&windows.renewed),
+    }
 }
 
 pub(super) fn decode_windows(windows: &pb::RepairWindows) -> Windows {
-    Windows { owed: decode_list(&windows.owed), stale: decode_list(&windows.stale) }
+    Windows {
+        owed: decode_list(&windows.owed),
+        stale: decode_list(&windows.stale),
+        renewed: decode_list(&windows.renewed),
+    }
 }
 
 pub(super) fn encode_list(windows: &[Window]) -> Vec<i64> {
@@ -97,7 +107,11 @@ mod tests {
         let target = Target {
             schedule: ScheduleId(3),
             generation: Generation(2),
-            windows: Windows { owed: vec![window(-5, 10), window(20, 30)], stale: vec![window(10, 20)] },
+            windows: Windows {
+                owed: vec![window(-5, 10), window(20, 30)],
+                stale: vec![window(10, 20)],
+                renewed: vec![window(20, 30)],
+            },
             triggers: vec![RunId(7)],
             replaced: vec![RunId(8)],
             resumes: true,
@@ -110,6 +124,7 @@ mod tests {
                 verdicts,
                 takes_doubtful: true,
                 takes_restored: true,
+                renews_keys: true,
             },
             targets: vec![target],
         };

@@ -167,7 +167,10 @@ fn fired(schedules: u64, minutes: i64, definition: &Arc<Definition>, freeze: Fre
         let (key, uid) = (ScheduleKey::new("n", format!("s{id}")), format!("u{id}").as_str().into());
         let (definition, next_fire_at) = (definition.clone(), Some(at(1)));
         let (calendars, pause) = Default::default();
-        apply(at(0), Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause });
+        apply(
+            at(0),
+            Action::CreateSchedule { key, uid, definition, previous: None, next_fire_at, calendars, pause },
+        );
     }
     for minute in 1..=minutes {
         let fire = |id| {

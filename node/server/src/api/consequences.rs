@@ -86,7 +86,7 @@ impl Api {
             consequences.notes.extend(state.schedule_named(key).and_then(|paused| of_pause(state, paused)));
         }
         if let Action::Repair { plan, .. } = action
-            && let Some(note) = self.0.replica.read(|state| of_repair(state, plan))
+            && let Some(note) = self.0.replica.read(|state| of_repair(state, plan, self.0.clock.now()))
         {
             consequences.notes.push(note);
         }

@@ -7,7 +7,9 @@ use belfry_core::command::{RequestKey, Retime};
 use belfry_core::definition::{Definition, Timing};
 use belfry_core::object::ObjectName;
 use belfry_core::schedule::Pause;
-use belfry_core::{Action, Command, Rejection, Revision, Schedule, ScheduleId, ScheduleKey, UnixMillis};
+use belfry_core::{
+    Action, Command, Feature, Rejection, Revision, Schedule, ScheduleId, ScheduleKey, UnixMillis,
+};
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
 use belfry_schedule::{INVALID_FIELD, Reader, Violations, is_one_off};
@@ -132,7 +134,7 @@ impl Api {
         {
             return self.edit_notes(key, definition, Retime::From(next), assumed, now);
         }
-        Vec::from_iter(belfry_diagnosis::consequences::of_period_key(key, None, definition))
+        Vec::new()
     }
 
     /// Creates the schedule, or returns the refusal.
@@ -234,9 +236,11 @@ impl Api {
     pub(super) fn creation_command(&self, creation: Creation) -> Result<(Permit, Command), ApiError> {
         let (now, next_fire_at, calendars) = self.first_of(&creation)?;
         let Creation { permit, key, definition, pause, request, .. } = creation;
+        let previous = self.due_before(&key, &definition.timing, next_fire_at)?;
         let pause = pause.map(|pause| Pause { actor: permit.signed(&pause.actor), ..pause });
         let uid = crate::random::ulid().into();
-        let action = Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause };
+        let action =
+            Action::CreateSchedule { key, uid, definition, previous, next_fire_at, calendars, pause };
         Ok((permit, Command { now, request, note: None, action }))
     }
 
@@ -272,6 +276,21 @@ impl Api {
             next => next,
         };
         Ok((now, next_fire_at, calendars))
+    }
+
+    /// The due time before the first one of a new schedule, where its first window begins.
+    pub(super) fn due_before(
+        &self,
+        key: &ScheduleKey,
+        timing: &Timing,
+        first: Option<UnixMillis>,
+    ) -> Result<Option<UnixMillis>, ApiError> {
+        let Some(first) = first.filter(|_| !timing.is_one_off) else { return Ok(None) };
+        let timings = &self.0.timings;
+        let calendars = self.0.replica.read(|state| {
+            state.has(Feature::Periods).then(|| timings.calendars(state, &key.namespace, timing)).transpose()
+        })?;
+        Ok(calendars.map(|it| timings.previous(timing, &it, first)).transpose()?.flatten())
     }
 
     /// The time after which a schedule begins that takes over from another scheduler, whose last instant was `after`.

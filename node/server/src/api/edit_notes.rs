@@ -1,6 +1,6 @@
 //! Reads and compiles the facts for [`belfry_diagnosis::edits`] and [`CalendarChange`], and puts their sentences into answers.
 
-use belfry_diagnosis::consequences::{of_owes, of_period_key};
+use belfry_diagnosis::consequences::of_owes;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,7 +51,6 @@ impl Api {
             }
             notes.extend(changed_items(state, key, definition));
             notes.extend(kept_items(state, key, definition));
-            notes.extend(of_period_key(key, stored.map(|it| &**it), definition));
             notes.extend(stored.and_then(|stored| of_owes(key, stored, definition)));
         });
         notes.extend(self.timing_effects(key, definition, retime, assumed, now).unwrap_or_default().notes);

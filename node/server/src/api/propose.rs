@@ -6,7 +6,7 @@ use std::time::Duration;
 use belfry_core::command::{RequestKey, Retime};
 use belfry_core::object::Declared;
 use belfry_core::{
-    Action, Command, Definition, LogPosition, Outcome, Rejection, Revision, Schedule, UnixMillis,
+    Action, Command, Definition, Feature, LogPosition, Outcome, Rejection, Revision, Schedule, UnixMillis,
 };
 use belfry_proto::methods::Mutation;
 use belfry_proto::v1 as pb;
@@ -146,6 +146,15 @@ impl Api {
             }
         }
         clock.is_in_doubt()
+    }
+
+    /// Refuses a part of a request while the cluster lacks the feature for it.
+    pub(super) fn needs(&self, feature: Feature, what: &'static str) -> Result<(), ApiError> {
+        let level = self.0.replica.read(belfry_core::State::feature_level);
+        if level < feature.level() {
+            return Err(ApiError::FeatureLevel { what, level, needed: feature.level() });
+        }
+        Ok(())
     }
 
     /// Defines a schedule by its normal form. Refuses a field that a member of the cluster does not understand

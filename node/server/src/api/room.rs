@@ -112,6 +112,7 @@ mod tests {
             key: ScheduleKey::new("a", "large"),
             uid: "u".into(),
             definition: Definition::new(declaration, Timing::of("at"), target).into(),
+            previous: None,
             next_fire_at: None,
             calendars: Revision(0),
             pause: None,

@@ -270,6 +270,7 @@ pub(super) mod tests {
             key: key.clone(),
             uid: "u".into(),
             definition: definition(vec![every(3600)]),
+            previous: None,
             next_fire_at: Some(NOW.plus(3600 * SECOND)),
             calendars: Default::default(),
             pause: None,

@@ -92,6 +92,7 @@ impl World {
         self.apply(Action::CreateSchedule {
             key: ScheduleKey::new(namespace, name),
             uid: name.into(),
+            previous: None,
             next_fire_at: declared.after.is_empty().then(|| self.now.plus(SECOND)),
             definition: defined(declared),
             calendars: Default::default(),

@@ -80,6 +80,7 @@ mod tests {
             key: ScheduleKey::new("n", "hourly"),
             uid: "hourly".into(),
             definition: definition(vec![every(3600)]),
+            previous: None,
             next_fire_at: Some(at(3600)),
             calendars: Default::default(),
             pause: None,

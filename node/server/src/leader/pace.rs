@@ -162,6 +162,7 @@ mod tests {
             key: belfry_core::ScheduleKey::new(upstream.key.namespace, "downstream"),
             uid: upstream.uid,
             definition: definition.into(),
+            previous: None,
             next_fire_at: None,
             calendars: belfry_core::Revision::default(),
             pause: None,

@@ -188,6 +188,7 @@ mod tests {
                 key: ScheduleKey::new("default", "s"),
                 uid: "s".into(),
                 definition: definition(vec![every(1)]),
+                previous: None,
                 next_fire_at: Some(UnixMillis(1000)),
                 calendars: Revision::default(),
                 pause: None,

@@ -637,6 +637,9 @@ fn in_parts(mut completions: Vec<Completion>) -> Vec<Vec<Completion>> {
 /// Length of the path at which signed work is followed. With a longer one the run is UNKNOWN.
 const FOLLOW_AT_BYTES_MAX: usize = 2048;
 
+/// The exit codes by which a shell or a container reports a signal that its executor has not seen: 128 and its number.
+const SIGNAL_EXIT_CODES: std::ops::RangeInclusive<i32> = 129..=159;
+
 /// Reads a completion and cuts its texts to the size that is kept. Returns `None` if it has no result.
 fn completion(completion: pb::Completion, now: UnixMillis) -> Option<Completion> {
     use pb::completion::{Detail, Result as Wire};
@@ -647,6 +650,9 @@ fn completion(completion: pb::Completion, now: UnixMillis) -> Option<Completion>
         (Wire::Failed, Detail::Unanswered) => AttemptResult::Unanswered,
         (Wire::Failed, Detail::Doubtful) => AttemptResult::Doubtful,
         (Wire::Failed, Detail::Killed) => AttemptResult::Killed,
+        (Wire::Failed, _) if completion.exit_code.is_some_and(|code| SIGNAL_EXIT_CODES.contains(&code)) => {
+            AttemptResult::Killed
+        }
         (Wire::Succeeded, _) => AttemptResult::Succeeded,
         (Wire::Failed, _) => AttemptResult::Failed,
         (Wire::TimedOut, _) => AttemptResult::TimedOut,

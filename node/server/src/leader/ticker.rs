@@ -318,7 +318,7 @@ fn collect_outdated(
             Ok(calendars) => {
                 let (generation, watermark) = (schedule.generation, schedule.watermark);
                 let has_row =
-                    schedule.handed_until >= watermark && schedule.handed_until != schedule.created_at;
+                    schedule.handed_until >= watermark && schedule.handed_until != schedule.first_window_at;
                 let cause = match definition.timing.moves && schedule.timed_with == Schedule::UNTIMED {
                     true if has_row => OutdatedBy::Row,
                     true => OutdatedBy::Timing,
@@ -631,6 +631,7 @@ mod tests {
                 key: belfry_core::ScheduleKey::new(namespace, index.to_string()),
                 uid: index.to_string().into(),
                 definition: every_second(),
+                previous: None,
                 next_fire_at: Some(UnixMillis(next)),
                 calendars: Revision::default(),
                 pause: None,

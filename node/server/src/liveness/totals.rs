@@ -108,6 +108,7 @@ mod tests {
                 key: ScheduleKey::new("n", name),
                 uid: name.into(),
                 definition: definition(vec![every(60)]),
+                previous: None,
                 next_fire_at: Some(minute(1)),
                 calendars: Default::default(),
                 pause: None,

@@ -183,7 +183,8 @@ fn deadline_lateness(_: &State, schedule: &Schedule, _: UnixMillis) -> Option<f6
 /// The watermark would not do, because an edit moves it.
 fn last_scheduled(state: &State, schedule: &Schedule, _: UnixMillis) -> Option<f64> {
     let has_had_rows = schedule.counters.ended() > 0 || state.row_count(schedule.id) > 0;
-    (has_had_rows && schedule.handed_until != schedule.created_at).then(|| seconds(schedule.handed_until))
+    (has_had_rows && schedule.handed_until != schedule.first_window_at)
+        .then(|| seconds(schedule.handed_until))
 }
 
 fn running_since(state: &State, schedule: &Schedule, _: UnixMillis) -> Option<f64> {

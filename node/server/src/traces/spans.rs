@@ -122,7 +122,18 @@ mod tests {
         let (key, uid, next_fire_at) =
             (ScheduleKey::new("ops", "backup"), "u".into(), Some(UnixMillis(60_000)));
         let (definition, calendars) = (definition(vec![every(60)]), Default::default());
-        apply(0, Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause: None });
+        apply(
+            0,
+            Action::CreateSchedule {
+                key,
+                uid,
+                definition,
+                previous: None,
+                next_fire_at,
+                calendars,
+                pause: None,
+            },
+        );
         let fires = vec![Fire::new(ScheduleId(1), Generation(1), Some(UnixMillis(120_000)))];
         apply(60_000, Action::Fire(vec![FireGroup { nominal_at: UnixMillis(60_000), fires }]));
         let run = RunId(1);

@@ -127,6 +127,7 @@ impl Outage {
             key: key(schedule),
             uid: schedule.uid.as_str().into(),
             definition,
+            previous: None,
             next_fire_at,
             calendars: Revision::default(),
             pause: None,

@@ -32,6 +32,8 @@ pub enum Action {
         uid: DrawnId,
         /// The user's declaration.
         definition: Arc<Definition>,
+        /// The due time before the first one, where the first window begins. Feature level 11.
+        previous: Option<UnixMillis>,
         /// First instant after `now`. From feature level 7 on, that of a one-off may have passed.
         next_fire_at: Option<UnixMillis>,
         /// The newest revision of the calendars that the instant was computed with.

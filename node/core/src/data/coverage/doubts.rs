@@ -3,7 +3,7 @@
 //! A proxy answers 504 for the payout of 02:00, and the receiver pays at 02:01. The period is owed, and in doubt.
 //!
 //! - DOUBT-1: no repair runs owed time with an open doubt.
-//! - DOUBT-2: a window in doubt shares no run of a repair with other time, so that run can keep its idempotency key.
+//! - DOUBT-2: a window in doubt shares no run of a repair with other time.
 //! - DOUBT-3: a resume, a backfill or a repeat of the work that is not done leaves out what another run may have done. That time is
 //!   owed then, and only a repair asks about it.
 
@@ -20,7 +20,7 @@ const DOUBLED_MAX: usize = 64;
 /// The doubt about a window. That of a trigger is empty.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Doubt {
-    /// The series in the idempotency key of the attempt for this window, if there was one.
+    /// The series in the key of the attempt for this window, if there was one.
     pub key: Option<Series>,
     /// No person and no policy has said that the work may run again. An UNKNOWN run asks by its row instead.
     pub is_open: bool,

@@ -1,9 +1,9 @@
 //! The coverage of a schedule: the windows that are not done, exactly as they were handed out.
 //!
 //! ```text
-//!   before the creation │  done  │ failed │  done  │ paused · paused · paused │ open │
-//!   ────────────────────┴────────┴────────┴────────┴──────────────────────────┴──────┴──► handed_until
-//!          implied                 stretch                  stretch             a row
+//!   before the first one │  done  │ failed │  done  │ paused · paused · paused │ open │
+//!   ─────────────────────┴────────┴────────┴────────┴──────────────────────────┴──────┴──► handed_until
+//!           implied                 stretch                  stretch             a row
 //! ```
 //!
 //! Rows record what happened, but the rules decide by the coverage. A healthy schedule stores nothing.
@@ -39,7 +39,7 @@ pub const STRETCHES_MAX: usize = 1024;
 /// The stored part of a schedule's coverage.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Coverage {
-    /// Time that is not done, in order. The time before the creation is implied, unless the first stretch has no start.
+    /// Time that is not done, in order. The time before the first window is implied, unless the first stretch has no start.
     pub stretches: Vec<Stretch>,
     /// Runs under way whose windows may not grow any more, each with the start of the part that it answers for.
     pub own_starts: BTreeMap<RunId, UnixMillis>,
@@ -70,16 +70,22 @@ impl Coverage {
     }
 
     /// Makes a window one period of a kind, whatever it was.
-    pub(crate) fn book(&mut self, created_at: UnixMillis, window: Window, kind: PeriodKind, now: UnixMillis) {
+    pub(crate) fn book(
+        &mut self,
+        first_window_at: UnixMillis,
+        window: Window,
+        kind: PeriodKind,
+        now: UnixMillis,
+    ) {
         if window.is_empty() {
             return;
         }
-        if window.start < created_at && !self.has_before() {
-            self.stretches.insert(0, Stretch::before(created_at));
+        if window.start < first_window_at && !self.has_before() {
+            self.stretches.insert(0, Stretch::before(first_window_at));
         }
         let booked = (kind != PeriodKind::Done).then(|| Stretch::one(window, kind, now));
         stretch::replace(&mut self.stretches, window, |_| booked.into_iter().collect());
-        if self.stretches.first() == Some(&Stretch::before(created_at)) {
+        if self.stretches.first() == Some(&Stretch::before(first_window_at)) {
             self.stretches.remove(0);
         }
     }

@@ -55,7 +55,7 @@ impl Periods {
     ) -> Self {
         let never = UnixMillis::default();
         let handed = Window::new(Window::ALL.start, handed_until);
-        let before = (!coverage.has_before()).then(|| Stretch::before(schedule.created_at));
+        let before = (!coverage.has_before()).then(|| Stretch::before(schedule.first_window_at));
         let stored = before.iter().chain(&coverage.stretches).flat_map(|stretch| stretch.cut(handed));
         let (mut spans, mut reached) = (Vec::with_capacity(2 * coverage.stretches.len() + 2), handed.start);
         for next in stored.map(Some).chain([None]) {

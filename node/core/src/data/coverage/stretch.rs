@@ -163,9 +163,9 @@ impl Stretch {
         Self { start, first: end, end, count: 1, kind, is_latest: false, booked_at: now }.as_kind(kind, now)
     }
 
-    /// All time up to the creation of a schedule.
-    pub(super) fn before(created_at: UnixMillis) -> Self {
-        Self::one(Window::new(Window::ALL.start, created_at), PeriodKind::Before, created_at)
+    /// All time before the first window of a schedule.
+    pub(super) fn before(first_window_at: UnixMillis) -> Self {
+        Self::one(Window::new(Window::ALL.start, first_window_at), PeriodKind::Before, first_window_at)
     }
 
     /// Its time, booked anew.

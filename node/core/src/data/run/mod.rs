@@ -144,11 +144,11 @@ impl Run {
     /// The series in its keys.
     #[inline]
     pub fn keys(&self) -> Keys {
-        self.rare
-            .keys
-            .as_deref()
-            .copied()
-            .unwrap_or(Keys { period: self.series(), idempotency: self.series() })
+        self.rare.keys.as_deref().copied().unwrap_or(Keys {
+            period: self.series(),
+            idempotency: self.series(),
+            is_renewed: false,
+        })
     }
 
     /// Reports whether it is a retry or a remedy for a period that is not done.
@@ -159,10 +159,9 @@ impl Run {
 
     /// Reports whether a person has asked for it although its work was done. Always false below feature level 9.
     pub fn redoes_work(&self) -> bool {
-        self.rare
-            .keys
-            .as_ref()
-            .is_some_and(|keys| matches!(keys.period, Series::Backfill(_) | Series::Repeat(_)))
+        self.rare.keys.as_ref().is_some_and(|keys| {
+            !keys.is_renewed && matches!(keys.period, Series::Backfill(_) | Series::Repeat(_))
+        })
     }
 
     /// The part of its schedule's ledger that it belongs to.

@@ -34,8 +34,10 @@ pub struct Rare {
 pub struct Keys {
     /// That of the period key, which names the work.
     pub period: Series,
-    /// That of the idempotency key.
+    /// That of the idempotency key. It differs only in rows from below feature level 11.
     pub idempotency: Series,
+    /// A repair has asked for this key in the place of the period's first one. Feature level 11.
+    pub is_renewed: bool,
 }
 
 /// [`Rare`] behind one pointer. The default value has no allocation, so equal values have one form.

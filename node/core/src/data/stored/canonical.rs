@@ -178,6 +178,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             .unless_default(203, schedule.rare().absences.as_slice(), |out, all| {
                 out.each(all.iter(), write_stretch)
             })
+            .unless_default(210, schedule.created_at.0 - schedule.first_window_at.0, Canonical::signed)
             .unless_default(204, schedule.former_target().map_or(0, u64::from), Canonical::number)
             .unless_default(130, schedule.rare().ownership.as_deref(), |out, it| {
                 out.option(it, write_ownership)
@@ -206,6 +207,11 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                         out.each(list.iter(), |out, it| out.signed(it.start.0).signed(it.end.0))
                     })
                 })
+                .unless_default(
+                    210,
+                    backfill.repair.as_ref().map_or(&[][..], |it| &it.renewed),
+                    |out, list| out.each(list.iter(), |out, it| out.signed(it.start.0).signed(it.end.0)),
+                )
             }
             ObjectKind::Calendar(calendar) => out
                 .unless_default(65, calendar.complete_until.as_str(), Canonical::text)
@@ -266,6 +272,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                         write_series(write_series(out, keys.period), keys.idempotency)
                     })
                 })
+                .unless_default(210, run.keys().is_renewed.into(), Canonical::number)
         }
         Record::Answer(..) => out,
     }

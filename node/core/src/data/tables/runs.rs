@@ -292,6 +292,7 @@ mod tests {
                         Box::new(crate::data::run::Keys {
                             period: Series::Timing,
                             idempotency: Series::Manual,
+                            is_renewed: true,
                         })
                     }),
                     cancel: cancel

@@ -101,7 +101,7 @@ pub enum Omission {
     PossiblyDone,
     /// Periods that the cluster may have done before its restore.
     Restored,
-    /// Owed periods that a later success has overtaken. A job that reads the clock would only do today's work again.
+    /// Owed periods that a later run has overtaken. A job that reads the clock would only do today's work again.
     Overtaken,
     /// Runs that are stale, or will be after this repair.
     Stale,
@@ -365,9 +365,34 @@ impl Look<'_> {
                         .parts(Window::ALL, |kind| kind.is_failed_or_missed() || kind == PeriodKind::Unknown);
                     wanted.extend(not_done.into_iter().filter(|part| touches(&undone, *part)));
                 }
+                if self.takes_newest_run() {
+                    let needed = undone.into_iter().chain(self.upstream.iter().map(whole));
+                    let needed = joined(needed.chain(self.newest_run(&joined(wanted.clone()))));
+                    wanted = joined(wanted)
+                        .into_iter()
+                        .flat_map(|it| needed.iter().map(move |other| it.within(*other)))
+                        .collect();
+                }
             }
         }
         joined(wanted)
+    }
+
+    /// Reports whether a request without a range leaves out all but the newest run. A job that reads the clock would do today's
+    /// work once for each failure. The success of that run would release downstream runs for all the failed time, so a schedule
+    /// with dependents gets all its runs.
+    fn takes_newest_run(&self) -> bool {
+        self.request.mode != Mode::Done
+            && !self.request.takes_restored
+            && !self.schedule.definition.repairs_each_period()
+            && !self.state.is_named(self.state.declared(self.schedule.id))
+            && !self.state.is_before_11()
+    }
+
+    /// The window of the last run that a repair of some time would make.
+    fn newest_run(&self, wanted: &[Window]) -> Option<Window> {
+        let owed = wanted.iter().rev().find_map(|it| self.periods.parts(*it, PeriodKind::is_owed).pop())?;
+        self.state.repair_runs(self.schedule, &self.periods, owed).pop()?.periods().next_back()
     }
 
     /// Reports whether a doubt keeps the work of a window out of the plan.
@@ -461,12 +486,15 @@ impl Look<'_> {
         }
         entry.leave_out(Omission::Restored, restored);
         entry.target.windows.owed = joined(owed);
+        if self.request.renews_keys && self.is_selected {
+            entry.target.windows.renewed = entry.target.windows.owed.clone();
+        }
         entry.runs = match self.request.mode {
             Mode::Done => 0,
-            Mode::Run | Mode::Stale if self.schedule.definition.repairs_each_period() => entry.periods,
             Mode::Run | Mode::Stale => {
-                entry.target.windows.owed.iter().flat_map(|it| self.schedule.cut_at_doubts(*it)).count()
-                    as u64
+                let owed = entry.target.windows.owed.iter();
+                let runs = owed.flat_map(|it| self.state.repair_runs(self.schedule, periods, *it));
+                runs.map(|it| u64::from(it.count)).sum()
             }
         };
         doubted

@@ -1,13 +1,11 @@
 //! Signs of work: a run has not done its period, and the work may be done all the same. Each sign leaves a doubt.
 //!
-//! - SIGN-1: under `Owes::Each`, an attempt that did not choose to fail leaves a doubt. The payout of 02:00 has paid and waits
-//!   for its receipt when the host reboots. Its retries go on, but a repair asks first.
+//! - SIGN-1: an attempt that did not choose its own end leaves a doubt. The payout of 02:00 has paid and waits for its receipt when
+//!   the host reboots. Its retries go on, but a repair asks first. Its executor reports such a stop, whatever the exit code is.
 //! - SIGN-2: under `Owes::Each`, a trigger is taken for a try at the periods that were owed, skipped or open before it. If it may
 //!   have done its work, they are in doubt, and their runs that have not begun are cancelled. Of the timing's waiting rows, only the
 //!   newest counts. If a retry or a remedy does such a period, too, and no person was asked, that work may be done twice. If the
 //!   trigger fails, no repair repeats it beside them.
-
-use std::ops::RangeInclusive;
 
 use crate::data::chain::Obstacle;
 use crate::data::coverage::{PeriodKind, Window, WorkSign};
@@ -17,10 +15,8 @@ use crate::data::repair::joined;
 use crate::data::run::{AttemptResult, Ending, Reason, Run, Series, Trigger};
 use crate::data::schedule::Schedule;
 use crate::rules::chains::NEAR_MAX;
+use crate::rules::former::has_signal_code_until_10;
 use crate::rules::{State, Step};
-
-/// The exit codes by which a shell or a container reports that a signal has ended its program: 128 and the signal.
-const SIGNAL_EXIT_CODES: RangeInclusive<i32> = 129..=159;
 
 impl Step<'_> {
     /// Notes the doubt that a report leaves. A receiver that states a failure under the same key ends an earlier doubt,
@@ -32,7 +28,7 @@ impl Step<'_> {
         }
         if result.is_unknown() || result == AttemptResult::Doubtful {
             self.state.note_doubt(id, WorkSign::Unanswered);
-        } else if was_killed(result, exit_code) && self.state.minds_signs(run) {
+        } else if self.state.was_stopped(run, result, exit_code) {
             self.state.note_doubt(id, WorkSign::Killed);
         } else if result == AttemptResult::Failed
             && exit_code.is_none()
@@ -230,15 +226,23 @@ impl State {
             .filter(|it| self.minds_signs(it) && !it.has_own_values())
     }
 
+    /// Reports whether an attempt ended by a time limit, a cancel, a shutdown or a signal (SIGN-1).
+    fn was_stopped(&self, run: &Run, result: AttemptResult, exit_code: Option<i32>) -> bool {
+        let is_reported =
+            matches!(result, AttemptResult::Killed | AttemptResult::TimedOut | AttemptResult::Cancelled);
+        if self.is_before_11() {
+            return (is_reported || has_signal_code_until_10(result, exit_code)) && self.minds_signs(run);
+        }
+        // Code that is told to end often reports that by an error of its own.
+        let was_told = result == AttemptResult::Failed && run.rare.cancel.is_some();
+        let is_taken_back = run.window().is_empty()
+            && matches!(run.state.ending(), Some(Ending::Cancelled(_)))
+            && !self.has_failed_by_cancel(run);
+        (is_reported || was_told) && !is_taken_back && !self.slots[&run.schedule].schedule.is_deleted()
+    }
+
     fn minds_signs(&self, run: &Run) -> bool {
         let schedule = &self.slots[&run.schedule].schedule;
         schedule.definition.liveness.owes == Owes::Each && !schedule.is_deleted() && !self.overlooks_signs()
     }
-}
-
-/// Reports whether an attempt ended by a time limit, a cancel, a shutdown or a signal (SIGN-1).
-fn was_killed(result: AttemptResult, exit_code: Option<i32>) -> bool {
-    matches!(result, AttemptResult::Killed | AttemptResult::TimedOut | AttemptResult::Cancelled)
-        || (result == AttemptResult::Failed
-            && exit_code.is_some_and(|code| SIGNAL_EXIT_CODES.contains(&code)))
 }

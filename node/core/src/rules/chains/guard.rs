@@ -343,7 +343,7 @@ impl State {
     /// Reports whether an item has no part in some time: its last window ends before that, or it has had no window at all.
     fn cannot_release(&self, item: &Schedule, input: Window) -> bool {
         let has_no_window = || self.rows(item.id).take(NEAR_MAX).all(|run| run.window().is_empty());
-        let is_idle = || item.handed_until <= item.created_at && has_no_window();
+        let is_idle = || item.handed_until <= item.first_window_at && has_no_window();
         !self.counts_idle_items() && (item.handed_until <= input.start || is_idle())
     }
 

@@ -29,10 +29,10 @@ impl Step<'_> {
     /// Lets the first window of a downstream schedule begin with that of its upstream schedule.
     pub(super) fn align_first_window(&mut self, id: ScheduleId, start: UnixMillis) {
         let schedule = &self.state.slots[&id].schedule;
-        let is_first = schedule.handed_until == schedule.created_at && schedule.coverage().is_none();
+        let is_first = schedule.handed_until == schedule.first_window_at && schedule.coverage().is_none();
         if is_first && self.state.open_backfill(id).is_none() {
             // A schedule from 09:00 has had no instant when it is put behind an hourly one at 11:30. It still covers 09:00 to 11:00.
-            self.state.start_first_window(id, start.min(schedule.created_at));
+            self.state.start_first_window(id, start.min(schedule.first_window_at));
         }
     }
 

@@ -29,7 +29,7 @@ impl Step<'_> {
             made_up = vec![done];
         } else if schedule.item().is_some() {
             // `close` is skipped on 31 May, when all items are paused. An item of 15 June may still backfill May.
-            made_up.push(Window::new(done.start, schedule.created_at).within(done));
+            made_up.push(Window::new(done.start, schedule.first_window_at).within(done));
         } else if schedule.coverage().is_none() {
             return;
         }

@@ -3,11 +3,12 @@
 //! The invariants are those of [`crate::coverage`].
 
 use crate::data::coverage::{PeriodKind, Stretch, Window, WorkSign};
+use crate::data::definition::Owes;
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, UnixMillis};
 use crate::data::run::{Ending, Reason, Run, Trigger};
 use crate::data::schedule::Schedule;
-use crate::rules::coverage::done_or_owed::{Booking, Circumstances, booking_of, fails_by_cancel};
+use crate::rules::coverage::done_or_owed::{Booking, Circumstances, booking_of};
 use crate::rules::{State, Step};
 
 impl Step<'_> {
@@ -35,9 +36,9 @@ impl Step<'_> {
         }
         let is_implied = ending == Ending::Succeeded && is_done_by_default(schedule, run.window());
         let booking = (!is_implied).then(|| {
-            let has_dependents = self.state.is_named(self.state.declared(schedule.id));
+            let is_cut_short = self.state.has_failed_by_cancel(run);
             let is_in_doubt = self.state.report(id).is_some_and(|report| report.is_unknown);
-            booking_of(run, ending, schedule, Circumstances { has_dependents, is_in_doubt, follows_until })
+            booking_of(run, ending, schedule, Circumstances { is_cut_short, is_in_doubt, follows_until })
         });
         if ending == Ending::Succeeded {
             self.overtake_downstream(id);
@@ -62,7 +63,7 @@ impl Step<'_> {
         let doubted = if run.attempt.0 > 0 { merged } else { Vec::new() };
         let unbooked = self.state.unbooked_before(run, window.start);
         let declared = &self.state.slots[&schedule].schedule;
-        let (created_at, now) = (declared.created_at, self.now);
+        let (first_window_at, now) = (declared.first_window_at, self.now);
         let is_restored = booking == Booking::Period(PeriodKind::PossiblyDoneAndOwed)
             && run.reason() == Some(Reason::Restored);
         let restored = (is_restored && !own.is_empty()).then(|| Stretch::one(own, PeriodKind::Missed, now));
@@ -85,16 +86,19 @@ impl Step<'_> {
             coverage.own_starts.remove(&id);
             coverage.awaited.retain(|(run, _), _| *run != id);
             if let Booking::Done { overtakes_until } = booking {
-                coverage.book(created_at, window, PeriodKind::Done, now);
+                coverage.book(first_window_at, window, PeriodKind::Done, now);
                 coverage.end_doubts(window);
                 overtakes_until.into_iter().for_each(|until| coverage.supersede(until));
             }
             doubted.iter().for_each(|period| coverage.add_sign(*period, WorkSign::Merged(window.end)));
             if let Booking::Period(kind) | Booking::PeriodAndOwed(kind) = booking {
-                unbooked.iter().chain([&own]).for_each(|part| coverage.book(created_at, *part, kind, now));
+                unbooked
+                    .iter()
+                    .chain([&own])
+                    .for_each(|part| coverage.book(first_window_at, *part, kind, now));
             }
             for done in &kept {
-                coverage.book(created_at, *done, PeriodKind::Done, now);
+                coverage.book(first_window_at, *done, PeriodKind::Done, now);
                 if has_broken_off {
                     coverage.mark_stale(*done);
                 }
@@ -135,11 +139,20 @@ impl Step<'_> {
 
 impl State {
     /// Reports whether a run was cancelled after it began, and that counts as a failure.
+    ///
+    /// A person who cancels the hanging run of 18:00 wants it to stop. That gives no work up, unless the run is a trigger that
+    /// nothing else counts on.
     pub fn has_failed_by_cancel(&self, run: &Run) -> bool {
-        if !self.has(Feature::ExcusesByPeople) || !matches!(run.state.ending(), Some(Ending::Cancelled(_))) {
+        if !self.has(Feature::ExcusesByPeople)
+            || run.state.ending() != Some(Ending::Cancelled(Reason::CancelRequested))
+        {
             return false;
         }
-        fails_by_cancel(run, &self.slots[&run.schedule].schedule, self.is_named(self.declared(run.schedule)))
+        let definition = &self.slots[&run.schedule].schedule.definition;
+        let is_counted_on = definition.liveness.owes == Owes::Each
+            || definition.chain.is_some()
+            || self.is_named(self.declared(run.schedule));
+        run.attempt.0 > 0 && (is_counted_on || (!run.window().is_empty() && !self.is_before_11()))
     }
 
     /// The time in the window of a remedy that was done before it, and stays so (COVER-3).
@@ -166,6 +179,6 @@ impl State {
 /// Reports whether the coverage of a schedule calls a window done without a booking. A healthy schedule stores none.
 fn is_done_by_default(schedule: &Schedule, window: Window) -> bool {
     schedule.coverage().is_none()
-        && window.start >= schedule.created_at
+        && window.start >= schedule.first_window_at
         && (window.end <= schedule.handed_until || window.is_empty())
 }

@@ -9,7 +9,6 @@
 mod tests;
 
 use crate::data::coverage::PeriodKind;
-use crate::data::definition::Owes;
 use crate::data::ids::UnixMillis;
 use crate::data::run::{Ending, Reason, Run, Series};
 use crate::data::schedule::Schedule;
@@ -17,8 +16,8 @@ use crate::data::schedule::Schedule;
 /// The facts about an ended run that neither its row nor its schedule has.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Circumstances {
-    /// Another schedule runs after this one.
-    pub(super) has_dependents: bool,
+    /// A person has cancelled it after it began. That stops the run, and gives no work up.
+    pub(super) is_cut_short: bool,
     /// An earlier attempt may have done the work.
     pub(super) is_in_doubt: bool,
     /// A success comes after the owed periods up to this time. Runs may have failed since a success that was UNKNOWN.
@@ -71,7 +70,7 @@ pub(super) fn booking_of(run: &Run, ending: Ending, schedule: &Schedule, facts: 
         Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_) | Ending::Cancelled(Reason::Replaced) => {
             PeriodKind::Failed
         }
-        Ending::Cancelled(_) if fails_by_cancel(run, schedule, facts.has_dependents) => PeriodKind::Failed,
+        Ending::Cancelled(_) if facts.is_cut_short => PeriodKind::Failed,
         // A schedule pauses itself at 02:00 and is resumed at 08:00. No person gave up those hours, so they are owed.
         Ending::Skipped(Reason::Paused) if is_paused_by_itself(schedule, run.nominal_at) => {
             PeriodKind::Missed
@@ -95,16 +94,6 @@ pub(super) fn booking_of(run: &Run, ending: Ending, schedule: &Schedule, facts: 
     } else {
         Booking::Period(kind)
     }
-}
-
-/// Reports whether a run was cancelled after it began, and that counts as a failure.
-///
-/// A person who cancels the hanging run of 18:00 wants it to stop. That does not let the closing go on without it.
-pub(super) fn fails_by_cancel(run: &Run, schedule: &Schedule, has_dependents: bool) -> bool {
-    let definition = &schedule.definition;
-    run.state.ending() == Some(Ending::Cancelled(Reason::CancelRequested))
-        && run.attempt.0 > 0
-        && (definition.liveness.owes == Owes::Each || definition.chain.is_some() || has_dependents)
 }
 
 /// The time up to which a success comes after the owed periods of its schedule.

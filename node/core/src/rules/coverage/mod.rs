@@ -1,6 +1,6 @@
 //! Coverage: which periods are done, owed, excused or stale, and which window a run gets.
 //!
-//! This folder owns [`CoverageIndex`], and in each schedule `coverage` and `handed_until`.
+//! This folder owns [`CoverageIndex`], and in each schedule `coverage`, `first_window_at` and `handed_until`.
 //!
 //! Any subject may move that time on, through `hand_out`. It goes back only before the first window.
 

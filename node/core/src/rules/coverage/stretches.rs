@@ -3,6 +3,7 @@
 use crate::data::coverage::{Coverage, PeriodKind, STRETCHES_MAX, Stretch, Window, replace_stretches};
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::Run;
+use crate::data::schedule::Schedule;
 use crate::data::stored::BlockId;
 use crate::rules::{State, Step};
 
@@ -15,8 +16,8 @@ const STRETCHES_IN_ALL_MAX: usize = 1_000_000;
 impl Step<'_> {
     /// Books a window outside the end of a run.
     pub(crate) fn book(&mut self, schedule: ScheduleId, window: Window, kind: PeriodKind) {
-        let (created_at, now) = (self.state.slots[&schedule].schedule.created_at, self.now);
-        self.state.change_coverage(schedule, |coverage| coverage.book(created_at, window, kind, now));
+        let (first_window_at, now) = (self.state.slots[&schedule].schedule.first_window_at, self.now);
+        self.state.change_coverage(schedule, |coverage| coverage.book(first_window_at, window, kind, now));
     }
 
     /// Books some periods as their kinds say, inside time that is stored as not done.
@@ -55,6 +56,26 @@ impl State {
     /// Sets the start of the first window of a schedule. The caller marks its block.
     pub(crate) fn start_first_window(&mut self, id: ScheduleId, start: UnixMillis) {
         self.slot_mut(id).schedule.handed_until = start;
+    }
+
+    /// Lets the first window of a new schedule begin at the due time before it.
+    ///
+    /// A daily export that is created at 14:00 covers the whole day. It leaves out the time that a deleted namesake has had, and
+    /// the time for which an upstream schedule has no input.
+    pub(crate) fn begin_with_whole_period(&self, new: &mut Schedule, previous: UnixMillis) {
+        let namesake = self.deleted_named(&new.key).next().map(|it| it.handed_until);
+        let upstream = new.definition.links().iter().map(|link| {
+            self.beside(&new.key, &link.schedule).map_or(new.created_at, |it| it.first_window_at)
+        });
+        let start = upstream.chain(namesake).fold(previous.max(Window::ALL.start.next()), Ord::max);
+        new.first_window_at = start.min(new.created_at);
+        new.handed_until = new.first_window_at;
+    }
+
+    /// Lets an item go on with the windows of its group. The caller marks its block.
+    pub(crate) fn take_over_windows(&mut self, item: ScheduleId, group: &Schedule) {
+        let item = &mut self.slot_mut(item).schedule;
+        (item.first_window_at, item.handed_until) = (group.first_window_at, group.handed_until);
     }
 
     /// The start of the part of its window that a run answers for if it does not succeed.

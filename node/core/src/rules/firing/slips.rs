@@ -35,7 +35,7 @@ impl Step<'_> {
     fn expect_second_instant(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
         // A new item has no earlier period, unless its name has returned.
-        let has_period = schedule.handed_until != schedule.created_at || schedule.coverage().is_some();
+        let has_period = schedule.handed_until != schedule.first_window_at || schedule.coverage().is_some();
         if has_period && !schedule.is_retired() {
             // Another doubt must outlast an edit that is taken back.
             let is_doubted = schedule

@@ -11,6 +11,7 @@
 
 mod actions;
 mod first_coverage;
+mod level_10;
 mod level_5;
 mod level_6;
 mod level_7;
@@ -19,3 +20,4 @@ mod level_9;
 mod raise;
 
 pub(super) use level_6::pruned_from;
+pub(super) use level_10::has_signal_code_until_10;

@@ -270,11 +270,21 @@ impl Step<'_> {
         let departed_at = group.rare().departed.get(item).copied();
         let (is_retired, doubles_next) = (group.is_retired(), group.rare().doubles_next);
         let absence = self.state.absence_of(group, item);
+        // The first items share the first period of their group.
+        let is_first =
+            group.handed_until == group.first_window_at && group.first_window_at < group.created_at;
+        let previous = is_first.then_some(group.first_window_at);
         // The clock may be behind the last instant of the group, and downstream runs would wait for the item's row of it.
         let now = self.now;
         self.now = now.max(watermark);
-        let made =
-            self.create_schedule(key.clone(), uid, definition, next_fire_at, timed_with, pause.clone());
+        let made = self.create_schedule(
+            key.clone(),
+            uid,
+            definition,
+            (previous, next_fire_at),
+            timed_with,
+            pause.clone(),
+        );
         self.now = now;
         if made.is_err() {
             return self.leave_out(key);

@@ -117,7 +117,7 @@ impl State {
     /// Refuses to regroup a schedule if work or a pause would be lost.
     pub(crate) fn may_regroup(&self, schedule: &Schedule, new: &Definition) -> Result<(), Rejection> {
         // No item would inherit the done periods and the open window. Downstream runs would be skipped, and the window lost.
-        let needs_heir = schedule.handed_until > schedule.created_at || self.is_named(schedule.id);
+        let needs_heir = schedule.handed_until > schedule.first_window_at || self.is_named(schedule.id);
         if new.each.as_ref().is_some_and(|each| each.items.is_empty()) && needs_heir {
             return Err(Rejection::Items { key: schedule.key.clone(), why: NO_HEIR });
         }
@@ -149,7 +149,7 @@ impl State {
 
 /// The end of the last window of an item. A trigger at 09:30 can move it beyond the 09:00 of its group. A new item has none.
 fn covered_until(item: &Schedule, group: &Schedule) -> UnixMillis {
-    if item.handed_until == item.created_at { group.handed_until } else { item.handed_until }
+    if item.handed_until == item.first_window_at { group.handed_until } else { item.handed_until }
 }
 
 fn holds_of(schedule: &Schedule) -> Vec<Hold> {

@@ -111,7 +111,7 @@ impl Step<'_> {
         for item in items.iter().map(|id| &self.state.slots[id].schedule) {
             let mut end = item.handed_until;
             // The first window of a downstream item begins with that of its upstream schedule.
-            if end == item.created_at
+            if end == item.first_window_at
                 && item.coverage().is_none()
                 && let Some(upstream) =
                     item.definition.timing_upstream().and_then(|name| self.state.beside(&item.key, name))

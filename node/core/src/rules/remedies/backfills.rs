@@ -194,12 +194,12 @@ impl Step<'_> {
     }
 
     pub(crate) fn add_backfill_row(&mut self, id: BackfillId, window: Window) {
-        let schedule = self.insert_backfill_row(id, window);
-        self.reconcile(schedule);
+        let run = self.insert_backfill_row(id, window);
+        self.reconcile(self.state.runs[&run].schedule);
     }
 
-    /// Gives the schedule, which the caller reconciles.
-    pub(super) fn insert_backfill_row(&mut self, id: BackfillId, window: Window) -> ScheduleId {
+    /// Gives the new row. The caller reconciles its schedule.
+    pub(super) fn insert_backfill_row(&mut self, id: BackfillId, window: Window) -> RunId {
         let backfill = self.backfill_mut(id);
         backfill.cursor = window.end;
         backfill.counts.created += 1;
@@ -212,7 +212,7 @@ impl Step<'_> {
         self.state.give_keys(run);
         self.state.enter_lane(run);
         self.state.remedies.advancing.remove(&id);
-        schedule
+        run
     }
 
     pub(crate) fn control_backfill(

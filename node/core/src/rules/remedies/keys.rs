@@ -1,38 +1,46 @@
-//! The keys of a remedy: a job that passes them on does its work once, whichever run gets to it.
+//! The key of a remedy: a job that passes it on does its work once, whichever run gets to it.
 //!
-//! - KEY-1: all runs for one period have one period key, and so have a trigger and its repeats. Only a run for work that
-//!   is done has another.
-//! - KEY-2: a remedy for the window of an attempt in doubt has the idempotency key of that attempt. Any other has its own,
-//!   and so has a Job.
+//! - KEY-1: all runs for one period have one key, and so have a trigger and its repeats. The key changes only if done work is redone,
+//!   or a repair asks for a new one.
 
 use crate::data::coverage::PeriodKind;
 use crate::data::feature::Feature;
 use crate::data::ids::RunId;
-use crate::data::run::Ending;
-use crate::data::run::Keys;
-use crate::data::run::{Run, Series, Trigger};
+use crate::data::run::{Ending, Keys, Run, Series, Trigger};
 use crate::rules::State;
 
-/// The handlers of Kubernetes Jobs. Their executors name a Job after the idempotency key, and would take the former Job
-/// for that of the remedy.
-const NAMED_BY_KEY: [&str; 2] = ["job", "kubernetes.cronjob"];
-
 impl State {
-    /// Gives the new row of a remedy its keys.
+    /// Gives the new row of a remedy its key.
     pub(crate) fn give_keys(&mut self, id: RunId) {
         if !self.has(Feature::Doubts) {
             return;
         }
         let run = &self.runs[&id];
-        let schedule = &self.slots[&run.schedule].schedule;
-        let handler = &schedule.definition_of(run.generation).target.handler;
-        let doubted_key = schedule.coverage().and_then(|it| it.doubts.get(&run.window())?.key);
-        let idempotency = match doubted_key {
-            Some(key) if !NAMED_BY_KEY.contains(&handler.as_str()) => key,
-            Some(_) | None => run.series(),
-        };
-        let keys = Keys { period: self.period_series(run), idempotency };
+        let renewed = self.last_begun_for(run).filter(|it| it.keys().is_renewed && !has_succeeded(it));
+        let keys = renewed.map(Run::keys).unwrap_or_else(|| {
+            let period = self.period_series(run);
+            let idempotency =
+                if self.is_before_11() { self.idempotency_series_until_10(run) } else { period };
+            Keys { period, idempotency, is_renewed: false }
+        });
+        self.set_keys(id, keys);
+    }
+
+    /// Gives the new row of a repair a key that its period has not had, for a receiver that has stored a refusal.
+    pub(super) fn renew_key(&mut self, id: RunId) {
+        let own = self.runs[&id].series();
+        self.set_keys(id, Keys { period: own, idempotency: own, is_renewed: true });
+    }
+
+    fn set_keys(&mut self, id: RunId, keys: Keys) {
         self.annotate(id, |run| run.rare.change(|rare| rare.keys = Some(Box::new(keys))));
+    }
+
+    /// The newest run that has begun for the window of a run.
+    fn last_begun_for(&self, run: &Run) -> Option<&Run> {
+        let rows =
+            self.rows_from(run.schedule, run.nominal_at).take_while(|it| it.nominal_at == run.nominal_at);
+        rows.filter(|it| it.attempt.0 > 0 && it.window() == run.window()).max_by_key(|it| it.id)
     }
 
     fn period_series(&self, run: &Run) -> Series {
@@ -43,11 +51,8 @@ impl State {
         };
         if is_done {
             // A rerun that broke off may have had its effect, so the next one goes on with its key.
-            let rows = self.rows_from(run.schedule, at).take_while(|it| it.nominal_at == at);
-            let begun = rows.filter(|it| it.attempt.0 > 0 && it.window() == run.window());
-            let last = begun.max_by_key(|it| it.id).filter(|it| it.redoes_work());
-            let broken =
-                last.filter(|it| it.state.ending().is_some_and(|ending| ending != Ending::Succeeded));
+            let last = self.last_begun_for(run).filter(|it| it.redoes_work());
+            let broken = last.filter(|it| it.state.ending().is_some() && !has_succeeded(it));
             return broken.map_or(run.series(), |it| it.keys().period);
         }
         // Under `since-success`, a trigger has a window.
@@ -55,4 +60,8 @@ impl State {
         let has_window = trigger.is_some_and(|it| it.trigger == Trigger::Manual && !it.window().is_empty());
         if run.window().is_empty() || has_window { Series::Manual } else { Series::Timing }
     }
+}
+
+fn has_succeeded(run: &Run) -> bool {
+    run.state.ending() == Some(Ending::Succeeded)
 }

@@ -9,7 +9,7 @@ use crate::data::backfill::{
 use crate::data::chain::When;
 use crate::data::chores::Duty;
 use crate::data::command::{Outcome, Rejection};
-use crate::data::coverage::{PeriodKind, Periods, Window};
+use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, cut_out};
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
@@ -53,6 +53,7 @@ impl Step<'_> {
             }
         }
         let until = plan.request.range.unwrap_or(Window::ALL).end;
+        let renews_keys = plan.request.renews_keys && !self.state.is_before_11();
         let mut repaired = BTreeSet::new();
         for mut target in plan.targets.into_iter().filter(Target::has_work) {
             // A one-off may have deleted itself after its verdict.
@@ -76,7 +77,7 @@ impl Step<'_> {
             }
             match plan.request.mode {
                 Mode::Done => self.record_done(target, asked),
-                Mode::Run | Mode::Stale => self.start_repair(target, until, asked),
+                Mode::Run | Mode::Stale => self.start_repair(target, until, renews_keys, asked),
             }
         }
         Ok(repaired)
@@ -90,7 +91,7 @@ impl Step<'_> {
         parts.into_iter().for_each(|id| self.backfill_mut(id).part_count = count);
     }
 
-    fn start_repair(&mut self, target: Target, until: UnixMillis, asked: &Verdict) {
+    fn start_repair(&mut self, target: Target, until: UnixMillis, renews_keys: bool, asked: &Verdict) {
         let Target { schedule: id, mut windows, .. } = target;
         // An earlier repair stops if its row is replaced. This one takes over the rest.
         let earlier = self.state.repair_ahead(id).cloned().unwrap_or_default();
@@ -122,8 +123,10 @@ impl Step<'_> {
                 && self.state.is_unanswered(failed)
                 && !self.state.slots[&id].schedule.holds_repair_of(failed)
                 && !self.state.slots[&id].schedule.has_open_doubt(failed.window())
+                && let Some(repeat) = self.repeat_as_defined(run, asked)
+                && renews_keys
             {
-                self.repeat_as_defined(run, asked);
+                self.state.renew_key(repeat);
             }
         }
         if self.state.can_be_stale(id) {
@@ -131,9 +134,12 @@ impl Step<'_> {
         }
         let schedule = &self.state.slots[&id].schedule;
         if !schedule.is_group() && !schedule.is_deleted() {
-            let may_grow = target.resumes || !schedule.definition.repairs_each_period();
+            let may_grow =
+                target.resumes || (self.state.is_before_11() && !schedule.definition.repairs_each_period());
             let mut windows = self.state.still_needed(schedule, windows, may_grow.then_some(until));
             self.take_up_periods(id, windows.all());
+            windows.renewed.retain(|_| renews_keys);
+            windows.renewed.extend(earlier.renewed);
             windows.owed.extend(earlier.owed);
             windows.stale.extend(earlier.stale);
             self.queue_windows(id, windows, asked);
@@ -177,19 +183,21 @@ impl Step<'_> {
         Some(if is_owed && !is_named { Withdrawn::Owed(window) } else { Withdrawn::AskedFor })
     }
 
-    /// Repeats a run with its values and the current definition.
-    fn repeat_as_defined(&mut self, id: RunId, asked: &Verdict) {
+    /// Repeats a run with its values and the current definition. Gives the new row.
+    fn repeat_as_defined(&mut self, id: RunId, asked: &Verdict) -> Option<RunId> {
         let run = &self.state.runs[&id];
         let schedule = &self.state.slots[&run.schedule].schedule;
-        let Some(params) = run.values_under(&schedule.definition) else { return };
+        let params = run.values_under(&schedule.definition)?;
         if schedule.is_group() || schedule.is_deleted() || self.state.held_by(run).is_some() {
-            return;
+            return None;
         }
         let mut last = repeat(schedule, Some(run), run.window(), asked, true);
         last.generation = schedule.generation;
         last.rare.change(|rare| rare.params = params);
-        self.add_repeats(Repeats { last, earlier: Vec::new(), definition: schedule.definition.clone() });
+        let made =
+            self.add_repeats(Repeats { last, earlier: Vec::new(), definition: schedule.definition.clone() });
         self.take_up_run(id, None);
+        if let Outcome::Run(repeat) = made { Some(repeat.id) } else { None }
     }
 
     /// Marks the planned runs that the reruns upstream will make stale, so that each waits for all of those and runs once.
@@ -277,6 +285,7 @@ impl Step<'_> {
         let former = self.state.backfill(id).and_then(|it| it.repair.clone()).unwrap_or_default();
         windows.owed.extend(former.owed);
         windows.stale.extend(former.stale);
+        windows.renewed.extend(former.renewed);
         let declared = &self.state.slots[&schedule].schedule;
         let windows = self.state.still_needed(declared, windows, None);
         let runs = self.state.count_runs(declared, &windows);
@@ -309,7 +318,7 @@ impl Step<'_> {
         let declared = &self.state.slots[&schedule].schedule;
         let periods = self.state.periods_alone(schedule);
         let mut ahead = ahead.clone();
-        let next = std::iter::from_fn(|| take_next(&mut ahead, declared, &periods))
+        let next = std::iter::from_fn(|| self.state.take_next(&mut ahead, declared, &periods))
             // RUN-1. Time that this repair has had before waits for another one.
             .find(|window| self.state.run_at(schedule, window.end, Series::Backfill(id)).is_none());
         let Some(window) = next else {
@@ -327,8 +336,13 @@ impl Step<'_> {
             // A chore judges the row. The guard may skip it, and a thousand more.
             self.cause(schedule, Duty::JUDGE);
         }
+        let is_renewed = touches(&ahead.renewed, window);
+        cut_out(&mut ahead.renewed, window);
         self.keep_windows(id, ahead);
-        self.insert_backfill_row(id, window);
+        let run = self.insert_backfill_row(id, window);
+        if is_renewed {
+            self.state.renew_key(run);
+        }
     }
 
     /// Stops a repair whose run has not succeeded (REPAIR-4).
@@ -439,26 +453,6 @@ enum Withdrawn {
     AskedFor,
 }
 
-/// Takes the window of the next run out of a repair, and all time before it that needs no run (REPAIR-1).
-fn take_next(ahead: &mut Windows, schedule: &Schedule, periods: &Periods) -> Option<Window> {
-    let owed = ahead.owed.iter().find_map(|window| {
-        let part = *runnable(schedule, periods, *window).first()?;
-        if schedule.definition.repairs_each_period() {
-            periods.spans(part).next()?.periods().next()
-        } else {
-            schedule.cut_at_doubts(part).first().copied()
-        }
-    });
-    let stale = ahead.stale.iter().copied().find(|window| is_stale(schedule, periods, *window));
-    let next = owed.into_iter().chain(stale).min()?;
-    ahead.stale.retain(|window| window.end > next.end);
-    ahead.owed.retain_mut(|window| {
-        window.start = window.start.max(next.end);
-        !window.is_empty()
-    });
-    Some(next)
-}
-
 /// The parts of a window that are owed, and have no open doubt.
 fn runnable(schedule: &Schedule, periods: &Periods, window: Window) -> Vec<Window> {
     periods
@@ -473,6 +467,41 @@ fn is_stale(schedule: &Schedule, periods: &Periods, window: Window) -> bool {
 }
 
 impl State {
+    /// Takes the window of the next run out of a repair, and all time before it that needs no run (REPAIR-1).
+    fn take_next(&self, ahead: &mut Windows, schedule: &Schedule, periods: &Periods) -> Option<Window> {
+        let owed = ahead.owed.iter().find_map(|window| {
+            let part = *runnable(schedule, periods, *window).first()?;
+            self.repair_runs(schedule, periods, part).first()?.periods().next()
+        });
+        let stale = ahead.stale.iter().copied().find(|window| is_stale(schedule, periods, *window));
+        let next = owed.into_iter().chain(stale).min()?;
+        ahead.stale.retain(|window| window.end > next.end);
+        ahead.owed.retain_mut(|window| {
+            window.start = window.start.max(next.end);
+            !window.is_empty()
+        });
+        Some(next)
+    }
+
+    /// Divides unbroken owed time into the runs of a repair (REPAIR-4). Each period of the answer is one run.
+    ///
+    /// The payouts of 01:00 and 02:00 have both failed. One run for both would have the key of 02:00, and could pay 01:00 again.
+    pub(crate) fn repair_runs(&self, schedule: &Schedule, periods: &Periods, owed: Window) -> Vec<Stretch> {
+        if schedule.definition.repairs_each_period() {
+            return periods.spans(owed).collect();
+        }
+        let mut runs: Vec<Stretch> = Vec::new();
+        let mut shared = vec![owed];
+        if !self.is_before_11() && !schedule.definition.covers_failures() {
+            runs.extend(periods.spans(owed).filter(|span| span.kind != PeriodKind::Missed));
+            shared = periods.parts(owed, |kind| kind == PeriodKind::Missed);
+        }
+        let shared = shared.into_iter().flat_map(|part| schedule.cut_at_doubts(part));
+        runs.extend(shared.map(|part| Stretch::one(part, PeriodKind::Missed, UnixMillis::default())));
+        runs.sort_unstable_by_key(|run| run.start);
+        runs
+    }
+
     /// Refuses a plan that reaches outside its namespace, or whose definitions have changed. Gives its first schedule.
     pub(crate) fn check_plan(&self, namespace: &str, plan: &Plan) -> Result<ScheduleId, Rejection> {
         let own = |id: ScheduleId| self.schedule(id).filter(|it| it.key.namespace == namespace);
@@ -493,8 +522,8 @@ impl State {
 
     /// The part of some windows that a repair may run now (REPAIR-1).
     ///
-    /// With `grows_until`, the newest one takes in the owed time that adjoins it. A job that polls fails again at 08:05,
-    /// while a person reads the plan of 08:03: its one run covers that period, too. So does the repair that ends a pause.
+    /// With `grows_until`, the newest one takes in the owed time that adjoins it. Belfry's own pause skips 08:05 while a person
+    /// reads the plan of 08:03: the repair that ends that pause covers this period, too.
     fn still_needed(
         &self,
         schedule: &Schedule,
@@ -514,17 +543,15 @@ impl State {
         stale.sort_unstable();
         stale.dedup_by(|next, last| next.start < last.end);
         stale.truncate(WINDOWS_MAX);
-        Windows { owed: owed.take(WINDOWS_MAX).collect(), stale }
+        let mut renewed = joined(windows.renewed);
+        renewed.truncate(WINDOWS_MAX);
+        Windows { owed: owed.take(WINDOWS_MAX).collect(), stale, renewed }
     }
 
     fn count_runs(&self, schedule: &Schedule, windows: &Windows) -> u64 {
-        if !schedule.definition.repairs_each_period() {
-            let owed = windows.owed.iter().flat_map(|window| schedule.cut_at_doubts(*window));
-            return (owed.count() + windows.stale.len()) as u64;
-        }
         let periods = self.periods_alone(schedule.id);
-        let spans = windows.owed.iter().flat_map(|window| periods.spans(*window));
-        spans.map(|span| u64::from(span.count)).sum::<u64>() + windows.stale.len() as u64
+        let runs = windows.owed.iter().flat_map(|window| self.repair_runs(schedule, &periods, *window));
+        runs.map(|span| u64::from(span.count)).sum::<u64>() + windows.stale.len() as u64
     }
 
     /// Reports whether a trigger has ended without success, and no repeat has taken its work up since.

@@ -20,7 +20,7 @@ impl Step<'_> {
         key: ScheduleKey,
         uid: DrawnId,
         definition: Arc<Definition>,
-        next_fire_at: Option<UnixMillis>,
+        (previous, next_fire_at): (Option<UnixMillis>, Option<UnixMillis>),
         calendars: Revision,
         pause: Option<Pause>,
     ) -> Result<Outcome, Rejection> {
@@ -35,6 +35,9 @@ impl Step<'_> {
         let id = ScheduleId(self.state.totals.next_schedule);
         self.state.totals_mut().next_schedule += 1;
         let mut schedule = Schedule::new(id, uid, key, definition, now);
+        if let Some(previous) = previous.filter(|previous| Some(*previous) < next_fire_at) {
+            self.state.begin_with_whole_period(&mut schedule, previous);
+        }
         schedule.revision = self.revision();
         schedule.pause = pause.map(|pause| Box::new(Pause { paused_at: now, skipped: 0, ..pause }));
         self.state.touch(BlockId::of_schedule(id));
@@ -220,6 +223,6 @@ impl State {
             schedule.pause.clone_from(&group.pause);
         }
         self.set_watermark(item, group.watermark);
-        self.start_first_window(item, group.handed_until);
+        self.take_over_windows(item, group);
     }
 }

@@ -262,6 +262,7 @@ mod tests {
                 key: key.clone(),
                 uid: name.into(),
                 definition: definition.into(),
+                previous: None,
                 next_fire_at: Some(UnixMillis(1)),
                 calendars: Revision(0),
                 pause: None,

@@ -76,6 +76,7 @@ fn create_with(name: &str, payload: Vec<u8>) -> Command {
         key: key(name),
         uid: format!("uid-{name}").into(),
         definition: defined(declared),
+        previous: None,
         next_fire_at: Some(UnixMillis(60_000)),
         calendars: Default::default(),
         pause: None,

@@ -109,6 +109,7 @@ impl Api {
                 ));
             }
             puts.push(Put {
+                previous: None,
                 pause: pause.map(|it| Pause { actor: call.permit.signed(&it.actor), ..it }),
                 ..put
             });
@@ -198,8 +199,13 @@ impl Api {
         let mut notes = self.edit_notes(&key, &definition, retime, &Assumed::new(), now);
         notes.extend(self.overruled_history(&key, &definition));
         warnings.extend(notes.iter().map(|note| format!("{name}: {note}")));
+        let previous = match retime {
+            Retime::From(first) if current.is_none() => self.due_before(&key, &definition.timing, first)?,
+            Retime::From(_) | Retime::Keep => None,
+        };
         let current = current.map(|it| (it.id, it.revision));
         Ok(Put {
+            previous,
             name,
             current,
             uid: crate::random::ulid().into(),

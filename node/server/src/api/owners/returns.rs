@@ -83,6 +83,7 @@ fn plan(state: &State, withdrawn: &Withdrawn) -> Option<Plan> {
             |window: &Window| target.windows.owed.iter().map(|owed| owed.within(*window)).collect::<Vec<_>>();
         let owed: Vec<_> = allowed.iter().flat_map(planned).filter(|window| !window.is_empty()).collect();
         target.windows = Windows {
+            renewed: Vec::new(),
             owed: state.time_of_kind(target.schedule, &owed, PeriodKind::Missed),
             stale: Vec::new(),
         };

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use belfry_core::account::Right;
 use belfry_core::repair::{Mode, PAGE_SIZE, Plan, Target, Tracker};
-use belfry_core::{Action, Outcome, ScheduleId, State, UnixMillis};
+use belfry_core::{Action, Feature, Outcome, ScheduleId, State, UnixMillis};
 use belfry_diagnosis::repair_status::Waiting;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::repair_service_server::RepairService;
@@ -72,6 +72,9 @@ impl Api {
             }
             None => self.plan_page(caller, &question).await?,
         };
+        if plan.request.renews_keys {
+            self.needs(Feature::Periods, "new_key")?;
+        }
         answer.plan = repairs::write_plan(&plan).into();
         answer.has_work = plan.has_work();
         let has_runs = |target: &&Target| target.has_work() && plan.request.mode != Mode::Done;

@@ -40,6 +40,7 @@ pub(super) struct RepairQuery {
     mode: Mode,
     pub(super) takes_doubtful: bool,
     pub(super) takes_restored: bool,
+    renews_keys: bool,
     range: Option<Window>,
     verdicts: Vec<Settlement>,
     /// The name of the list, for its tokens.
@@ -129,11 +130,12 @@ impl RepairQuery {
         let has_range = request.from_time.is_some() || request.to_time.is_some();
         let range = has_range.then(|| read_range(request.from_time, request.to_time, found));
         let list = format!(
-            "Repair {} {:?} {selector} {filter:?} {mode:?} {range:?}{}{}{}",
+            "Repair {} {:?} {selector} {filter:?} {mode:?} {range:?}{}{}{}{}",
             request.parent,
             request.schedules,
             if request.possibly_done { " possibly done" } else { "" },
             if request.restored { " restored" } else { "" },
+            if request.new_key { " new key" } else { "" },
             request.excluded.concat(),
         );
         let after = match pages::place(&list, &request.page_token, found) {
@@ -149,6 +151,7 @@ impl RepairQuery {
             mode,
             takes_doubtful: request.possibly_done,
             takes_restored: request.restored,
+            renews_keys: request.new_key,
             range,
             verdicts,
             list,
@@ -176,6 +179,7 @@ impl RepairQuery {
             range: self.range,
             takes_doubtful: self.takes_doubtful,
             takes_restored: self.takes_restored,
+            renews_keys: self.renews_keys,
             ..Request::default()
         }
     }

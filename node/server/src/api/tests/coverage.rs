@@ -113,10 +113,39 @@ async fn hold_1_holds_outlive_a_restart_and_are_lifted_by_reason() {
 }
 
 #[belfry_limit::test(paused)]
+async fn the_first_period_is_whole() {
+    let alone = start().await;
+    pass(&alone, Duration::from_secs(7)).await;
+    minutely(&alone, "team", "invoices", &[]).await;
+    let mut hand = Hand::dial(&alone, "bill", 1).await;
+    pass(&alone, Duration::from_secs(60)).await;
+    let first = work(&mut hand, true).await;
+    assert_eq!(first.nominal_unix_ms - first.window_start_unix_ms, 60_000);
+    let has_coverage =
+        |state: &State| state.schedule(belfry_core::ScheduleId(1)).unwrap().coverage().is_some();
+    assert!(!alone.replica().read(has_coverage), "a healthy schedule stores none");
+    alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn a_backfill_keeps_its_timing_and_names_the_time_before_the_creation() {
     let alone = start().await;
     pass(&alone, Duration::from_secs(7)).await;
-    let created = minutely(&alone, "team", "invoices", &[]).await;
+    // A schedule that gets its timing later has no due time before its creation, so its first period is cut short.
+    let timing = minutely(&alone, "team", "other", &[]).await.timing;
+    let other =
+        pb::DeleteScheduleRequest { name: "namespaces/team/schedules/other".into(), ..Default::default() };
+    alone.schedules().delete_schedule(other).await.unwrap();
+    let at = pb::rule::Rule::AtTime(prost_types::Timestamp { seconds: 4_000_000_000, nanos: 0 });
+    let once = pb::Timing { include: vec![pb::Rule { rule: Some(at) }], ..Default::default() };
+    let schedule_once = Some(pb::Schedule { timing: Some(once), ..schedule() });
+    let creation = pb::CreateScheduleRequest { schedule: schedule_once, ..creation("team", "invoices") };
+    let created = alone.schedules().create_schedule(creation).await.unwrap().into_inner();
+    let edit = |timing| {
+        let schedule = Some(pb::Schedule { name: NAME.into(), timing, ..schedule() });
+        pb::UpdateScheduleRequest { schedule, ..Default::default() }
+    };
+    alone.schedules().update_schedule(edit(timing.clone())).await.unwrap();
     let created_at = belfry_schedule::instant(&created.create_time.unwrap()).unwrap();
     let request = |include_partial| {
         let [start_time, end_time] =
@@ -133,21 +162,17 @@ async fn a_backfill_keeps_its_timing_and_names_the_time_before_the_creation() {
     let mut backfills = BackfillServiceClient::new(alone.channel.clone());
     let made = backfills.create_backfill(request(false)).await.unwrap().into_inner();
     assert_eq!(made.left_out.iter().map(|rest| rest.end_time).collect::<Vec<_>>(), [created.create_time]);
-    let edit = |timing| {
-        let schedule = Some(pb::Schedule { name: NAME.into(), timing, ..schedule() });
-        pb::UpdateScheduleRequest { schedule, ..Default::default() }
-    };
     alone.schedules().update_schedule(edit(Some(yearly()))).await.unwrap();
     let mut hand = Hand::dial(&alone, "bill", 1).await;
     work(&mut hand, true).await;
     let last = work(&mut hand, true).await;
     alone
         .until(|state| {
-            state.advancing().next().is_none() && state.open_backfill(belfry_core::ScheduleId(1)).is_none()
+            state.advancing().next().is_none() && state.open_backfill(belfry_core::ScheduleId(2)).is_none()
         })
         .await;
 
-    alone.schedules().update_schedule(edit(created.timing)).await.unwrap();
+    alone.schedules().update_schedule(edit(timing)).await.unwrap();
     assert_eq!(backfills.create_backfill(request(true)).await.unwrap().into_inner().left_out, []);
     let rest = work(&mut hand, true).await;
     assert_eq!((rest.window_start_unix_ms, rest.nominal_unix_ms), (last.nominal_unix_ms, created_at));

@@ -53,6 +53,16 @@ impl Desk {
         grants.remove(0)
     }
 
+    async fn exit_with(&mut self, code: i32) -> pb::Grant {
+        let mut grants = self.hand.take(1).await;
+        let leases = self.hand.begin(&grants).await;
+        let result = pb::completion::Result::Failed.into();
+        self.hand
+            .report(&leases, pb::Completion { result, exit_code: Some(code), ..Default::default() })
+            .await;
+        grants.remove(0)
+    }
+
     async fn succeed(&mut self) -> pb::Grant {
         self.work(pb::completion::Result::Succeeded, "").await
     }
@@ -176,9 +186,47 @@ async fn a_rerun_after_a_trigger_gets_no_promise_of_the_same_key() {
     let note = desk.alone.replica().read(|state| {
         let request = belfry_core::repair::Request { takes_doubtful: true, ..Default::default() };
         let plan = state.plan_repair(&request, state.schedule_ids_from(Default::default()));
-        belfry_diagnosis::consequences::of_repair(state, &plan)
+        belfry_diagnosis::consequences::of_repair(state, &plan, desk.alone.clock.now())
     });
-    assert_has(&note.unwrap(), "under another period key");
+    assert_has(&note.unwrap(), "under another key");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_plan_names_the_age_of_a_key_and_offers_a_new_one_after_the_same_refusal() {
+    let mut desk = Desk::start(MINUTE, |_| {}).await;
+    desk.fail_minutes(1).await;
+    let note = |desk: &Desk, hours: u64| {
+        let now = desk.alone.clock.now().plus(Duration::from_secs(hours * 3600));
+        desk.alone.replica().read(|state| {
+            let plan = state.plan_repair(&Default::default(), state.schedule_ids_from(Default::default()));
+            belfry_diagnosis::consequences::of_repair(state, &plan, now).unwrap()
+        })
+    };
+    assert!(note(&desk, 0).ends_with("Its rerun has the same key."));
+    assert_has(&note(&desk, 72), "its period is 72 hours old");
+    for _ in 0..2 {
+        desk.repair(pb::RepairRequest::default()).await;
+        desk.exit_with(1).await;
+    }
+    assert!(!note(&desk, 0).contains("--new-key"), "a bug is no refusal");
+    desk.repair(pb::RepairRequest::default()).await;
+    let grant = desk.exit_with(402).await;
+    desk.repair(pb::RepairRequest::default()).await;
+    let again = desk.exit_with(402).await;
+    assert_eq!((&again.idempotency_key, &*again.period_key), (&grant.idempotency_key, ""));
+    assert_has(&note(&desk, 0), "add `--new-key`");
+    desk.repair(pb::RepairRequest { new_key: true, ..Default::default() }).await;
+    assert_ne!(desk.hand.take(1).await[0].idempotency_key, grant.idempotency_key);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn the_exit_code_of_a_signal_makes_a_repair_ask() {
+    let mut desk = Desk::start(MINUTE, |it| it.liveness = None).await;
+    pass(&desk.alone, MINUTE).await;
+    desk.exit_with(137).await;
+    assert_has(&desk.plan().await.summary, "1 period that may already be done");
     desk.alone.stop().await;
 }
 
@@ -498,13 +546,8 @@ async fn the_period_key_is_promised_only_where_it_holds() {
     let mut desk = Desk::start(MINUTE, |_| {}).await;
     desk.fail_minutes(2).await;
     let notes = |plan: pb::RepairResponse| plan.consequences.unwrap().notes.concat();
-    assert_has(&notes(desk.plan().await), "Its rerun has the same period key.");
-    let keyed = pb::HandlerTarget { handler: "bill".into(), payload: "pay --key $BELFRY_PERIOD_KEY".into() };
-    let hint = desk.edit(|it| {
-        it.target = Some(pb::Target { target: Some(pb::target::Target::Handler(keyed)) });
-        (it.liveness, it.policies) = (None, None);
-    });
-    assert_has(&hint.await, "guards each period only with `--owes each`");
-    assert_has(&notes(desk.plan().await), "its rerun may have another period key.");
+    assert_has(&notes(desk.plan().await), "Its rerun has the same key.");
+    desk.edit(|it| (it.liveness, it.policies) = (None, None)).await;
+    assert_has(&notes(desk.plan().await), "Its rerun has the same key.");
     desk.alone.stop().await;
 }

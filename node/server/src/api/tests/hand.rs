@@ -225,12 +225,19 @@ impl Hand {
     }
 
     pub(super) async fn complete(&mut self, leases: &[Lease], result: pb::completion::Result, message: &str) {
+        self.report(
+            leases,
+            pb::Completion { result: result.into(), message: message.into(), ..Default::default() },
+        )
+        .await;
+    }
+
+    /// Sends one completion for each lease, and waits for the acknowledgements.
+    pub(super) async fn report(&mut self, leases: &[Lease], end: pb::Completion) {
         let completion = |lease: &Lease| pb::Completion {
             run_id: lease.run_id,
             fencing_token: lease.fencing_token,
-            result: result.into(),
-            message: message.into(),
-            ..Default::default()
+            ..end.clone()
         };
         let completions = leases.iter().map(completion).collect();
         self.say(Message::Completions(pb::Completions { completions })).await;

@@ -216,7 +216,7 @@ async fn incident_6_an_advised_cancel_pages_nobody_and_its_work_stays_owed() {
         "{cause:?}"
     );
 
-    night.repair("load", Default::default()).await;
+    night.repair("load", pb::RepairRequest { possibly_done: true, ..Default::default() }).await;
     night.site.work(1, 0).await;
     night.site.work(1, 0).await;
     let end = night.hear_one(Kind::Resolved).await;

@@ -82,7 +82,10 @@ async fn thirteen_hours_of_backlog_are_one_start_each() {
     let mut keys = BTreeSet::new();
     for grant in &grants {
         assert_eq!((grant.nominal_unix_ms, grant.scheduled_unix_ms), (newest, newest));
-        assert_eq!((grant.window_start_unix_ms, grant.merged_count), (CREATED_AT, MISSED as u32 - 1));
+        assert_eq!(
+            (grant.window_start_unix_ms, grant.merged_count),
+            (CREATED_AT - 2 * MINUTE, MISSED as u32 - 1)
+        );
         let (schedule, instant) = grant.run.rsplit_once("/runs/").unwrap();
         assert_eq!(grant.idempotency_key, format!("{}-{instant}", uids[schedule]));
         assert!(keys.insert(grant.idempotency_key.clone()));

@@ -493,6 +493,7 @@ async fn store(alone: &Alone, rules: Vec<pb::rule::Rule>) -> UnixMillis {
         key: ScheduleKey::new("team", "invoices"),
         uid: "u".into(),
         definition: definition(rules),
+        previous: None,
         next_fire_at: Some(due),
         calendars: Default::default(),
         pause: None,

@@ -121,7 +121,10 @@ impl Life {
             None | Some(Trouble::Slow) => Some(Told::Success),
             Some(Trouble::FailsAfterEffect) => Some(Told::Failure),
             Some(Trouble::Proxied { has_worked: true }) => Some(Told::Doubt),
-            Some(Trouble::Killed { has_worked: true }) => Some(Told::Killed),
+            Some(Trouble::Killed { has_worked: true }) if self.doubts_kill_of(attempt.run) => {
+                Some(Told::Killed)
+            }
+            Some(Trouble::Killed { has_worked: true }) => Some(Told::Failure),
             Some(Trouble::Vanishes { has_worked: true }) => Some(Told::Nothing),
             Some(_without_effect) => None,
         };
@@ -133,6 +136,10 @@ impl Life {
                 self.complete(attempt, "doubtful exit=504")
             }
             Some(Trouble::Proxied { .. }) => self.complete(attempt, "failed exit=504"),
+            // A job that handles the signal chooses its exit code.
+            Some(Trouble::Killed { .. }) if self.state().has(Feature::Periods) => {
+                self.complete(attempt, "killed exit=1")
+            }
             Some(Trouble::Killed { .. })
                 if self.state().has(Feature::SignsOfWork) && self.now.is_multiple_of(2) =>
             {
@@ -164,6 +171,12 @@ impl Life {
             }
         }
         Ok(())
+    }
+
+    /// Below level 11, a kill is a failure like any other unless the schedule owes each period.
+    fn doubts_kill_of(&self, run: RunId) -> bool {
+        let owes = self.state().run(run).map(|run| self.schedule(run.schedule).definition.liveness.owes);
+        self.state().has(Feature::Periods) || owes == Some(belfry_core::definition::Owes::Each)
     }
 
     fn complete(&mut self, attempt: &Attempt, result: &str) {

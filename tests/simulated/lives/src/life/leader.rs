@@ -130,6 +130,10 @@ pub(super) fn next_instant(file: &Options, after: u64) -> Option<u64> {
     instants(file.get("every")?).take_while(|at| *at < end).find(|at| *at > after)
 }
 
+pub(super) fn previous_instant(file: &Options, until: u64) -> Option<u64> {
+    instants(file.get("every")?).take_while(|at| *at <= until).last()
+}
+
 /// The instants of a timing such as `20+5`.
 fn instants(every: &str) -> impl Iterator<Item = u64> + use<> {
     let (period, phase) = every.split_once('+').unwrap_or((every, "0"));

@@ -135,6 +135,7 @@ impl Life {
         if self.state().feature_level() < level {
             self.apply(&format!("raise {level}"));
         }
+        self.witness.has_one_state = self.state().has(Feature::Periods);
     }
 
     /// Raises the level in the night. Time that Belfry's own pause or a cancel has excused at the former level stays excused.

@@ -52,7 +52,8 @@ impl Life {
             Some("current") if !owes_each => Job::Current,
             _other => Job::Window,
         };
-        let has_key = owes_each && file.contains_key("keyed");
+        // A former level gives the failed periods of such a schedule one rerun, under the key of the last.
+        let has_key = (owes_each || self.state().has(Feature::Periods)) && file.contains_key("keyed");
         let upstream = file.get("after").cloned();
         if let Some(ordinary) = &mut self.ordinary {
             ordinary.effects.create(name, Authored { job, owes_each, has_key, upstream });
@@ -123,7 +124,12 @@ impl Life {
 
     /// The key that the manual tells a job to guard its effect with.
     fn key_of(&self, run: &Run) -> String {
-        names::period_key(self.schedule(run.schedule), run)
+        let key = if self.first_level >= Feature::Periods.level() {
+            names::idempotency_key
+        } else {
+            names::period_key
+        };
+        key(self.schedule(run.schedule), run)
     }
 
     /// Lets an attempt go on although the cluster has lost its executor.
@@ -255,6 +261,9 @@ impl Life {
             let name = self.schedule(target.schedule).key.name.clone();
             if plan.request.mode == Mode::Done {
                 target.windows.owed.iter().for_each(|window| self.effects().accept(&name, *window));
+            }
+            if plan.request.renews_keys {
+                target.windows.owed.iter().for_each(|window| self.effects().permit_redo(&name, *window));
             }
             if plan.request.mode == Mode::Stale {
                 target.windows.stale.iter().for_each(|window| self.effects().permit_redo(&name, *window));

@@ -3,7 +3,7 @@
 use belfry_core::coverage::Window;
 use belfry_core::{Action, Feature, Run, RunId, Schedule};
 
-use super::leader::{next_instant, or_never};
+use super::leader::{next_instant, or_never, previous_instant};
 use super::{Life, key, seconds};
 use crate::draw::{Act, Options, Verb};
 use crate::witness::{Checked, first_name};
@@ -139,6 +139,8 @@ impl Life {
         let mut line = format!("{verb} {}{settings}", called.as_deref().unwrap_or(name));
         if verb == "update" {
             line += " by=ops";
+        } else if self.state().has(Feature::Periods) && !file.contains_key("delay") {
+            line.extend(previous_instant(&file, self.now).map(|at| format!(" previous={at}")));
         }
         if self.say(&line)? {
             // A slip belongs to one edit.

@@ -39,6 +39,12 @@ impl Life {
         let left_out = act.options.get("except").and_then(|name| self.named(name));
         request.extend(left_out.map(|schedule| format!(" except={}", schedule.key.name)));
         request.extend(act.options.get("mode").map(|mode| format!(" mode={mode}")));
+        if self.now.is_multiple_of(7)
+            && self.state().has(Feature::Periods)
+            && !act.options.contains_key("mode")
+        {
+            request += " new-key=yes";
+        }
         if act.verb != Verb::GivePlan {
             self.ask(format!("plan{request}"));
         }
@@ -81,9 +87,16 @@ impl Life {
             return Ok(());
         }
         let excused = self.excused_by_links();
+        // Without a range, a plan may take only the newest run of a schedule.
         let is_left_out = |it: &Schedule| {
             let periods = self.state().periods(it.id);
-            periods.spans(Window::ALL).any(|span| span.kind.is_owed() && !periods.presses(&span))
+            let owed = || {
+                periods
+                    .spans(Window::ALL)
+                    .filter(|span| span.kind.is_owed() || span.kind == PeriodKind::Unknown)
+            };
+            owed().any(|span| span.kind.is_owed() && !periods.presses(&span))
+                || (!it.definition.repairs_each_period() && owed().map(|span| span.count).sum::<u32>() > 1)
         };
         let leaves_periods = !has_range && self.schedules().any(is_left_out);
         self.say(&format!("repair{range}{} possibly-done=yes", self.verdicts()))?;

@@ -268,8 +268,6 @@ impl Effects {
         let Offer { name, run, .. } = offer;
         let own = &self.schedules[declared_name(name)];
         let has_key = own.has_key;
-        // Under `latest`, a kill is a failure like any other.
-        let told = if told == Told::Killed && !own.owes_each { Told::Failure } else { told };
         let mut instants = self.work_in(name, run.window());
         instants.extend(self.by_hand.get(&run.id));
         self.count += 1;

@@ -58,6 +58,8 @@ pub(crate) struct Offer {
 pub(crate) struct Witness {
     /// True while a person follows a printed step.
     pub(crate) is_advised: bool,
+    /// True from feature level 11 on.
+    pub(crate) has_one_state: bool,
     schedules: BTreeMap<String, Declared>,
     /// A book for each schedule and item. That of a schedule with items has only its holds.
     books: BTreeMap<String, Book>,

@@ -2,7 +2,7 @@
 //!
 //! - Checks REPAIR-1: a repair runs no excused time, and done time only if that is stale and a person has asked.
 //! - Checks REPAIR-2: a repair runs only the time of its plan, and the owed periods that have adjoined it since.
-//! - Checks REPAIR-4: adjoining periods share a run, and a repair stops at its first failure.
+//! - Checks REPAIR-4: adjoining periods without an attempt share a run, and a repair stops at its first failure.
 
 use belfry_core::chain::When;
 use belfry_core::coverage::Window;
@@ -32,7 +32,7 @@ impl Witness {
                 self.forced.extend(successors.filter(|it| !it.is_repair).map(|it| it.run.id));
             }
         }
-        let may_grow = target.resumes || self.shares_runs(name);
+        let may_grow = target.resumes || (self.shares_runs(name) && !self.has_one_state);
         let now = self.last_word_at;
         let book = self.book_mut(name);
         let owed = target.windows.owed.iter().copied().chain(replaced.iter().map(|it| it.run.window()));
@@ -115,11 +115,16 @@ impl Witness {
             && book.backfilled_until < seconds.start
             // DOUBT-2. A kill has left a doubt if the schedule owed each period then.
             && !self.is_relinked(name)
-            && !(book.at(seconds.start).was_lost || book.at(seconds.start - 1).was_lost)
+            && ![seconds.start - 1, seconds.start].iter().any(|at| self.has_had_attempt(book.at(*at)))
         {
             return breach("REPAIR-4: adjoining periods get several runs", details);
         }
         Ok(())
+    }
+
+    /// A former level has kept only a lost attempt apart from its neighbours.
+    fn has_had_attempt(&self, second: super::Second) -> bool {
+        second.was_lost || (self.has_one_state && second.failed.is_some())
     }
 
     /// Notes the end of an attempt of a repair, before its work is booked.

@@ -242,12 +242,14 @@ impl Witness {
         }
     }
 
-    /// Reports whether the cancel of a begun run excuses it. In a chain or under `--owes each` it is a failure.
+    /// Reports whether the cancel of a begun run excuses it. That holds only for a lone schedule at a former level.
     pub(crate) fn cancel_excuses(&self, name: &str) -> bool {
         let name = declared_name(name);
         let mut links = self.schedules.values().flat_map(|other| other.definition.links());
         let is_alone = |own: &Declared| !own.owes_each() && own.definition.chain.is_none();
-        self.schedules.get(name).is_some_and(is_alone) && !links.any(|link| link.schedule == name)
+        !self.has_one_state
+            && self.schedules.get(name).is_some_and(is_alone)
+            && !links.any(|link| link.schedule == name)
     }
 
     pub(super) fn cancel_waiting(&mut self, offer: &Offer) {

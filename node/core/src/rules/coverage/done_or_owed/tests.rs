@@ -24,9 +24,7 @@ fn work_that_is_left_is_owed() {
         (Skipped(Reason::Paused), "own-pause", Period(PeriodKind::Missed)),
         (Cancelled(Reason::Replaced), "", Period(PeriodKind::Missed)),
         (Cancelled(Reason::Replaced), "begun", Period(PeriodKind::Failed)),
-        (Cancelled(Reason::CancelRequested), "begun each", Period(PeriodKind::Failed)),
-        (Cancelled(Reason::CancelRequested), "begun chain", Period(PeriodKind::Failed)),
-        (Cancelled(Reason::CancelRequested), "begun dependents", Period(PeriodKind::Failed)),
+        (Cancelled(Reason::CancelRequested), "begun cut-short", Period(PeriodKind::Failed)),
         (Merged { into: RunId(2), reason: Reason::Overlap }, "", Nothing),
     ]);
 }
@@ -104,8 +102,7 @@ fn read(ending: Ending, words: &str) -> (Run, Schedule, Circumstances) {
         state,
         ..Run::due(RunId(1), &schedule, at, Trigger::Timer, at)
     };
-    let mut facts =
-        Circumstances { has_dependents: false, is_in_doubt: false, follows_until: Window::ALL.end };
+    let mut facts = Circumstances { is_cut_short: false, is_in_doubt: false, follows_until: Window::ALL.end };
     let fail = |schedule: &mut Schedule, start: i64| {
         let window = Window::new(UnixMillis(start), UnixMillis(start + 10));
         schedule.change_coverage(|coverage| coverage.book(zero, window, PeriodKind::Failed, window.end));
@@ -123,7 +120,7 @@ fn read(ending: Ending, words: &str) -> (Run, Schedule, Circumstances) {
             "deleted" => schedule.deletion = Some(Box::new(crate::schedule::Deletion { at, target: None })),
             "failed-before" => fail(&mut schedule, 0),
             "failed-after" => fail(&mut schedule, 20),
-            "dependents" => facts.has_dependents = true,
+            "cut-short" => facts.is_cut_short = true,
             "doubt" => facts.is_in_doubt = true,
             "was-unknown" => facts.follows_until = at,
             other => panic!("{other} is no word of a case"),

@@ -49,11 +49,11 @@ public interface Run {
    * Returns the key of the work. It is equal for all attempts, repairs and backfills of one period.
    * Guard effects with it.
    *
-   * <p>A run for several periods has the key of the newest, so the schedule must owe each period.
+   * <p>A run for several periods has the key of the newest.
    */
   String periodKey();
 
-  /** Returns a key that is equal for all attempts of this run. */
+  /** Returns the same as {@link #periodKey()}. */
   String idempotencyKey();
 
   /** Returns a number that is larger for every later attempt of the schedule. */
