@@ -165,7 +165,8 @@ pub fn of_repair(state: &State, plan: &Plan, now: UnixMillis) -> Option<String> 
     } else if failed.iter().any(is_divided) {
         "It covered several periods, so its rerun has another key.".to_owned()
     } else if now.since(oldest) >= KEY_KEPT_FOR {
-        let age = counted(now.since(oldest).as_secs() / 3600, "hour", "hours");
+        let hours = now.since(oldest).as_secs() / 3600;
+        let age = if hours < 48 { format!("{hours} hours") } else { format!("{} days", hours / 24) };
         format!(
             "Its rerun has the same key, but its period is {age} old, and many receivers forget a key after a day. Look that work up first."
         )

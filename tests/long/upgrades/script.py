@@ -18,7 +18,7 @@ DAYS = "--from 2026-03-01T00:00 --to 2026-03-03T00:00"
 CHANGES = [
     "calendar set fin/closed --day 2099-01-01",
     "calendar set fin/closed --day 2099-01-02",
-    "schedule create fin/load --cron '0 3 1,2 3 *' --owes each --label team=fin --env A=1 --timeout 1m"
+    "schedule create fin/load --cron '0 3 1-3 3 *' --owes each --label team=fin --env A=1 --timeout 1m"
     " --command 'test -n \"$B\" || { echo no B >&2; exit 3; }'",
     "schedule create fin/mail --by-hand --tz Europe/Berlin --command 'echo sent'",
     "schedule create fin/mail --by-hand --command true",
@@ -55,7 +55,7 @@ REMEDIES = [
 # Values that differ between two runs of one program, and sentences for people.
 CHANGING = re.compile(
     r"(?<!nominal)_time$|_times$|^time$|since|uid|etag|_key$|token|executor$|lateness|duration|plan|trace_id|repairs"
-    r"|^(text|sentence|headline|advice|remedy|summary|card|facts)$"
+    r"|^(text|sentence|headline|advice|remedy|summary|card|facts|notes)$"
 )
 # Fields that CHANGELOG.md names as gone.
 REMOVED = {"words"}

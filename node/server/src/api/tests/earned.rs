@@ -204,7 +204,7 @@ async fn a_plan_names_the_age_of_a_key_and_offers_a_new_one_after_the_same_refus
         })
     };
     assert!(note(&desk, 0).ends_with("Its rerun has the same key."));
-    assert_has(&note(&desk, 72), "its period is 72 hours old");
+    assert_has(&note(&desk, 72), "its period is 3 days old");
     for _ in 0..2 {
         desk.repair(pb::RepairRequest::default()).await;
         desk.exit_with(1).await;
