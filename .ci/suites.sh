@@ -103,9 +103,11 @@ part licences '.ci/deny' '.ci/deny deny.toml Cargo.lock *Cargo.toml'
 
 with build nightly fresh-cases 'cargo test --workspace --locked --no-fail-fast --tests'
 # The README's test command. The last three clocks pass a full hour, midnight and the end of a month while the tests run.
+# One test compares the clock with the kernel's boot time, which no library can shift.
 for clock in 03-33=03:33 20-07=20:07 08-29=08:29:45 hour=14:59:45 midnight=23:59:45 month-end=month-end; do
     with build nightly "clock-${clock%=*}" \
-        "cargo test --workspace --locked --no-fail-fast --config \"target.'cfg(unix)'.runner = ['tests/long/clocks/at', '${clock#*=}']\""
+        "cargo test --workspace --locked --no-fail-fast --config \"target.'cfg(unix)'.runner = ['tests/long/clocks/at', '${clock#*=}']\" \
+        -- --skip this_process_takes_something"
 done
 nightly fresh-seeds '"$(tests/harness/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 1000 --minutes 10'
 nightly slow-disks '"$(tests/harness/program.sh sim)" --from "$BELFRY_TEST_SEED" --seeds 13 --slow'
