@@ -257,6 +257,13 @@ fn must_be_ours_or_empty(path: &Path) -> Result<(), FolderError> {
     Ok(())
 }
 
+impl Drop for DataFolder {
+    /// Closing the file is not enough: a child that another thread is starting has a copy of it.
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
 fn take_lock(path: &Path) -> Result<File, FolderError> {
     let lock_path = path.join(LOCK);
     let opened = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&lock_path);
