@@ -153,7 +153,7 @@ fn origin(schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
         let late = (late > Duration::from_millis(LATE_AFTER_MS.unsigned_abs())).then(|| wire::duration(late));
         let mut recorded = pb::Fact { duration: late, ..at(Kind::Recorded, run.created_at) };
         if late.is_some() && (was_asked_for_late(schedule, run) || run.reason() == Some(Reason::LeftOut)) {
-            recorded.text = "its instant had passed when the schedule was stored".into();
+            recorded.text = "its time had passed when the schedule was stored".into();
         }
         facts.push(recorded);
     }

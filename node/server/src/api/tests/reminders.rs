@@ -166,7 +166,7 @@ async fn a_reminder_of_the_past_blames_no_outage() {
     remind(&alone, "good", false).await.unwrap();
     let request = pb::ExplainRunRequest { name: hand.take(1).await.remove(0).run, at: String::new() };
     let answer = format!("{:#?}", alone.runs().explain_run(request).await.unwrap());
-    assert!(answer.contains("its instant had passed when the schedule was stored"), "{answer}");
+    assert!(answer.contains("its time had passed when the schedule was stored"), "{answer}");
     assert!(!answer.contains("no leader") && !answer.contains("was down"), "{answer}");
     alone.stop().await;
 }
