@@ -39,7 +39,7 @@ fn flags(cause: Cause) -> Option<&'static str> {
         // It needs a second schedule. The tests of chains have it.
         Cause::StaleRuns => return None,
         // The tests of ordinary jobs have these.
-        Cause::DoneTwice | Cause::MergedPeriods => return None,
+        Cause::DoneTwice | Cause::MergedPeriods | Cause::OwesUnstated => return None,
         // It needs a calendar. The tests of the API have it.
         Cause::FrozenPeriods => return None,
         // These lie with nodes, which the test kills at its end.

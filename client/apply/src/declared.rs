@@ -215,7 +215,8 @@ policies: {overlap_policy: allow, retry: {initial_backoff: 1h}}
         assert_eq!(found.check(), Ok(()));
         for (former, new, expected) in [
             ("", "", &[][..]),
-            ("name: a", "name: a\npool: default\npriority: 5\nliveness: {owes: latest}", &[]),
+            ("name: a", "name: a\npool: default\npriority: 5", &[]),
+            ("name: a", "name: a\nliveness: {owes: latest}", &["liveness.owes"]),
             ("allow,", "allow, overlap_limit: 10, attempt_timeout: 60m,", &[]),
             ("H 3", "H 4", &["timing.include"]),
             ("name: a", "name: a\nlabels: {team: shop}", &["labels.team"]),

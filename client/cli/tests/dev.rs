@@ -859,7 +859,11 @@ fn a_resume_makes_up_for_the_instants_that_pass_during_its_question() {
     let side = || terminal.slave.try_clone().unwrap();
     let mut resume = Command::new("setsid");
     resume.args(["--ctty", "--wait", env!("CARGO_BIN_EXE_belfry"), "schedule", "resume", "pay"]);
-    resume.env_clear().env("BELFRY_ENDPOINT", &dev.endpoint).env("BELFRY_TIMEOUT", "60s");
+    resume
+        .arg("--missed=skip")
+        .env_clear()
+        .env("BELFRY_ENDPOINT", &dev.endpoint)
+        .env("BELFRY_TIMEOUT", "60s");
     let mut child = resume.stdin(side()).stdout(side()).stderr(side()).spawn().unwrap();
     let mut screen = BufReader::new(std::fs::File::from(terminal.master));
     screen.read_until(b'?', &mut Vec::new()).unwrap();

@@ -412,6 +412,10 @@ const (
 	Step_REPAIR_STALE Step_Action = 12
 	// Repair of the schedule `subject` in the mode DONE, for the instants from `first_time` to `time`, both included.
 	Step_RECORD_DONE Step_Action = 13
+	// UpdateSchedule of `subject`, with EACH for `liveness.owes`.
+	Step_OWE_EACH Step_Action = 14
+	// UpdateSchedule of `subject`, with LATEST for `liveness.owes`.
+	Step_OWE_LATEST Step_Action = 15
 )
 
 // Enum value maps for Step_Action.
@@ -431,6 +435,8 @@ var (
 		11: "REPAIR",
 		12: "REPAIR_STALE",
 		13: "RECORD_DONE",
+		14: "OWE_EACH",
+		15: "OWE_LATEST",
 	}
 	Step_Action_value = map[string]int32{
 		"ACTION_UNSPECIFIED": 0,
@@ -447,6 +453,8 @@ var (
 		"REPAIR":             11,
 		"REPAIR_STALE":       12,
 		"RECORD_DONE":        13,
+		"OWE_EACH":           14,
+		"OWE_LATEST":         15,
 	}
 )
 
@@ -563,6 +571,8 @@ const (
 	Concern_SET_NOT_IN_FORCE Concern_Cause = 33
 	// A move from cron or systemd, or back, has stopped halfway, so neither may run the work.
 	Concern_OPEN_HAND_OVER Concern_Cause = 34
+	// Periods had no successful run of their own, and their schedules do not state `liveness.owes`.
+	Concern_OWES_UNSTATED Concern_Cause = 35
 )
 
 // Enum value maps for Concern_Cause.
@@ -606,6 +616,7 @@ var (
 		32: "ZONE_DATA_OLD",
 		33: "SET_NOT_IN_FORCE",
 		34: "OPEN_HAND_OVER",
+		35: "OWES_UNSTATED",
 	}
 	Concern_Cause_value = map[string]int32{
 		"CAUSE_UNSPECIFIED":    0,
@@ -646,6 +657,7 @@ var (
 		"ZONE_DATA_OLD":        32,
 		"SET_NOT_IN_FORCE":     33,
 		"OPEN_HAND_OVER":       34,
+		"OWES_UNSTATED":        35,
 	}
 )
 
@@ -757,6 +769,8 @@ const (
 	Discrepancy_OWED Discrepancy_Kind = 80
 	// The coverage has no details of the time up to `nominal_time`, and some of it may be owed.
 	Discrepancy_BLURRED Discrepancy_Kind = 81
+	// Periods up to `nominal_time` had no successful run of their own, and the schedule does not state `liveness.owes`.
+	Discrepancy_UNDECIDED Discrepancy_Kind = 82
 	// The work succeeded `lateness` after its deadline. Only with `strict`.
 	Discrepancy_DEADLINE_MISSED Discrepancy_Kind = 170
 )
@@ -776,6 +790,7 @@ var (
 		61:  "AHEAD",
 		80:  "OWED",
 		81:  "BLURRED",
+		82:  "UNDECIDED",
 		170: "DEADLINE_MISSED",
 	}
 	Discrepancy_Kind_value = map[string]int32{
@@ -791,6 +806,7 @@ var (
 		"AHEAD":                    61,
 		"OWED":                     80,
 		"BLURRED":                  81,
+		"UNDECIDED":                82,
 		"DEADLINE_MISSED":          170,
 	}
 )
@@ -5014,7 +5030,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\bend_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"Z\n" +
 	"\fScheduleTime\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xcc\x03\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xf6\x03\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12.\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x16.belfry.v1.Step.ActionR\x06action\x12\x18\n" +
@@ -5022,7 +5038,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
 	"\acommand\x18\x05 \x01(\tR\acommand\x129\n" +
 	"\n" +
-	"first_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tfirstTime\"\xe0\x01\n" +
+	"first_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tfirstTime\"\x8a\x02\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aINSPECT\x10\x01\x12\x0e\n" +
@@ -5043,7 +5059,10 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\n" +
 	"\x06REPAIR\x10\v\x12\x10\n" +
 	"\fREPAIR_STALE\x10\f\x12\x0f\n" +
-	"\vRECORD_DONE\x10\r\"\x89\v\n" +
+	"\vRECORD_DONE\x10\r\x12\x12\n" +
+	"\bOWE_EACH\x10\x0e\x1a\x04\xc0\x83\x1c\v\x12\x14\n" +
+	"\n" +
+	"OWE_LATEST\x10\x0f\x1a\x04\xc0\x83\x1c\v\"\xa2\v\n" +
 	"\aConcern\x12.\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x18.belfry.v1.Concern.CauseR\x05cause\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
@@ -5069,7 +5088,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x0fheld_up_partial\x18\t \x01(\bR\rheldUpPartial\x122\n" +
 	"\fprimary_step\x18\n" +
 	" \x01(\v2\x0f.belfry.v1.StepR\vprimaryStep\x12\x1c\n" +
-	"\tredundant\x18\v \x01(\bR\tredundant\"\xba\x05\n" +
+	"\tredundant\x18\v \x01(\bR\tredundant\"\xd3\x05\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tNO_LEADER\x10\x01\x12\r\n" +
@@ -5114,7 +5133,8 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x14CERTIFICATE_EXPIRING\x10\x1f\x12\x11\n" +
 	"\rZONE_DATA_OLD\x10 \x12\x14\n" +
 	"\x10SET_NOT_IN_FORCE\x10!\x12\x12\n" +
-	"\x0eOPEN_HAND_OVER\x10\"\"\x04\b\x14\x10\x14*\x10SETTINGS_DROPPED\"L\n" +
+	"\x0eOPEN_HAND_OVER\x10\"\x12\x17\n" +
+	"\rOWES_UNSTATED\x10#\x1a\x04\xc0\x83\x1c\v\"\x04\b\x14\x10\x14*\x10SETTINGS_DROPPED\"L\n" +
 	"\x14ForecastFiresRequest\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\tR\x06parent\x12\x1c\n" +
 	"\twhole_day\x18\x96\x01 \x01(\bR\bwholeDay\"\xfd\x02\n" +
@@ -5202,7 +5222,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x03bad\x18\x05 \x01(\x04R\x03bad\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x90\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa5\x05\n" +
 	"\vDiscrepancy\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.belfry.v1.Discrepancy.KindR\x04kind\x12=\n" +
 	"\fnominal_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vnominalTime\x12\x10\n" +
@@ -5213,7 +5233,7 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\blateness\x18\a \x01(\v2\x19.google.protobuf.DurationR\blateness\x12\x1a\n" +
 	"\bsentence\x18P \x01(\tR\bsentence\x12.\n" +
 	"\x05cause\x18Q \x01(\x0e2\x18.belfry.v1.Concern.CauseR\x05cause\x12%\n" +
-	"\x05steps\x18R \x03(\v2\x0f.belfry.v1.StepR\x05steps\"\xdf\x01\n" +
+	"\x05steps\x18R \x03(\v2\x0f.belfry.v1.StepR\x05steps\"\xf4\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rNOT_SUCCEEDED\x10\x01\x12\x1c\n" +
@@ -5227,7 +5247,8 @@ const file_belfry_v1_runs_proto_rawDesc = "" +
 	"\x0eSUCCESS_MISSED\x10<\x12\t\n" +
 	"\x05AHEAD\x10=\x12\b\n" +
 	"\x04OWED\x10P\x12\v\n" +
-	"\aBLURRED\x10Q\x12\x14\n" +
+	"\aBLURRED\x10Q\x12\x13\n" +
+	"\tUNDECIDED\x10R\x1a\x04\xc0\x83\x1c\v\x12\x14\n" +
 	"\x0fDEADLINE_MISSED\x10\xaa\x01\"7\n" +
 	"\x11ExplainRunRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +

@@ -90,7 +90,9 @@ func (CompletionAction) EnumDescriptor() ([]byte, []int) {
 type Owes int32
 
 const (
-	Owes_OWES_UNSPECIFIED Owes = 0 // LATEST
+	// Runs start as under LATEST. Once a period is merged, paused or overtaken by a later success, the concern
+	// OWES_UNSTATED asks for one of the other values.
+	Owes_OWES_UNSPECIFIED Owes = 0
 	// An owed period needs a person until a later run succeeds. For backups, caches and heartbeats.
 	Owes_OWES_LATEST Owes = 1
 	// An owed period needs a person until it is done or dismissed. For work by period.
@@ -779,8 +781,10 @@ func (ScheduleWords_Health_Tone) EnumDescriptor() ([]byte, []int) {
 type ResumeScheduleRequest_Missed int32
 
 const (
-	ResumeScheduleRequest_MISSED_UNSPECIFIED ResumeScheduleRequest_Missed = 0 // SKIP
-	ResumeScheduleRequest_MISSED_SKIP        ResumeScheduleRequest_Missed = 1
+	// No run starts. They are owed, or undecided, as `liveness.owes` says. Below feature level 11: SKIP.
+	ResumeScheduleRequest_MISSED_UNSPECIFIED ResumeScheduleRequest_Missed = 0
+	// Their work is given up.
+	ResumeScheduleRequest_MISSED_SKIP ResumeScheduleRequest_Missed = 1
 	// They become owed, and one run stands for each unbroken row of them.
 	ResumeScheduleRequest_MISSED_COALESCE ResumeScheduleRequest_Missed = 2
 	// They become owed, and a backfill runs them one at a time, within the limits of FIRE_ALL.
@@ -4552,7 +4556,7 @@ type ResumeScheduleRequest struct {
 	RequestId    string                       `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	ValidateOnly bool                         `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	Missed       ResumeScheduleRequest_Missed `protobuf:"varint,6,opt,name=missed,proto3,enum=belfry.v1.ResumeScheduleRequest_Missed" json:"missed,omitempty"`
-	// Lifts only the holds with this reason. Empty: all holds. While a hold is left, `missed` must be SKIP.
+	// Lifts only the holds with this reason. Empty: all holds. While a hold is left, `missed` must start no run.
 	Reason string `protobuf:"bytes,70,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Fills `status.consequences` in the answer.
 	Explain bool `protobuf:"varint,160,opt,name=explain,proto3" json:"explain,omitempty"`

@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use belfry_apply::{in_calls, write};
-use belfry_schedule::{after, names, text};
+use belfry_schedule::{ORIGIN_LABEL, after, names, text};
 use belfry_sdk::{Client, ClientError, pb};
 use prost::Message as _;
 use serde::Serialize;
@@ -18,8 +18,6 @@ use super::plan::Plan;
 use super::{ImportArgs, Origin, mailto};
 use crate::ImportError;
 
-/// The label by which imported schedules are found again: `belfry schedule list -l imported-from=crontab`.
-pub(super) const ORIGIN_LABEL: &str = "imported-from";
 pub(super) const FINGERPRINT_LABEL: &str = "imported-fingerprint";
 /// Schedules between two lines of progress: some seconds of work on a slow machine.
 const PROGRESS_EVERY: usize = 2500;

@@ -13,7 +13,7 @@ use belfry_timing::crontab;
 use pb::target::Target;
 use prost::Message as _;
 
-use super::apply::{FINGERPRINT_LABEL, ORIGIN_LABEL, fingerprint, hash, is_untouched};
+use super::apply::{FINGERPRINT_LABEL, fingerprint, hash, is_untouched};
 use super::hand_over::SOURCE_LABEL;
 use super::plan::Draft;
 use super::{ImportArgs, Origin};
@@ -120,10 +120,9 @@ pub(super) async fn imported(
     let mut pages = client.stream_schedules(request);
     while let Some(page) = pages.next().await.transpose()? {
         let imported = page.schedules.into_iter();
-        existing
-            .extend(imported.filter(|schedule| {
-                schedule.labels.get(ORIGIN_LABEL).is_some_and(|from| from == origin.name)
-            }));
+        existing.extend(imported.filter(|schedule| {
+            schedule.labels.get(belfry_schedule::ORIGIN_LABEL).is_some_and(|from| from == origin.name)
+        }));
     }
     Ok(existing)
 }

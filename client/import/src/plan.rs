@@ -163,6 +163,8 @@ impl Plan {
         }
         let mut definition = schedule;
         definition.name.clone_from(&name);
+        // No source makes up for a period once a later run has succeeded.
+        definition.liveness.get_or_insert_default().set_owes(pb::Owes::Latest);
         definition.timing = Some(match is_downstream {
             true => pb::Timing { time_zone: when.time_zone.clone(), ..Default::default() },
             false => when.proto(next.is_empty()),

@@ -44,8 +44,9 @@ const SECOND: i64 = 1000;
 fn definition() -> impl Strategy<Value = Arc<Definition>> {
     let plain = (0..3u8, prop::option::of(1..5u64));
     let rules = (overlap(), misfire(), unknown_outcome(), 1..4u32, prop::option::weighted(0.3, 1..4u32));
-    let rest = (prop::option::weighted(0.2, 1..4u64), any::<bool>(), chain(), any::<bool>());
-    (plain, rules, rest).prop_map(|((payload, deadline), rules, (max_runs, delete, chain, owes_each))| {
+    let owes = prop::sample::select(&[Owes::Unstated, Owes::Latest, Owes::Each][..]);
+    let rest = (prop::option::weighted(0.2, 1..4u64), any::<bool>(), chain(), owes);
+    (plain, rules, rest).prop_map(|((payload, deadline), rules, (max_runs, delete, chain, owes))| {
         let (overlap, misfire, unknown_outcome, max_attempts, pause_after_failures) = rules;
         let every = Duration::from_secs(1);
         let calendars = if payload == 2 && !chain.as_ref().is_some_and(|chain| chain.follows) {
@@ -74,10 +75,7 @@ fn definition() -> impl Strategy<Value = Arc<Definition>> {
                 .collect(),
             max_runs,
             chain,
-            liveness: Liveness {
-                owes: if owes_each { Owes::Each } else { Owes::Latest },
-                ..Liveness::default()
-            },
+            liveness: Liveness { owes, ..Liveness::default() },
             completion: if delete { CompletionAction::Delete } else { CompletionAction::Keep },
             ..Settings::default()
         };
@@ -197,11 +195,12 @@ fn action() -> impl Strategy<Value = Action> {
         1 => (name(), prop::option::of(1..60i64)).prop_map(|(key, until)| Action::PauseSchedule {
             key, expected: None, reason: "r".into(), actor: "a".into(),
             until: until.map(|until| UnixMillis(until * SECOND + 500)), kind: None }),
-        2 => (name(), 0..3usize, prop::option::weighted(0.3, 0..60i64)).prop_map(|(key, missed, since)| Action::ResumeSchedule { reason: None, key,
+        2 => (name(), 0..4usize, prop::option::weighted(0.3, 0..60i64)).prop_map(|(key, missed, since)| Action::ResumeSchedule { reason: None, key,
             since: since.map(|since| UnixMillis(since * SECOND)),
             expected: None,
             missed: [
                 ResumeMissed::Skip,
+                ResumeMissed::Owe,
                 ResumeMissed::Coalesce,
                 ResumeMissed::FireAll { from_at: UnixMillis(0), expected: 1 },
             ][missed],

@@ -29,7 +29,9 @@ pub(crate) fn traits(cause: Cause) -> CauseTraits {
         Cause::Ahead => (9, false, true),
         Cause::Slow => (10, false, true),
         Cause::NotDone | Cause::AtRisk => (9, false, false),
-        Cause::SetNotInForce | Cause::MergedPeriods | Cause::FrozenPeriods => (10, true, false),
+        Cause::SetNotInForce | Cause::MergedPeriods | Cause::FrozenPeriods | Cause::OwesUnstated => {
+            (10, true, false)
+        }
         Cause::NodeAway => (11, true, false),
         Cause::ClockOff => (12, true, false),
         Cause::DiskLow => (13, true, false),

@@ -5,7 +5,6 @@ use std::time::Duration;
 use crate::steps;
 use belfry_core::Definition;
 use belfry_core::backfill::BackfillMode;
-use belfry_core::command::ResumeMissed;
 use belfry_core::consequences::{Consequences, Fate, Work};
 use belfry_core::coverage::{self, Window};
 use belfry_core::owner::Origin;
@@ -80,7 +79,7 @@ pub fn of_hand_over(state: &State, action: &Action) -> Option<String> {
             "{key} is in a hand-over, so a resume can double or drop its work. {command} finishes it."
         ));
     }
-    (pause.is_of_import() && pause.skipped > 0 && *missed != ResumeMissed::Skip).then(|| {
+    (pause.is_of_import() && pause.skipped > 0 && missed.makes_up()).then(|| {
         format!(
             "{key} was imported, and the other scheduler may have run the instants of its pause. `--missed-since TIME` leaves those out."
         )
@@ -113,7 +112,7 @@ pub fn of_left_out(after: &State, action: &Action) -> Option<String> {
         Action::CreateBackfill { key, request } if request.mode == BackfillMode::Missing => {
             (key, Window::of_range(request.from_at, request.until_at))
         }
-        Action::ResumeSchedule { key, missed, .. } if *missed != ResumeMissed::Skip => (key, Window::ALL),
+        Action::ResumeSchedule { key, missed, .. } if missed.makes_up() => (key, Window::ALL),
         _other => return None,
     };
     let named = after.schedule_named(key)?;

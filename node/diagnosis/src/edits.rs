@@ -371,10 +371,10 @@ pub fn kept_items(state: &State, key: &ScheduleKey, definition: &Definition) -> 
     let owes = if retires { Owes::Each } else { definition.liveness.owes };
     let until = match owes {
         Owes::Each => "until you repair or dismiss them",
-        Owes::Latest if has_downstream => {
+        Owes::Unstated | Owes::Latest if has_downstream => {
             "until the next instant, which dismisses them. Downstream runs then go on without that work, or are skipped if no item did any"
         }
-        Owes::Latest => "until the next instant, which dismisses them",
+        Owes::Unstated | Owes::Latest => "until the next instant, which dismisses them",
     };
     (!names.is_empty())
         .then(|| format!("Removed items of {key} have unfinished periods: {names}. Those stay owed {until}."))

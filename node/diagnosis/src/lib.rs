@@ -57,6 +57,7 @@ pub mod schedule;
 mod stale;
 mod steps;
 pub mod timeline;
+mod undecided;
 mod wire;
 pub mod words;
 

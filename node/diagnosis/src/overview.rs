@@ -231,7 +231,7 @@ fn work_at<'a>(state: &'a State, schedule: &Schedule, instant: Instant) -> (Work
         return (by_run, run);
     }
     let has_failed = rows.iter().any(|run| state_of_run(run) <= WorkState::Missed);
-    let work_state = match state.periods_alone(schedule.id).state_at(instant.at) {
+    let work_state = match state.periods_shown(schedule.id).state_at(instant.at) {
         Some(PeriodKind::Done) if schedule.stale_windows().iter().any(|it| it.has(instant.at)) => {
             WorkState::Stale
         }

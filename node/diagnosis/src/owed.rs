@@ -1,7 +1,8 @@
 //! Reads the owed work of a schedule from its coverage, with the error of the run that left it owed.
 //!
-//! Not all owed work *needs attention*. A backup fails at 02:00 and succeeds at 03:00. The period of 02:00 stays owed, but needs
-//! attention only under `--owes each`, or while a downstream run waits for it. [`Periods::presses`] decides that.
+//! Not all owed work *needs attention*. A backup fails at 02:00 and succeeds at 03:00. The period of 02:00 needs attention only
+//! under `--owes each`, or while a downstream run waits for it. [`Periods::presses`] decides that. Otherwise it is dismissed, or
+//! [undecided](crate::undecided).
 
 use belfry_core::coverage::{PeriodKind, Periods, Stretch, Window};
 use belfry_core::definition::Owes;
@@ -130,7 +131,7 @@ impl OwedWork {
 
     /// The period that contains `at`, if it is owed.
     pub(crate) fn at(state: &State, schedule: &Schedule, at: UnixMillis) -> Option<Self> {
-        let periods = state.periods(schedule.id);
+        let periods = state.periods_shown(schedule.id);
         let span = periods.spans(Window::ALL).find(|span| span.kind.is_owed() && span.window().has(at))?;
         let end = periods.period_at(at).map_or(span.end, |(period, _)| period.end);
         Some(Self::of_period(state, schedule, &span, end))
@@ -240,16 +241,22 @@ fn open_repair_name(state: &State, schedule: &Schedule) -> Option<String> {
 /// Reads the coverage of a schedule. Adds the stretches that it reads to `looked_at`.
 pub(crate) fn periods(state: &State, schedule: &Schedule, looked_at: &mut usize) -> Periods {
     *looked_at += schedule.coverage().map_or(0, |coverage| coverage.stretches.len());
-    state.periods(schedule.id)
+    state.periods_shown(schedule.id)
 }
 
 pub(crate) fn owes_each(schedule: &Schedule) -> bool {
     schedule.definition.liveness.owes == Owes::Each
 }
 
+/// Reports whether a stretch is overtaken, and the question about undecided periods stands for it.
+pub(crate) fn is_left_to_question(schedule: &Schedule, periods: &Periods, span: &Stretch) -> bool {
+    !schedule.undecided().is_empty() && periods.is_overtaken(span)
+}
+
 /// The owed stretches that a report on a range counts, oldest first (REPORT-1).
 pub(crate) fn reported(schedule: &Schedule, periods: &Periods, range: Window) -> Vec<Stretch> {
     let stretches = periods.spans(Window::ALL).filter(|span| span.kind.is_owed());
+    let stretches = stretches.filter(|span| !is_left_to_question(schedule, periods, span));
     let counted = |span: Stretch| match owes_each(schedule) {
         true => Some(span),
         false => span.ending_in(range).or(range.has(span.booked_at).then_some(span)),

@@ -72,7 +72,7 @@ pub fn with_run(period: pb::Period, state: &State, run: Option<&Run>) -> pb::Per
 
 /// The window of a run as a period, with the run that has done it or is open for it. `None` for a trigger that has done nothing.
 pub fn of_run(state: &State, run: &Run) -> Option<pb::Period> {
-    let kind = state.state_of_window(run)?;
+    let kind = state.shown_state_of_window(run)?;
     let other = match kind {
         PeriodKind::Done => state.done_by(run),
         PeriodKind::Open => state.held_by(run),

@@ -4,8 +4,9 @@
 //! problems of the schedule, and [`report`](crate::report) judges the reports of all schedules together.
 //!
 //! - REPORT-1: the coverage decides. An instant is clean if its period is done, by any run, or excused. An owed period counts if it
-//!   lies in the range or became owed in it. Under `--owes each` it counts for any range. Triggers, backfills and repeats are not
-//!   expected runs, but an UNKNOWN one is not clean until a person settles it.
+//!   lies in the range or became owed in it. Under `--owes each` it counts for any range. The undecided periods up to the end of the
+//!   range are one discrepancy. Triggers, backfills and repeats are not expected runs, but an UNKNOWN one is not clean until a person
+//!   settles it.
 //! - REPORT-2: retention changes counts, and never the verdict.
 
 use std::cmp::Reverse;
@@ -27,6 +28,7 @@ use crate::now::{self, Suspect};
 use crate::owed;
 use crate::repairable::Repairable;
 use crate::run::facts::is_of_retry;
+use crate::undecided::Undecided;
 use crate::{OwedKind, OwedWork, deadline, names, steps, wire, words};
 
 /// The most discrepancies that are listed for one schedule. All of them are counted.
@@ -161,6 +163,15 @@ impl ReportTally {
                 self.listed_extra.iter_mut().find(|one| wire::instant(one.nominal_time) == Some(all.at));
             example.into_iter().for_each(|one| one.steps = steps::for_owed(&all));
         }
+        if let Some(undecided) = Undecided::of(state, schedule, Window::new(Window::ALL.start, range.end)) {
+            self.discrepancies += 1;
+            self.listed_extra.push(pb::Discrepancy {
+                message: undecided.clause(),
+                cause: Cause::OwesUnstated.into(),
+                steps: undecided.steps(),
+                ..of_instant(Kind::Undecided, undecided.last)
+            });
+        }
         self.count_late_ends(state, schedule, range);
         let has_ended_inside = |run: &Run| run.state.ended_at().is_some_and(|at| range.has(at));
         for run in state.unknown_runs(schedule.id).rev().filter(|run| !range.has(run.nominal_at)) {
@@ -287,7 +298,9 @@ impl ReportTally {
             (RowOutcome::Bad | RowOutcome::Excused, _) => Kind::NotSucceeded,
         };
         self.outcomes.bad += 1;
-        if self.owed_ending_at(run.nominal_at).is_some() {
+        let is_asked_about = (self.periods.spans(Window::of_range(run.nominal_at, run.nominal_at.next())))
+            .any(|span| owed::is_left_to_question(schedule, &self.periods, &span));
+        if is_asked_about || self.owed_ending_at(run.nominal_at).is_some() {
             return;
         }
         let span = self.owed_at(run.nominal_at).copied();
@@ -490,7 +503,7 @@ fn by_kind(schedule: &str, one: &pb::Discrepancy, is_deleted: bool) -> (Cause, V
                 (kind.cause(), steps::for_ended(&one.run, at, kind, is_deleted))
             }
         },
-        Kind::MergedIntoDropped | Kind::Owed | Kind::Blurred => (Cause::NotServed, ask()),
+        Kind::MergedIntoDropped | Kind::Owed | Kind::Blurred | Kind::Undecided => (Cause::NotServed, ask()),
         Kind::Ahead | Kind::Late | Kind::DeadlineMissed | Kind::Open | Kind::Unspecified => {
             (Cause::Unspecified, ask())
         }

@@ -312,7 +312,7 @@ pub(crate) fn repair(schedule: &str, text: &str) -> Step {
 }
 
 /// Runs the owed periods from `first` to `last`, including those that need no attention.
-fn repair_within(schedule: &str, (first, last): (UnixMillis, UnixMillis), text: &str) -> Step {
+pub(crate) fn repair_within(schedule: &str, (first, last): (UnixMillis, UnixMillis), text: &str) -> Step {
     let command = format!("belfry repair {} {} --reason …", short(schedule), range_flags(first, last));
     Step {
         first_time: Some(wire::timestamp(first)),

@@ -126,7 +126,7 @@ impl Timeline {
     /// Adds the owed periods of a schedule (TIMELINE-1), and its pause after failures, which the audit does not have.
     /// Returns the cost, as the number of rows that could be read in the same time.
     pub fn add_owed(&mut self, state: &State, schedule: &Schedule) -> usize {
-        let (periods, mut cost) = (state.periods_alone(schedule.id), coverage_cost(schedule));
+        let (periods, mut cost) = (state.periods_shown(schedule.id), coverage_cost(schedule));
         for owed in periods.ending_in(self.window(0, CELLS_MAX)).filter(|span| span.kind.is_owed()) {
             let [first, last] = [owed.first, owed.end].map(|at| (at.0 - self.from.0) / self.step);
             for cell in first..=last {

@@ -61,3 +61,6 @@ pub use violations::{INVALID_CRON, INVALID_FIELD, PAYLOAD_TOO_LARGE, Violation, 
 
 /// The start of a warning that clients pass on: a write has succeeded, and will not run what it asks for.
 pub const RUNS_NOTHING: &str = "this call runs nothing: ";
+
+/// The label by which imported schedules are found again: `belfry schedule list -l imported-from=crontab`.
+pub const ORIGIN_LABEL: &str = "imported-from";

@@ -131,11 +131,8 @@ impl Reader<'_> {
             (Duration::from_secs(1), Duration::from_secs(3600), Duration::from_secs(366 * 86_400));
         let history = schedule.history.get_or_insert_default();
         let liveness = schedule.liveness.get_or_insert_default();
-        match pb::Owes::try_from(liveness.owes) {
-            // The default has no bytes, so that declarations of lower feature levels stay in normal form.
-            Ok(pb::Owes::Unspecified | pb::Owes::Latest) => liveness.owes = 0,
-            Ok(pb::Owes::Each) => {}
-            Err(_) => found.add("schedule.liveness.owes", "must be LATEST or EACH"),
+        if pb::Owes::try_from(liveness.owes).is_err() {
+            found.add("schedule.liveness.owes", "must be LATEST or EACH");
         }
         if let Some(keep_for) = history.keep_for {
             check_duration(format_args!("schedule.history.keep_for"), keep_for, (hour, 10 * year), found);

@@ -60,7 +60,10 @@ impl Problem {
             concern.cause(),
             Cause::Failing | Cause::NotServed | Cause::UnknownOutcome | Cause::PausedByFailures
         );
-        let steps = concern.steps.clone();
+        let mut steps = concern.steps.clone();
+        // The question shows the answers for its first schedule.
+        let second = steps.iter().skip(1).position(|step| step.action() == Action::OweEach);
+        steps.truncate(second.map_or(usize::MAX, |place| place + 1));
         Self {
             title,
             can_wait: concern.can_wait,

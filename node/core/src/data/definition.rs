@@ -342,11 +342,13 @@ pub struct Liveness {
     pub owes: Owes,
 }
 
-/// The rule for which owed periods need a person. It does not affect the coverage.
+/// The rule for which owed periods need a person.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub enum Owes {
-    /// An owed period needs a person until a later run succeeds.
+    /// Runs start as under `Latest`, and the report asks about the periods that this would give up (UNDECIDED-1).
     #[default]
+    Unstated,
+    /// An owed period needs a person until a later run succeeds.
     Latest,
     /// An owed period needs a person until it is done or dismissed.
     Each,

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 use crate::data::chain::When;
 use crate::data::coverage::Window;
-use crate::data::definition::{Definition, MisfirePolicy, OverlapPolicy, Owes, WindowPolicy};
+use crate::data::definition::{Definition, MisfirePolicy, OverlapPolicy, Owes, Policies, WindowPolicy};
 use crate::data::ids::{Generation, RunId, ScheduleId};
 use crate::data::run::{Resolution, Run};
 use crate::data::schedule::Schedule;
@@ -129,7 +129,7 @@ impl Definition {
     /// Reports whether one run of the timing may stand for several instants. Under `each`, a policy must ask for that.
     pub fn merges_periods(&self) -> bool {
         let policies = &self.policies;
-        self.liveness.owes == Owes::Latest
+        self.liveness.owes != Owes::Each
             || policies.overlap == OverlapPolicy::HoldOne
             || policies.misfire == MisfirePolicy::Coalesce
             || policies.window == WindowPolicy::SinceSuccess
@@ -157,6 +157,15 @@ impl Definition {
         self.liveness.owes == Owes::Each
             || matches!(self.policies.misfire, MisfirePolicy::FireAll { .. })
             || self.links().iter().any(|link| link.when == When::Failed)
+    }
+}
+
+impl Policies {
+    /// Reports whether their author has chosen to drop runs that cannot begin in time.
+    pub(crate) fn drop_runs(&self) -> bool {
+        matches!(self.overlap, OverlapPolicy::Skip | OverlapPolicy::CancelRunning)
+            || matches!(self.misfire, MisfirePolicy::Skip { .. })
+            || self.start_deadline.is_some()
     }
 }
 

@@ -232,6 +232,11 @@ impl Schedule {
         self.coverage().map_or(&[], |coverage| &coverage.stale)
     }
 
+    /// Its list of [undecided periods](Coverage::undecided).
+    pub fn undecided(&self) -> &[Stretch] {
+        self.coverage().map_or(&[], |coverage| &coverage.undecided)
+    }
+
     /// Reports whether it has doubled work, or exists and has stale work.
     pub fn has_marks(&self) -> bool {
         self.coverage()
@@ -477,6 +482,11 @@ impl Pause {
     pub fn is_of_import(&self) -> bool {
         let holds = self.holds_at(UnixMillis(i64::MIN));
         holds.iter().any(|hold| matches!(hold.purpose(), HoldKind::Import | HoldKind::TakeOver))
+    }
+
+    /// Reports whether no other scheduler has a part in it.
+    pub fn is_plain(&self) -> bool {
+        self.holds_at(UnixMillis(i64::MIN)).iter().all(|hold| hold.purpose() == HoldKind::Plain)
     }
 
     /// Reports whether the hold of a person covers an instant.

@@ -83,6 +83,7 @@ impl World {
                         from_at: at(words.options["from"]),
                         expected: words.options.get("limit").map_or(2, |limit| limit.parse().unwrap()),
                     },
+                    Some(&"owe") => ResumeMissed::Owe,
                     Some(other) => panic!("unknown choice {other}"),
                     None => ResumeMissed::Skip,
                 },

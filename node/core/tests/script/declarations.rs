@@ -95,7 +95,11 @@ pub(super) fn definition(words: &Words<'_>) -> Definition {
         policies: policies(words),
         pool: words.options.get("in-pool").copied().unwrap_or("default").to_owned(),
         liveness: Liveness {
-            owes: if words.options.contains_key("owes-each") { Owes::Each } else { Owes::Latest },
+            owes: match ["owes-each", "owes-latest"].map(|option| words.options.contains_key(option)) {
+                [true, _] => Owes::Each,
+                [false, true] => Owes::Latest,
+                [false, false] => Owes::Unstated,
+            },
             start_grace: words.seconds("start-grace"),
             success_within: words.seconds("success-within"),
             warn_after: words.seconds("warn-after"),

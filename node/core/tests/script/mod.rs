@@ -130,6 +130,7 @@ impl World {
             "tally" => return self.tally(words.words[1]),
             "windows" => return self.windows(words.words[1]),
             "coverage" => return self.coverage(words.words[1]),
+            "undecided" => return self.undecided(words.words[1]),
             "restore" => {
                 self.restore(at(words.words[1]), words.options.contains_key("paused"));
                 self.checkpoint(line);

@@ -52,6 +52,20 @@ impl World {
         out + &format!("  owed={all} pressing={pressing}\n")
     }
 
+    /// The periods that the report asks about, and the number of those that people see as owed.
+    pub(super) fn undecided(&self, name: &str) -> String {
+        let id = self.schedules[name];
+        let mut out = String::new();
+        for (periods, kind) in self.state.undecided(id) {
+            writeln!(out, "  {}..{} {kind:?} x{}", show(periods.start), show(periods.end), periods.count)
+                .unwrap();
+        }
+        out + &format!(
+            "  shown as owed={}\n",
+            self.state.periods_shown(id).owed().all.map_or(0, |it| it.count)
+        )
+    }
+
     /// The window of each run.
     pub(super) fn windows(&self, name: &str) -> String {
         let window =

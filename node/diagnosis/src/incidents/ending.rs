@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use belfry_core::change::Change;
-use belfry_core::coverage::PeriodKind;
+use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::run::{Ending as RunEnding, Series};
 use belfry_core::{Run, RunId, Schedule, ScheduleId, State, UnixMillis};
 use belfry_internal::{Incident, Notice};
@@ -78,7 +78,7 @@ enum WorkOutcome {
 
 impl WorkOutcome {
     fn of(state: &State, run: &Run) -> Self {
-        match state.state_of_window(run) {
+        match state.shown_state_of_window(run) {
             _ if run.state.ending() == Some(RunEnding::Succeeded) => Self::Done,
             Some(PeriodKind::Done) => Self::MadeUp,
             Some(PeriodKind::Unknown | PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed) => {
@@ -166,7 +166,7 @@ pub(super) fn of(
     if !is_given_up && schedules().any(|it| has_excused(state, it, from)) {
         text += "; some work was excused and did not run";
     }
-    text += &still_owed(schedules(), since).unwrap_or_default();
+    text += &still_owed(state, schedules(), since).unwrap_or_default();
     let has_recovered =
         reasons.keys().all(|(reason, _)| matches!(reason, EndReason::Succeeded | EndReason::CauseGone));
     let mut quiet_for = Duration::ZERO;
@@ -178,11 +178,16 @@ pub(super) fn of(
 }
 
 /// The clause about the periods that became owed since `since` and still are, with the command that repairs them.
-fn still_owed<'a>(schedules: impl Iterator<Item = &'a Schedule>, since: UnixMillis) -> Option<String> {
+fn still_owed<'a>(
+    state: &State,
+    schedules: impl Iterator<Item = &'a Schedule>,
+    since: UnixMillis,
+) -> Option<String> {
     let (mut count, mut owing) = (0, BTreeSet::new());
     for schedule in schedules {
-        let stretches = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-        for owed in stretches.filter(|stretch| stretch.kind.is_owed() && stretch.booked_at >= since) {
+        let periods = state.periods_shown(schedule.id);
+        let owed = periods.spans(Window::ALL).filter(|span| span.kind.is_owed() && span.booked_at >= since);
+        for owed in owed.filter(|span| !crate::owed::is_left_to_question(schedule, &periods, span)) {
             count += u64::from(owed.count);
             owing.insert(schedule.key.declared());
         }

@@ -276,7 +276,9 @@ fn assign<'a>(
         // Ask for most members. The incident about one failed schedule must not take over the outage of its whole pool.
         let follows = |finding: &&Finding| {
             let shared = finding.members.intersection(&open.members).count();
-            !deadlines::is_attached(open, finding)
+            // The incident of a failure ends with the next success, and the question about it is another matter.
+            ![finding.concern.cause(), cause_of(&open.incident.key)].contains(&Cause::OwesUnstated)
+                && !deadlines::is_attached(open, finding)
                 && open.may_take(finding, now)
                 && 2 * shared > finding.members.len()
         };
@@ -653,14 +655,18 @@ fn describe(findings: &[&Finding], notice: Notice) -> Notice {
 }
 
 /// The advice in a message: the first step that changes something, or else the first step. If it starts an executor, a second step
-/// may follow for the case that a deploy has removed the handler, or has left Belfry.
+/// may follow for the case that a deploy has removed the handler, or has left Belfry. A question comes with both its answers.
 pub fn next_step(concern: &pb::Concern) -> String {
     let acts = concern.steps.iter().find(|step| step.action() != pb::step::Action::Inspect);
     let is_after_deploy = |step: &&pb::Step| {
         acts.is_some_and(|first| first.action() == pb::step::Action::StartExecutor)
             && (step.action() == pb::step::Action::CancelRun || step.command.starts_with("belfry owner "))
     };
-    let steps = acts.or(concern.steps.first()).into_iter().chain(concern.steps.iter().find(is_after_deploy));
+    let second = concern
+        .steps
+        .iter()
+        .find(|step| is_after_deploy(step) || step.action() == pb::step::Action::OweLatest);
+    let steps = acts.or(concern.steps.first()).into_iter().chain(second);
     words::steps(&steps.cloned().collect::<Vec<_>>())
 }
 

@@ -18,6 +18,7 @@ use super::judge::{Affected, Problem};
 use super::words;
 use crate::names::short;
 use crate::owed::EXIT_CODE;
+use crate::undecided::QUESTION;
 use crate::words::{NOTHING_FIRES, reason_in_words, time};
 use crate::{OwedKind, OwedWork, steps};
 
@@ -32,7 +33,8 @@ pub(super) fn state(problem: &Problem, affected: &Affected<'_>) -> String {
 /// Builds the card of a problem. `steps` are the steps of its concern.
 pub(super) fn of(problem: &Problem, affected: &Affected<'_>, steps: &[pb::Step], facts: &Facts) -> Card {
     let mut card = wording(problem, affected);
-    card.primary_step = primary_step(steps);
+    // Upholds QUESTION-1.
+    card.primary_step = if *problem == Problem::OwesUnstated { None } else { primary_step(steps) };
     if affected.is_being_repaired(problem) {
         REPAIRING.clone_into(&mut card.state);
         card.text += " A repair is under way.";
@@ -128,7 +130,9 @@ fn primary_step(steps: &[pb::Step]) -> Option<pb::Step> {
         | Action::Trigger => Some(0),
         Action::Inspect => Some(1),
         Action::StartExecutor | Action::Unspecified => Some(2),
-        Action::Dismiss | Action::CancelRun | Action::RecordDone => None,
+        Action::Dismiss | Action::CancelRun | Action::RecordDone | Action::OweEach | Action::OweLatest => {
+            None
+        }
     };
     steps.iter().filter(|step| rank(step).is_some()).min_by_key(|step| rank(step)).cloned()
 }
@@ -218,6 +222,7 @@ fn wording(problem: &Problem, affected: &Affected<'_>) -> Card {
             }
             card
         }
+        Problem::OwesUnstated => plain("Undecided", &format!("{QUESTION}? {}", words::undecided(affected))),
         Problem::DoneTwice { .. } => plain("Done twice", "A second run began for one period"),
         Problem::Frozen { .. } => plain("Frozen", "It owes each period, and a freeze has skipped some"),
         Problem::Merged { .. } => {

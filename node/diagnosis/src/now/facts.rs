@@ -24,6 +24,7 @@ use super::lateness::Late;
 use super::stopped_repair::StoppedRepair;
 use crate::range::{USUAL_RANGE, is_overdue};
 use crate::stale::StaleRuns;
+use crate::undecided::Undecided;
 use crate::words::clipped;
 use crate::{OwedWork, names, owed};
 
@@ -212,6 +213,7 @@ pub struct Suspect {
     pub(super) doubled: Option<DoubledWork>,
     pub(super) merged: Option<MergedPeriods>,
     pub(super) frozen: Option<FrozenPeriods>,
+    pub(super) undecided: Option<Box<Undecided>>,
     pub(super) late: Option<Late>,
     /// A run that misses its deadline because it was skipped.
     pub(super) skipped: Option<NamedRun>,
@@ -237,6 +239,8 @@ pub(super) struct Lingering {
     pub(super) is_not_done: bool,
     /// A window is stale, although its rerun may be under way.
     pub(super) is_stale: bool,
+    /// A period is undecided, although a run may hold it.
+    pub(super) has_undecided: bool,
 }
 
 /// The abilities that an executor needs to take the runs of a schedule.
@@ -400,6 +404,7 @@ impl Suspect {
             has_unknown_run,
             is_not_done: has_unknown_run || was_troubled,
             is_stale: !schedule.stale_windows().is_empty(),
+            has_undecided: !schedule.undecided().is_empty() && !owed::owes_each(schedule),
         };
         for run in state.active_runs(schedule.id).take(ROWS_MAX) {
             lingering.has_waiting_run |= is_kept_waiting(run) || state.blocked(run.id).is_some();
@@ -455,6 +460,7 @@ impl Suspect {
             doubled: DoubledWork::of(state, schedule),
             merged: MergedPeriods::of(state, schedule, now),
             frozen: FrozenPeriods::of(schedule, now),
+            undecided: Undecided::of(state, schedule, Window::ALL).map(Box::new),
             late: Late::of(state, schedule, (now, freeze), looked_at),
             skipped: all_clear::skipped(state, schedule, now),
             excused_or_open: ExcusedOrOpen::of(state, schedule, &periods, now),

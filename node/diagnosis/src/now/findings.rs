@@ -133,7 +133,7 @@ pub struct Finding {
 pub fn findings(facts: &Facts) -> Option<Findings> {
     facts.executors.as_ref()?;
     let lingering = facts.suspects.iter().flat_map(|suspect| {
-        let Lingering { has_waiting_run, may_owe, has_unknown_run, is_not_done, is_stale } =
+        let Lingering { has_waiting_run, may_owe, has_unknown_run, is_not_done, is_stale, has_undecided } =
             suspect.lingering;
         let may_owe = may_owe || suspect.owed.is_some() || suspect.success_missed_at.is_some();
         let all = [
@@ -142,6 +142,7 @@ pub fn findings(facts: &Facts) -> Option<Findings> {
             (has_unknown_run, Cause::UnknownOutcome),
             (is_not_done, Cause::NotDone),
             (is_stale, Cause::StaleRuns),
+            (has_undecided, Cause::OwesUnstated),
         ];
         all.into_iter().filter(|(holds, _)| *holds).map(|(_, cause)| (cause, suspect.id.0))
     });

@@ -1,7 +1,7 @@
 //! Finds the problems in the [`Facts`], groups the schedules that share one, and sorts them by urgency. [The parent](super) has the terms.
 //!
 //! - ATTENTION-1: a schedule is named only under its main cause. If no executor takes its runs, it is not overdue as well. Work that
-//!   is slow, stale, doubled, merged, frozen, late for its deadline or UNKNOWN is reported in addition.
+//!   is slow, stale, doubled, merged, frozen, undecided, late for its deadline or UNKNOWN is reported in addition.
 //! - ATTENTION-2: one cause is one concern, however many schedules it affects. The items of a schedule share its concerns.
 //! - ATTENTION-3: the sentence of a concern and its first steps are about one schedule.
 
@@ -78,6 +78,8 @@ pub(super) enum Problem {
     Merged { schedule: String },
     /// A freeze has skipped periods, although the schedule owes each.
     Frozen { schedule: String },
+    /// Periods are undecided, because their schedules do not state what they owe.
+    OwesUnstated,
     /// Executors take a run, but cannot start its work.
     CannotStart { schedule: String },
     /// A limit keeps these executors off the roster of a schedule.
@@ -191,7 +193,9 @@ impl<'a> Affected<'a> {
         executors: Executors<'_>,
     ) {
         self.add(suspect.name.clone(), Some(suspect), run, since);
-        self.held_up.push(&suspect.holds_up);
+        if problem != Problem::OwesUnstated {
+            self.held_up.push(&suspect.holds_up);
+        }
         // Owed work asks for an executor only if it was missed for want of one.
         let may_need_executor = match &problem {
             Problem::OwedWork { .. } => {
@@ -311,6 +315,7 @@ impl Problem {
             Problem::DoneTwice { .. } => Cause::DoneTwice,
             Problem::Merged { .. } => Cause::MergedPeriods,
             Problem::Frozen { .. } => Cause::FrozenPeriods,
+            Problem::OwesUnstated => Cause::OwesUnstated,
             Problem::Skipped { .. } => Cause::NotDone,
             Problem::Slow { .. } => Cause::Slow,
             Problem::NodeAway { .. } => Cause::NodeAway,
@@ -354,6 +359,7 @@ impl Problem {
             Problem::NoLeader
             | Problem::LeaderBehind
             | Problem::ClockWasAhead
+            | Problem::OwesUnstated
             | Problem::Alike { .. }
             | Problem::OpenHandOver { .. }
             | Problem::LongPause { .. } => String::new(),
@@ -617,7 +623,8 @@ fn irregular(suspect: &Suspect) -> impl Iterator<Item = Symptom> {
         .map(|it| (Problem::Merged { schedule: schedule() }, Some(it.run.clone()), it.run.0));
     let frozen =
         suspect.frozen.as_ref().map(|it| (Problem::Frozen { schedule: it.schedule.clone() }, None, it.first));
-    doubled.into_iter().chain(merged).chain(frozen)
+    let undecided = suspect.undecided.as_ref().map(|it| (Problem::OwesUnstated, None, it.first));
+    doubled.into_iter().chain(merged).chain(frozen).chain(undecided)
 }
 
 /// Finds stale runs. They are urgent only if the schedule owes each period.

@@ -88,7 +88,8 @@ pub fn attention(facts: &Facts) -> pb::Attention {
     let owed_count: u64 = reported().map(|(_, owed)| owed.count).sum();
     let owing_count = reported().count() as u64;
     let is_late = facts.is_behind || facts.suspects.iter().any(|suspect| suspect.is_late);
-    let all_clear = urgent == 0 && unjudged.is_empty() && owing_count == 0 && !is_late;
+    let asks = facts.suspects.iter().any(|suspect| suspect.undecided.is_some());
+    let all_clear = urgent == 0 && unjudged.is_empty() && owing_count == 0 && !is_late && !asks;
 
     let mut past: Vec<_> = reported().filter(|(suspect, _)| suspect.owed.is_none()).collect();
     past.sort_by_key(|(_, owed)| Reverse(owed.last));
@@ -99,6 +100,7 @@ pub fn attention(facts: &Facts) -> pb::Attention {
     let repairing = urgent_problems.filter(|(problem, affected)| affected.is_being_repaired(problem)).count();
     let headline = match urgent - explained - repairing {
         0 if repairing > 0 => "A repair is under way".to_owned(),
+        0 if unjudged.is_empty() && asks => "A question needs your answer".to_owned(),
         0 if unjudged.is_empty() => "Nothing needs attention now".to_owned(),
         0 => "This answer is incomplete".to_owned(),
         urgent => format!("{} you", counted(urgent as u64, "problem needs", "problems need")),

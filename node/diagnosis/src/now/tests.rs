@@ -51,6 +51,7 @@ fn suspect(name: &str) -> Suspect {
         doubled: None,
         merged: None,
         frozen: None,
+        undecided: None,
         late: None,
         skipped: None,
         excused_or_open: Default::default(),

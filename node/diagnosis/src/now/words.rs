@@ -10,6 +10,7 @@ use pb::concern::Cause;
 use super::facts::{Limit, Need, Suspect};
 use super::judge::{Affected, Problem};
 use crate::names::short;
+use crate::undecided::QUESTION;
 use crate::words::{NOTHING_FIRES, by, counted, reason_in_words, time};
 use crate::{OwedKind, OwedWork, items, steps};
 
@@ -181,6 +182,14 @@ pub(super) fn text(problem: &Problem, affected: &Affected<'_>) -> String {
         }
         Problem::Frozen { .. } => suspect.and_then(|it| Some(it.frozen.as_ref()?.text())).unwrap_or_default(),
         Problem::Merged { .. } => suspect.and_then(|it| Some(it.merged.as_ref()?.text())).unwrap_or_default(),
+        Problem::OwesUnstated => {
+            let names: Vec<_> = declared.iter().map(|name| short(name)).collect();
+            format!(
+                "{QUESTION} for {}? {}",
+                crate::items::listed(names.iter().map(String::as_str)),
+                undecided(affected)
+            )
+        }
         Problem::Stale { .. } => suspect.and_then(|it| Some(it.stale.as_ref()?.text())).unwrap_or_default(),
         Problem::CalendarEnding { calendar, last_day, has_ended } => {
             let ends = if *has_ended { "ended" } else { "ends" };
@@ -218,6 +227,13 @@ pub(super) fn held_up_clause(affected: &Affected<'_>) -> String {
         0 => String::new(),
         count => format!("; {least}{} for {it}", counted(count, "schedule waits", "schedules wait")),
     }
+}
+
+/// The sentence about the undecided periods of the first schedule.
+pub(super) fn undecided(affected: &Affected<'_>) -> String {
+    let first =
+        affected.named().find_map(|(name, suspect)| Some((short(name), suspect?.undecided.as_ref()?)));
+    first.map(|(name, undecided)| format!("In {name}, {}", undecided.clause())).unwrap_or_default()
 }
 
 /// The sentence about the owed periods of one schedule.
@@ -333,6 +349,11 @@ pub(super) fn steps(problem: &Problem, affected: &Affected<'_>) -> Vec<Vec<pb::S
         Problem::Merged { .. } => {
             let first = affected.named().find_map(|(_, suspect)| suspect?.merged.as_ref());
             first.map(super::irregular_periods::MergedPeriods::steps).unwrap_or_default()
+        }
+        Problem::OwesUnstated => {
+            return each(&|_, suspect| {
+                suspect.and_then(|it| Some(it.undecided.as_ref()?.steps())).unwrap_or_default()
+            });
         }
         Problem::Slow { .. } => return runs().map(steps::for_running).collect(),
         // The import command is text from a user, so it appears only in the sentence, and never as a command to copy.

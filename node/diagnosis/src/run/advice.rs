@@ -90,8 +90,9 @@ pub fn bears_on(concern: &pb::Concern, answer: &pb::RunExplanation) -> bool {
         owed.is_some_and(|period| concern.steps.iter().any(|step| dismisses(step, period.end_time)));
     let is_stale = concern.cause() == pb::concern::Cause::StaleRuns
         && answer.period.as_ref().is_some_and(|period| period.cause() == PeriodCause::Stale);
-    let is_merged = concern.cause() == pb::concern::Cause::MergedPeriods
-        && answer.run.as_ref().is_some_and(|run| run.state() == State::Merged);
+    let is_merged =
+        matches!(concern.cause(), pb::concern::Cause::MergedPeriods | pb::concern::Cause::OwesUnstated)
+            && answer.run.as_ref().is_some_and(|run| run.state() == State::Merged);
     is_named || is_owed || is_stale || is_merged || (waits && traits(concern.cause()).holds_up)
 }
 

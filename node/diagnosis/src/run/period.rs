@@ -23,7 +23,7 @@ pub fn period(state: &State, schedule: &Schedule, at: UnixMillis, run: Option<&R
     let window_start_at = Window::of_range(at, at.next()).start;
     let moment = Run { window_start_at, ..Run::due(RunId::default(), schedule, at, Trigger::Timer, at) };
     let subject = run.unwrap_or(&moment);
-    let coverage = state.periods(schedule.id);
+    let coverage = state.periods_shown(schedule.id);
     let owed = coverage.spans(subject.window()).filter(|span| span.kind.is_failed_or_missed()).last();
     if let Some((window, kind)) = owed.and_then(|span| coverage.period_at(span.end)) {
         return Some(periods::with_run(

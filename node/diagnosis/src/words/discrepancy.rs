@@ -22,6 +22,7 @@ pub fn what(discrepancy: &pb::Discrepancy) -> String {
         Kind::Ahead => "AHEAD of the clock".to_owned(),
         Kind::Owed => "OWED".to_owned(),
         Kind::Blurred => "POSSIBLY DONE".to_owned(),
+        Kind::Undecided => "UNDECIDED".to_owned(),
         Kind::Unspecified => format!("kind {}", discrepancy.kind),
     }
 }
@@ -36,6 +37,7 @@ pub fn why(discrepancy: &pb::Discrepancy) -> String {
         Kind::Ahead => Some("a clock was ahead, so nothing starts before that time"),
         Kind::Owed => Some("the ledger has no row for it"),
         Kind::Blurred => Some("the coverage has no details of it"),
+        Kind::Undecided => None,
         Kind::Overdue if message.is_some() => None,
         Kind::Overdue => reason_in_words(discrepancy.reason).or(Some("no executor has begun it yet")),
         Kind::NotSucceeded
@@ -64,6 +66,7 @@ pub(crate) fn sentence(discrepancy: &pb::Discrepancy) -> String {
         Kind::Ahead => "The ledger is ahead of the clock".to_owned(),
         Kind::Owed => "The period is owed".to_owned(),
         Kind::Blurred => "Some of the time up to then may be owed".to_owned(),
+        Kind::Undecided => "The schedule does not say whether every run matters".to_owned(),
         Kind::Unspecified => "The instant is not clean".to_owned(),
     };
     match why(discrepancy) {

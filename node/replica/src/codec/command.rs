@@ -132,6 +132,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             let (missed, from_at, instants) = match missed {
                 // The default is 0, so that entries of feature level 1 keep their bytes.
                 ResumeMissed::Skip => (0, UnixMillis::default(), 0),
+                ResumeMissed::Owe => (4, UnixMillis::default(), 0),
                 ResumeMissed::Coalesce => (2, UnixMillis::default(), 0),
                 ResumeMissed::FireAll { from_at, expected } => (3, *from_at, *expected),
             };
@@ -381,6 +382,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
                     from_at: UnixMillis(resume.from_unix_ms),
                     expected: resume.expected,
                 },
+                4 => ResumeMissed::Owe,
                 other => return Err(unknown("missed", other)),
             },
             since: resume.since_unix_ms.map(UnixMillis),

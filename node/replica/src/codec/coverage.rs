@@ -64,13 +64,15 @@ pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
         awaited: coverage.awaited.iter().map(awaited).collect(),
         stretches: encode_stretches(&coverage.stretches),
         restored: encode_stretches(&coverage.restored),
+        undecided: encode_stretches(&coverage.undecided),
         own_starts_unix_ms: coverage.own_starts.iter().map(|(run, start)| (run.0, start.0)).collect(),
     }
 }
 
 pub(super) fn decode(stored: pb::Coverage) -> Result<Arc<Coverage>, CodecError> {
     let (stretches, restored) = (decode_stretches(&stored.stretches)?, decode_stretches(&stored.restored)?);
-    let mut coverage = Coverage { stretches, restored, ..Coverage::default() };
+    let undecided = decode_stretches(&stored.undecided)?;
+    let mut coverage = Coverage { stretches, restored, undecided, ..Coverage::default() };
     coverage.own_starts =
         stored.own_starts_unix_ms.into_iter().map(|(run, at)| (RunId(run), UnixMillis(at))).collect();
     let awaited =

@@ -21,7 +21,7 @@ use belfry_core::definition::{
 use belfry_core::each::Each;
 use belfry_core::params::Param;
 use belfry_proto::v1 as pb;
-use belfry_schedule::{COMMAND, CONTAINER, HTTP, container, handler_with_secrets, span};
+use belfry_schedule::{COMMAND, CONTAINER, HTTP, ORIGIN_LABEL, container, handler_with_secrets, span};
 use bytes::Bytes;
 use pb::target::Target as TargetKind;
 use prost::Message as _;
@@ -152,7 +152,10 @@ fn rules(mut schedule: pb::Schedule, declaration: Declaration) -> Result<Definit
             warn_after: liveness.warn_after.map(span),
             done_within: liveness.done_within.map(span),
             owes: match known("owes", liveness.owes)? {
-                pb::Owes::Unspecified | pb::Owes::Latest => Owes::Latest,
+                // The imports of feature level 10 could not state the meaning of their sources.
+                pb::Owes::Unspecified if schedule.labels.contains_key(ORIGIN_LABEL) => Owes::Latest,
+                pb::Owes::Unspecified => Owes::Unstated,
+                pb::Owes::Latest => Owes::Latest,
                 pb::Owes::Each => Owes::Each,
             },
         },

@@ -128,10 +128,10 @@ pub fn liveness(liveness: &pb::Liveness) -> String {
         return "no alert when it does not run".to_owned();
     }
     let success = liveness.success_within.as_ref().map(duration);
-    let owes = if liveness.owes() == pb::Owes::Each {
-        "; each period is owed until it is done or dismissed"
-    } else {
-        ""
+    let owes = match liveness.owes() {
+        pb::Owes::Each => "; each period is owed until it is done or dismissed",
+        pb::Owes::Latest => "; the newest run is enough",
+        pb::Owes::Unspecified => "",
     };
     let slow = liveness.warn_after.as_ref().map(|after| format!("; a run is slow after {}", duration(after)));
     let done = liveness

@@ -56,7 +56,7 @@ impl Api {
         self.barrier(&permit, freshness).await?;
         let read = self.0.replica.read(|state| {
             let found = state.schedule_named(&key)?;
-            Some((state.periods_alone(found.id), found.stale_windows().to_vec()))
+            Some((state.periods_shown(found.id), found.stale_windows().to_vec()))
         });
         let (read, stale) = read.ok_or(Rejection::ScheduleNotFound { key })?;
         Ok(pb::Coverage {
@@ -131,7 +131,7 @@ fn dismissed(state: &State, outcome: &Outcome) -> Result<pb::DismissDebtResponse
         _other => return Err(ApiError::WrongOutcome),
     };
     let all = state.schedule(id).into_iter().flat_map(|it| state.items_under(it).chain([it]));
-    let owed_count = all.filter_map(|it| state.periods_alone(it.id).owed().all).map(|owed| owed.count).sum();
+    let owed_count = all.filter_map(|it| state.periods_shown(it.id).owed().all).map(|owed| owed.count).sum();
     Ok(pb::DismissDebtResponse { dismissed_count, owed_count, consequences: None })
 }
 
@@ -169,7 +169,7 @@ fn read_page(
         if !question.has(state, schedule) {
             continue;
         }
-        let coverage = state.periods_alone(schedule.id);
+        let coverage = state.periods_shown(schedule.id);
         read += schedule.coverage().map_or(0, |coverage| coverage.stretches.len());
         for span in coverage
             .ending_in(Window::new(after, question.within.end))

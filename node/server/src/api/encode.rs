@@ -75,7 +75,7 @@ impl ScheduleView {
         let (due, running) = state.active_counts(schedule.id);
         let timing = Uncompiled::assuming(state, timings, &schedule, assumed);
         let has_coverage = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
-        let owed = if has_coverage { state.periods_alone(schedule.id).owed().all } else { None };
+        let owed = if has_coverage { state.periods_shown(schedule.id).owed().all } else { None };
         let mut view = Self {
             unknown: state.unknown_run_ids(schedule.id).count(),
             by_hand: state.runs_by_hand(&schedule),
@@ -109,7 +109,7 @@ impl ScheduleView {
         let (due, running) = state.active_counts(item.id);
         (self.due, self.running) = (self.due + due, self.running + running);
         self.unknown += state.unknown_run_ids(item.id).count();
-        if let Some(more) = item.coverage().and_then(|_| state.periods_alone(item.id).owed().all) {
+        if let Some(more) = item.coverage().and_then(|_| state.periods_shown(item.id).owed().all) {
             let oldest = self.owed.filter(|owed| owed.oldest.end < more.oldest.end).unwrap_or(more);
             self.owed = Some(Owed { count: self.owed.map_or(0, |owed| owed.count) + more.count, ..oldest });
         }

@@ -7,7 +7,9 @@ use belfry_core::definition::MisfirePolicy;
 use belfry_core::params::Values;
 use belfry_core::run::{Rare, Trigger};
 use belfry_core::schedule::{HoldKind, Pause};
-use belfry_core::{Action, Outcome, Rejection, Run, RunId, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_core::{
+    Action, Feature, Outcome, Rejection, Run, RunId, Schedule, ScheduleKey, State, UnixMillis,
+};
 use belfry_diagnosis::consequences::{of_hand_over, of_resume, pauses_of};
 use belfry_proto::v1 as pb;
 use belfry_schedule::defaults::FIRE_ALL;
@@ -98,6 +100,9 @@ impl Api {
         let missed = match request.missed() {
             Missed::Unspecified if since.is_some() && self.fires_all(&key) => self.fire_all_of_pause(&key),
             Missed::Unspecified if since.is_some() => ResumeMissed::Coalesce,
+            Missed::Unspecified if self.0.replica.read(|state| state.has(Feature::Periods)) => {
+                ResumeMissed::Owe
+            }
             Missed::Unspecified | Missed::Skip => ResumeMissed::Skip,
             Missed::Coalesce => ResumeMissed::Coalesce,
             Missed::FireAll => self.fire_all_of_pause(&key),

@@ -20,6 +20,9 @@ const ROWS_MAX: usize = 3 * SLICE_MAX;
 /// Schedules in each list of `GET /liveness`. The counts include the others.
 const LISTED_MAX: usize = 1000;
 
+/// Schedules with undecided periods that one judgement reads. The report reads them all.
+const UNDECIDED_MAX: usize = 5000;
+
 /// Deadlines that are kept for each namespace. The later ones stand in for those that are met before the next round.
 const DEADLINES_MAX: usize = 16;
 
@@ -59,6 +62,7 @@ pub(super) struct Slice {
     unwell: BTreeMap<ScheduleId, Condition>,
     owing: Vec<(ScheduleId, ArcStr)>,
     noted: Vec<(ScheduleId, ArcStr)>,
+    undecided: Vec<(ScheduleId, ArcStr)>,
     /// Schedules with runs that wait in a chain, with their namespaces.
     held_up: Vec<(ScheduleId, ArcStr)>,
     /// The next deadline of each schedule that has one, with its namespace.
@@ -89,6 +93,7 @@ pub(super) fn judge_slice(state: &State, timings: &Timings, from: ScheduleId, no
         unwell: BTreeMap::new(),
         owing: Vec::new(),
         noted: Vec::new(),
+        undecided: Vec::new(),
         held_up: Vec::new(),
         deadlines: Vec::new(),
     };
@@ -108,6 +113,9 @@ pub(super) fn judge_slice(state: &State, timings: &Timings, from: ScheduleId, no
             || belfry_diagnosis::now::Late::of(state, schedule, moment, &mut looked_at).is_some()
         {
             slice.noted.push((id, schedule.key.namespace.clone()));
+        }
+        if !schedule.undecided().is_empty() {
+            slice.undecided.push((id, schedule.key.namespace.clone()));
         }
         if belfry_diagnosis::now::is_held_up(state, schedule) {
             slice.held_up.push((id, schedule.key.namespace.clone()));
@@ -147,6 +155,8 @@ struct BoardState {
     owing: BTreeMap<ScheduleId, ArcStr>,
     /// Other schedules that may need a person, with their namespaces.
     noted: BTreeMap<ScheduleId, ArcStr>,
+    /// Schedules with undecided periods. One outage can leave them in all schedules, so they must not crowd out the others.
+    undecided: BTreeMap<ScheduleId, ArcStr>,
     /// Schedules with runs that wait in a chain. They are no suspects, so they cannot crowd one out.
     held_up: BTreeMap<ScheduleId, ArcStr>,
     /// The deadlines of the last whole round.
@@ -164,6 +174,7 @@ impl Board {
         slice.replace(&mut known.unwell, slice.unwell.clone());
         slice.replace(&mut known.owing, slice.owing.iter().cloned());
         slice.replace(&mut known.noted, slice.noted.iter().cloned());
+        slice.replace(&mut known.undecided, slice.undecided.iter().cloned());
         slice.replace(&mut known.held_up, slice.held_up.iter().cloned());
         for (due_at, id, namespace) in &slice.deadlines {
             let earliest = known.new_deadlines.entry(namespace.clone()).or_default();
@@ -183,7 +194,8 @@ impl Board {
         let is_inside = |of: &ArcStr| namespaces.is_none_or(|wanted| wanted.contains(of.as_str()));
         let unwell = known.unwell.iter().filter(|(_, condition)| is_inside(&condition.key.namespace));
         let noted = known.noted.iter().filter(|(id, of)| is_inside(of) && !known.unwell.contains_key(id));
-        unwell.map(|(id, _)| *id).chain(noted.map(|(id, _)| *id)).take(max).collect()
+        let undecided = known.undecided.iter().filter(|(_, of)| is_inside(of)).take(UNDECIDED_MAX);
+        unwell.map(|(id, _)| *id).chain(noted.chain(undecided).map(|(id, _)| *id)).take(max).collect()
     }
 
     /// Up to `max` schedules with runs that waited in a chain at the last round.
@@ -291,6 +303,7 @@ mod tests {
             unwell: unwell.iter().map(condition).collect(),
             owing: Vec::new(),
             noted: Vec::new(),
+            undecided: Vec::new(),
             held_up: Vec::new(),
             deadlines: Vec::new(),
         }

@@ -71,7 +71,7 @@ const GAUGES: [(&str, Fold, &str, Read); 13] = [
     }),
     ("running_since_timestamp_seconds", MIN, "Start of the oldest attempt that is running.", running_since),
     ("owed_periods", SUM, "Periods that are neither done nor excused.", |state, schedule, _| {
-        let owed = schedule.coverage().and_then(|_| state.periods_alone(schedule.id).owed().all);
+        let owed = schedule.coverage().and_then(|_| state.periods_shown(schedule.id).owed().all);
         Some(owed.map_or(0.0, |owed| owed.count as f64))
     }),
     ("owing", MAX, "1 if the schedule has owed periods that need attention.", |state, schedule, now| {

@@ -26,7 +26,7 @@ create data/load-orders --cron '0 * * * *' --owes each --command "
         echo 'could not extend file: no space left on device' >&2; exit 1
     esac
     echo \"loaded the orders up to \$BELFRY_NOMINAL_TIME\""
-create data/sales-report --cron "$daily" --after load-orders --command 'echo "report sent"'
+create data/sales-report --owes latest --cron "$daily" --after load-orders --command 'echo "report sent"'
 run_since data/load-orders "$yesterday"
 
 # The daily closing began at the last full hour. Lyon has failed, and holds up the statements. A repair succeeds.
@@ -43,8 +43,8 @@ echo \"\$BELFRY_ITEM has posted\""
     until [ -n "$(belfry run list fin/post@lyon -o name)" ]; do sleep 0.2; done
     belfry schedule set fin/post --cron "$daily"
 fi
-create fin/rates --cron "$daily" --command 'echo "31 exchange rates fetched"'
-create fin/revalue --after rates --command 'echo "4 currency accounts revalued"'
+create fin/rates --owes latest --cron "$daily" --command 'echo "31 exchange rates fetched"'
+create fin/revalue --owes latest --after rates --command 'echo "4 currency accounts revalued"'
 create fin/close --after post --after rates --owes each --command 'sleep 0.5; echo "ledger closed"'
 create fin/statements --after close --after revalue --owes each --done-within 2h \
     --command 'sleep 0.5; echo "1204 statements sent"'
@@ -52,24 +52,24 @@ create fin/statements --after close --after revalue --owes each --done-within 2h
 for branch in $(echo $branches | tr , ' '); do run_since "fin/post@$branch" "$six_days_ago" "$full_hour"; done
 for schedule in rates revalue close statements; do run_since "fin/$schedule" "$six_days_ago"; done
 
-create shop/stock-feed --every 10s --command 'echo "214 articles updated"'
-create shop/search-index --cron '*/30 * * * *' --command 'echo "index rebuilt"'
-create ops/vacuum --cron '0 3 * * *' --each shard-1,shard-2,shard-3 --command "echo \"vacuumed \$BELFRY_ITEM\""
+create shop/stock-feed --owes latest --every 10s --command 'echo "214 articles updated"'
+create shop/search-index --owes latest --cron '*/30 * * * *' --command 'echo "index rebuilt"'
+create ops/vacuum --owes latest --cron '0 3 * * *' --each shard-1,shard-2,shard-3 --command "echo \"vacuumed \$BELFRY_ITEM\""
 belfry calendar set billing/holidays --day '*-01-01,*-05-01,*-12-25,*-12-26'
-create billing/payroll --calendar-rule 'days=25 times=09:00' --tz Europe/Berlin --exclude-calendar holidays \
+create billing/payroll --owes each --calendar-rule 'days=25 times=09:00' --tz Europe/Berlin --exclude-calendar holidays \
     --on-holiday previous --command 'echo "48 salaries paid"'
 run_since shop/search-index "$yesterday"
 
 # A setting is missing.
-create billing/invoice-mail --every 30s --command "
+create billing/invoice-mail --owes latest --every 30s --command "
     [ -n \"\$MAIL_RELAY\" ] || { echo 'cannot send mail: the variable MAIL_RELAY is not set' >&2; exit 1; }
     echo '31 invoices sent'"
 
 # The only host of a pool is switched off.
-create shop/orders-to-erp --every 15s --pool erp --start-grace 5s --command 'echo "12 orders copied"'
+create shop/orders-to-erp --owes latest --every 15s --pool erp --start-grace 5s --command 'echo "12 orders copied"'
 
 # An executor dies in the middle of a payment.
-create billing/payout --cron "$daily" --pool payments --lease 3s --command 'echo "sending 212 transfers"; sleep 20'
+create billing/payout --owes each --cron "$daily" --pool payments --lease 3s --command 'echo "sending 212 transfers"; sleep 20'
 if [ -z "$(belfry run list billing/payout -o name)" ]; then
     "$program" executor --name payments-1 --pool payments 2>/dev/null &
     belfry schedule trigger billing/payout

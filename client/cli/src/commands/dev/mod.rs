@@ -343,6 +343,7 @@ async fn create_demo(client: &Client) -> Result<(), Failure> {
     let shell = "echo \"hello from attempt $BELFRY_ATTEMPT of $BELFRY_RUN\"";
     let schedule = pb::Schedule {
         description: "made by `belfry dev`".into(),
+        liveness: Some(pb::Liveness { owes: pb::Owes::Latest.into(), ..Default::default() }),
         timing: Some(pb::Timing {
             include: vec![pb::Rule {
                 rule: Some(pb::rule::Rule::Interval(pb::Interval { every: Some(every), phase: None })),

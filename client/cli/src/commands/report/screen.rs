@@ -74,7 +74,13 @@ fn unnamed(report: &Report) -> impl Iterator<Item = &ScheduleReportView> {
             urgent().flat_map(|it| it.schedules.iter().chain(it.card.iter().flat_map(|card| &card.held_up)));
         names.any(|name| *name == one.schedule || belfry_schedule::each::declared(name) == one.schedule)
     };
-    report.schedules.iter().filter(move |one| !one.is_clean() && !is_named(one))
+    // One question stands for the undecided periods of all schedules.
+    let asks = report.now.concerns.iter().any(|it| it.cause() == pb::concern::Cause::OwesUnstated);
+    let is_asked = move |one: &ScheduleReportView| {
+        let undecided = one.discrepancies.iter().filter(|it| it.kind() == pb::discrepancy::Kind::Undecided);
+        asks && one.discrepancy_count > 0 && undecided.count() as u64 == one.discrepancy_count
+    };
+    report.schedules.iter().filter(move |one| !one.is_clean() && !is_named(one) && !is_asked(one))
 }
 
 fn of_discrepancies(one: &ScheduleReportView) -> Option<Problem> {

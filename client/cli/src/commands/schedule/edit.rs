@@ -74,14 +74,7 @@ pub(crate) async fn create(context: &Context, args: &CreateArgs) -> Result<(), F
         ..Default::default()
     };
     let client = context.client()?;
-    let suggests_each = request.schedule.as_ref().is_some_and(works_by_period);
     let schedule = client.create_schedule(request).await?;
-    if suggests_each {
-        prose(
-            "hint: the command reads the time of its run. If every period matters, add `--owes each`: a failed one is then \
-             reported until it is made up for",
-        );
-    }
     if args.dry_run {
         prose("dry run: nothing was created");
     }
@@ -112,23 +105,6 @@ pub(super) async fn warn_of_unmet_labels(client: &Client, schedule: &pb::Schedul
             belfry_schedule::words::pairs(&schedule.executor_labels)
         ));
     }
-}
-
-/// Reports whether a command reads its period, and the user has not said which periods are owed.
-fn works_by_period(schedule: &pb::Schedule) -> bool {
-    use pb::target::Target;
-    let command = match schedule.target.as_ref().and_then(|target| target.target.as_ref()) {
-        Some(Target::Command(command)) => Some(command),
-        Some(Target::Container(container)) => container.command.as_ref(),
-        Some(Target::Http(_) | Target::Handler(_)) | None => None,
-    };
-    let mut words = command.into_iter().flat_map(|command| command.argv.iter().chain([&command.shell]));
-    let is_open = schedule.liveness.is_none_or(|liveness| liveness.owes() == pb::Owes::Unspecified)
-        && schedule
-            .policies
-            .as_ref()
-            .is_none_or(|rules| rules.window_policy() != pb::WindowPolicy::SinceSuccess);
-    is_open && words.any(|word| word.contains("BELFRY_WINDOW_START") || word.contains("BELFRY_NOMINAL_TIME"))
 }
 
 pub(crate) async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure> {

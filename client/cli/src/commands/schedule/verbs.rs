@@ -65,7 +65,8 @@ pub(crate) struct ResumeArgs {
     /// selection.
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
-    /// Policy for the instants missed during the pause. Default: skip.
+    /// Policy for the instants missed during the pause. By default none runs, and the report names them unless the
+    /// schedule has `--owes latest`.
     #[arg(long, value_enum)]
     missed: Option<MissedArg>,
     /// The time at which another scheduler has let go: 2026-11-23T02:00:30Z (UTC, unless it names an offset). The instants
@@ -86,7 +87,7 @@ pub(crate) struct ResumeArgs {
 /// Values of `--missed`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum MissedArg {
-    /// The instants stay skipped.
+    /// Their work is given up.
     Skip,
     /// One run covers all of them.
     Coalesce,
@@ -305,8 +306,8 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
     let missed_since = args.missed_since.as_deref().map(|time| clock.read(time, Toward::Past));
     let missed_since = missed_since.transpose()?.map(text::timestamp);
     // Without a policy, the node chooses one for --missed-since.
-    let wanted = args.missed.or(missed_since.is_none().then_some(MissedArg::Skip));
-    if matched.names.len() > 1 && wanted != Some(MissedArg::Skip) {
+    let makes_up = args.missed.map_or(missed_since.is_some(), |missed| missed != MissedArg::Skip);
+    if matched.names.len() > 1 && makes_up {
         sort_upstream_first(&client, &mut matched.names).await?;
     }
     let reason = match &args.reason {
@@ -319,10 +320,10 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
         let before = client.get_schedule(pb::GetScheduleRequest { name: name.to_owned() }).await?;
         let stays = !holds_of(&before).iter().all(|hold| is_lifted(&hold));
         // A selection goes on past the schedules that stay held.
-        let missed = if stays && matched.is_selection { Some(MissedArg::Skip) } else { wanted };
+        let missed = if stays && matched.is_selection { Some(MissedArg::Skip) } else { args.missed };
         // A pause goes on during the question, so the command that makes up for it must come with the resume itself.
-        let drops_periods = missed == Some(MissedArg::Skip)
-            && before.liveness.as_ref().is_some_and(|it| it.owes() == pb::Owes::Each);
+        let drops_periods =
+            !makes_up && before.liveness.as_ref().is_some_and(|it| it.owes() == pb::Owes::Each);
         let request = pb::ResumeScheduleRequest {
             name: name.to_owned(),
             actor: args.actor.name(),
@@ -350,9 +351,8 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
             ));
         } else if resumed.pause.is_none() {
             say_skipped(name, before.pause.as_ref(), missed, missed_since.as_ref());
-            let was_automatic = holds_of(&before).iter().any(|hold| hold.actor == "belfry");
             let owed = resumed.status.as_ref().map_or(0, |status| status.owed_count);
-            if was_automatic && owed > 0 && missed == Some(MissedArg::Skip) {
+            if owed > 0 && !makes_up {
                 let name = names::shown(name);
                 prose(&format!(
                     "{name} still owes {owed} period(s). `belfry report {name}` says what to do."
@@ -401,7 +401,8 @@ fn say_skipped(
         (_, Some(MissedArg::Skip)) => "; they stay skipped".to_owned(),
         (_, Some(MissedArg::Coalesce)) => format!("; {those} run together"),
         (_, Some(MissedArg::FireAll)) => format!("; {those} run one at a time"),
-        (_, None) => format!("; {those} are made up for"),
+        (_, None) if since.is_some() => format!("; {those} are made up for"),
+        (_, None) => "; no run makes up for them".to_owned(),
     };
     prose(&format!("{name}: {} instant(s) were skipped in the pause{fate}", pause.skipped_count));
 }

@@ -353,9 +353,11 @@ impl Action {
 /// The fate of the instants inside a pause.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ResumeMissed {
-    /// They stay SKIPPED.
+    /// They stay SKIPPED, and their work is given up.
     #[default]
     Skip,
+    /// They stay SKIPPED, and their work is owed as the schedule says. Feature level 11.
+    Owe,
     /// One run stands for all of them.
     Coalesce,
     /// A backfill runs them, one at a time.
@@ -365,6 +367,13 @@ pub enum ResumeMissed {
         /// Number of these instants. From feature level 7 on it is a limit, and the newest periods run.
         expected: u64,
     },
+}
+
+impl ResumeMissed {
+    /// Reports whether the resume starts runs for them.
+    pub fn makes_up(self) -> bool {
+        !matches!(self, Self::Skip | Self::Owe)
+    }
 }
 
 /// The choice of a trigger if a run of its schedule is running. The numbers are those of the wire.

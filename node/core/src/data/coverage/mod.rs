@@ -21,6 +21,7 @@ mod periods;
 mod restored;
 mod stale;
 mod stretch;
+mod undecided;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,6 +56,8 @@ pub struct Coverage {
     pub doubled: BTreeSet<UnixMillis>,
     /// The periods of the time that a restore has marked as possibly done, in order. Feature level 9.
     pub restored: Vec<Stretch>,
+    /// The periods that had no successful run of their own, until a person says whether that matters. In order. Feature level 11.
+    pub undecided: Vec<Stretch>,
 }
 
 impl Coverage {
@@ -65,6 +68,7 @@ impl Coverage {
         };
         are_valid(&self.stretches)
             && are_valid(&self.restored)
+            && are_valid(&self.undecided)
             && self.stale.iter().all(|window| !window.is_empty())
             && self.stale.is_sorted_by(|one, next| one.end <= next.start)
     }
@@ -134,6 +138,11 @@ impl Coverage {
         if self.stretches.capacity() > 2 * max {
             self.stretches.shrink_to(max + 2);
         }
+    }
+
+    /// Number of the stretches that count against the limit of all coverage.
+    pub(crate) fn stretch_count(&self) -> usize {
+        self.stretches.len() + self.undecided.len()
     }
 
     /// The stored stretch that a moment lies in.

@@ -153,11 +153,29 @@ impl Periods {
         let has_no_successor = match self.owes {
             Owes::Each => true,
             // The run that was in the way may still succeed.
-            Owes::Latest => span.is_latest && !(span.kind == PeriodKind::Missed && self.is_running),
+            Owes::Unstated | Owes::Latest => {
+                span.is_latest && !(span.kind == PeriodKind::Missed && self.is_running)
+            }
         };
         let next = self.awaited.get(self.awaited.partition_point(|window| window.end <= span.start));
         let is_awaited = next.is_some_and(|window| window.start < span.end);
         span.kind.is_owed() && (has_no_successor || is_awaited)
+    }
+
+    /// Reports whether a later success has come after an owed stretch, so that it needs no repair.
+    pub fn is_overtaken(&self, span: &Stretch) -> bool {
+        span.kind.is_owed() && !span.is_latest && !self.presses(span)
+    }
+
+    /// Shows the overtaken time as dismissed, except for some stretches.
+    pub(crate) fn dismiss_overtaken(&mut self, kept: &[Stretch]) {
+        let mut overtaken: Vec<_> =
+            self.spans.iter().filter(|span| self.is_overtaken(span)).map(Stretch::window).collect();
+        kept.iter().for_each(|it| super::cut_out(&mut overtaken, it.window()));
+        let dismissed = |it: Stretch| it.as_kind(it.kind.dismissed().unwrap_or(it.kind), it.booked_at);
+        for window in overtaken {
+            stretch::replace(&mut self.spans, window, |inside| inside.into_iter().map(dismissed).collect());
+        }
     }
 
     fn near(&self, window: Window) -> &[Stretch] {

@@ -448,6 +448,9 @@ fn write_coverage(out: Canonical, coverage: &Coverage) -> Canonical {
         .unless_default(92, coverage.restored.len(), |out, _| {
             out.each(coverage.restored.iter(), write_stretch)
         })
+        .unless_default(93, coverage.undecided.len(), |out, _| {
+            out.each(coverage.undecided.iter(), write_stretch)
+        })
 }
 
 /// The canonical bytes of definitions that schedules share.

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::walk::{Position, Walk};
 use crate::data::chain::{Obstacle, When};
 use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, cut_out};
+use crate::data::definition::Owes;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
 use crate::data::repair::{Mode, Plan, Request, Target, WINDOWS_MAX, joined, touches};
@@ -349,7 +350,7 @@ impl Look<'_> {
         let mut wanted: Vec<_> = self.upstream.iter().map(whole).collect();
         match self.request.range {
             _ if !self.is_selected => {}
-            Some(range) => wanted.push(range),
+            Some(range) => wanted.extend(self.without_dismissed(range)),
             None => {
                 let spans = self.periods.spans(Window::ALL);
                 let pressing =
@@ -376,6 +377,17 @@ impl Look<'_> {
             }
         }
         joined(wanted)
+    }
+
+    /// A range without the periods that `Owes::Latest` has given up. One range over a namespace must not rerun old backups.
+    fn without_dismissed(&self, range: Window) -> Vec<Window> {
+        let mut rest = vec![range];
+        if self.schedule.definition.liveness.owes == Owes::Latest && !self.state.is_before_11() {
+            let is_given_up =
+                |span: &Stretch| span.kind.is_failed_or_missed() && self.periods.is_overtaken(span);
+            self.periods.spans(range).filter(is_given_up).for_each(|span| cut_out(&mut rest, span.window()));
+        }
+        rest
     }
 
     /// Reports whether a request without a range leaves out all but the newest run. A job that reads the clock would do today's
@@ -427,6 +439,8 @@ impl Look<'_> {
         let starts = [Window::ALL.start].into_iter().chain(wanted.iter().map(|window| window.end));
         let ends = wanted.iter().map(|window| window.start).chain([Window::ALL.end]);
         let others = starts.zip(ends).flat_map(|(start, end)| periods.ending_in(Window::new(start, end)));
+        let shown = self.state.periods_shown(self.schedule.id);
+        let others = others.filter(|span| span.kind.is_owed()).flat_map(|span| shown.spans(span.window()));
         entry.leave_out(Omission::Overtaken, others.filter(|span| span.kind.is_owed()).map(Tally::of));
     }
 

@@ -225,7 +225,7 @@ impl State {
 
 /// Reports whether a link between two schedules is lenient: it reads only the newest moment.
 pub(crate) fn both_owe_latest(one: &Schedule, other: &Schedule) -> bool {
-    [one, other].iter().all(|it| it.definition.liveness.owes == Owes::Latest)
+    [one, other].iter().all(|it| it.definition.liveness.owes != Owes::Each)
 }
 
 /// Reports whether a link of a schedule waits for every upstream period, whatever the upstream schedule owes.

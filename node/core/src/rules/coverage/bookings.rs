@@ -66,6 +66,7 @@ impl Step<'_> {
         let (first_window_at, now) = (declared.first_window_at, self.now);
         let is_restored = booking == Booking::Period(PeriodKind::PossiblyDoneAndOwed)
             && run.reason() == Some(Reason::Restored);
+        let is_by_person = run.reason() == Some(Reason::CancelRequested);
         let restored = (is_restored && !own.is_empty()).then(|| Stretch::one(own, PeriodKind::Missed, now));
         let kept = if matches!(booking, Booking::Period(_)) { self.state.kept_by(run) } else { Vec::new() };
         // An UNKNOWN rerun holds its window until its verdict, unless only a part of that was done.
@@ -75,6 +76,7 @@ impl Step<'_> {
                 // The trigger of a one-off has covered time beyond its instant.
                 self.state.hand_out(schedule, window.end);
                 self.owe_skipped(schedule, window);
+                self.note_success(id);
             }
             Booking::Period(kind) | Booking::PeriodAndOwed(kind) if kind.is_owed() => {
                 let excused = declared.coverage().map(|coverage| coverage.excused_in(own));
@@ -82,13 +84,22 @@ impl Step<'_> {
             }
             _changes_nothing_downstream => {}
         }
+        let is_asked_about = self.state.asks_about(schedule);
         self.state.change_coverage(schedule, |coverage| {
             coverage.own_starts.remove(&id);
             coverage.awaited.retain(|(run, _), _| *run != id);
-            if let Booking::Done { overtakes_until } = booking {
-                coverage.book(first_window_at, window, PeriodKind::Done, now);
-                coverage.end_doubts(window);
-                overtakes_until.into_iter().for_each(|until| coverage.supersede(until));
+            match booking {
+                Booking::Done { overtakes_until } => {
+                    coverage.book(first_window_at, window, PeriodKind::Done, now);
+                    coverage.end_doubts(window);
+                    overtakes_until.into_iter().for_each(|until| coverage.overtake(until, &is_asked_about));
+                }
+                // The person has seen one run, and not the periods that were merged into it.
+                Booking::Period(PeriodKind::Cancelled) if is_by_person => coverage.decide_last_period(own),
+                Booking::Period(PeriodKind::Cancelled)
+                | Booking::Owed(PeriodKind::Cancelled)
+                | Booking::PeriodAndOwed(PeriodKind::Cancelled) => coverage.decide(window),
+                _leaves_it_undecided => {}
             }
             doubted.iter().for_each(|period| coverage.add_sign(*period, WorkSign::Merged(window.end)));
             if let Booking::Period(kind) | Booking::PeriodAndOwed(kind) = booking {

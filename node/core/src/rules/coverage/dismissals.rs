@@ -8,15 +8,20 @@ use crate::data::run::Run;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Dismisses the owed periods and stale marks whose nominal times lie in a window, at a person's request.
+    /// Dismisses the owed and the undecided periods and the stale marks whose nominal times lie in a window, at a person's request.
     pub(crate) fn dismiss(&mut self, key: &ScheduleKey, within: Window) -> Result<Outcome, Rejection> {
         let id = self.state.find(key)?;
         let whole = self.state.with_whole_restored_periods(id, within);
-        let owed: Vec<_> =
+        let mut given_up: Vec<_> =
             self.state.periods_alone(id).ending_in(whole).filter(|span| span.kind.is_owed()).collect();
-        let windows: Vec<_> = owed.iter().map(|span| span.window()).collect();
+        given_up
+            .extend(self.state.merged_or_paused(id).into_iter().filter_map(|(it, _)| it.ending_in(whole)));
+        let windows: Vec<_> = given_up.iter().map(|span| span.window()).collect();
         self.rebook(id, &windows, PeriodKind::dismissed);
         self.state.end_doubts(id, &windows);
+        if !self.state.slots[&id].schedule.undecided().is_empty() {
+            self.state.change_coverage(id, |coverage| windows.iter().for_each(|it| coverage.decide(*it)));
+        }
         self.take_up_periods(id, windows);
         // A failed trigger has no period. The dismissal answers it, too.
         let counters = &self.state.slots[&id].schedule.counters;
@@ -28,11 +33,11 @@ impl Step<'_> {
             self.state.clear_failures(id);
         }
         let stale = self.dismiss_marks(id, within);
-        if !owed.is_empty() || stale > 0 {
+        if !given_up.is_empty() || stale > 0 {
             self.schedule_mut(id);
         }
         self.reconcile(id);
-        let count = stale + owed.iter().map(|span| u64::from(span.count)).sum::<u64>();
+        let count = stale + given_up.iter().map(|span| u64::from(span.count)).sum::<u64>();
         Ok(Outcome::Dismissed { schedule: Box::new(self.state.slots[&id].schedule.clone()), count })
     }
 

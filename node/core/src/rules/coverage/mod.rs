@@ -13,6 +13,7 @@ mod periods;
 mod restored;
 mod stale_runs;
 mod stretches;
+mod undecided;
 mod windows;
 
 use std::collections::BTreeSet;

@@ -65,6 +65,15 @@ impl State {
     /// The state of the window of a run, as a repeat finds it: work that is left goes first. A trigger has no window,
     /// and gets a state only from its own row and its repeats.
     pub fn state_of_window(&self, run: &Run) -> Option<PeriodKind> {
+        self.state_in(run, Self::periods_alone)
+    }
+
+    /// The state of the window of a run [as people see it](State::periods_shown).
+    pub fn shown_state_of_window(&self, run: &Run) -> Option<PeriodKind> {
+        self.state_in(run, Self::periods_shown)
+    }
+
+    fn state_in(&self, run: &Run, periods: fn(&Self, ScheduleId) -> Periods) -> Option<PeriodKind> {
         if run.window().is_empty() {
             let unknown =
                 || self.runs_for(run).any(|other| other.state.is_unknown()).then_some(PeriodKind::Unknown);
@@ -84,7 +93,7 @@ impl State {
             PeriodKind::PossiblyDone | PeriodKind::PossiblyDoneAndOwed => 1,
             PeriodKind::Done => 0,
         };
-        self.periods_alone(run.schedule).spans(run.window()).map(|span| span.kind).max_by_key(rank)
+        periods(self, run.schedule).spans(run.window()).map(|span| span.kind).max_by_key(rank)
     }
 
     /// The rows whose windows have the instant of a run. For a trigger: its own row and its repeats.

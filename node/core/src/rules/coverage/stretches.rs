@@ -90,12 +90,13 @@ impl State {
         self.touch(BlockId::of_schedule(id));
         let mut former = 0;
         self.slot_mut(id).schedule.change_coverage(|coverage| {
-            former = coverage.stretches.len();
+            former = coverage.stretch_count();
             change(coverage);
             coverage.fold(max);
             coverage.fold_stale();
             coverage.fold_doubts(max);
             coverage.trim_restored(max);
+            coverage.fold_undecided(max);
         });
         self.coverage.stretch_count -= former;
         self.coverage
@@ -134,7 +135,7 @@ impl State {
     pub(crate) fn watch_coverage(&mut self, id: ScheduleId) {
         let schedule = &self.slots[&id].schedule;
         let coverage = schedule.coverage();
-        let stretches = coverage.map_or(0, |coverage| coverage.stretches.len());
+        let stretches = coverage.map_or(0, Coverage::stretch_count);
         self.coverage.stretch_count += stretches;
         self.coverage.stretches_by_namespace.add(&schedule.key.namespace, stretches as u64);
         if coverage.is_some_and(Coverage::has_owed_time) {
@@ -156,7 +157,8 @@ impl State {
 
     /// Notes that newer work has come after all owed periods of a schedule.
     pub(crate) fn supersede_owed(&mut self, id: ScheduleId) {
-        self.change_coverage(id, |coverage| coverage.supersede(Window::ALL.end));
+        let is_asked_about = self.asks_about(id);
+        self.change_coverage(id, |coverage| coverage.overtake(Window::ALL.end, is_asked_about));
     }
 
     /// Notes the upstream instants that runs of a schedule wait for, and forgets the outdated notes.

@@ -105,6 +105,7 @@ impl Step<'_> {
 
         let has_no_window = former.window().is_empty();
         self.owe_merged(older, newer);
+        self.note_merged(older);
         self.state.pass_own_start_on(older, newer);
         let run = self.state.runs.get_mut(&newer).expect("callers merge rows that exist");
         if !has_no_window {

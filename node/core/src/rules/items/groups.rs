@@ -162,7 +162,7 @@ impl Step<'_> {
         let mut own = action.clone();
         let pause = self.state.slots[&group].schedule.pause.as_ref();
         let made_up = match (&action, pause) {
-            (Action::ResumeSchedule { missed, .. }, Some(pause)) if *missed != ResumeMissed::Skip => {
+            (Action::ResumeSchedule { missed, .. }, Some(pause)) if missed.makes_up() => {
                 Some(Window::new(pause.paused_at, Window::ALL.end))
             }
             _other => None,
@@ -219,7 +219,7 @@ impl Step<'_> {
             Action::ResumeSchedule { reason, missed, .. } if is_paused => {
                 self.may_resume(id, reason.as_deref(), *missed)?;
                 // A group assumes that each item has something to make up for.
-                if *missed != ResumeMissed::Skip {
+                if missed.makes_up() {
                     self.may_make_up(id, matches!(missed, ResumeMissed::FireAll { .. }))?;
                 }
                 Ok(())

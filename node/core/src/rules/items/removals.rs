@@ -96,7 +96,7 @@ impl Step<'_> {
         self.cancel_because(run, WAS_REMOVED);
         let item = &self.state.slots[&id].schedule;
         let must_stay = self.state.has_unfinished_periods(id) || self.state.is_needed_for_return(item);
-        if item.definition.liveness.owes == Owes::Latest || !must_stay {
+        if item.definition.liveness.owes != Owes::Each || !must_stay {
             self.move_next(id, None);
             self.mark_deleted(id);
         }
@@ -149,7 +149,7 @@ impl Step<'_> {
 impl State {
     /// Reports whether an item is kept if it is removed now (EACH-7).
     ///
-    /// Under `Owes::Latest` a host is not: it alone could do its work, and its next run after a return does.
+    /// Without `Owes::Each` a host is not: it alone could do its work, and its next run after a return does.
     pub fn outlasts_removal(&self, item: &Schedule) -> bool {
         if !self.has(Feature::KeptItems) {
             return false;
@@ -166,13 +166,16 @@ impl State {
         !item.definition.has_roster() && self.ownership(item).is_some()
     }
 
-    /// Reports whether some time of a schedule is owed, UNKNOWN, held by a run, or stale under `Owes::Each`.
+    /// Reports whether some time of a schedule is owed, undecided, UNKNOWN, held by a run, or stale under `Owes::Each`.
     pub fn has_unfinished_periods(&self, id: ScheduleId) -> bool {
         let mut runs = self.active_runs(id).chain(self.unknown_runs(id));
         let schedule = &self.slots[&id].schedule;
         let is_stale =
             schedule.definition.liveness.owes == Owes::Each && !schedule.stale_windows().is_empty();
-        self.has_owed_time(id) || is_stale || runs.any(|run| !run.window().is_empty())
+        self.has_owed_time(id)
+            || is_stale
+            || !self.undecided(id).is_empty()
+            || runs.any(|run| !run.window().is_empty())
     }
 
     /// The items on the list or the roster of a group, without the removed ones that are kept.

@@ -200,6 +200,7 @@ impl State {
             && self.failed_trigger(schedule).is_none()
             && self.unknown_run_ids(id).next().is_none()
             && (!self.has_owed_time(id) || self.periods(id).owed().pressing.is_none())
-            && (schedule.stale_windows().is_empty() || schedule.definition.liveness.owes == Owes::Latest)
+            && (schedule.stale_windows().is_empty() || schedule.definition.liveness.owes != Owes::Each)
+            && self.undecided(id).is_empty()
     }
 }

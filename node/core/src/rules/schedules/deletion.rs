@@ -128,7 +128,8 @@ impl State {
             && schedule.counters.ended() > 0;
         periods.owed().pressing.is_none()
             && schedule.doubled().next().is_none()
-            && (schedule.stale_windows().is_empty() || schedule.definition.liveness.owes == Owes::Latest)
+            && (schedule.stale_windows().is_empty() || schedule.definition.liveness.owes != Owes::Each)
+            && self.undecided(id).is_empty()
             && (self.has_had_its_run(id) || (is_given_up && schedule.pause.is_none()))
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::data::command::{Outcome, Rejection, Retime, ScheduleChange};
-use crate::data::definition::{Definition, WindowPolicy};
+use crate::data::definition::{Definition, Owes, WindowPolicy};
 use crate::data::ids::{DrawnId, Generation, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::params::have_defaults;
 use crate::data::schedule::{Pause, Schedule};
@@ -128,7 +128,7 @@ impl Step<'_> {
         self.state.unwatch_calendars(id);
         self.unwatch_links(id);
         let schedule = &mut self.state.slot_mut(id).schedule;
-        schedule.definition = definition;
+        let former = std::mem::replace(&mut schedule.definition, definition);
         if schedule.definition.policies.window == WindowPolicy::SinceInstant {
             schedule.change_rare(|rare| rare.covered_until = None);
         }
@@ -140,6 +140,9 @@ impl Step<'_> {
         self.state.watch_calendars(id);
         self.state.watch_links(id);
         self.renew_lineage(id);
+        if former.liveness.owes == Owes::Each {
+            self.ask_again(id);
+        }
         self.reconcile(id);
         Ok(self.state.schedule_outcome(id))
     }

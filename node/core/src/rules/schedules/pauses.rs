@@ -112,9 +112,8 @@ impl Step<'_> {
         let inside = Window::new(pause.paused_at, Window::ALL.end);
         // The instants that Belfry's own hold has skipped are owed already.
         let is_skipped = |kind: PeriodKind| matches!(kind, PeriodKind::Paused | PeriodKind::Missed);
-        let is_wanted = |kind: PeriodKind| {
-            (is_skipped(kind) || kind == PeriodKind::PossiblyDone) && missed != ResumeMissed::Skip
-        };
+        let is_wanted =
+            |kind: PeriodKind| (is_skipped(kind) || kind == PeriodKind::PossiblyDone) && missed.makes_up();
         let wanted: Vec<_> =
             self.state.periods_alone(id).ending_in(inside).filter(|span| is_wanted(span.kind)).collect();
         let paused = || wanted.iter().filter(|span| is_skipped(span.kind));
@@ -124,7 +123,7 @@ impl Step<'_> {
                     paused().flat_map(|span| span.periods()).rev().take_while(|period| period.end >= from_at);
                 newest.zip(1..=expected).last()
             }
-            ResumeMissed::Skip | ResumeMissed::Coalesce => None,
+            ResumeMissed::Skip | ResumeMissed::Owe | ResumeMissed::Coalesce => None,
         };
         if paused().next().is_some() {
             self.may_make_up(id, backfill.is_some())?;
@@ -150,6 +149,9 @@ impl Step<'_> {
         self.owe_downstream(id, &windows);
         if let Some(oldest) = paused().next() {
             self.weigh_newly_owed(id, oldest.first);
+        }
+        if missed == ResumeMissed::Owe {
+            self.owe_pause(id, pause);
         }
         if missed == ResumeMissed::Coalesce {
             let mut runs: Vec<(Window, u64)> = Vec::new();
@@ -189,13 +191,14 @@ impl Step<'_> {
         let mut ended = 0;
         for id in schedules {
             let Some(slot) = self.state.slots.get(&id) else { continue };
-            let until = slot.schedule.pause.as_ref().and_then(|pause| pause.until);
-            let over = until.is_some_and(|until| {
+            let Some(pause) = slot.schedule.pause.clone() else { continue };
+            let over = pause.until.is_some_and(|until| {
                 let has_rows = self.state.next_instant(&slot.schedule).is_none_or(|next| next >= until);
                 until <= self.now && has_rows && !self.state.is_outdated(id)
             });
             if over {
                 self.set_pause(id, None);
+                self.owe_pause(id, &pause);
                 self.schedule_mut(id);
                 self.reconcile(id);
                 ended += 1;
@@ -271,7 +274,7 @@ impl State {
         let mut holds = pause.holds_at(now);
         holds.retain(|hold| hold.reason != reason);
         match pause.of_holds(holds) {
-            Some(Pause { actor, reason, .. }) if missed != ResumeMissed::Skip => {
+            Some(Pause { actor, reason, .. }) if missed.makes_up() => {
                 Err(Rejection::StillHeld { key: schedule.key.clone(), actor, reason })
             }
             left => Ok(left),

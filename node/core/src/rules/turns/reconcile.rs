@@ -42,6 +42,7 @@ impl Step<'_> {
 
     /// Reconciles a schedule whose guard has decided. A step for a further feature needs its line in [`State::is_plain`].
     pub(crate) fn reconcile_judged(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
+        self.follow_owes(schedule);
         if self.state.open_repair(schedule).is_some() {
             self.advance_repair(schedule);
         }

@@ -36,6 +36,12 @@ fn told(site: &Site, memory: &mut ChannelMemory, is_watched: bool) -> Vec<String
     memory.outbox.drain(..).map(|notice| notice.text).collect()
 }
 
+fn owing_latest() -> pb::Schedule {
+    let mut pay = declared("pay", "30 * * * *", &[], None);
+    pay.liveness.as_mut().unwrap().set_owes(pb::Owes::Latest);
+    pay
+}
+
 async fn fail_at(site: &mut Site, memory: &mut ChannelMemory, hour: u64) {
     site.at(0, hour, 30).await;
     site.fail().await;
@@ -44,7 +50,7 @@ async fn fail_at(site: &mut Site, memory: &mut ChannelMemory, hour: u64) {
 
 #[belfry_limit::test(paused)]
 async fn a_resolution_says_how_and_by_whom_and_only_a_recovery_waits() {
-    let mut site = Site::with(vec![declared("pay", "30 * * * *", &[], None)]).await;
+    let mut site = Site::with(vec![owing_latest()]).await;
     let memory = &mut ChannelMemory::default();
     fail_at(&mut site, memory, 0).await;
     for hour in 1..=4 {
@@ -52,10 +58,7 @@ async fn a_resolution_says_how_and_by_whom_and_only_a_recovery_waits() {
         site.at(0, hour, 30).await;
         site.work(1, 1).await;
     }
-    assert_eq!(
-        told(&site, memory, true),
-        ["team/pay succeeded; 1 period remains owed: `belfry repair team/pay --reason …`"]
-    );
+    assert_eq!(told(&site, memory, true), ["team/pay succeeded"]);
 
     fail_at(&mut site, memory, 5).await;
     let repair = pb::RepairRequest {
@@ -94,7 +97,7 @@ async fn a_resolution_says_how_and_by_whom_and_only_a_recovery_waits() {
 
 #[belfry_limit::test(paused)]
 async fn only_a_repair_of_its_own_owed_period_ends_the_rest_of_an_incident() {
-    let mut site = Site::with(vec![declared("pay", "30 * * * *", &[], None)]).await;
+    let mut site = Site::with(vec![owing_latest()]).await;
     let memory = &mut ChannelMemory::default();
     fail_at(&mut site, memory, 0).await;
     site.at(0, 1, 30).await;

@@ -336,8 +336,10 @@ async fn a_resolution_says_that_the_work_of_a_settled_run_is_still_owed() {
     let next = night.site.begin(1).await;
     night.site.alone.runs().resolve_run(request).await.unwrap();
     night.site.hand.succeed(&next).await;
+    let [question, resolution] = night.listen().await.try_into().unwrap();
+    assert_eq!((&*question.cause, question.urgent), ("OWES_UNSTATED", false));
     assert_eq!(
-        night.hear_one(Kind::Resolved).await.text,
+        resolution.text,
         "team/pay/20270115T010000Z was settled as not run, and the work is still owed"
     );
     night.site.alone.stop().await;

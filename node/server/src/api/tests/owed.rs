@@ -108,6 +108,16 @@ impl Desk {
                 };
                 self.alone.schedules().dismiss_debt(request).await.unwrap();
             }
+            Do::OweEach | Do::OweLatest => {
+                let owes = if action == Do::OweEach { pb::Owes::Each } else { pb::Owes::Latest };
+                let liveness = Some(pb::Liveness { owes: owes.into(), ..Default::default() });
+                let request = pb::UpdateScheduleRequest {
+                    schedule: Some(pb::Schedule { name, liveness, ..Default::default() }),
+                    update_mask: Some(prost_types::FieldMask { paths: vec!["liveness.owes".into()] }),
+                    ..Default::default()
+                };
+                self.alone.schedules().update_schedule(request).await.unwrap();
+            }
             other => panic!("{other:?} is not taken here"),
         }
     }
@@ -130,6 +140,10 @@ impl Desk {
     }
 }
 
+fn owe_latest(schedule: &mut pb::Schedule) {
+    schedule.liveness.get_or_insert_default().set_owes(pb::Owes::Latest);
+}
+
 fn actions(steps: &[pb::Step]) -> Vec<Do> {
     steps.iter().map(pb::Step::action).collect()
 }
@@ -146,16 +160,51 @@ async fn a_failure_outlasts_a_resume_and_a_trigger_until_its_period_is_served() 
     // The schedule works again, and the period is still not served.
     desk.alone.trigger(NAME).await;
     desk.work(true).await;
-    assert_eq!(desk.verdict().await, (vec![], false));
-    let attention = desk.attention().await;
-    assert_eq!(attention.summary, "1 period of 1 schedule is not done.");
-    assert_eq!(desk.why(&failed).await.steps, attention.past_concerns[0].steps);
+    assert_eq!(desk.verdict().await, (vec![Cause::OwesUnstated], false));
 
-    desk.take(&attention.past_concerns[0].steps, Do::Repair).await;
+    desk.take(&desk.why(&failed).await.steps, Do::OweEach).await;
+    desk.take(&desk.why(&failed).await.steps, Do::Repair).await;
     let repeat = desk.work(true).await;
     assert_eq!(desk.verdict().await, (vec![], true));
     let served = desk.why(&failed).await;
     assert_eq!((served.stands_for.unwrap().name, served.steps), (repeat, vec![]));
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn question_1_merged_periods_keep_the_report_unclean_until_a_person_answers() {
+    for (answer, left) in
+        [(Do::OweEach, vec![Cause::NotServed]), (Do::OweLatest, vec![]), (Do::Dismiss, vec![])]
+    {
+        let mut desk = Desk::start(|_| {}).await;
+        pass(&desk.alone, 4 * MINUTE).await;
+        desk.work(true).await;
+        desk.next_minute(true).await;
+        assert_eq!(desk.verdict().await, (vec![Cause::OwesUnstated], false));
+        assert_eq!(desk.report(Some(30)).await.discrepancy_count, 1, "it counts for any range");
+        let question = desk.attention().await.concerns.remove(0);
+        assert!(
+            question.can_wait && question.text.ends_with("3 periods were merged into a later run"),
+            "{question:?}"
+        );
+        assert_eq!(question.card.unwrap().primary_step, None);
+
+        desk.take(&question.steps, answer).await;
+        assert_eq!(desk.verdict().await, (left.clone(), left.is_empty()), "{answer:?}");
+        desk.alone.stop().await;
+    }
+}
+
+#[belfry_limit::test(paused)]
+async fn a_healed_failure_is_owed_nowhere_if_the_newest_run_is_enough() {
+    let mut desk = Desk::start(owe_latest).await;
+    let failed = desk.next_minute(false).await;
+    desk.next_minute(true).await;
+    assert_eq!(desk.verdict().await, (vec![], true));
+    assert_eq!(desk.why(&failed).await.period.unwrap().state(), Period::Excused);
+    let shown =
+        desk.alone.schedules().get_schedule(pb::GetScheduleRequest { name: NAME.into() }).await.unwrap();
+    assert_eq!(shown.into_inner().status.unwrap().owed_count, 0);
     desk.alone.stop().await;
 }
 
@@ -217,7 +266,7 @@ async fn report_1_a_window_is_clean_once_any_run_has_served_it() {
 
 #[belfry_limit::test(paused)]
 async fn report_1_the_repeat_of_a_merged_run_serves_all_of_its_instants() {
-    let mut desk = Desk::start(|_| {}).await;
+    let mut desk = Desk::start(owe_latest).await;
     pass(&desk.alone, 3 * MINUTE).await;
     desk.work(false).await;
     let report = desk.report(None).await;
@@ -230,7 +279,7 @@ async fn report_1_the_repeat_of_a_merged_run_serves_all_of_its_instants() {
 
 #[belfry_limit::test(paused)]
 async fn report_1_a_failed_backfill_counts_in_the_range_in_which_it_was_booked() {
-    let mut desk = Desk::start(|_| {}).await;
+    let mut desk = Desk::start(owe_latest).await;
     let long_ago = desk.alone.clock.now().0 - 40 * 24 * 3_600_000;
     let [start_time, end_time] = [long_ago, long_ago + 60_000].map(|at| Some(belfry_schedule::timestamp(at)));
     let backfill =

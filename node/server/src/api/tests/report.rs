@@ -126,9 +126,9 @@ async fn what_nobody_began_is_overdue_and_so_is_what_was_merged_into_it() {
         pb::ResumeScheduleRequest { name: "namespaces/team/schedules/invoices".into(), ..Default::default() };
     alone.schedules().resume_schedule(resume).await.unwrap();
     let overdue = report(&alone, selected).await.unwrap();
-    assert_eq!(overdue[0].discrepancy_count, 11);
-    assert_eq!(kinds(&overdue[0])[0], Kind::Overdue);
-    assert!(overdue[0].discrepancies[0].run.contains("/runs/"));
+    assert_eq!(overdue[0].discrepancy_count, 12);
+    assert_eq!(kinds(&overdue[0])[..2], [Kind::Undecided, Kind::Overdue]);
+    assert!(overdue[0].discrepancies[1].run.contains("/runs/"));
     alone.stop().await;
 }
 
@@ -144,6 +144,12 @@ async fn what_somebody_ended_on_purpose_is_clean() {
     let name = stopped[0].discrepancies[0].run.clone();
     let cancel = pb::CancelRunRequest { name, reason: "wrong data".into(), ..Default::default() };
     alone.runs().cancel_run(cancel).await.unwrap();
+    // The cancel gives up one period, and not those that were merged into its run.
+    let name = "namespaces/team/schedules/stopped";
+    assert_eq!(kinds(&report(&alone, on(name)).await.unwrap()[0]), [Kind::Undecided]);
+    let dismiss =
+        pb::DismissDebtRequest { name: name.into(), reason: "wrong data".into(), ..Default::default() };
+    alone.schedules().dismiss_debt(dismiss).await.unwrap();
     let all = report(&alone, on(ALL)).await.unwrap();
     assert!(all[0].delete_time.is_some());
     for one in all {

@@ -160,9 +160,10 @@ async fn several_failures_get_one_repair_for_the_whole_view() {
 
     site.at(0, 2, 0).await;
     site.work(2, 1).await;
-    assert_eq!(
-        command(site.report(ALL, "").await),
-        "belfry repair -N - --from 2027-01-15T01:00:00Z --to 2027-01-15T01:00:00.001Z --reason …"
-    );
+    // No single command runs the healed failures of schedules whose jobs may read the clock.
+    let report = site.report(ALL, "").await;
+    let [question] = report.attention.clone().unwrap().concerns.try_into().unwrap();
+    assert_eq!((question.cause(), question.schedule_count), (pb::concern::Cause::OwesUnstated, 2));
+    assert_eq!(command(report), "");
     site.alone.stop().await;
 }

@@ -72,7 +72,8 @@ async fn a_week_has_these_messages_and_no_other() {
         std::fs::write(path, &week.messages).unwrap();
     }
     assert_eq!(week.messages, std::fs::read_to_string(path).unwrap());
-    assert_eq!(week.memory.incidents, []);
+    let open: Vec<_> = week.memory.incidents.iter().map(|it| it.key.trim()).collect();
+    assert_eq!(open, ["OWES_UNSTATED"], "nobody has answered for `sync`");
     week.site.alone.stop().await;
 }
 

@@ -8,6 +8,7 @@ mod mistakes;
 mod operator;
 mod ordinary;
 mod people;
+mod question;
 mod repairs;
 mod service;
 

@@ -33,6 +33,9 @@ impl Life {
         for _ in 0..ROUNDS_MAX {
             self.pass(ROUND_FOR)?;
             let attention = self.attention();
+            if self.answer_question(&attention)? {
+                continue;
+            }
             // Stale work can wait under `latest`, and the report prints its steps all the same.
             let has_steps = self.state().has(Feature::StaleByPeriod)
                 && attention.concerns.iter().any(|it| it.cause() == pb::concern::Cause::StaleRuns);
@@ -172,7 +175,10 @@ impl Life {
         let chains = &mut ChainSearch::for_many();
         for schedule in self.schedules().filter(|it| is_about(it) || upstream.has(it.id)) {
             // The node finds waiting and running runs through its sweep.
-            if now::is_suspect(state, schedule, facts.now) || state.active_counts(schedule.id) != (0, 0) {
+            if now::is_suspect(state, schedule, facts.now)
+                || state.active_counts(schedule.id) != (0, 0)
+                || !schedule.undecided().is_empty()
+            {
                 let suspect = Suspect::of(state, schedule, (facts.now, Freeze::Open), chains, &mut 0);
                 facts.suspects.push(if is_about(schedule) { suspect } else { upstream.narrow(suspect) });
             }

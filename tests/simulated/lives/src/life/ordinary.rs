@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use belfry_core::Feature;
+use belfry_core::command::ResumeMissed;
 use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::repair::{Mode, Plan, Planner, Request};
 use belfry_core::run::{Ending, Resolution};
@@ -46,9 +47,10 @@ impl Life {
     /// Tells the witness of the job behind a new schedule, and gives the options that the API would add.
     pub(super) fn author(&mut self, name: &str, file: &Options) -> Options {
         let owes_each = file.contains_key("owes-each");
+        // Without `--owes each`, a former level loses periods, and an upstream timing that moves doubles one.
+        let keeps_periods = self.state().has(Feature::Periods) && !file.contains_key("after");
         let job = match file.get("job").map(String::as_str) {
-            // The manual tells the author of such a job to say `--owes each`.
-            Some("period") if owes_each => Job::Period,
+            Some("period") if owes_each || keeps_periods => Job::Period,
             Some("current") if !owes_each => Job::Current,
             _other => Job::Window,
         };
@@ -238,6 +240,9 @@ impl Life {
                 }
             }
             (Action::TriggerSchedule { .. }, _) => self.hear_trigger(made),
+            (Action::ResumeSchedule { key, missed, .. }, _) => {
+                self.effects().resume(&key.name, *missed == ResumeMissed::Owe)
+            }
             (Action::Dismiss { key, within, .. }, _) => {
                 let within = within.within(Window::new(Window::ALL.start, self.clock()));
                 let mut given_up = Vec::new();
@@ -287,8 +292,9 @@ impl Life {
         let mut planner = Planner::new(Request::default());
         self.schedules().filter(|it| state.may_need_repair(it)).for_each(|it| planner.select(state, it));
         while let Some((_, entry)) = planner.step(state, &mut 0) {
-            let owed =
-                state.periods(entry.target.schedule).parts(Window::ALL, |kind| kind.is_failed_or_missed());
+            let owed = state
+                .periods_shown(entry.target.schedule)
+                .parts(Window::ALL, |kind| kind.is_failed_or_missed());
             let is_taken =
                 |window: &Window| entry.target.windows.owed.iter().any(|it| it.within(*window) == *window);
             if entry.hindrances.is_empty() && !owed.iter().all(is_taken) {

@@ -24,6 +24,11 @@ impl Life {
             Verb::ResumeCluster => drop(self.apply("resume-cluster")),
             Verb::Create => {
                 let mut file = act.options.clone();
+                let knows_kind =
+                    self.ordinary.is_none() || file.get("job").is_some_and(|job| job == "current");
+                if knows_kind && act.pick.is_multiple_of(3) {
+                    file.insert("owes-latest", "yes".to_owned());
+                }
                 if self.ordinary.is_some() {
                     file.extend(self.author(act.schedule, &act.options));
                 }
@@ -81,6 +86,7 @@ impl Life {
                 format!("pause {name} reason=why kind=import")
             }
             Verb::Pause => format!("pause {name} reason=why"),
+            Verb::Resume if self.resumes_plainly(subject, act) => format!("resume {name} missed=owe"),
             Verb::Resume => format!("resume {name} from=0"),
             Verb::Trigger => format!("trigger {name}"),
             Verb::Cancel => format!("cancel #{} reason=why", self.pick_run(act, |run| !is_over(run))?),
@@ -126,6 +132,17 @@ impl Life {
         file.extend(changes.clone());
         file.retain(|option, value| !value.is_empty() && *option != "paused");
         self.declare("update", name, file)
+    }
+
+    /// Reports whether a resume names no policy. Half of those without a drawn one say `--missed skip`.
+    fn resumes_plainly(&self, subject: &Schedule, act: &Act) -> bool {
+        // The witness of effects sees no work of another scheduler.
+        let mut all = self.state().items_under(subject).chain([subject]);
+        let is_seen = self.ordinary.is_none() || all.all(|it| it.pause.iter().all(|pause| pause.is_plain()));
+        self.state().has(Feature::Periods)
+            && is_seen
+            && !act.options.contains_key("missed")
+            && act.pick.is_multiple_of(2)
     }
 
     /// Creates or updates a schedule, as the API would.

@@ -2,7 +2,7 @@
 //!
 //! A period is named by the second of its instant. All schedules of such a life have one instant every [`PERIOD`].
 //!
-//! - EFFECT-1: under `--owes each`, each period has its effect, or the report is not clean, or a person has excused it.
+//! - EFFECT-1: unless the schedule says `--owes latest`, each period has its effect, or the report is not clean, or a person has excused it.
 //! - EFFECT-2: a job that guards its effect with the period key has it twice only if a person asks to redo done work.
 //! - EFFECT-3: no job has an effect twice, unless Belfry said before that it might, or says afterwards that it did.
 //! - EFFECT-4: a job that reads the clock starts once after an outage, and for no past period unless a person asks.
@@ -87,6 +87,8 @@ struct Period {
     /// It is an instant that a whole list has had. Only the items have its work.
     is_of_group: bool,
     is_excused: bool,
+    /// Only the present pause excuses it.
+    is_paused: bool,
     /// A person has agreed to run it again although it is done.
     may_redo: bool,
     /// A person has agreed to run it although it may be done.
@@ -109,10 +111,19 @@ impl Effects {
         self.schedules.insert(name.to_owned(), authored);
     }
 
+    pub(crate) fn job_of(&self, name: &str) -> Job {
+        self.schedules[name].job
+    }
+
+    pub(crate) fn owe_each(&mut self, name: &str) {
+        self.schedules.entry(name.to_owned()).and_modify(|it| it.owes_each = true);
+    }
+
     /// Notes that the work of a period is due, unless a person has paused its schedule or item.
     pub(crate) fn instant(&mut self, name: &str, at: u64, is_paused: bool) {
         let period = self.period(name, at);
         period.is_due = true;
+        period.is_paused |= is_paused && !period.is_excused;
         period.is_excused |= is_paused;
     }
 
@@ -124,7 +135,20 @@ impl Effects {
     }
 
     pub(crate) fn excuse(&mut self, name: &str, window: Window) {
-        instants_in(window).for_each(|at| self.period(name, at).is_excused = true);
+        for at in instants_in(window) {
+            let period = self.period(name, at);
+            (period.is_excused, period.is_paused) = (true, false);
+        }
+    }
+
+    /// Notes the end of a pause. Unless a person gives its periods up, their work is wanted.
+    pub(crate) fn resume(&mut self, name: &str, is_wanted: bool) {
+        let is_wanted = is_wanted && self.job_of(declared_name(name)) != Job::Current;
+        for (_, period) in
+            self.periods.iter_mut().filter(|((own, _), it)| it.is_paused && is_within(own, name))
+        {
+            (period.is_excused, period.is_paused) = (!is_wanted, false);
+        }
     }
 
     /// Reports whether a person has excused an instant of a whole list. `None` if the list has not had that instant.
@@ -352,7 +376,7 @@ impl Effects {
                 continue;
             }
             if period.effects.is_empty() {
-                let kind = match own.owes_each {
+                let kind = match own.owes_each || own.job == Job::Period {
                     true => "EFFECT-1: a period has no effect behind a clean report",
                     false => "EFFECT-5: a period never reaches a window job",
                 };

@@ -298,6 +298,7 @@ impl Witness {
             self.schedules.get(declared_name(&offer.name)).into_iter().flat_map(|it| &it.instants);
         let has_inner_instant =
             instants.any(|at| second(offer.run.window_start_at) < *at && *at < second(offer.run.nominal_at));
+        let has_one_state = self.has_one_state;
         let book = self.book_mut(&offer.name);
         if is_done {
             book.succeeded = event;
@@ -311,7 +312,9 @@ impl Witness {
         }
         let has_several = book.borders.iter().filter(|at| seconds_of(window).contains(at)).count() > 1
             || (book.was_removed && has_inner_instant);
-        let is_merged = offer.run.merged_count > 0 || (offer.run.trigger == Trigger::Repeat && has_several);
+        let is_merged = offer.run.merged_count > 0
+            || (has_several
+                && (offer.run.trigger == Trigger::Repeat || (has_one_state && offer.run.is_remedy())));
         for second in book.within(seconds_of(offer.run.window())) {
             if is_done {
                 second.done = Some((*begun, event));
@@ -319,7 +322,7 @@ impl Witness {
                 second.first_done.get_or_insert(if attempt.is_lost { *begun } else { event });
                 second.done_for = done_for;
                 second.is_broken = false;
-                second.is_merged = is_merged && owes_each;
+                second.is_merged = is_merged && (owes_each || has_one_state);
             } else if second.done.is_some() && offer.run.rare.keys.is_some() {
                 // A second try that fails may have destroyed the former result.
                 second.is_broken |= !attempt.is_lost;
@@ -451,6 +454,8 @@ impl Book {
         let at = period.end;
         self.borders.extend([since, at]);
         let is_paused = self.is_held(at);
+        // A pause that ends by itself leaves its periods owed.
+        let is_plain = is_plain && !self.holds.values().any(|until| (at..u64::MAX).contains(until));
         for second in self.within(period.start.max(since) + 1..at + 1) {
             second.due_at = Some(at);
             second.due_event = event;

@@ -223,6 +223,9 @@ impl Witness {
                 book.paused_at = now;
             }
             book.holds.insert(reason.to_owned(), until);
+            // A pause that ends by itself leaves its periods owed.
+            let inside = book.seconds.iter_mut().filter(|second| second.due_at > Some(book.paused_at));
+            inside.for_each(|second| second.is_skipped &= until == u64::MAX);
             // An older hold may have ended with the removal.
             book.was_removed &= book.is_removed || book.holds.len() > 1;
         }
@@ -233,7 +236,7 @@ impl Witness {
             if missed != ResumeMissed::Skip {
                 book.seconds.iter_mut().for_each(|second| second.is_skipped = false);
             }
-            if missed != ResumeMissed::Skip && book.is_held(now) {
+            if missed.makes_up() && book.is_held(now) {
                 let inside = book.seconds.iter_mut().filter(|second| second.due_at > Some(book.paused_at));
                 inside.for_each(|second| second.is_paused = false);
             }

@@ -27,7 +27,7 @@ pub(super) struct UpkeepArgs {
     /// run continues.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     done_within: Option<Limit>,
-    /// With `each`, a later success does not make up for a failed run.
+    /// Say whether every run matters. Without it, the report asks when a period first goes without its run.
     #[arg(long, value_enum)]
     owes: Option<OwesArg>,
     /// Raise no alert about missed, late or slow runs.
@@ -41,7 +41,7 @@ pub(super) struct UpkeepArgs {
 /// Values of `--owes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum OwesArg {
-    /// A period needs attention until a later run succeeds. This is the default.
+    /// A period needs attention until a later run succeeds.
     Latest,
     /// A period needs attention until it is done or dismissed.
     Each,

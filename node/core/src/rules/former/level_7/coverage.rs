@@ -149,7 +149,7 @@ impl Step<'_> {
                     paused().flat_map(|span| span.periods()).rev().take_while(|period| period.end >= from_at);
                 newest.zip(1..=expected).last()
             }
-            ResumeMissed::Skip | ResumeMissed::Coalesce => None,
+            ResumeMissed::Skip | ResumeMissed::Owe | ResumeMissed::Coalesce => None,
         };
         if paused().next().is_some() {
             self.may_make_up(id, backfill.is_some())?;

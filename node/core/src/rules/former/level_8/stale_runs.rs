@@ -14,7 +14,7 @@ use crate::rules::chains::NEAR_MAX;
 impl State {
     /// Reports whether only the newest success of a schedule can be stale.
     pub(crate) fn minds_newest_alone(&self, schedule: &Schedule) -> bool {
-        !self.has(Feature::StaleByPeriod) && schedule.definition.liveness.owes == Owes::Latest
+        !self.has(Feature::StaleByPeriod) && schedule.definition.liveness.owes != Owes::Each
     }
 
     /// Late work as one link sees it. A lenient link of level 8 needs only the newest instant, not all of a window.

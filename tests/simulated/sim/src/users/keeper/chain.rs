@@ -90,7 +90,7 @@ impl Keeper {
             .param(NOTE.0, NOTE.1)
             .lease(Duration::from_secs(4))
             .attempt_timeout(Duration::from_secs(8))
-            .owes(if is_lenient { Owes::Latest } else { Owes::Each });
+            .owes(if is_lenient { Owes::Unspecified } else { Owes::Each });
         let request = merging(schedule).into_request("chains").expect("it is valid");
         self.name = format!("{PREFIX}{link}");
         let stored = self.ask(Some("declare_link"), |client, request_id| {

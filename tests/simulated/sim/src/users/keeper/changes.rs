@@ -33,6 +33,37 @@ impl Keeper {
         self.note_move();
     }
 
+    /// Asks for the periods that `latest` has given up, so that the witness can judge all time. The policies stay.
+    pub(super) async fn owe_each(&mut self) {
+        if self.plan.owes == pb::Owes::Each {
+            return;
+        }
+        let name = self.name.clone();
+        let read =
+            self.ask(None, |client, _| client.get_schedule(pb::GetScheduleRequest { name: name.clone() }));
+        let Some(mut schedule) = read.await else { return };
+        let liveness = schedule.liveness.get_or_insert_default();
+        if liveness.owes() == pb::Owes::Each {
+            return;
+        }
+        liveness.set_owes(pb::Owes::Each);
+        // With both policies that merge, each merged period would need a person (MERGED-1).
+        let policies = schedule.policies.get_or_insert_default();
+        if policies.overlap_policy() == pb::OverlapPolicy::HoldOne {
+            policies.set_overlap_policy(pb::OverlapPolicy::BufferAll);
+        }
+        let request = pb::UpdateScheduleRequest {
+            schedule: Some(pb::Schedule { etag: String::new(), ..schedule }),
+            update_mask: Some(FieldMask { paths: vec!["liveness.owes".to_owned(), "policies".to_owned()] }),
+            ..Default::default()
+        };
+        self.intend("owe each period");
+        self.ask(None, |client, request_id| {
+            client.update_schedule(pb::UpdateScheduleRequest { request_id, ..request.clone() })
+        })
+        .await;
+    }
+
     /// Excuses the window after an edit if the calendar may freeze it. That window is longer than others.
     pub(super) fn end_edit(&mut self) {
         let Some(start) = self.editing_since.take() else { return };

@@ -134,6 +134,8 @@ impl Keeper {
             17 => self.dismiss().await,
             18 => self.clear_possibly_done().await,
             19 | 20 => self.settle().await,
+            // Under `latest`, a clean report says nothing of the time before the last success.
+            _ if self.plan.owes == pb::Owes::Latest => {}
             _ => {
                 let horizon = self.horizon();
                 if self.report(horizon).await.1 {
@@ -153,6 +155,7 @@ impl Keeper {
             if self.look().await {
                 self.lift().await;
             }
+            self.owe_each().await;
             let has_passed = self.record.lock().true_now.0 > until.0 + 1_000;
             let horizon = if self.plan.once_at.is_some() && has_passed { until } else { self.horizon() };
             let (report, is_judged) = self.report(horizon).await;

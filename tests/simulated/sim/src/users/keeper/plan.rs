@@ -29,7 +29,7 @@ pub(super) struct Plan {
     /// True if the schedule mostly has `since-success`.
     since_success: bool,
     on_unknown: UnknownOutcomePolicy,
-    owes: pb::Owes,
+    pub(super) owes: pb::Owes,
 }
 
 impl Plan {

@@ -1,0 +1,239 @@
+//! Keeps the list of [undecided periods](crate::coverage::Coverage::undecided), and books them once a schedule states what it owes.
+//!
+//! | the schedule states | its undecided periods |
+//! |---|---|
+//! | nothing | stay on the list, and the report asks |
+//! | `latest` | leave the list, so they are [shown](State::periods_shown) as dismissed |
+//! | `each` | become owed. Merged ones are in doubt, because the job may have read its window (MERGED-1) |
+//!
+//! Upholds UNDECIDED-1.
+
+use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, WorkSign};
+use crate::data::definition::Owes;
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
+use crate::data::run::{Ending, Trigger};
+use crate::data::schedule::Pause;
+use crate::rules::chains::NEAR_MAX;
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Lists the periods of a row that is about to be merged into a newer one.
+    pub(crate) fn note_merged(&mut self, older: RunId) {
+        let run = &self.state.runs[&older];
+        let (id, window) = (run.schedule, run.window());
+        if self.state.asks(id) && !window.is_empty() && !self.state.covers_since_success(run) {
+            self.state.leave_undecided(id, &[Stretch::one(window, PeriodKind::Missed, self.now)]);
+        }
+    }
+
+    /// Updates the list for a run that has succeeded, before its window is booked.
+    pub(super) fn note_success(&mut self, run: RunId) {
+        let run = &self.state.runs[&run];
+        let (id, window) = (run.schedule, run.window());
+        let schedule = &self.state.slots[&id].schedule;
+        let Some(coverage) = schedule.coverage() else { return };
+        if coverage.undecided.is_empty() && !self.state.asks(id) {
+            return;
+        }
+        // A person has asked for one run, or has said that the job reads its window.
+        let has_done_all =
+            run.trigger == Trigger::Resume || schedule.definition_of(run.generation).covers_failures();
+        let is_record = run.attempt.0 == 0;
+        let not_done: Vec<_> = coverage.stretches.iter().flat_map(|it| it.cut(window)).collect();
+        self.state.change_coverage(id, |coverage| {
+            if has_done_all {
+                coverage.decide(window);
+            } else if is_record {
+                // The person has checked each period, and not those that were merged into it.
+                not_done
+                    .into_iter()
+                    .flat_map(Stretch::periods)
+                    .for_each(|it| coverage.decide_last_period(it));
+            } else {
+                // The missed periods of a repair share one run.
+                let missed = not_done.into_iter().filter(|it| it.kind == PeriodKind::Missed);
+                missed.for_each(|periods| coverage.leave_undecided(periods));
+                coverage.decide_last_period(window);
+            }
+        });
+    }
+
+    /// Lists the periods that a pause has skipped, at its end. Another scheduler has had those of a hand-over. The
+    /// caller reconciles the schedule.
+    pub(crate) fn owe_pause(&mut self, id: ScheduleId, pause: &Pause) {
+        let definition = &self.state.slots[&id].schedule.definition;
+        if !pause.is_plain() || definition.covers_failures() || self.state.is_before_11() {
+            return;
+        }
+        let periods = self.state.stored_periods(id);
+        let inside = || periods.ending_in(Window::new(pause.paused_at, Window::ALL.end));
+        if self.state.asks(id) {
+            // Belfry's own hold has left these owed. No overlap policy has asked to drop them.
+            let missed: Vec<_> = inside().filter(|span| span.kind == PeriodKind::Missed).collect();
+            self.state.leave_undecided(id, &missed);
+        }
+        let paused: Vec<_> = inside()
+            .filter(|span| matches!(span.kind, PeriodKind::Paused | PeriodKind::PossiblyDone))
+            .collect();
+        if self.state.is_needed_downstream(id) {
+            paused.into_iter().for_each(|span| self.owe_after_all(id, span, span.kind));
+        } else {
+            self.state.leave_undecided(id, &paused);
+        }
+    }
+
+    /// Books the listed periods of a schedule as its definition says. A period that a run holds stays listed until that ends.
+    pub(crate) fn follow_owes(&mut self, id: ScheduleId) {
+        let schedule = &self.state.slots[&id].schedule;
+        if schedule.undecided().is_empty() {
+            return;
+        }
+        match schedule.definition.liveness.owes {
+            Owes::Unstated => {}
+            Owes::Each if !schedule.is_deleted() => self.owe_undecided(id),
+            Owes::Each | Owes::Latest => {
+                self.state.change_coverage(id, |coverage| coverage.decide(Window::ALL))
+            }
+        }
+    }
+
+    /// Lists the owed periods of a schedule that has stopped saying `each`, as after the `apply` of an older file.
+    pub(crate) fn ask_again(&mut self, id: ScheduleId) {
+        let stored = self.state.slots[&id].schedule.coverage().into_iter().flat_map(|it| &it.stretches);
+        let overtaken: Vec<_> = stored.filter(|it| it.kind.is_owed() && !it.is_latest).copied().collect();
+        if self.state.asks(id) {
+            self.state.leave_undecided(id, &overtaken);
+        }
+    }
+
+    /// Gives their own periods back to the instants that were merged into an unsuccessful or restored run, as MERGED-1 books them.
+    fn split_owed(&mut self, id: ScheduleId) {
+        let periods = self.state.periods_alone(id);
+        for (listed, kind) in self.state.listed(id, &periods, |now| now.kind.is_owed()) {
+            let mut rest = Some(listed).filter(|it| it.kind.has_periods());
+            while let Some(left) = rest
+                && let Some((whole, _)) = periods.period_at(left.first)
+            {
+                if let Some(merged) = left.ending_in(Window::of_range(left.first, whole.end)) {
+                    self.book_periods(id, &[merged]);
+                    if kind == PeriodKind::Failed {
+                        self.state.note_sign(id, &[merged.window()], WorkSign::Merged(whole.end));
+                    }
+                }
+                rest = left.ending_in(Window::new(whole.end, left.end));
+            }
+            self.state.change_coverage(id, |coverage| {
+                if kind.is_possibly_done() {
+                    listed.periods().for_each(|period| coverage.split_restored(period.end));
+                }
+                coverage.decide(listed.window());
+            });
+        }
+    }
+
+    fn owe_undecided(&mut self, id: ScheduleId) {
+        self.split_owed(id);
+        for (periods, now) in self.state.merged_or_paused(id) {
+            let window = periods.window();
+            self.state.change_coverage(id, |coverage| coverage.decide(window));
+            if now == PeriodKind::Done {
+                self.book_periods(id, &[periods]);
+                self.state.clear_stale_windows(id, &[window]);
+                self.state.note_sign(id, &[window], WorkSign::Merged(self.state.merged_into(id, window.end)));
+            } else {
+                self.owe_after_all(id, periods, now);
+            }
+        }
+    }
+
+    /// Makes periods owed that are excused as `now`, here and downstream.
+    fn owe_after_all(&mut self, id: ScheduleId, periods: Stretch, now: PeriodKind) {
+        let is_known = now != PeriodKind::PossiblyDone && periods.kind.has_periods();
+        let kind = if is_known { PeriodKind::Missed } else { PeriodKind::PossiblyDoneAndOwed };
+        self.book_periods(id, &[Stretch { kind, ..periods }]);
+        self.owe_downstream(id, &[periods.window()]);
+        self.weigh_newly_owed(id, periods.first);
+    }
+}
+
+impl State {
+    /// The periods of a schedule that wait for a person to say whether they matter, oldest first. Each has its present kind, so a
+    /// merged one is `Done`.
+    pub fn undecided(&self, id: ScheduleId) -> Vec<(Stretch, PeriodKind)> {
+        let schedule = &self.slots[&id].schedule;
+        if schedule.undecided().is_empty() || !self.asks(id) {
+            return Vec::new();
+        }
+        let periods = self.periods(id);
+        self.listed(id, &periods, |now| is_merged_or_paused(now.kind) || periods.is_overtaken(now))
+    }
+
+    /// The time of a schedule as people see it: an overtaken period that is not undecided is dismissed.
+    ///
+    /// The rules keep such a period as owed, because a `:failed` link or a window since the last success may still need it.
+    pub fn periods_shown(&self, id: ScheduleId) -> Periods {
+        let mut periods = self.periods(id);
+        if !self.is_before_11() {
+            periods.dismiss_overtaken(self.slots[&id].schedule.undecided());
+        }
+        periods
+    }
+
+    /// The kinds of owed periods that stay undecided when a success overtakes them.
+    pub(super) fn asks_about(&self, id: ScheduleId) -> impl Fn(PeriodKind) -> bool + use<> {
+        let (asks, drops_runs) = (self.asks(id), self.slots[&id].schedule.definition.policies.drop_runs());
+        move |kind| asks && !(drops_runs && kind == PeriodKind::Missed)
+    }
+
+    /// The listed periods of a schedule that are not owed and that no run holds, each with its present kind.
+    pub(super) fn merged_or_paused(&self, id: ScheduleId) -> Vec<(Stretch, PeriodKind)> {
+        self.listed(id, &self.periods_alone(id), |now| is_merged_or_paused(now.kind))
+    }
+
+    /// Reports whether a schedule keeps undecided periods.
+    fn asks(&self, id: ScheduleId) -> bool {
+        let schedule = &self.slots[&id].schedule;
+        schedule.definition.liveness.owes == Owes::Unstated && !schedule.is_deleted() && !self.is_before_11()
+    }
+
+    /// Reports whether a schedule that runs after this one, directly or not, owes each period.
+    fn is_needed_downstream(&self, id: ScheduleId) -> bool {
+        let below = self.downstream(self.declared(id));
+        below.into_iter().chain([id]).any(|it| self.has_strict_dependents(it))
+    }
+
+    fn leave_undecided(&mut self, id: ScheduleId, periods: &[Stretch]) {
+        if !periods.is_empty() {
+            self.change_coverage(id, |coverage| periods.iter().for_each(|it| coverage.leave_undecided(*it)));
+        }
+    }
+
+    /// The listed periods of a schedule that lie in fitting spans of `periods`, each with the kind of its span.
+    fn listed(
+        &self,
+        id: ScheduleId,
+        periods: &Periods,
+        fits: impl Fn(&Stretch) -> bool,
+    ) -> Vec<(Stretch, PeriodKind)> {
+        let mut found = Vec::new();
+        for listed in self.slots[&id].schedule.undecided() {
+            for now in periods.spans(listed.window()).filter(&fits) {
+                found.extend(listed.cut(now.window()).map(|part| (part, now.kind)));
+            }
+        }
+        found
+    }
+
+    /// The nominal time of the run that has covered a moment. Without its row, it is the next moment, which that run has done, too.
+    fn merged_into(&self, id: ScheduleId, at: UnixMillis) -> UnixMillis {
+        let mut later = self.rows_from(id, at.next()).take(NEAR_MAX);
+        let run = later.find(|run| run.state.ending() == Some(Ending::Succeeded) && run.window().has(at));
+        run.map_or(at.next(), |run| run.nominal_at)
+    }
+}
+
+/// Reports whether a listed period of this kind was merged or paused. The run that it was merged into may have been
+/// cancelled, and a restore makes either possibly done.
+fn is_merged_or_paused(kind: PeriodKind) -> bool {
+    matches!(kind, PeriodKind::Done | PeriodKind::Cancelled | PeriodKind::Paused | PeriodKind::PossiblyDone)
+}
