@@ -98,3 +98,22 @@ async function goBack(schedule, undone) {
     },
   });
 }
+
+/** Answers whether every run of a schedule matters. @param {string} name @param {"OWES_EACH" | "OWES_LATEST"} owes */
+export function stateOwes(name, owes) {
+  const isEach = owes === "OWES_EACH";
+  const patch = (/** @type {object} */ query) =>
+    change("PATCH", withQuery(`v1/${name}`, { ...query, update_mask: "liveness.owes" }), { liveness: { owes } });
+  ask({
+    title: isEach ? `Every run of ${short(name)} matters` : `The newest run of ${short(name)} is enough`,
+    lead: isEach ? "Its undecided periods become owed. Nothing runs before you repair them." : "Its undecided periods are given up, and so are later ones.",
+    button: "Save",
+    isUnsigned: true,
+    about: () => [h("p.soft", {}, "If a file or a service declares it, write ", h("code", {}, `owes: ${isEach ? "each" : "latest"}`), " there, too.")],
+    look: async () => sightOf([toldIn(await patch(DRY_RUN))]),
+    async send(_, request_id) {
+      await patch({ request_id });
+      return [`${short(name)} is saved`];
+    },
+  });
+}

@@ -96,8 +96,9 @@ export const SCHEDULE = [
     ], { when: "SUCCEEDED" }, "A schedule"] },
   ] },
   { heading: "If a run fails or is missed", at: "liveness.owes", label: "Does each period have work of its own?", choices: {
-    OWES_LATEST: "No, as for a backup", OWES_EACH: "Yes, as for an export or a payout",
+    OWES_UNSPECIFIED: "Ask me when it matters", OWES_LATEST: "No, as for a backup", OWES_EACH: "Yes, as for an export or a payout",
   }, details: {
+    OWES_UNSPECIFIED: "One run makes up for all missed periods. Belfry asks before it gives up the older ones.",
     OWES_LATEST: "One run makes up for all missed periods. An alert lasts until a later run succeeds.",
     OWES_EACH: "Each period gets its own run. An alert lasts until each period is repaired or dismissed.",
   } },

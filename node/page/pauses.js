@@ -70,7 +70,10 @@ export const pause = (schedule) => ask({
 /** @type {Field} */
 const MISSED = {
   name: "missed", label: "The skipped work",
-  choices: [["MISSED_SKIP", "stays skipped"], ["MISSED_COALESCE", "gets one run for all of it"], ["MISSED_FIRE_ALL", "gets a run each, one after the other"]],
+  choices: [
+    ["MISSED_UNSPECIFIED", "is left for later"], ["MISSED_SKIP", "is given up"],
+    ["MISSED_COALESCE", "gets one run for all of it"], ["MISSED_FIRE_ALL", "gets a run each, one after the other"],
+  ],
 };
 
 /** @param {Schedule[]} schedules - At least one. @returns {void} */

@@ -9,6 +9,7 @@ import { casual } from "./zone.js";
 /** @import { Step } from "./types" */
 
 const backfill = deferred(async () => (await import("./backfills.js")).backfill);
+const stateOwes = deferred(async () => (await import("./changes.js")).stateOwes);
 const testChannel = deferred(async () => (await import("./channels.js")).testChannel);
 const resume = deferred(async () => (await import("./pauses.js")).resume);
 const aboutPool = deferred(async () => (await import("./pools.js")).aboutPool);
@@ -33,6 +34,8 @@ const ACTIONS = {
   CANCEL_RUN: ({ subject, time }) => [`Cancel the ${casual(time)} run…`, () => about(subject, cancel)],
   RESUME: ({ subject }) => ["Resume…", () => about(subject, (schedule) => resume([schedule]))],
   TRIGGER: ({ subject }) => ["Run now…", () => about(subject, trigger)],
+  OWE_EACH: ({ subject }) => ["Every run matters…", () => stateOwes(subject, "OWES_EACH")],
+  OWE_LATEST: ({ subject }) => ["The newest is enough…", () => stateOwes(subject, "OWES_LATEST")],
   RESUME_POOL: ({ subject }) => [`Resume pool ${subject}…`, () => aboutPool(subject, resumePool)],
 };
 
@@ -73,7 +76,7 @@ export const isAdvice = ({ action }) => !action || (action !== "INSPECT" && !(ac
 export function isButton(step) {
   if (isAdvice(step)) return false;
   if (step.action === "INSPECT") return true;
-  return step.action === "RESUME_POOL" ? isAdmin() : may("RUN", step.subject);
+  return step.action === "RESUME_POOL" ? isAdmin() : may(step.action?.startsWith("OWE_") ? "EDIT" : "RUN", step.subject);
 }
 
 /** A short label for the page that a step opens. @param {Step} step */

@@ -539,8 +539,10 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
     // A trigger does no period's work, so the card has no button for one.
     assert!(!site.shows("Run now").await);
     site.cli(&["schedule", "trigger", "backup", "--wait"]).await.ok().unwrap();
-    site.see("Not done in the last day").await;
+    site.see("Does every run matter?").await;
     assert!(!site.shows("was excused").await);
+    site.press_on_card("backup", "Every run matters").await;
+    site.submit().await;
     site.press_on_card("backup", "Repair").await;
     site.confirm_repair("the disk has space again").await;
     site.see("No work of the last day is owed. 1 period was excused and did not run").await;
