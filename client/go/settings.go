@@ -52,6 +52,12 @@ func OwesEach() Setting {
 	return Fields(&belfryv1.Schedule{Liveness: &belfryv1.Liveness{Owes: belfryv1.Owes_OWES_EACH}})
 }
 
+// OwesLatest says that the newest run is enough, as for a backup. Without it or [OwesEach], the report asks when a period
+// first goes without its run.
+func OwesLatest() Setting {
+	return Fields(&belfryv1.Schedule{Liveness: &belfryv1.Liveness{Owes: belfryv1.Owes_OWES_LATEST}})
+}
+
 // RetryUnknown treats a run whose process has died like a failed one. Use it only for work that may be done twice.
 func RetryUnknown() Setting {
 	return policies(&belfryv1.Policies{UnknownOutcomePolicy: belfryv1.UnknownOutcomePolicy_UNKNOWN_OUTCOME_POLICY_RETRY})

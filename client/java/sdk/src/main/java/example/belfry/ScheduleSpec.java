@@ -84,6 +84,14 @@ public final class ScheduleSpec {
     return customize(s -> s.getLivenessBuilder().setOwes(Owes.OWES_EACH));
   }
 
+  /**
+   * Says that the newest run is enough, as for a backup. Without it or {@link #owesEach}, the
+   * report asks when a period first goes without its run.
+   */
+  public ScheduleSpec owesLatest() {
+    return customize(s -> s.getLivenessBuilder().setOwes(Owes.OWES_LATEST));
+  }
+
   /** Allows so many further attempts after a failed one. */
   public ScheduleSpec retries(int count) {
     if (count < 0 || count == Integer.MAX_VALUE) {

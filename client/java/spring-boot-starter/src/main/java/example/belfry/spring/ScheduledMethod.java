@@ -48,9 +48,8 @@ record ScheduledMethod(
     if (settings.retries() != 0) {
       spec = spec.retries(settings.retries());
     }
-    if (settings.owesEach()) {
-      spec = spec.owesEach();
-    }
+    // Spring's own scheduler makes up for no period.
+    spec = settings.owesEach() ? spec.owesEach() : spec.owesLatest();
     if (settings.safeToRepeat()) {
       // Without a retry left, the policy RETRY leaves the run UNKNOWN.
       var policy =
