@@ -9,7 +9,10 @@ from harness.python.shop import Clusters, manual
 from harness.python.times import until
 from harness.python.witness import Witness
 
-SCHEDULES = {"tick": "--every 1s", "pay": "--every 1s --owes each --overlap-limit 1000 --misfire-limit 1000"}
+SCHEDULES = {
+    "tick": "--every 1s --owes latest",
+    "pay": "--every 1s --owes each --overlap-limit 1000 --misfire-limit 1000",
+}
 
 
 def begin(clusters: Clusters) -> tuple[Cluster, Witness, Process]:

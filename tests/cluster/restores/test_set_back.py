@@ -284,7 +284,7 @@ def test_a_set_back_among_runs_of_each_second_doubles_nothing(clusters: Clusters
     """The copy and the loss come at any moment, so the witness must say which runs have done their work."""
     shop = Shop(clusters.new(3))
     cluster, witness = shop.cluster, shop.witness
-    names = {"pulse": "", "meter": "--owes each --overlap-limit 1000"}
+    names = {"pulse": "--owes latest", "meter": "--owes each --overlap-limit 1000"}
     for name, flags in names.items():
         witness.create(name, f"--every 1s {flags}")
     witness.wait_for("meter", cluster.now() + 1)

@@ -23,7 +23,7 @@ def zone_data_day() -> int:
 MIDNIGHT = zone_data_day() + 30 * DAY
 
 SCHEDULES = {
-    "tick": "--every 1h",
+    "tick": "--every 1h --owes latest",
     "pay": "--every 1h --owes each",
     "extract": "--every 1h --owes each",
     "load": "--after extract --owes each",

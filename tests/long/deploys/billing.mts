@@ -46,7 +46,7 @@ function numberedSet() {
 function runningSet() {
   // A process that crashes loses its runs. Without `onUnknown` a person would have to settle them.
   const retries = { retries: 50, retryBackoff: "1s", retryMaxBackoff: "1s" } as const;
-  const common = { every: "1s", onUnknown: "retry", lease: "15s", ...retries } as const;
+  const common = { every: "1s", owes: "latest", onUnknown: "retry", lease: "15s", ...retries } as const;
   const [every, payload] = [Number(REPORT_EVERY), version === 4 ? "csv" : "pdf"];
   const kept = [
     schedule("report", { ...common, every: `${every}s`, handler: handler("report", "report"), payload, each: cities }),

@@ -69,6 +69,7 @@ def running_set() -> list[belfry.Schedule]:
             "handler": handler,
             "payload": payload,
             "every": every,
+            "owes": "latest",
             "on_unknown": "retry",
             "lease": 15,
             "retries": 50,

@@ -203,6 +203,9 @@ def try_under_load(released: str, new: str, seconds: int) -> None:
         until("the new level", lambda: levels(cluster) == (new_level, 0))
         load.change()
         load.check(f"the executors of the release work at level {new_level}")
+        # The changelog's step. These jobs read their windows.
+        for name in PLAIN:
+            cluster.run(f"schedule set {name} --owes latest")
         for node in cluster.nodes:
             load.restart_executor(node)
         load.change()
