@@ -382,7 +382,9 @@ impl Look<'_> {
     /// A range without the periods that `Owes::Latest` has given up. One range over a namespace must not rerun old backups.
     fn without_dismissed(&self, range: Window) -> Vec<Window> {
         let mut rest = vec![range];
-        if self.schedule.definition.liveness.owes == Owes::Latest && !self.state.is_before_11() {
+        let owes_latest =
+            self.schedule.definition.liveness.owes == Owes::Latest && !self.state.is_before_11();
+        if owes_latest && !self.request.takes_restored {
             let is_given_up =
                 |span: &Stretch| span.kind.is_failed_or_missed() && self.periods.is_overtaken(span);
             self.periods.spans(range).filter(is_given_up).for_each(|span| cut_out(&mut rest, span.window()));
