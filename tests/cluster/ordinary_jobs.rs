@@ -227,7 +227,7 @@ async fn owes_each_needs_no_second_flag_and_a_resume_prints_the_way_back() {
     let resumed = cli(&cluster, "schedule resume pay").await;
     let skipped = runs(&cluster, "pay --state skipped").await.len();
     let plan = cli(&cluster, "repair pay --since 1h --dry-run").await;
-    assert!(plan.stderr.contains(&format!("{skipped} periods that a pause")), "{plan:?}");
+    assert!(plan.stderr.contains(&format!("Plan: {skipped} owed periods")), "{plan:?}");
     follow(&cluster, &resumed.stderr, "To make up for that", "--yes --wait").await.ok().unwrap();
     assert_eq!(runs(&cluster, "pay").await.iter().filter(|run| run.contains("backfill")).count(), skipped);
     assert!(witness(&cluster, "paid").into_values().all(|count| count == 1));

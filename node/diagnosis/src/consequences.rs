@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::steps;
 use belfry_core::Definition;
 use belfry_core::backfill::BackfillMode;
+use belfry_core::command::ResumeMissed;
 use belfry_core::consequences::{Consequences, Fate, Work};
 use belfry_core::coverage::{self, Window};
 use belfry_core::owner::Origin;
@@ -86,18 +87,31 @@ pub fn of_hand_over(state: &State, action: &Action) -> Option<String> {
     })
 }
 
-/// The note about the periods that stay excused after a resume, with the command that runs them. `pauses` is from [`pauses_of`].
-pub fn of_resume(pauses: &[(ScheduleId, UnixMillis)], after: &State, key: &ScheduleKey) -> Option<String> {
-    let ended = pauses.iter().filter(|(id, _)| after.schedule(*id).is_some_and(|it| it.pause.is_none()));
-    let spans = ended.flat_map(|&(id, since)| {
-        let periods = after.periods_alone(id);
-        let spans = periods.ending_in(Window::new(since, Window::ALL.end));
-        spans.filter(|span| span.kind == coverage::PeriodKind::Paused).collect::<Vec<_>>()
-    });
-    let tally = spans
-        .map(|span| Tally { count: span.count.into(), first: span.first, last: span.end })
-        .reduce(Tally::and)?;
-    let step = steps::make_up_excused(after, key, (tally.first, tally.last));
+/// The note about the periods that a resume leaves without a run, with the command that runs them. `pauses` is from [`pauses_of`].
+pub fn of_resume(
+    pauses: &[(ScheduleId, UnixMillis)],
+    after: &State,
+    key: &ScheduleKey,
+    action: &Action,
+) -> Option<String> {
+    let tally_of = |kind: coverage::PeriodKind| {
+        let ended = pauses.iter().filter(|(id, _)| after.schedule(*id).is_some_and(|it| it.pause.is_none()));
+        let spans = ended.flat_map(|&(id, since)| {
+            let periods = after.periods_alone(id);
+            let spans = periods.ending_in(Window::new(since, Window::ALL.end));
+            spans.filter(|span| span.kind == kind).collect::<Vec<_>>()
+        });
+        spans
+            .map(|span| Tally { count: span.count.into(), first: span.first, last: span.end })
+            .reduce(Tally::and)
+    };
+    let owes = matches!(action, Action::ResumeSchedule { missed: ResumeMissed::Owe, .. });
+    let (tally, step) = if owes && let Some(owed) = tally_of(coverage::PeriodKind::Missed) {
+        (owed, steps::repair_within(&names::schedule_name(key), (owed.first, owed.last), ""))
+    } else {
+        let excused = tally_of(coverage::PeriodKind::Paused)?;
+        (excused, steps::make_up_excused(after, key, (excused.first, excused.last)))
+    };
     let periods = counted(tally.count, "period of its pause stays", "periods of its pause stay");
     Some(format!(
         "{key} owes each period, and {periods} without a run. To make up for that: `{}`.",

@@ -1,6 +1,6 @@
 //! The question *does every run matter?* It is asked for the undecided periods of a schedule that does not state what it owes.
 //!
-//! - QUESTION-1: each step answers for one schedule, and none is the primary one. Only a person knows what a job does.
+//! - UNDECIDED-2: each step answers for one schedule, and none is the primary one. Only a person knows what a job does.
 
 use belfry_core::coverage::{PeriodKind, Window};
 use belfry_core::{Schedule, State, UnixMillis};
@@ -68,7 +68,7 @@ impl Undecided {
         format!("since {}, {}", time(self.first), all.join(", and "))
     }
 
-    /// The two answers, and the ways to settle only these periods (QUESTION-1). An item has the definition of its group.
+    /// The two answers, and the ways to settle only these periods (UNDECIDED-2). An item has the definition of its group.
     pub(crate) fn steps(&self) -> Vec<pb::Step> {
         let answer = |action, owes: &str, text: &str| {
             let schedule = declared(&self.schedule);

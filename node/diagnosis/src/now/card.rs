@@ -33,7 +33,7 @@ pub(super) fn state(problem: &Problem, affected: &Affected<'_>) -> String {
 /// Builds the card of a problem. `steps` are the steps of its concern.
 pub(super) fn of(problem: &Problem, affected: &Affected<'_>, steps: &[pb::Step], facts: &Facts) -> Card {
     let mut card = wording(problem, affected);
-    // Upholds QUESTION-1.
+    // Upholds UNDECIDED-2.
     card.primary_step = if *problem == Problem::OwesUnstated { None } else { primary_step(steps) };
     if affected.is_being_repaired(problem) {
         REPAIRING.clone_into(&mut card.state);

@@ -332,7 +332,7 @@ impl Api {
         let pauses = consequences.is_some().then(|| self.0.replica.read(|state| pauses_of(state, key)));
         let doubted =
             consequences.as_ref().and_then(|_| self.0.replica.read(|state| of_hand_over(state, &action)));
-        let excused = |after: &State| of_resume(pauses.as_ref()?, after, key);
+        let excused = |after: &State| of_resume(pauses.as_ref()?, after, key, &action);
         let (schedule, note) = if let Some(checked) = checked {
             let note = excused(&checked.state);
             let Outcome::Schedule(changed) = checked.outcome else { return Err(ApiError::WrongOutcome) };

@@ -172,7 +172,7 @@ async fn a_failure_outlasts_a_resume_and_a_trigger_until_its_period_is_served() 
 }
 
 #[belfry_limit::test(paused)]
-async fn question_1_merged_periods_keep_the_report_unclean_until_a_person_answers() {
+async fn undecided_2_merged_periods_keep_the_report_unclean_until_a_person_answers() {
     for (answer, left) in
         [(Do::OweEach, vec![Cause::NotServed]), (Do::OweLatest, vec![]), (Do::Dismiss, vec![])]
     {
