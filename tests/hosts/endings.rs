@@ -463,6 +463,10 @@ impl Payments {
         let volume = format!("--volume={}/out:/out", self.docker.folder.path().display());
         let run = self.site.run(name, &[&["--command", Self::WORK, &volume], flags].concat()).await;
         until(async || self.witness(name).pop()).await;
+        // The process begins before the daemon has recorded its start.
+        let recorded =
+            format!("docker inspect --format {{{{.State.Running}}}} $(cat out/{name}.id) | grep -qx true");
+        until(async || self.docker.shell(&recorded).await.ok()).await;
         run
     }
 

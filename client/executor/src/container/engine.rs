@@ -100,9 +100,15 @@ impl EngineError {
 
 /// Returns true if a message of the program says that it had no connection to the daemon of docker, or lost it.
 pub(super) fn says_daemon_is_away(words: &str) -> bool {
+    let lower = words.to_lowercase();
+    let parts = ["connect to the docker daemon", "connect to the docker api"];
+    parts.iter().any(|part| lower.contains(part)) || says_connection_broke(words)
+}
+
+/// Returns true if a message of the program says that a call got no answer, so that the daemon may have carried it out.
+pub(super) fn says_connection_broke(words: &str) -> bool {
     let words = words.to_lowercase();
-    let parts = ["connect to the docker daemon", "connect to the docker api", "error during connect"];
-    parts.iter().any(|part| words.contains(part)) || words.trim_end_matches('"').ends_with(" eof")
+    words.contains("error during connect") || words.trim_end_matches('"').ends_with(" eof")
 }
 
 /// The progress of a container.

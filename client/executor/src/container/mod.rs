@@ -43,7 +43,7 @@ use tokio::time::sleep;
 
 use crate::command::{HOLD_OFFERS_FOR, KILL_AFTER, UserNotAllowed, Users, is_without_room, supervise};
 pub use allowance::{Allowance, AllowedVolume};
-use engine::{CALL_MAX, Engine, EngineError, Phase, State, says_daemon_is_away};
+use engine::{CALL_MAX, Engine, EngineError, Phase, State, says_connection_broke, says_daemon_is_away};
 use removal::{Container, Containers};
 use stops::Stops;
 
@@ -417,6 +417,10 @@ fn judge(state: State, was_stopped: bool, run: &RunContext) -> Outcome {
         Phase::NeverStarted if error.is_empty() => {
             let output = run.output.text();
             let words = output.lines().last().unwrap_or("the engine gave no reason");
+            // A daemon that ends between the start of the process and its record of that still calls the container `created`.
+            if says_connection_broke(words) {
+                return run.unknown(format!("the engine went away while it started the container: {words}"));
+            }
             let message = format!("the container could not start: {words}");
             if says_daemon_is_away(words) { Outcome::NotStarted { message } } else { Outcome::failed(message) }
         }
@@ -528,6 +532,24 @@ mod tests {
         };
         assert_eq!([detail(1, true), detail(137, true)], [Detail::Killed; 2]);
         assert_eq!([detail(0, true), detail(1, false)], [Detail::Unknown, Detail::Unspecified]);
+    }
+
+    #[test]
+    fn a_start_without_an_answer_is_not_handed_back() {
+        let judged = |words: &str| {
+            let state = State {
+                phase: Phase::NeverStarted,
+                exit_code: 0,
+                out_of_memory: false,
+                error: String::new(),
+            };
+            let run = RunContext::trial();
+            run.output.line(words);
+            (matches!(judge(state, false, &run), Outcome::NotStarted { .. }), run.detail())
+        };
+        let broke = r#"error during connect: Post "http://docker/v1.45/containers/box/start": EOF"#;
+        assert_eq!(judged(broke), (false, pb::completion::Detail::Unknown));
+        assert!(judged("Cannot connect to the Docker daemon. Is the docker daemon running?").0);
     }
 
     #[test]
