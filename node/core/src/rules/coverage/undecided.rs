@@ -179,9 +179,12 @@ impl State {
         periods
     }
 
-    /// The kinds of owed periods that stay undecided when a success overtakes them.
+    /// The kinds of owed periods that stay undecided when a success overtakes them. A one-off has a single piece of work, which
+    /// that success has done.
     pub(super) fn asks_about(&self, id: ScheduleId) -> impl Fn(PeriodKind) -> bool + use<> {
-        let (asks, drops_runs) = (self.asks(id), self.slots[&id].schedule.definition.policies.drop_runs());
+        let definition = &self.slots[&id].schedule.definition;
+        let (asks, drops_runs) =
+            (self.asks(id) && !definition.timing.is_one_off, definition.policies.drop_runs());
         move |kind| asks && !(drops_runs && kind == PeriodKind::Missed)
     }
 
