@@ -21,7 +21,7 @@ const LIMITS: [&str; 6] =
 const PAIRS: [&str; 3] = ["labels", "executor_labels", "env"];
 const PAUSE_ALL: &str =
     "`belfry pool pause --all` delays all runs, and `belfry schedule pause` skips those of some schedules";
-const RUN_AGAIN: &str = "`belfry repair` runs the work that is owed, and `belfry run repeat` any run";
+const RUN_AGAIN: &str = "`belfry repair` runs the work that is owed, and `belfry run repeat` one run";
 
 /// The advice for a refusal of the command line.
 pub(crate) fn advice(refusal: &str) -> Option<&'static str> {

@@ -265,7 +265,7 @@ export class Client {
     return infoOf(await this.call("ResolveRun", { name: this.#run(run), outcome, reason }));
   }
 
-  /** Makes a run again. Without `force` it refuses work that is done or may be, with the reason NOT_OWED or RUN_UNKNOWN. */
+  /** Makes a run again. It refuses work that is done or may be (NOT_OWED, RUN_UNKNOWN). `force` redoes a success. */
   repeat(run: string, reason: string, options: { force?: boolean | undefined } = {}): Triggered {
     const make = async () => {
       refuseUnknown(options, ["force"]);

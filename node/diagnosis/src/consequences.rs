@@ -119,7 +119,7 @@ pub fn of_resume(
     ))
 }
 
-/// The note about the periods that a backfill or a resume leaves out, because another run may have done their work (DOUBT-3).
+/// The note about the periods that a backfill or a resume leaves out, because their work may be done (DOUBT-3).
 pub fn of_left_out(after: &State, action: &Action) -> Option<String> {
     let (key, range) = match action {
         Action::Downstream(inner) => return of_left_out(after, inner),
@@ -132,14 +132,14 @@ pub fn of_left_out(after: &State, action: &Action) -> Option<String> {
     let named = after.schedule_named(key)?;
     let count_in = |schedule: &Schedule| -> u64 {
         let periods = after.periods_alone(schedule.id);
-        let doubted = joined(schedule.signs_of_other_runs().map(|it| it.within(range)));
+        let doubted = joined(after.barred(schedule).into_iter().map(|it| it.within(range)));
         let spans = doubted.into_iter().flat_map(|it| periods.ending_in(it));
         spans.filter(|span| span.kind.is_failed_or_missed()).map(|span| u64::from(span.count)).sum()
     };
     let count: u64 = after.items_under(named).chain([named]).map(count_in).sum();
     (count > 0).then(|| {
         format!(
-            "Leaves out {} whose work another run may have done. To decide: `{}`.",
+            "Leaves out {} whose work may be done. To decide: `{}`.",
             counted(count, "owed period", "owed periods"),
             steps::repair(&names::schedule_name(key), "").command
         )

@@ -41,7 +41,7 @@ impl Client {
         })
     }
 
-    /// Makes a run again, even if its work is then done twice.
+    /// Like [`Client::repeat`], but also redoes the work of a run that has succeeded.
     pub fn force_repeat(&self, run: impl AsRef<str>, reason: impl Into<String>) -> Call<'_, Run> {
         let request = self.repetition(run.as_ref(), reason.into());
         Box::pin(async { Ok(self.repeat_run(request?).await?.into()) })

@@ -100,6 +100,7 @@ impl Api {
             self.0.replica.read(|state| permit.may_use(state, &schedule.key.namespace, &definition.pool))?;
         }
         let mut consequences = None;
+        let makes_row = !planned.as_ref().is_ok_and(Repeats::waits_already);
         match planned {
             Ok(planned) => {
                 consequences =
@@ -115,7 +116,7 @@ impl Api {
         }
         let repeat = self.decide(permit, request_key, action).await?;
         // A repeated request is counted again. That is rare, and the ledger is exact.
-        self.0.metrics.count_rows_created("manual", 1);
+        self.0.metrics.count_rows_created("manual", makes_row.into());
         Ok(pb::Run { consequences, ..repeat })
     }
 }

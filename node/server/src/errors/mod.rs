@@ -132,9 +132,7 @@ pub enum ApiError {
         key: belfry_core::ScheduleKey,
     },
     /// A repeat with `unless_unknown` names an UNKNOWN run.
-    #[error(
-        "{name} is UNKNOWN, so its work may be done: resolve it first, or repeat it without this condition"
-    )]
+    #[error("{name} is UNKNOWN, so its work may be done: resolve it first")]
     RunUnknown {
         /// Its resource name.
         name: String,

@@ -27,7 +27,7 @@ pub(crate) struct RepeatArgs {
     runs: Vec<String>,
     #[command(flatten)]
     selection: SelectionArgs,
-    /// Refuse a named run whose work is done, or may be.
+    /// Also refuse a run that has succeeded. The repeat of any other is refused if its work is done, or may be.
     #[arg(long, visible_alias = "unless-served")]
     unless_done: bool,
     /// Reason, recorded with the new run.
@@ -71,7 +71,6 @@ impl RepeatArgs {
                     request_id,
                     validate_only,
                     unless_served: *unless_done,
-                    // A selection has UNKNOWN runs only if the user has asked for that state.
                     unless_unknown: self.unless_done && !self.runs.is_empty(),
                     explain,
                 };
@@ -82,14 +81,6 @@ impl RepeatArgs {
 
     async fn repeated(&self, client: &Client, again: &Again, flags: Flags) -> Result<RunView, ClientError> {
         let run = said(self.call(client, again, flags).await?);
-        if matches!(again, Again::Run { unless_done: false, .. })
-            && let Some(doubt) = doubt_about(&run)
-        {
-            warning(&format!(
-                "the work of {} may be done twice. Its period: {doubt}",
-                names::shown(&again.name())
-            ));
-        }
         common::tell_downstream(&run.downstream, &[]);
         Ok(run.into())
     }
@@ -103,13 +94,6 @@ impl RepeatArgs {
     fn named(&self, name: String) -> Again {
         Again::Run { name, unless_done: self.unless_done }
     }
-}
-
-/// The state of a run's period in words, if its work is done or may be.
-fn doubt_about(run: &pb::Run) -> Option<String> {
-    use pb::period::State::{Blurred, Served, Unknown};
-    let period = run.period.as_ref().filter(|period| matches!(period.state(), Served | Unknown | Blurred))?;
-    Some(text::printable(&period.text))
 }
 
 pub(super) async fn repeat(context: &Context, args: &RepeatArgs) -> Result<(), Failure> {
@@ -184,7 +168,7 @@ async fn repeat_each(
     }
     if refused > 0 {
         prose(&format!(
-            "left out {refused}, because another run may have done the work: `belfry repair` says what to check"
+            "left out {refused}, because the work may be done: `belfry repair` says what to check"
         ));
     }
     if left > 0 {

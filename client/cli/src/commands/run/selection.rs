@@ -30,7 +30,7 @@ pub(super) struct SelectionArgs {
     /// Instead of names: all runs of schedules with these labels, `team=billing,tier!=test`, after showing them.
     #[arg(short = 'l', long, value_parser = Selector::parse, conflicts_with = "runs", requires = "since")]
     selector: Option<Selector>,
-    /// With --selector: runs in these states. UNKNOWN runs may have done their work: name that state to repeat them.
+    /// With --selector: runs in these states.
     #[arg(
         long = "state",
         value_name = "STATE",
@@ -142,7 +142,6 @@ struct Selected {
     chosen: BTreeMap<(i64, String), (Again, String)>,
     /// Runs whose work is done or under way.
     left_out: usize,
-    unknown: usize,
 }
 
 impl Selected {
@@ -193,7 +192,7 @@ impl Selected {
 
     /// Adds a run that the owed periods do not answer for: a trigger, or a run in a state that leaves nothing owed.
     async fn add_run(&mut self, client: &Client, run: pb::Run) -> Result<(), Failure> {
-        use pb::run::State::{Expired, Failed, Succeeded, TimedOut, Unknown};
+        use pb::run::State::{Expired, Failed, Succeeded, TimedOut};
         let state = run.state();
         let again = Again::Run { name: run.name.clone(), unless_done: state != Succeeded };
         let has_window = run.window_start_time != run.nominal_time;
@@ -206,7 +205,6 @@ impl Selected {
             _ => is_left(client, &run).await?,
         };
         if is_left {
-            self.unknown += usize::from(state == Unknown);
             self.add(again, run.nominal_time, state.as_str_name().to_owned());
         } else {
             self.left_out += 1;
@@ -236,15 +234,12 @@ impl Selected {
         }
         if self.left_out > 0 {
             prose(&format!(
-                "left out, because no work is owed: {}",
+                "left out, because the work is done, may be done or is under way: {}",
                 counted(self.left_out as u64, "run", "runs")
             ));
         }
         if self.chosen.is_empty() {
             prose("nothing to repeat: no matching run has work left");
-        }
-        if self.unknown > 0 {
-            prose(&format!("{} of them are UNKNOWN: their work may be done already", self.unknown));
         }
     }
 }

@@ -4,7 +4,7 @@
 //!
 //! - DOUBT-1: no repair runs owed time with an open doubt.
 //! - DOUBT-2: a window in doubt shares no run of a repair with other time.
-//! - DOUBT-3: a resume, a backfill or a repeat of the work that is not done leaves out what another run may have done. That time is
+//! - DOUBT-3: a resume, a backfill or a repeat of the work that is not done leaves out the time with an open doubt. That time is
 //!   owed then, and only a repair asks about it.
 
 use super::{Coverage, Window};
@@ -208,13 +208,6 @@ impl Schedule {
     /// Reports whether another run may have done some work of a window, and no person has agreed to run it again.
     pub(crate) fn has_sign_of_other_run(&self, window: Window) -> bool {
         self.signs_of_other_runs().any(|doubted| doubted.shares_work(window))
-    }
-
-    /// The parts of a window without such a sign (DOUBT-3).
-    pub(crate) fn beyond_other_runs(&self, window: Window) -> Vec<Window> {
-        let mut parts = vec![window];
-        self.signs_of_other_runs().for_each(|doubted| super::stale::cut_out(&mut parts, doubted));
-        parts
     }
 
     /// The windows with such a sign.

@@ -17,6 +17,7 @@
 //! - COVER-4: the coverage is bounded. Its oldest stretches fold into one that counts as possibly done, never as done.
 
 mod doubts;
+mod gate;
 mod periods;
 mod restored;
 mod stale;
@@ -26,6 +27,7 @@ mod undecided;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use doubts::{DOUBTS_MAX, Doubt, WorkSign};
+pub use gate::{Consent, PeriodState, Settlement};
 pub use periods::{Owed, OwedPeriods, Periods};
 pub use stale::STALE_MAX;
 pub(crate) use stale::cut_out;

@@ -106,6 +106,13 @@ impl Step<'_> {
             // ExpireStarts ends the run, and gives the reason in the ledger.
             return Err(BeginResult::Refused);
         }
+        if run.is_remedy() && run.attempt.0 == 0 && !self.state.is_before_11() && !self.state.passes_gate(run)
+        {
+            let schedule = run.schedule;
+            self.drop_rerun(begin.run, "its work may have been done while it waited");
+            self.reconcile(schedule);
+            return Err(BeginResult::Refused);
+        }
         let lateness = now.since(self.state.released_at(run, run.expected_at()));
         // Only its reason tells a trigger that came from upstream from one that passed the guard.
         let is_downstream = !run.is_guarded() && run.state.reason() == Some(Reason::After);

@@ -75,10 +75,7 @@ impl State {
 
     fn state_in(&self, run: &Run, periods: fn(&Self, ScheduleId) -> Periods) -> Option<PeriodKind> {
         if run.window().is_empty() {
-            let unknown =
-                || self.runs_for(run).any(|other| other.state.is_unknown()).then_some(PeriodKind::Unknown);
-            let done = || self.done_by(run).map(|_| PeriodKind::Done);
-            return self.held_by(run).map(|_| PeriodKind::Open).or_else(done).or_else(unknown);
+            return self.held_by(run).map(|_| PeriodKind::Open).or_else(|| self.ending_of_trigger(run));
         }
         let rank = |kind: &PeriodKind| match kind {
             PeriodKind::Failed | PeriodKind::Missed => 5,
@@ -94,6 +91,12 @@ impl State {
             PeriodKind::Done => 0,
         };
         periods(self, run.schedule).spans(run.window()).map(|span| span.kind).max_by_key(rank)
+    }
+
+    /// The state that the ended rows of a trigger and its repeats give its work: done, UNKNOWN or none.
+    pub(super) fn ending_of_trigger(&self, run: &Run) -> Option<PeriodKind> {
+        let is_unknown = || self.runs_for(run).any(|other| other.state.is_unknown());
+        self.done_by(run).map(|_| PeriodKind::Done).or_else(|| is_unknown().then_some(PeriodKind::Unknown))
     }
 
     /// The rows whose windows have the instant of a run. For a trigger: its own row and its repeats.
@@ -114,6 +117,13 @@ impl State {
             periods.spans(*window).filter(|span| span.kind == kind).map(|span| span.window().within(*window))
         });
         parts.filter(|part| !part.is_empty()).collect()
+    }
+
+    /// The time of a schedule, as if no run held any of it.
+    pub(super) fn periods_without_open_runs(&self, schedule: &Schedule) -> Periods {
+        let none = Coverage::default();
+        let coverage = (schedule.coverage().unwrap_or(&none), schedule.handed_until);
+        Periods::of(schedule, coverage, empty(), self.unknown_runs(schedule.id))
     }
 
     /// The time of a schedule as it is booked, whatever runs hold it or are UNKNOWN.

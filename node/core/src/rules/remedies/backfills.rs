@@ -7,7 +7,7 @@ use crate::data::backfill::{
     Backfill, BackfillCounts, BackfillMode, BackfillRequest, BackfillState, BackfillVerb, LastInstants,
 };
 use crate::data::command::{Outcome, Rejection};
-use crate::data::coverage::{PeriodKind, Stretch, Window};
+use crate::data::coverage::{Consent, PeriodKind, Stretch, Window};
 use crate::data::definition::Timing;
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis};
@@ -344,9 +344,10 @@ impl State {
     ) -> Option<Window> {
         let periods = self.periods_alone(backfill.schedule);
         let schedule = &self.slots[&backfill.schedule].schedule;
+        let barred = self.barred(schedule);
         let first_of = |takes: &dyn Fn(PeriodKind) -> bool| {
             let mut all = periods.ending_in(ahead).filter(|span| takes(span.kind)).flat_map(Stretch::periods);
-            all.find(|period| !schedule.has_sign_of_other_run(*period))
+            all.find(|period| periods.admitted(*period, barred.iter().copied(), Consent::Named) == [*period])
         };
         // A removed item is kept only for the work that it has left (EACH-7).
         if schedule.is_removed() {

@@ -9,7 +9,7 @@ use crate::data::backfill::{
 use crate::data::chain::When;
 use crate::data::chores::Duty;
 use crate::data::command::{Outcome, Rejection};
-use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, cut_out};
+use crate::data::coverage::{Consent, PeriodKind, Periods, Stretch, Window, cut_out};
 use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
@@ -455,11 +455,8 @@ enum Withdrawn {
 
 /// The parts of a window that are owed, and have no open doubt.
 fn runnable(schedule: &Schedule, periods: &Periods, window: Window) -> Vec<Window> {
-    periods
-        .parts(window, PeriodKind::is_failed_or_missed)
-        .into_iter()
-        .flat_map(|part| schedule.beyond_doubt(part))
-        .collect()
+    let doubted = schedule.coverage().into_iter().flat_map(|it| it.open_doubts(window));
+    periods.admitted(window, doubted, Consent::Owed)
 }
 
 fn is_stale(schedule: &Schedule, periods: &Periods, window: Window) -> bool {

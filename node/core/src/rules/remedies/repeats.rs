@@ -2,15 +2,15 @@
 //!
 //! - REPEAT-1: a repeat has the definition of the run that it repeats, and is a row of its own. The repeated row stays as
 //!   it is.
-//! - REPEAT-2: a repeat gets the parts of the window that are left. If none is, it gets the whole window, because a person
-//!   has named the run. It never gets time that another run holds (COVER-1).
+//! - REPEAT-2: a repeat gets the parts of the window that are left. Only that of a success gets the whole window again. It never
+//!   gets time that another run holds (COVER-1): if that run waits, it is the answer.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::data::change::Former;
 use crate::data::command::{Outcome, Rejection};
-use crate::data::coverage::{PeriodKind, Window};
+use crate::data::coverage::{Consent, PeriodKind, PeriodState, Window, cut_out};
 use crate::data::definition::Definition;
 use crate::data::feature::Feature;
 use crate::data::ids::{Generation, RunId, ScheduleId, ScheduleKey, UnixMillis};
@@ -34,9 +34,20 @@ pub struct Repeats {
     pub definition: Arc<Definition>,
 }
 
+impl Repeats {
+    /// Reports whether `last` is a row that waits for the work already. No row is made then.
+    pub fn waits_already(&self) -> bool {
+        self.last.id != RunId::default()
+    }
+}
+
 impl Step<'_> {
     /// Makes the rows of a repeat. They wait their turn as triggers do.
-    pub(crate) fn add_repeats(&mut self, Repeats { last, earlier, definition }: Repeats) -> Outcome {
+    pub(crate) fn add_repeats(&mut self, repeats: Repeats) -> Outcome {
+        if repeats.waits_already() {
+            return Outcome::Run(Box::new(repeats.last));
+        }
+        let Repeats { last, earlier, definition } = repeats;
         let schedule = last.schedule;
         self.state.keep_former_definition(schedule, last.generation, definition);
         let mut id = RunId::default();
@@ -66,7 +77,21 @@ impl State {
             return self.repeats_until_7(id, unless_done, asked);
         }
         let (run, definition) = self.repeatable(id)?;
-        self.repeats_for(run, definition, self.left_of(run, unless_done)?, asked, unless_done)
+        let has_succeeded = run.state.ending() == Some(Ending::Succeeded);
+        let consent = if has_succeeded && !unless_done { Consent::Again } else { Consent::Named };
+        let left = if self.is_before_11() {
+            self.left_until_10(run, unless_done)
+        } else {
+            self.left_of(run, consent)
+        };
+        if let Err(Rejection::NotOwed { state: Some(PeriodKind::Open), .. }) = left
+            && let Some(holder) = self.held_by(run).filter(|_| !unless_done && !self.is_before_11())
+            && self.state_of_open(holder) == PeriodState::Waiting
+        {
+            let definition = self.slots[&run.schedule].schedule.definition_of(holder.generation).clone();
+            return Ok(Repeats { last: holder.clone(), earlier: Vec::new(), definition });
+        }
+        self.repeats_for(run, definition, left?, asked, unless_done)
     }
 
     /// A run that may be repeated, with its definition.
@@ -126,7 +151,7 @@ impl State {
             .filter(|(window, kind)| window.end == nominal_at && kind.is_failed_or_missed());
         let refusal = || Rejection::NotOwed { key: key.clone(), state: periods.state_at(nominal_at) };
         let (window, _) = period.ok_or_else(refusal)?;
-        if schedule.has_sign_of_other_run(window) {
+        if self.admitted(schedule, &periods, window, Consent::Owed) != [window] {
             return Err(Rejection::NotOwed {
                 key: key.clone(),
                 state: Some(PeriodKind::PossiblyDoneAndOwed),
@@ -152,37 +177,32 @@ impl State {
         rows.filter(has_booked).filter(is_not_done).max_by_key(|run| run.id)
     }
 
-    /// The parts of a run's window whose work is left. None stands for the whole window.
-    pub(crate) fn left_of(&self, run: &Run, unless_done: bool) -> Result<Vec<Window>, Rejection> {
-        let is_left = |kind: PeriodKind| {
-            kind.is_failed_or_missed()
-                || kind.is_excused()
-                || (kind == PeriodKind::Unknown && run.state.is_unknown())
-        };
-        let wants_all = !unless_done && run.state.ending() == Some(Ending::Succeeded);
-        let mut left =
-            self.periods_alone(run.schedule).parts(run.window(), |kind| is_left(kind) && !wants_all);
-        let minds_signs = !left.is_empty() && unless_done && !run.state.is_unknown();
-        if minds_signs {
-            let schedule = &self.slots[&run.schedule].schedule;
-            // The dismissal of a merged period ends its doubt, but the run that stood for it may still have done the work.
-            let is_merged = matches!(run.state.ending(), Some(Ending::Succeeded | Ending::Merged { .. }));
-            if is_merged && self.answers_for_one_period(run) {
-                left = self
-                    .periods_alone(run.schedule)
-                    .parts(run.window(), |kind| is_left(kind) && kind != PeriodKind::Dismissed);
-            }
-            left = left.into_iter().flat_map(|part| schedule.beyond_other_runs(part)).collect();
+    /// The parts of a run's window that the gate lets its repeat have. None stands for the whole window.
+    fn left_of(&self, run: &Run, consent: Consent) -> Result<Vec<Window>, Rejection> {
+        let (schedule, window) = (&self.slots[&run.schedule].schedule, run.window());
+        let refusal = |kind| Err(Rejection::NotOwed { key: schedule.key.clone(), state: Some(kind) });
+        if window.is_empty() || consent == Consent::Again {
+            let kind = match self.held_by(run) {
+                Some(_) => PeriodKind::Open,
+                None if window.is_empty() => self.kind_of_trigger(run),
+                None => PeriodKind::Done,
+            };
+            return if PeriodState::of(kind).admits(consent) { Ok(Vec::new()) } else { refusal(kind) };
         }
-        let state = match self.held_by(run) {
-            _ if !left.is_empty() => None,
-            _ if minds_signs => Some(PeriodKind::PossiblyDoneAndOwed),
-            Some(_) if unless_done || !run.window().is_empty() => Some(PeriodKind::Open),
-            Some(_) | None => self.state_of_window(run).filter(|kind| unless_done && !is_left(*kind)),
-        };
-        match state {
-            Some(_) => Err(Rejection::NotOwed { key: self.slots[&run.schedule].schedule.key.clone(), state }),
-            None => Ok(left),
+        let periods = self.periods_alone(run.schedule);
+        let mut left = self.admitted(schedule, &periods, window, consent);
+        // The dismissal of a merged period ends its doubt, but the run that stood for it may still have done the work.
+        if matches!(run.state.ending(), Some(Ending::Succeeded | Ending::Merged { .. })) {
+            let dismissed = periods.parts(window, |kind| kind == PeriodKind::Dismissed);
+            dismissed.into_iter().for_each(|it| cut_out(&mut left, it));
+        }
+        match self.state_of_window(run) {
+            Some(kind) if left.is_empty() && PeriodState::of(kind).admits(consent) => {
+                refusal(PeriodKind::PossiblyDoneAndOwed)
+            }
+            Some(kind) if left.is_empty() => refusal(kind),
+            // A trigger that has taken a period reaches beyond the last window.
+            Some(_) | None => Ok(left),
         }
     }
 

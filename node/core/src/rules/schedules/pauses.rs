@@ -6,7 +6,7 @@ use arcstr::ArcStr;
 
 use crate::data::backfill::{BackfillMode, BackfillRequest, BackfillScope};
 use crate::data::command::{Outcome, Rejection, ResumeMissed, ScheduleChange};
-use crate::data::coverage::{PeriodKind, Window};
+use crate::data::coverage::{Consent, PeriodKind, Window};
 use crate::data::feature::Feature;
 use crate::data::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::data::params::{Values, have_defaults};
@@ -156,8 +156,10 @@ impl Step<'_> {
         if missed == ResumeMissed::Coalesce {
             let mut runs: Vec<(Window, u64)> = Vec::new();
             let schedule = &self.state.slots[&id].schedule;
+            let periods = self.state.periods_alone(id);
             let undoubted = paused().flat_map(|span| {
-                schedule.beyond_other_runs(span.window()).into_iter().flat_map(|it| span.cut(it))
+                let admitted = self.state.admitted(schedule, &periods, span.window(), Consent::Named);
+                admitted.into_iter().flat_map(|it| span.cut(it))
             });
             for span in undoubted {
                 match runs.last_mut().filter(|(window, _)| window.end == span.start) {

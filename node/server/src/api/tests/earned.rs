@@ -250,8 +250,7 @@ async fn a_resume_and_a_backfill_say_what_they_leave_to_a_repair() {
     pass(&desk.alone, 2 * MINUTE).await;
     desk.alone.trigger(NAME).await;
     desk.succeed().await;
-    let note =
-        "Leaves out 2 owed periods whose work another run may have done. To decide: `belfry repair team/pay";
+    let note = "Leaves out 2 owed periods whose work may be done. To decide: `belfry repair team/pay";
 
     let end_time = Some(belfry_schedule::timestamp(desk.alone.clock.now().0));
     let backfill = Some(pb::Backfill { start_time, end_time, reason: "bank".into(), ..Default::default() });

@@ -229,7 +229,7 @@ impl State {
     ) -> Result<Repeats, Rejection> {
         let (run, definition) = self.repeatable(id)?;
         let parts = if self.has(Feature::Coverage) || unless_done {
-            self.left_of(run, unless_done)?
+            self.left_until_10(run, unless_done)?
         } else {
             Vec::new()
         };
