@@ -58,6 +58,7 @@ pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
     };
     pb::Coverage {
         doubts: coverage.doubts.iter().map(doubt).collect(),
+        agreed: coverage.agreed.iter().map(doubt).collect(),
         doubled_unix_ms: coverage.doubled.iter().map(|at| at.0).collect(),
         stale: coverage.stale.iter().map(stale).collect(),
         stale_attempts: coverage.stale_attempts.iter().map(|(run, token)| (run.0, token.0)).collect(),
@@ -67,6 +68,14 @@ pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
         undecided: encode_stretches(&coverage.undecided),
         own_starts_unix_ms: coverage.own_starts.iter().map(|(run, start)| (run.0, start.0)).collect(),
     }
+}
+
+fn decode_doubt(doubt: pb::coverage::Doubt) -> Result<(Window, Doubt), CodecError> {
+    let window = Window::new(UnixMillis(doubt.start_unix_ms), UnixMillis(doubt.end_unix_ms));
+    let key = doubt.key.map(decode_series).transpose()?;
+    let sign = WorkSign::from_numbers(doubt.sign, doubt.sign_unix_ms)
+        .ok_or(CodecError::Unknown { field: "sign of a doubt", value: doubt.sign.into() })?;
+    Ok((window, Doubt { key, is_open: doubt.open, sign }))
 }
 
 pub(super) fn decode(stored: pb::Coverage) -> Result<Arc<Coverage>, CodecError> {
@@ -83,13 +92,8 @@ pub(super) fn decode(stored: pb::Coverage) -> Result<Arc<Coverage>, CodecError> 
     coverage.stale = stored.stale.iter().map(window).collect();
     coverage.stale_attempts =
         stored.stale_attempts.into_iter().map(|(run, token)| (RunId(run), FencingToken(token))).collect();
-    for doubt in stored.doubts {
-        let window = Window::new(UnixMillis(doubt.start_unix_ms), UnixMillis(doubt.end_unix_ms));
-        let key = doubt.key.map(decode_series).transpose()?;
-        let sign = WorkSign::from_numbers(doubt.sign, doubt.sign_unix_ms)
-            .ok_or(CodecError::Unknown { field: "sign of a doubt", value: doubt.sign.into() })?;
-        coverage.doubts.insert(window, Doubt { key, is_open: doubt.open, sign });
-    }
+    coverage.doubts = stored.doubts.into_iter().map(decode_doubt).collect::<Result<_, _>>()?;
+    coverage.agreed = stored.agreed.into_iter().map(decode_doubt).collect::<Result<_, _>>()?;
     coverage.doubled = stored.doubled_unix_ms.into_iter().map(UnixMillis).collect();
     // CODEC-2: the rules compute with these numbers.
     match coverage.is_valid() {

@@ -131,18 +131,22 @@ impl Coverage {
         }
         // A closed doubt stays only for its key, or for its other instant.
         self.doubts.retain(|_, it| it.is_open || it.key.is_some() || matches!(it.sign, WorkSign::Moved(_)));
-        for (rest, doubt) in rests {
-            let kept = self.doubts.entry(rest).or_insert(doubt);
-            kept.is_open = true;
-            // The sign of another run must outlast a verdict on the window's own attempt.
-            if kept.sign.other_run().is_none() && doubt.sign.other_run().is_some() {
-                kept.sign = doubt.sign;
-            }
+        rests.into_iter().for_each(|(rest, doubt)| self.reopen_doubt(rest, doubt));
+    }
+
+    /// Gives a window an open doubt that it has had.
+    pub(super) fn reopen_doubt(&mut self, window: Window, doubt: Doubt) {
+        let kept = self.doubts.entry(window).or_insert(doubt);
+        kept.is_open = true;
+        // The sign of another run must outlast a verdict on the window's own attempt.
+        if kept.sign.other_run().is_none() && doubt.sign.other_run().is_some() {
+            kept.sign = doubt.sign;
         }
     }
 
     /// Forgets the doubts that lie inside a window, because its result is known.
     pub(crate) fn end_doubts(&mut self, window: Window) {
+        self.take_consent(window);
         self.answer_doubts(window, |doubt| doubt.key.is_none());
         self.doubts.retain(|doubted, _| !(doubted.shares_work(window) && doubted.within(window) == *doubted));
     }

@@ -16,6 +16,7 @@
 //!   Time that is done runs again only if a person says so.
 //! - COVER-4: the coverage is bounded. Its oldest stretches fold into one that counts as possibly done, never as done.
 
+mod consent;
 mod doubts;
 mod gate;
 mod periods;
@@ -60,6 +61,8 @@ pub struct Coverage {
     pub restored: Vec<Stretch>,
     /// The periods that had no successful run of their own, until a person says whether that matters. In order. Feature level 11.
     pub undecided: Vec<Stretch>,
+    /// The doubts that a person has answered for runs which are still to come. Feature level 11.
+    pub agreed: BTreeMap<Window, Doubt>,
 }
 
 impl Coverage {

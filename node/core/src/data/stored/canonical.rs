@@ -13,7 +13,7 @@ use crate::data::backfill::{Backfill, BackfillScope, BackfillState};
 use crate::data::chain::Judgement;
 use crate::data::change::{Change, Choices, Details, Note};
 use crate::data::chores::{Chore, Duty, LateWork};
-use crate::data::coverage::{Coverage, Stretch, Window};
+use crate::data::coverage::{Coverage, Doubt, Stretch, Window};
 use crate::data::digest::{Canonical, Digest};
 use crate::data::ids::{RunId, UnixMillis};
 use crate::data::object::{Calendar, Object, ObjectKind};
@@ -429,19 +429,7 @@ fn write_coverage(out: Canonical, coverage: &Coverage) -> Canonical {
         .unless_default(87, coverage.stale_attempts.len(), |out, _| {
             out.each(coverage.stale_attempts.iter(), |out, (run, token)| out.number(run.0).number(token.0))
         })
-        .unless_default(90, coverage.doubts.len(), |out, _| {
-            out.each(coverage.doubts.iter(), |out, (window, doubt)| {
-                write_series(
-                    out.signed(window.start.0).signed(window.end.0),
-                    doubt.key.unwrap_or(Series::Timing),
-                )
-                .number(doubt.is_open.into())
-                .unless_default(200, doubt.sign, |out, sign| {
-                    let (number, at) = sign.to_numbers();
-                    out.number(number.into()).signed(at).number(doubt.key.is_some().into())
-                })
-            })
-        })
+        .unless_default(90, coverage.doubts.len(), |out, _| out.each(coverage.doubts.iter(), write_doubt))
         .unless_default(91, coverage.doubled.len(), |out, _| {
             out.each(coverage.doubled.iter(), |out, at| out.signed(at.0))
         })
@@ -450,6 +438,16 @@ fn write_coverage(out: Canonical, coverage: &Coverage) -> Canonical {
         })
         .unless_default(93, coverage.undecided.len(), |out, _| {
             out.each(coverage.undecided.iter(), write_stretch)
+        })
+        .unless_default(94, coverage.agreed.len(), |out, _| out.each(coverage.agreed.iter(), write_doubt))
+}
+
+fn write_doubt(out: Canonical, (window, doubt): (&Window, &Doubt)) -> Canonical {
+    write_series(out.signed(window.start.0).signed(window.end.0), doubt.key.unwrap_or(Series::Timing))
+        .number(doubt.is_open.into())
+        .unless_default(200, doubt.sign, |out, sign| {
+            let (number, at) = sign.to_numbers();
+            out.number(number.into()).signed(at).number(doubt.key.is_some().into())
         })
 }
 

@@ -85,8 +85,12 @@ impl Step<'_> {
             _changes_nothing_downstream => {}
         }
         let is_asked_about = self.state.asks_about(schedule);
+        let has_begun = self.state.runs[&id].attempt.0 > 0;
         self.state.change_coverage(schedule, |coverage| {
             coverage.own_starts.remove(&id);
+            if has_begun {
+                coverage.take_consent(window);
+            }
             coverage.awaited.retain(|(run, _), _| *run != id);
             match booking {
                 Booking::Done { overtakes_until } => {

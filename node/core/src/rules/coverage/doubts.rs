@@ -78,6 +78,9 @@ impl State {
     }
 
     fn has_doubts(&self, id: ScheduleId) -> bool {
-        self.slots[&id].schedule.coverage().is_some_and(|coverage| !coverage.doubts.is_empty())
+        self.slots[&id]
+            .schedule
+            .coverage()
+            .is_some_and(|coverage| !coverage.doubts.is_empty() || !coverage.agreed.is_empty())
     }
 }

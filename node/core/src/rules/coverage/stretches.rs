@@ -85,7 +85,7 @@ impl State {
     }
 
     /// Changes the coverage of a schedule, and keeps it within its limit (COVER-4).
-    pub(super) fn change_coverage(&mut self, id: ScheduleId, change: impl FnOnce(&mut Coverage)) {
+    pub(crate) fn change_coverage(&mut self, id: ScheduleId, change: impl FnOnce(&mut Coverage)) {
         let max = self.stretches_max(&self.slots[&id].schedule.key.namespace, STRETCHES_IN_ALL_MAX);
         self.touch(BlockId::of_schedule(id));
         let mut former = 0;

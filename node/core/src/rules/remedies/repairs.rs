@@ -70,15 +70,19 @@ impl Step<'_> {
                 Mode::Done => self.state.overlooks_signs(),
                 Mode::Run | Mode::Stale => plan.request.takes_doubtful,
             };
+            let (id, mut answered) = (target.schedule, BTreeMap::new());
             if answers_all {
                 let triggers = target.triggers.iter().filter_map(|run| self.state.run(*run)).map(Run::window);
                 let agreed: Vec<_> = target.windows.owed.iter().copied().chain(triggers).collect();
-                self.state.answer_doubts(target.schedule, agreed);
+                let coverage = self.state.slots[&id].schedule.coverage();
+                answered = coverage.map(|it| it.doubts_inside(&agreed)).unwrap_or_default();
+                self.state.answer_doubts(id, agreed);
             }
             match plan.request.mode {
                 Mode::Done => self.record_done(target, asked),
                 Mode::Run | Mode::Stale => self.start_repair(target, until, renews_keys, asked),
             }
+            self.state.keep_consent(id, answered);
         }
         Ok(repaired)
     }

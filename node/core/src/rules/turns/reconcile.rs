@@ -46,6 +46,7 @@ impl Step<'_> {
         if self.state.open_repair(schedule).is_some() {
             self.advance_repair(schedule);
         }
+        self.state.expire_consent(schedule);
         self.cancel_moved(schedule);
         self.redefine_waiting(schedule);
         self.enqueue_ready(schedule);
