@@ -24,6 +24,7 @@ const CHAIN_CONTINUES: &str = "then the skipped runs downstream";
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sums {
     runs: u64,
+    replaced: u64,
     reruns: u64,
     periods: u64,
     resumed: u64,
@@ -39,6 +40,7 @@ impl Sums {
         let target = &entry.target;
         self.frozen += u64::from(is_frozen);
         self.runs += run_count(entry);
+        self.replaced += target.replaced.len() as u64;
         self.reruns += target.windows.stale.len() as u64;
         self.periods += entry.periods;
         self.resumed += u64::from(target.resumes);
@@ -62,7 +64,7 @@ impl Sums {
                 (self.periods, "owed period", "owed periods")
             },
             if is_done {
-                (self.runs, "triggered run done by hand", "triggered runs done by hand")
+                (self.runs - self.replaced, "triggered run done by hand", "triggered runs done by hand")
             } else {
                 (self.runs, "run", "runs")
             },
@@ -228,6 +230,10 @@ fn done_by_hand(entry: &Entry) -> Vec<String> {
     let mut parts = Vec::new();
     if entry.periods > 0 {
         parts.push(format!("{} done by hand", counted(entry.periods, "period", "periods")));
+    }
+    if !entry.target.replaced.is_empty() {
+        let runs = counted(entry.target.replaced.len() as u64, "waiting run", "waiting runs");
+        parts.push(format!("cancels {runs}"));
     }
     if !entry.target.triggers.is_empty() {
         parts.push("triggered run done by hand".to_owned());

@@ -79,6 +79,7 @@ pub struct Target {
     /// Failed triggers to repeat.
     pub triggers: Vec<RunId>,
     /// Runs of a former definition, which get the current one. Those that wait for other executors give way to new runs.
+    /// In the mode [`Mode::Done`]: the open runs whose work is done.
     pub replaced: Vec<RunId>,
     /// Belfry's own pause ends.
     pub resumes: bool,

@@ -212,7 +212,10 @@ impl World {
             // dismiss NAME from=10 until=40
             "dismiss" => Action::Dismiss {
                 key: key(name),
-                within: Window::of_range(at(words.options["from"]), at(words.options["until"])),
+                within: Window::of_range(
+                    at(words.options["from"]),
+                    instant(words.options.get("until")).unwrap_or(Window::ALL.end),
+                ),
                 actor: "ops".into(),
                 reason: "why".into(),
             },

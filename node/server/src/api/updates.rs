@@ -82,6 +82,8 @@ impl Update {
             | Rejection::NotUnknown { .. }
             | Rejection::NotOver { .. }
             | Rejection::NotOwed { .. }
+            | Rejection::NotSettled { .. }
+            | Rejection::PlanOutdated { .. }
             | Rejection::Owing { .. }
             | Rejection::Chain { .. }
             | Rejection::TooManyHolds { .. }

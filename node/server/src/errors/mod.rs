@@ -506,6 +506,7 @@ fn rejection_row(rejection: &Rejection) -> Row {
             Row::new(Code::FailedPrecondition, "RUN_NOT_OVER").with("state", state)
         }
         Rejection::NotOwed { key, .. } => schedule_row("NOT_OWED", key),
+        Rejection::NotSettled { key, .. } => schedule_row("NOT_SETTLED", key),
         Rejection::Owing { key, count } => schedule_row("OWING", key).with("count", count),
         Rejection::Chain { key, problem: ChainProblem::Named(by) } => schedule_row("SCHEDULE_IN_USE", key)
             .with(
@@ -538,7 +539,9 @@ fn rejection_row(rejection: &Rejection) -> Row {
         Rejection::BackfillNotFound { backfill } => {
             Row::new(Code::NotFound, "BACKFILL_NOT_FOUND").with("backfill", backfill)
         }
-        Rejection::PlanChanged { .. } => Row::new(Code::FailedPrecondition, "PLAN_CHANGED"),
+        Rejection::PlanChanged { .. } | Rejection::PlanOutdated { .. } => {
+            Row::new(Code::FailedPrecondition, "PLAN_CHANGED")
+        }
         Rejection::BackfillRunning { key, backfill } => {
             Row::new(Code::FailedPrecondition, "BACKFILL_RUNNING")
                 .with("name", names::schedule_name(key))

@@ -17,6 +17,8 @@ fn rejections() -> Vec<Rejection> {
         Rejection::TooManyWaiting { key: key.clone(), waiting: 100 },
         Rejection::Busy { key: key.clone() },
         Rejection::NotOwed { key: key.clone(), state: None },
+        Rejection::NotSettled { key: key.clone(), is_named: true },
+        Rejection::PlanOutdated { key: key.clone() },
         Rejection::Owing { key: key.clone(), count: 2 },
         Rejection::Chain { key: key.clone(), problem: ChainProblem::Named("c".into()) },
         Rejection::Chain { key: key.clone(), problem: ChainProblem::Missing("c".into()) },

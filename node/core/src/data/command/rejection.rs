@@ -105,6 +105,17 @@ pub enum Rejection {
         /// State of the period.
         state: Option<PeriodKind>,
     },
+    /// A period cannot be recorded as done, or dismissed, while its run is open.
+    #[error("{key} {}", match is_named {
+        true => "has a run that is working on one of these periods: wait for its end, or cancel it",
+        false => "has a scheduled run that is not over: say which periods are done, with `to_time` (--from and --to)",
+    })]
+    NotSettled {
+        /// The schedule.
+        key: ScheduleKey,
+        /// The range of the command has the period of that run.
+        is_named: bool,
+    },
     /// A schedule that owes each period still has owed time.
     #[error(
         "{key} owes {count} period(s): make up for them, dismiss them, or delete it with `dismiss` (--dismiss)"
@@ -246,6 +257,14 @@ pub enum Rejection {
     PlanChanged {
         /// The schedule, if it still exists.
         key: Option<ScheduleKey>,
+    },
+    /// A person has agreed to a repair whose work has changed since.
+    #[error(
+        "the work of {key} has changed since the repair was planned, so nothing was started: plan it again"
+    )]
+    PlanOutdated {
+        /// The schedule.
+        key: ScheduleKey,
     },
     /// No such backfill.
     #[error("there is no backfill {backfill}")]

@@ -151,10 +151,15 @@ impl Run {
         })
     }
 
+    /// Reports whether it is for a period that is not done.
+    pub(crate) fn does_period(&self) -> bool {
+        !self.redoes_work() && !self.window().is_empty()
+    }
+
     /// Reports whether it is a retry or a remedy for a period that is not done.
     pub fn is_second_try(&self) -> bool {
         let is_retry = self.attempt.0 > 1 || matches!(self.state, RunState::Due { retry: Some(_), .. });
-        (is_retry || self.is_remedy()) && !self.redoes_work() && !self.window().is_empty()
+        (is_retry || self.is_remedy()) && self.does_period()
     }
 
     /// Reports whether a person has asked for it although its work was done. Always false below feature level 9.

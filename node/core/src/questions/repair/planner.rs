@@ -77,7 +77,7 @@ pub enum Hindrance {
     Doubtful(RunId),
     /// This run takes the failure back, so it must end before the work is done again.
     Undoing(RunId),
-    /// This run is not over, so its work cannot be recorded as done by hand.
+    /// This trigger or rerun is not over, so its work cannot be recorded as done by hand.
     Open(RunId),
     /// A person has paused the earlier repair, which this one extends.
     PausedRepair(BackfillId),
@@ -525,10 +525,18 @@ impl Look<'_> {
         if self.request.mode == Mode::Done { self.state.undoing(self.schedule.id, window) } else { None }
     }
 
-    /// Names the runs that would do the work again which a person has done by hand, and a pause that stays.
+    /// Adds the open runs, which would do the work again that a person has done by hand. Names a pause that stays.
     fn add_leftovers(&self, entry: &mut Entry) {
         let open = self.state.active_runs(self.schedule.id).filter(|run| self.concerns(run.window()));
-        entry.hindrances.extend(open.map(|run| Hindrance::Open(run.id)));
+        for run in open {
+            if run.does_period() && !self.state.is_before_11() {
+                entry.target.replaced.push(run.id);
+                entry.periods += 1;
+                entry.reach(run.nominal_at);
+            } else {
+                entry.hindrances.insert(Hindrance::Open(run.id));
+            }
+        }
         if self.schedule.pause.as_ref().is_some_and(|pause| pause.is_automatic()) {
             entry.hindrances.insert(Hindrance::Paused);
         }

@@ -227,6 +227,9 @@ impl Step<'_> {
             Action::TriggerSchedule { overlap, params, .. } => {
                 self.state.may_trigger(id, params, *overlap).map(drop)
             }
+            Action::Dismiss { within, .. } => {
+                self.state.dismissed_runs(id, within.within(Window::ALL)).map(drop)
+            }
             _other => Ok(()),
         }
     }

@@ -3,6 +3,7 @@
 //! This folder owns [`Remedies`], and the objects of backfills and repairs.
 
 mod backfills;
+mod by_hand;
 mod consent;
 mod keys;
 mod repairs;

@@ -14,9 +14,7 @@ use crate::data::feature::Feature;
 use crate::data::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
 use crate::data::repair::{Mode, Plan, Target, WINDOWS_MAX, Windows, joined, touches};
-use crate::data::run::{
-    Cancellation, Ending, Reason, Resolution, Run, RunEvent, RunState, Series, Trigger, Verdict,
-};
+use crate::data::run::{Cancellation, Ending, Reason, Run, RunEvent, RunState, Series, Trigger, Verdict};
 use crate::data::schedule::{BELFRY, Schedule};
 use crate::rules::attempts::failed_at;
 use crate::rules::chains::input_of;
@@ -231,44 +229,6 @@ impl Step<'_> {
         }
         found.retain(|window| planned.contains(window));
         self.state.mark_windows_stale(id, found);
-    }
-
-    /// Adds a SUCCEEDED row without an attempt for each stretch and each failed trigger.
-    ///
-    /// The periods may have changed since the plan. So only the doubts about these rows are answered.
-    fn record_done(&mut self, target: Target, asked: &Verdict) {
-        let id = target.schedule;
-        let schedule = &self.state.slots[&id].schedule;
-        if schedule.is_group() {
-            return;
-        }
-        let periods = self.state.periods_alone(id);
-        let planned = joined(target.windows.owed.iter().map(|window| window.within(Window::ALL)));
-        let owed =
-            planned.into_iter().flat_map(|window| periods.parts(window, PeriodKind::is_failed_or_missed));
-        let mut owed: Vec<_> = owed.take(target.windows.owed.len().min(WINDOWS_MAX)).collect();
-        owed.retain(|window| self.state.undoing(id, *window).is_none());
-        let row_of =
-            |window: Window| repeat(schedule, self.state.left_owed_by(id, window.end), window, asked, true);
-        let mut rows: Vec<_> = owed.into_iter().map(row_of).collect();
-        for run in BTreeSet::from_iter(target.triggers).into_iter().filter_map(|run| self.state.run(run)) {
-            if run.schedule == id && self.state.is_unanswered(run) {
-                rows.push(repeat(schedule, Some(run), run.window(), asked, true));
-            }
-        }
-        for mut row in rows {
-            let (run, window) = (self.state.next_run_id(), row.window());
-            row.rare.change(|rare| rare.resolution = Some(Box::new(asked.clone())));
-            self.add_row(Run { id: run, generation: target.generation, ..row });
-            self.take_up_periods(id, [window]);
-            self.take_up_run(run, None);
-            self.doubt_other_instants(run);
-            self.state.enter_lane(run);
-            self.continue_chain(run);
-            self.end_waiting(run, &RunEvent::Resolve(Resolution::Succeeded));
-            self.state.answer_doubts(id, [window]);
-        }
-        self.reconcile(id);
     }
 
     /// Adds windows to the open repair of a schedule, or begins one.
@@ -513,6 +473,9 @@ impl State {
             if schedule.generation != target.generation {
                 return Err(Rejection::PlanChanged { key: Some(schedule.key.declared()) });
             }
+            if plan.request.mode == Mode::Done && !self.is_before_11() {
+                self.may_record(target, plan.request.range.unwrap_or(Window::ALL))?;
+            }
             first = first.or(Some(schedule.id));
         }
         for run in plan.request.verdicts.keys().filter_map(|run| self.run(*run)) {
@@ -556,7 +519,7 @@ impl State {
     }
 
     /// Reports whether a trigger has ended without success, and no repeat has taken its work up since.
-    fn is_unanswered(&self, run: &Run) -> bool {
+    pub(super) fn is_unanswered(&self, run: &Run) -> bool {
         run.window().is_empty()
             && self.state_of_window(run).is_none()
             && self.last_try(run).id == run.id

@@ -1,0 +1,116 @@
+//! Work that a person settles without a run: it was done by hand, or is given up.
+//!
+//! The payout of 02:00 waits for an executor, and a person pays it by hand. The record cancels that run in the same log entry, so
+//! no executor can begin it in between. Upholds GATE-1.
+
+use std::collections::BTreeSet;
+
+use super::repeats::repeat;
+use crate::data::command::Rejection;
+use crate::data::coverage::{PeriodKind, Settlement, Window};
+use crate::data::ids::{RunId, ScheduleId};
+use crate::data::repair::{Target, WINDOWS_MAX, joined};
+use crate::data::run::{Resolution, Run, RunEvent, Verdict};
+use crate::rules::{State, Step};
+
+impl Step<'_> {
+    /// Adds a SUCCEEDED row without an attempt for each stretch, each failed trigger and each run that waits.
+    ///
+    /// The periods may have changed since the plan. So only the doubts about these rows are answered.
+    pub(super) fn record_done(&mut self, target: Target, asked: &Verdict) {
+        let id = target.schedule;
+        let schedule = &self.state.slots[&id].schedule;
+        if schedule.is_group() {
+            return;
+        }
+        let periods = self.state.periods_alone(id);
+        let planned = joined(target.windows.owed.iter().map(|window| window.within(Window::ALL)));
+        let owed =
+            planned.into_iter().flat_map(|window| periods.parts(window, PeriodKind::is_failed_or_missed));
+        let mut owed: Vec<_> = owed.take(target.windows.owed.len().min(WINDOWS_MAX)).collect();
+        owed.retain(|window| self.state.undoing(id, *window).is_none());
+        let row_of =
+            |window: Window| repeat(schedule, self.state.left_owed_by(id, window.end), window, asked, true);
+        let mut rows: Vec<_> = owed.into_iter().map(row_of).collect();
+        for run in BTreeSet::from_iter(&target.triggers).into_iter().filter_map(|run| self.state.run(*run)) {
+            if run.schedule == id && self.state.is_unanswered(run) {
+                rows.push(repeat(schedule, Some(run), run.window(), asked, true));
+            }
+        }
+        rows.extend(self.cancel_done_runs(&target, asked));
+        for mut row in rows {
+            let (run, window) = (self.state.next_run_id(), row.window());
+            row.rare.change(|rare| rare.resolution = Some(Box::new(asked.clone())));
+            self.add_row(Run { id: run, generation: target.generation, ..row });
+            self.take_up_periods(id, [window]);
+            self.take_up_run(run, None);
+            self.doubt_other_instants(run);
+            self.state.enter_lane(run);
+            self.continue_chain(run);
+            self.end_waiting(run, &RunEvent::Resolve(Resolution::Succeeded));
+            self.state.answer_doubts(id, [window]);
+        }
+        self.reconcile(id);
+    }
+
+    /// Cancels the waiting runs whose work a person has done. Gives the rows that record it.
+    fn cancel_done_runs(&mut self, target: &Target, asked: &Verdict) -> Vec<Run> {
+        let mut rows = Vec::new();
+        for id in target.replaced.iter().filter(|_| !self.state.is_before_11()).copied().collect::<Vec<_>>() {
+            let Some(run) = self.state.run(id).filter(|run| run.state.ending().is_none()) else { continue };
+            let (_, own) = self.state.split_off_merged(run);
+            let own = Window::new(own.start.max(self.state.own_start(run)), own.end);
+            rows.push(repeat(&self.state.slots[&run.schedule].schedule, Some(run), own, asked, true));
+            self.drop_rerun(id, "a person has recorded its work as done");
+        }
+        rows
+    }
+
+    /// Cancels the waiting runs of the periods that a person gives up, which leaves those periods to the dismissal.
+    pub(crate) fn cancel_dismissed_runs(&mut self, id: ScheduleId, range: Window) -> Result<(), Rejection> {
+        for run in self.state.dismissed_runs(id, range)? {
+            self.drop_rerun(run, "a person has dismissed its period");
+        }
+        Ok(())
+    }
+}
+
+impl State {
+    /// The open runs that the dismissal of a range cancels. An error if one of them is working.
+    pub(crate) fn dismissed_runs(&self, id: ScheduleId, range: Window) -> Result<Vec<RunId>, Rejection> {
+        let named = self.active_runs(id).filter(|run| is_named(run, range) && !self.is_before_11());
+        named.map(|run| self.may_settle(run).map(|()| run.id)).collect()
+    }
+
+    /// Refuses to record the work of some open runs as done, unless each waits and is named by the range.
+    pub(super) fn may_record(&self, target: &Target, range: Window) -> Result<(), Rejection> {
+        let key = || self.slots[&target.schedule].schedule.key.clone();
+        for id in &target.replaced {
+            let run = self.run(*id).filter(|run| run.schedule == target.schedule && !self.has_ended(run.id));
+            let run = run.ok_or_else(|| Rejection::PlanOutdated { key: key() })?;
+            if !is_named(run, range) {
+                return Err(Rejection::NotSettled { key: key(), is_named: false });
+            }
+            self.may_settle(run)?;
+        }
+        Ok(())
+    }
+
+    fn may_settle(&self, run: &Run) -> Result<(), Rejection> {
+        match self.state_of_open(run).settlement() {
+            Settlement::Refused => {
+                let key = self.slots[&run.schedule].schedule.key.clone();
+                Err(Rejection::NotSettled { key, is_named: true })
+            }
+            Settlement::CancelsRun | Settlement::Settles | Settlement::Needless => Ok(()),
+        }
+    }
+}
+
+/// Reports whether a range names the period of an open run.
+///
+/// A range without an end stands for the work that has gone wrong. It must not take the run that has only just come due.
+fn is_named(run: &Run, range: Window) -> bool {
+    let has_end = range.end.next() < Window::ALL.end;
+    run.does_period() && range.has(run.nominal_at) && (run.is_second_try() || has_end)
+}
