@@ -291,6 +291,7 @@ fn action() -> impl Strategy<Value = Action> {
             let target = repair::Target {
                 schedule: ScheduleId(id),
                 generation: Generation(generation),
+                is_exact: window.start.0 % 2 == 0,
                 windows: repair::Windows { owed: vec![window; 2], stale: vec![window], renewed: vec![window] },
                 triggers: vec![run; 2],
                 replaced: vec![run],

@@ -9,10 +9,12 @@
 //!
 //! - REPAIR-1: no repair runs time that is UNKNOWN, possibly done, excused or held by another run. It runs done time only in
 //!   the mode [`Mode::Stale`]. Restored periods that a person vouches for no longer count as possibly done.
-//! - REPAIR-2: a plan is a ceiling. Time that is done meanwhile drops out, so a plan that is given twice doubles nothing.
+//! - REPAIR-2: a plan is a ceiling, so one that is given twice doubles nothing. One that a person has read is refused if its work has
+//!   changed. Otherwise the time that is done meanwhile drops out.
 //! - REPAIR-3: once faults are fixed, pauses lifted and UNKNOWN runs settled, one repair leaves nothing owed that needs attention.
 //! - REPAIR-4: adjoining periods share one run, unless the schedule asks for each of them, or one has had an attempt or is in doubt. The
 //!   repair of a schedule stops at its first unsuccessful run.
+//! - REPAIR-6: the time of its start is the id of a repair. Of two in one millisecond and namespace, the second starts in the next.
 
 use std::collections::BTreeMap;
 
@@ -83,6 +85,8 @@ pub struct Target {
     pub replaced: Vec<RunId>,
     /// Belfry's own pause ends.
     pub resumes: bool,
+    /// The repair is refused unless all of this work is left (REPAIR-2). Feature level 11.
+    pub is_exact: bool,
 }
 
 /// The time that a repair has yet to run. Each list is in order, and its windows share no moment.
@@ -94,6 +98,13 @@ pub struct Windows {
     pub stale: Vec<Window>,
     /// The owed time whose runs get new keys. Feature level 11.
     pub renewed: Vec<Window>,
+}
+
+impl Request {
+    /// Reports whether a verdict says that a run has not done its work.
+    pub(crate) fn calls_undone(&self, run: RunId) -> bool {
+        self.verdicts.get(&run).is_some_and(|verdict| *verdict != Resolution::Succeeded)
+    }
 }
 
 impl Plan {

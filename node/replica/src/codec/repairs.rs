@@ -26,6 +26,7 @@ pub(super) fn encode_plan(Plan { request, targets }: &Plan) -> pb::RepairPlan {
         windows: Some(encode_windows(&target.windows)),
         triggers: target.triggers.iter().map(|run| run.0).collect(),
         replaced: target.replaced.iter().map(|run| run.0).collect(),
+        exact: target.is_exact,
         resumes: target.resumes,
     };
     pb::RepairPlan {
@@ -46,6 +47,7 @@ pub(super) fn decode_plan(plan: pb::RepairPlan) -> Result<Plan, CodecError> {
         windows: target.windows.as_ref().map(decode_windows).unwrap_or_default(),
         triggers: target.triggers.into_iter().map(RunId).collect(),
         replaced: target.replaced.into_iter().map(RunId).collect(),
+        is_exact: target.exact,
         resumes: target.resumes,
     };
     let verdicts =
@@ -115,6 +117,7 @@ mod tests {
             triggers: vec![RunId(7)],
             replaced: vec![RunId(8)],
             resumes: true,
+            is_exact: true,
         };
         let verdicts = [(RunId(9), Resolution::DidNotRun)].into();
         let plan = Plan {

@@ -149,12 +149,13 @@ impl Hindrance {
 }
 
 impl State {
-    /// Plans the repair of some schedules in one piece.
+    /// Plans the repair of some schedules in one piece, for a caller that wants whatever is left of it (REPAIR-2).
     pub fn plan_repair(&self, request: &Request, selected: impl IntoIterator<Item = ScheduleId>) -> Plan {
         let mut planner = Planner::new(request.clone());
         selected.into_iter().filter_map(|id| self.schedule(id)).for_each(|it| planner.select(self, it));
         let entries = std::iter::from_fn(|| planner.step(self, &mut 0));
         let targets = entries.filter(|(_, entry)| entry.is_notable()).map(|(_, entry)| entry.target);
+        let targets = targets.map(|target| Target { is_exact: false, ..target });
         Plan { request: request.clone(), targets: targets.collect() }
     }
 
@@ -217,7 +218,13 @@ impl Planner {
             upstream: joined(scope.upstream),
             reruns: scope.reruns,
         };
-        let target = Target { schedule: schedule.id, generation: schedule.generation, ..Target::default() };
+        let target = Target {
+            schedule: schedule.id,
+            generation: schedule.generation,
+            // An earlier repair goes on with its work while a person reads this plan.
+            is_exact: state.open_repair(schedule.id).is_none() && !state.is_before_11(),
+            ..Target::default()
+        };
         let mut entry = Entry { target, ..Entry::default() };
         if !is_excluded {
             look.add_work(&mut entry, read);
@@ -334,11 +341,6 @@ impl Look<'_> {
         self.restored_in(possibly_done).map(Tally::of).collect()
     }
 
-    /// Reports whether a verdict says that a run has not done its work.
-    fn is_called_undone(&self, run: &Run) -> bool {
-        self.request.verdicts.get(&run.id).is_some_and(|verdict| *verdict != Resolution::Succeeded)
-    }
-
     /// The windows whose owed periods the repair is asked for. A period counts by its nominal time.
     ///
     /// If `hourly` runs the hour to 03:00, then `daily` is asked for the day that has this hour, and ends at 24:00.
@@ -358,7 +360,7 @@ impl Look<'_> {
                 wanted.extend(pressing.map(|span| span.window()));
                 // The verdict "failed" on 02:00 makes it owed. If 03:00 is owed already, both form one stretch and need a person.
                 let undone =
-                    self.state.unknown_runs(self.schedule.id).filter(|run| self.is_called_undone(run));
+                    self.state.unknown_runs(self.schedule.id).filter(|run| self.request.calls_undone(run.id));
                 let undone = joined(undone.map(Run::window));
                 if !undone.is_empty() {
                     let not_done = self
@@ -449,7 +451,7 @@ impl Look<'_> {
     /// Adds the owed periods. Gives those that are left out, because they may be done.
     fn add_owed(&self, entry: &mut Entry, read: &mut usize) -> Vec<Tally> {
         let unknown = self.state.unknown_runs(self.schedule.id);
-        let (undone, others): (Vec<_>, Vec<_>) = unknown.partition(|run| self.is_called_undone(run));
+        let (undone, others): (Vec<_>, Vec<_>) = unknown.partition(|run| self.request.calls_undone(run.id));
         for run in &others {
             if self.concerns(run.window()) && !self.request.verdicts.contains_key(&run.id) {
                 entry.hindrances.insert(Hindrance::Unknown(run.id));
@@ -543,7 +545,8 @@ impl Look<'_> {
     }
 
     fn add_triggers(&self, entry: &mut Entry, doubted: &mut Vec<Tally>) {
-        let settled = self.state.unknown_runs(self.schedule.id).filter(|run| self.is_called_undone(run));
+        let settled =
+            self.state.unknown_runs(self.schedule.id).filter(|run| self.request.calls_undone(run.id));
         let failed = self.state.failed_trigger_after(self.schedule, &self.request.verdicts);
         let failed = failed.map(|run| self.state.last_try(run)).filter(|run| !run.state.is_unknown());
         for run in settled.chain(failed) {
@@ -555,7 +558,7 @@ impl Look<'_> {
                 entry.hindrances.insert(Hindrance::Undoing(undo.id));
             } else if self.request.mode != Mode::Done && self.schedule.holds_repair_of(run) {
                 entry.hindrances.insert(Hindrance::Paused);
-            } else if self.is_doubted(run.window()) && !self.is_called_undone(run) {
+            } else if self.is_doubted(run.window()) && !self.request.calls_undone(run.id) {
                 doubted.push(Tally::one(run.nominal_at));
             } else if self.request.mode == Mode::Done || run.values_under(&self.schedule.definition).is_some()
             {

@@ -6,6 +6,7 @@ mod backfills;
 mod by_hand;
 mod consent;
 mod keys;
+mod plans;
 mod repairs;
 mod repeats;
 

@@ -24,7 +24,7 @@ use crate::rules::state::Sign;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
-    /// Carries out as much of a plan as is still needed (REPAIR-2). The plan has been with a client, so no part of it is trusted.
+    /// Carries out a plan (REPAIR-2). The plan has been with a client, so no part of it is trusted.
     pub(crate) fn repair(
         &mut self,
         namespace: &str,
@@ -32,10 +32,20 @@ impl Step<'_> {
         asked: &Verdict,
     ) -> Result<Outcome, Rejection> {
         let first = self.state.check_plan(namespace, &plan)?;
-        let repaired = self.start_parts(plan, asked)?;
-        self.count_parts(namespace);
-        self.hold_handlers(repaired);
-        Ok(Outcome::Repaired { first, at: self.now })
+        let now = self.now;
+        if !self.state.is_before_11() {
+            self.state.check_plan_is_exact(&plan)?;
+            // REPAIR-6.
+            while self.state.parts_at(namespace, self.now).next().is_some() {
+                self.now = self.now.next();
+            }
+        }
+        let started = self.start_parts(plan, asked).map(|repaired| {
+            self.count_parts(namespace);
+            self.hold_handlers(repaired);
+        });
+        let at = std::mem::replace(&mut self.now, now);
+        started.map(|()| Outcome::Repaired { first, at })
     }
 
     /// Records the verdicts of a checked plan, and starts its work. Gives the schedules that have some of that work.
@@ -461,27 +471,6 @@ impl State {
         runs.extend(shared.map(|part| Stretch::one(part, PeriodKind::Missed, UnixMillis::default())));
         runs.sort_unstable_by_key(|run| run.start);
         runs
-    }
-
-    /// Refuses a plan that reaches outside its namespace, or whose definitions have changed. Gives its first schedule.
-    pub(crate) fn check_plan(&self, namespace: &str, plan: &Plan) -> Result<ScheduleId, Rejection> {
-        let own = |id: ScheduleId| self.schedule(id).filter(|it| it.key.namespace == namespace);
-        let gone = || Rejection::PlanChanged { key: None };
-        let mut first = None;
-        for target in plan.targets.iter().filter(|target| target.has_work()) {
-            let schedule = own(target.schedule).ok_or_else(gone)?;
-            if schedule.generation != target.generation {
-                return Err(Rejection::PlanChanged { key: Some(schedule.key.declared()) });
-            }
-            if plan.request.mode == Mode::Done && !self.is_before_11() {
-                self.may_record(target, plan.request.range.unwrap_or(Window::ALL))?;
-            }
-            first = first.or(Some(schedule.id));
-        }
-        for run in plan.request.verdicts.keys().filter_map(|run| self.run(*run)) {
-            first = first.or(Some(own(run.schedule).ok_or_else(gone)?.id));
-        }
-        first.ok_or_else(gone)
     }
 
     /// The part of some windows that a repair may run now (REPAIR-1).

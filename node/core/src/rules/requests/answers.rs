@@ -70,7 +70,9 @@ impl Step<'_> {
         self.state.totals_mut().next_answer += 1;
         self.state.touch(BlockId::of_answer(sequence));
         let RequestKey { id, fingerprint } = request;
-        let answer = Answer { id, fingerprint, answered_at: self.now, subject };
+        // A repeated request gets the id of its repair from this time (REPAIR-6).
+        let answered_at = if let Outcome::Repaired { at, .. } = outcome { *at } else { self.now };
+        let answer = Answer { id, fingerprint, answered_at, subject };
         self.state.count_answer(&answer);
         self.state.requests.answers.insert(sequence, answer);
     }
