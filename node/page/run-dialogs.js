@@ -26,15 +26,18 @@ export async function trigger(schedule) {
   const repair = concerns.flatMap(({ steps = [] }) => steps).find(({ action }) => action === "REPAIR");
   const before = runs.find((run) => run.trigger === "MANUAL");
   /** @type {Field[]} */
-  const chainFields = status.dependents ? [{ name: "downstream", label: "Downstream schedules", choices: [["", "get no extra run"], ["yes", "run after it"]] }] : [];
+  const choiceFields = status.dependents ? [{ name: "downstream", label: "Downstream schedules", choices: [["", "get no extra run"], ["yes", "run after it"]] }] : [];
+  if (schedule.timing?.calendars?.some(({ mode }) => mode === "FREEZE")) {
+    choiceFields.push({ name: "ignore_freeze", label: "Inside a freeze", choices: [["", "do not run"], ["yes", "run all the same"]] });
+  }
   /** @param {Values} values */
-  const bodyOf = ({ actor, downstream, ...given }) => ({
-    actor, downstream: downstream ? true : undefined,
+  const bodyOf = ({ actor, downstream, ignore_freeze: ignoresFreeze, ...given }) => ({
+    actor, downstream: downstream ? true : undefined, ignore_freeze: ignoresFreeze ? true : undefined,
     params: params.length ? Object.fromEntries(params.map((one) => [one.name, given[`params.${one.name}`].trim()])) : undefined,
   });
   ask({
     title: `Run ${short(name)} now`,
-    fields: chainFields.concat(params.map(({ name: label, default_value: value = "", required = false, choices = [] }) => ({
+    fields: choiceFields.concat(params.map(({ name: label, default_value: value = "", required = false, choices = [] }) => ({
       name: `params.${label}`, label, value, isOpen: required, attributes: { required, maxlength: 4096 },
       choices: choices.length ? choices.map((choice) => [choice, choice]) : undefined,
     }))),

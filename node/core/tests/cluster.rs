@@ -193,6 +193,7 @@ impl World {
             Step::Trigger(name, overlap) => {
                 let overlap = [TriggerOverlap::Wait, TriggerOverlap::Allow, TriggerOverlap::Refuse][overlap];
                 self.apply(Action::TriggerSchedule {
+                    ignores_freeze: false,
                     params: Default::default(),
                     key: key(name),
                     actor: "ops".into(),

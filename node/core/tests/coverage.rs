@@ -188,6 +188,7 @@ impl Life {
             19 => {
                 self.pass();
                 self.apply(Action::TriggerSchedule {
+                    ignores_freeze: false,
                     params: Default::default(),
                     key: key(),
                     actor,

@@ -144,6 +144,7 @@ fn restore_1_what_waited_and_what_came_since_does_not_begin() {
     world.act(
         11,
         Action::TriggerSchedule {
+            ignores_freeze: false,
             params: Default::default(),
             key: key("by-hand"),
             actor: "a".into(),

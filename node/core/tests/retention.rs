@@ -343,6 +343,7 @@ fn a_row_that_is_an_answer_is_not_chosen() {
         1,
         Some("r1"),
         Action::TriggerSchedule {
+            ignores_freeze: false,
             params: Default::default(),
             key: key.clone(),
             actor: "".into(),

@@ -1,6 +1,6 @@
 //! Freezes: their instants get rows but start no runs.
 //!
-//! - FREEZE-2: no run of the timing begins inside a freeze, whenever its instant was. The state machine cannot evaluate
+//! - FREEZE-2: no run begins inside a freeze, whenever its instant was, but a trigger that ignores it. The state machine cannot evaluate
 //!   calendars, so such a run stays ready there. The leader neither offers it nor proposes its begin.
 //!   [`State::freezer_of`] says which runs that holds for, and whose calendars count.
 

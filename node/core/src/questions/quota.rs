@@ -204,8 +204,13 @@ mod tests {
         let name = format!("order-{:09}", number % state.schedules_in("shop"));
         let (key, params) = (ScheduleKey::new("shop", name.as_str()), Default::default());
         let request = Some(RequestKey { id: format!("anna/{number}").into(), fingerprint: 1 });
-        let action =
-            Action::TriggerSchedule { key, actor: "anna".into(), params, overlap: TriggerOverlap::Allow };
+        let action = Action::TriggerSchedule {
+            ignores_freeze: false,
+            key,
+            actor: "anna".into(),
+            params,
+            overlap: TriggerOverlap::Allow,
+        };
         let command = Command { now: UnixMillis(number as i64), request, note: None, action };
         state.apply(LogPosition::default(), command).outcome.unwrap();
     }

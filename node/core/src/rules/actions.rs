@@ -35,8 +35,8 @@ impl Step<'_> {
                 self.resume_schedule(key, expected, reason.as_deref(), (missed, since), actor)
             }
             Action::EndPauses(schedules) => Ok(self.end_pauses(schedules)),
-            Action::TriggerSchedule { key, actor, params, overlap } => {
-                self.trigger_schedule(key, actor, &params, overlap)
+            Action::TriggerSchedule { key, actor, params, overlap, ignores_freeze } => {
+                self.trigger_schedule(key, actor, &params, overlap, ignores_freeze)
             }
             Action::Downstream(action) => self.act_downstream(*action),
             Action::CancelRun { run, actor, reason } => {

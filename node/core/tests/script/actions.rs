@@ -166,6 +166,7 @@ impl World {
             }
             "end-pauses" => Action::EndPauses(vec![self.schedules[name]]),
             "trigger" => Action::TriggerSchedule {
+                ignores_freeze: words.options.contains_key("ignore-freeze"),
                 params: pairs(words, "with").filter_map(|(name, value)| Some((name, value?))).collect(),
                 key: key(name),
                 actor: "ops".into(),

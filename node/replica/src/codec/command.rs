@@ -157,8 +157,9 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
         Action::EndPauses(schedules) => {
             Wire::EndPauses(pb::EndPauses { schedules: schedules.iter().map(|id| id.0).collect() })
         }
-        Action::TriggerSchedule { key, actor, params, overlap } => {
+        Action::TriggerSchedule { key, actor, params, overlap, ignores_freeze } => {
             Wire::TriggerSchedule(pb::TriggerSchedule {
+                ignores_freeze: *ignores_freeze,
                 params: params.clone(),
                 downstream: false,
                 key: encode_key(key),
@@ -390,6 +391,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
         },
         Wire::EndPauses(end) => Action::EndPauses(end.schedules.into_iter().map(ScheduleId).collect()),
         Wire::TriggerSchedule(trigger) => Action::TriggerSchedule {
+            ignores_freeze: trigger.ignores_freeze,
             key: decode_key(trigger.key)?,
             actor: trigger.actor.into(),
             params: trigger.params,

@@ -213,7 +213,13 @@ mod tests {
     }
 
     fn trigger(key: ScheduleKey, overlap: TriggerOverlap) -> Action {
-        Action::TriggerSchedule { params: Default::default(), key, actor: "ops".into(), overlap }
+        Action::TriggerSchedule {
+            ignores_freeze: false,
+            params: Default::default(),
+            key,
+            actor: "ops".into(),
+            overlap,
+        }
     }
 
     fn resume(key: ScheduleKey, missed: ResumeMissed) -> Action {
@@ -659,7 +665,7 @@ mod tests {
             (Action::RaiseFeatureLevel(8), 2),
             // The item that keeps the definition goes, with its whole block.
             (edit(group(70, b'a')), 2),
-            (Action::TriggerSchedule { key: key.clone(), actor, params, overlap }, 2),
+            (Action::TriggerSchedule { ignores_freeze: false, key: key.clone(), actor, params, overlap }, 2),
             // Waiting runs and removed items keep the former one.
             (edit(group(80, b'b')), 3),
             (Action::DoChores { batch: 7 }, 3),

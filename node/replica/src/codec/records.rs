@@ -642,6 +642,7 @@ fn encode_run(run: &Run) -> pb::Run {
             Trigger::Timer | Trigger::CatchUp | Trigger::Manual | Trigger::Resume | Trigger::Repeat => 0,
         },
         beside: run.rare.beside,
+        ignores_freeze: run.rare.ignores_freeze,
         params: run.rare.params.0.to_string(),
         repeats: run.rare.repeats.as_deref().map(encode_repeated),
         entry: run.rare.entry,
@@ -726,6 +727,7 @@ fn decode_run(run: pb::Run) -> Result<Run, CodecError> {
     let rare = belfry_core::run::Rare {
         actor: run.actor.into(),
         beside: run.beside,
+        ignores_freeze: run.ignores_freeze,
         params: Values(run.params.into()),
         cancel,
         resolution: run.resolution.map(decode_verdict).map(Box::new),

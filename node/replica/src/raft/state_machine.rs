@@ -495,6 +495,7 @@ pub(super) mod tests {
         let shared = Shared::new(Replicated::default(), usize::MAX);
         shared.effects.start();
         let trigger = Action::TriggerSchedule {
+            ignores_freeze: false,
             params: Default::default(),
             key: key("d"),
             actor: "test".into(),

@@ -24,6 +24,7 @@ use super::{Api, Freshness};
 use crate::access::{Caller, Permit};
 use crate::codec::normal::instant;
 use crate::errors::{ApiError, NoRoom};
+use crate::freeze::Freeze;
 use crate::names;
 use crate::timings::Assumed;
 
@@ -166,7 +167,18 @@ impl Api {
             self.barrier(&permit, Freshness::Linearizable).await?;
         }
         let params = request.params.clone();
-        let action = Action::TriggerSchedule { key: key.clone(), actor: actor.clone(), params, overlap };
+        let ignores_freeze = request.ignore_freeze;
+        let action = Action::TriggerSchedule {
+            key: key.clone(),
+            actor: actor.clone(),
+            params,
+            overlap,
+            ignores_freeze,
+        };
+        if !ignores_freeze && let Some(refusal) = self.refusal_by_freeze(&key) {
+            // Only a repeated request goes on: it gets the run of its first answer.
+            drop(self.answered(&permit, &key, request_key.clone(), refusal).await?);
+        }
         let action = self.downstream(action, request.downstream)?;
         let schedules_left_out = self.schedules_left_out(&key, &action);
         let foreseen = self.look_ahead(&permit, flags, request_key.as_ref(), &action).await;
@@ -206,6 +218,16 @@ impl Api {
         self.0.metrics.count_rows_created("manual", 1);
         let made = self.0.replica.read(|state| read(state, &run)).ok_or(ApiError::WrongOutcome)?;
         Ok(pb::Run { consequences, schedules_left_out, item_runs: self.item_runs(&run), ..made })
+    }
+
+    /// The refusal of a trigger inside a freeze. Its run would otherwise begin unwatched, when the freeze ends (FREEZE-2).
+    fn refusal_by_freeze(&self, key: &ScheduleKey) -> Option<ApiError> {
+        let freeze = self.0.replica.read(|state| {
+            let schedule = state.schedule_named(key).filter(|_| state.has(Feature::Periods))?;
+            Freeze::of(state, &self.0.timings, schedule, self.0.clock.now())
+        })?;
+        let until = belfry_timing::format_time(freeze.ends_at.0);
+        Some(ApiError::Frozen { key: key.clone(), calendar: freeze.calendar, until })
     }
 
     /// Reports whether only an empty roster is in the way of a trigger. The real call updates the roster first.

@@ -137,6 +137,18 @@ pub enum ApiError {
         /// Its resource name.
         name: String,
     },
+    /// A trigger meets a freeze.
+    #[error(
+        "{key} is frozen by the calendar {calendar} until {until}: to run it all the same, set `ignore_freeze` (--ignore-freeze)"
+    )]
+    Frozen {
+        /// The schedule.
+        key: belfry_core::ScheduleKey,
+        /// The name of the calendar.
+        calendar: String,
+        /// The end of the freeze.
+        until: String,
+    },
     /// An edit cannot keep settings that its client does not know.
     #[error(
         "this edit would drop settings that this client does not know ({parts}): upgrade the CLI or the SDK"
@@ -380,6 +392,7 @@ impl ApiError {
                 Row::new(Code::FailedPrecondition, "EXECUTOR_TOO_OLD").with("executor", executor)
             }
             ApiError::Adopted { key } => schedule_row("ADOPTED", key),
+            ApiError::Frozen { key, calendar, .. } => schedule_row("FROZEN", key).with("calendar", calendar),
             ApiError::RunUnknown { name } => {
                 Row::new(Code::FailedPrecondition, "RUN_UNKNOWN").with("name", name)
             }

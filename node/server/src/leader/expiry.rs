@@ -276,6 +276,7 @@ pub(super) mod tests {
             pause: None,
         });
         let trigger = Action::TriggerSchedule {
+            ignores_freeze: false,
             params: Default::default(),
             key,
             actor: "ann".into(),

@@ -126,7 +126,13 @@ async fn a_run_that_completes_while_its_lease_expires_is_told_once() {
         shared.propose("complete", &command).await.expect("nothing is in its way")
     };
     let (key, overlap) = (ScheduleKey::new("ns", "s"), TriggerOverlap::Wait);
-    let trigger = Action::TriggerSchedule { params: Default::default(), key, actor: "ann".into(), overlap };
+    let trigger = Action::TriggerSchedule {
+        ignores_freeze: false,
+        params: Default::default(),
+        key,
+        actor: "ann".into(),
+        overlap,
+    };
     let Outcome::Run(run) = commit(trigger).await else { panic!("a run was made") };
     let begins = vec![Begin { run: run.id, attempt: AttemptNo(1) }];
     let group = BeginGroup { executor: "e".into(), executor_name: "".into(), begins };

@@ -105,6 +105,9 @@ pub(crate) struct TriggerArgs {
     /// If a run of the schedule is already running: wait for it, run alongside it, or refuse.
     #[arg(long, value_enum, default_value_t)]
     overlap: OverlapArg,
+    /// Run inside a freeze, which otherwise refuses the trigger.
+    #[arg(long)]
+    ignore_freeze: bool,
     /// Also run the schedules that have its instants, each after its upstream runs. --wait waits only for the first run.
     #[arg(long)]
     downstream: bool,
@@ -440,6 +443,7 @@ pub(crate) async fn trigger(context: &Context, args: &TriggerArgs) -> Result<(),
         params: text::Pair::map(&args.params),
         overlap: overlap.into(),
         downstream: args.downstream,
+        ignore_freeze: args.ignore_freeze,
         ..Default::default()
     };
     let client = context.client()?;

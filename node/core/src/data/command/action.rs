@@ -107,6 +107,8 @@ pub enum Action {
         params: BTreeMap<String, String>,
         /// The choice if a run of the schedule is running already.
         overlap: TriggerOverlap,
+        /// No freeze holds the run. Feature level 11.
+        ignores_freeze: bool,
     },
     /// Carries out a trigger or a backfill for its schedule, and for the downstream ones that it times. Feature level 7.
     Downstream(Box<Action>),

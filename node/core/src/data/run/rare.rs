@@ -15,6 +15,8 @@ pub struct Rare {
     pub actor: ArcStr,
     /// It runs beside other runs of its schedule.
     pub beside: bool,
+    /// No freeze holds it. Feature level 11.
+    pub ignores_freeze: bool,
     /// The values of its parameters.
     pub params: Values,
     /// The request to cancel it, if there was one.
@@ -47,6 +49,7 @@ pub struct RareBox(Option<Box<Rare>>);
 static NOTHING: Rare = Rare {
     actor: ArcStr::new(),
     beside: false,
+    ignores_freeze: false,
     params: Values(ArcStr::new()),
     cancel: None,
     resolution: None,

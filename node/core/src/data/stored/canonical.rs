@@ -273,6 +273,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                     })
                 })
                 .unless_default(210, run.keys().is_renewed.into(), Canonical::number)
+                .unless_default(211, run.rare.ignores_freeze.into(), Canonical::number)
         }
         Record::Answer(..) => out,
     }

@@ -287,6 +287,7 @@ mod tests {
                 rare: RareBox::from(Rare {
                     actor: cancel.as_ref().map(|verdict| verdict.actor.clone()).unwrap_or_default(),
                     beside: numbers.4,
+                    ignores_freeze: numbers.4,
                     entry: if numbers.4 { numbers.0 } else { 0 },
                     keys: numbers.4.then(|| {
                         Box::new(crate::data::run::Keys {

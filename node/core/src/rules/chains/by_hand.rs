@@ -183,6 +183,9 @@ impl Step<'_> {
             let values = if first.has_own_values() { values.as_own(declared) } else { values.clone() };
             let run =
                 self.add_manual(first.nominal_at, *id, Trigger::Manual, first.rare.actor.clone(), values);
+            if first.rare.ignores_freeze {
+                self.state.annotate(run, |run| run.rare.change(|rare| rare.ignores_freeze = true));
+            }
             runs.insert(*id, run);
         }
         for id in downstream.keys() {

@@ -75,6 +75,8 @@ pub(crate) struct Row {
     pub(crate) created_at: UnixMillis,
     /// An attempt is under way. An open run without one waits for its next attempt.
     pub(crate) is_running: bool,
+    /// A freeze may hold the other runs, so it must not wait behind them.
+    pub(crate) ignores_freeze: bool,
 }
 
 /// The origin of a row, as far as the policies tell rows apart.
@@ -247,7 +249,10 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
     fn turn(&self, order: Order) -> Fates {
         let lanes = self.lanes;
         let (mut starts, mut free) = self.next_attempts();
-        for &id in &lanes.manual {
+        let manual = |is_first: bool| {
+            lanes.manual.iter().copied().filter(move |id| (self.row)(*id).ignores_freeze == is_first)
+        };
+        for id in manual(true).chain(manual(false)) {
             let kind = self.kind(id);
             if kind == RowKind::Beside || free > 0 {
                 starts.push(id);

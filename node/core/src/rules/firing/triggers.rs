@@ -21,11 +21,13 @@ impl Step<'_> {
         actor: ArcStr,
         params: &BTreeMap<String, String>,
         overlap: TriggerOverlap,
+        ignores_freeze: bool,
     ) -> Result<Outcome, Rejection> {
         let schedule = self.state.find(&key)?;
         let params = self.state.may_trigger(schedule, params, overlap)?;
         let id = self.add_manual(self.now, schedule, Trigger::Manual, actor, params);
-        self.state.annotate(id, |run| run.rare.change(|rare| rare.beside = overlap == TriggerOverlap::Allow));
+        let choices = (overlap == TriggerOverlap::Allow, ignores_freeze && !self.state.is_before_11());
+        self.state.annotate(id, |run| run.rare.change(|rare| (rare.beside, rare.ignores_freeze) = choices));
         self.take_unsent_period(id);
         self.state.watch_deadline(id);
         self.reconcile(schedule);

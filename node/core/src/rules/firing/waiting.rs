@@ -104,6 +104,7 @@ impl State {
             scheduled_at: run.scheduled_at,
             created_at: run.created_at,
             is_running,
+            ignores_freeze: run.rare.ignores_freeze,
         }
     }
 

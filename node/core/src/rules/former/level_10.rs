@@ -55,6 +55,11 @@ impl State {
         }
     }
 
+    /// A freeze held only the runs of the timing and of repairs.
+    pub(crate) fn passes_freeze_until_10(&self, run: &Run) -> bool {
+        self.is_before_11() && run.series() != Series::Timing && !self.is_repair(run)
+    }
+
     /// A remedy for the window of an attempt in doubt has the idempotency key of that attempt. Any other has its own, and so has a Job.
     pub(crate) fn idempotency_series_until_10(&self, run: &Run) -> Series {
         let schedule = &self.slots[&run.schedule].schedule;

@@ -1,6 +1,6 @@
 //! The runs that a freeze holds. Only callers can evaluate calendars, so this says whose calendars they have to ask.
 
-use crate::data::run::{Run, Series};
+use crate::data::run::Run;
 use crate::data::schedule::Schedule;
 use crate::rules::State;
 
@@ -11,7 +11,7 @@ impl State {
     /// and ends at 18:10, inside a freeze from 18:00, then `deploy --after build` waits for the end of that freeze.
     #[inline]
     pub fn freezer_of(&self, run: &Run) -> Option<&Schedule> {
-        if !self.uses_calendars() || (run.series() != Series::Timing && !self.is_repair(run)) {
+        if !self.uses_calendars() || run.rare.ignores_freeze || self.passes_freeze_until_10(run) {
             return None;
         }
         let head = self.timed_by(self.schedule(run.schedule)?);

@@ -227,6 +227,7 @@ async fn the_leader_collects_effects() {
     cluster.write(&create("x")).await;
     leader.effects().start();
     let trigger = command(Action::TriggerSchedule {
+        ignores_freeze: false,
         params: Default::default(),
         key: key("x"),
         actor: "test".into(),

@@ -1,4 +1,4 @@
-//! Checks FREEZE-2: no run of the timing begins inside a freeze.
+//! Checks FREEZE-2: no run begins inside a freeze, but a trigger that ignores it.
 
 use std::time::Duration;
 
@@ -70,11 +70,21 @@ async fn a_queued_run_waits_for_the_end_of_a_freeze_that_a_trigger_passes() {
     let facts = until_it_waits(&alone, &run, Wait::EndOfFreeze).await.facts;
     assert!(facts.iter().any(|fact| fact.text.contains("the freeze by calendar release")), "{facts:?}");
 
-    let triggered = alone.trigger(NAME).await;
+    let request = pb::TriggerScheduleRequest { name: NAME.into(), ..Default::default() };
+    let refusal = alone.schedules().trigger_schedule(request.clone()).await.unwrap_err();
+    assert!(refusal.message().contains("is frozen by the calendar release until "), "{refusal:?}");
+    let request = pb::TriggerScheduleRequest { ignore_freeze: true, ..request };
+    let triggered = alone.schedules().trigger_schedule(request).await.unwrap().into_inner();
     let grants = hand.take(1).await;
     assert_eq!(grants[0].run, triggered.name);
     let leases = hand.begin(&grants).await;
     hand.succeed(&leases).await;
+
+    let request = pb::RepeatRunRequest { name: triggered.name, reason: "again".into(), ..Default::default() };
+    let repeat = alone.runs().repeat_run(request).await.unwrap().into_inner().name;
+    check_passed_over(&alone, &mut hand).await;
+    let request = pb::CancelRunRequest { name: repeat, reason: "not now".into(), ..Default::default() };
+    alone.runs().cancel_run(request).await.unwrap();
 
     pass(&alone, 30 * MINUTE).await;
     let attention = pb::GetAttentionRequest { parent: "namespaces/team".into(), ..Default::default() };

@@ -203,6 +203,7 @@ fn read_rows(rows: &str) -> (Lanes, BTreeMap<RunId, Row>) {
             scheduled_at: window.end,
             created_at: window.end,
             is_running: false,
+            ignores_freeze: false,
         };
         for word in words.split(',') {
             row.is_running |= word == "running";
