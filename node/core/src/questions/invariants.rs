@@ -121,7 +121,7 @@ impl State {
             }
         }
         let lanes = slot.lanes();
-        let idle = lanes.open.is_empty() && lanes.manual.is_empty();
+        let idle = lanes.open.is_empty() && lanes.manual.is_empty() && self.places_taken(schedule) == 0;
         let may_start = schedule.pause.is_none() && !schedule.catching_up && idle && !self.may_lag(slot);
         if !self.may_lag(slot) && !self.is_judged(schedule) {
             say("AFTER-2", format!("schedule {id} has a row whose judgement is outdated"));

@@ -215,6 +215,11 @@ fn kept_waiting(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> 
             facts.push(pb::Fact { run, ..waits_for(text, Wait::Run) });
             facts.extend(holder(state, other));
         }
+        (None, []) if let Some(former) = state.working_namesakes(schedule).first() => {
+            let text = "waits for the run of the deleted schedule of this name to end".to_owned();
+            facts
+                .push(pb::Fact { run: names::run_name(&schedule.key, former), ..waits_for(text, Wait::Run) });
+        }
         (None, []) if schedule.catching_up => {
             facts.push(waits_for("waits for the rows of the instants after it".to_owned(), Wait::Rows));
         }

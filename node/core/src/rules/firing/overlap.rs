@@ -37,8 +37,8 @@ pub(crate) enum Occasion {
     HandedBack(RunId),
     /// A run is now known to have been open from one time to another.
     WasOpen(RunId, (UnixMillis, UnixMillis)),
-    /// The schedule or its runs have changed, so other runs may have their turn.
-    Turn(Order),
+    /// The schedule or its runs have changed, so other runs may have their turn. Some places may be `taken` by no row.
+    Turn { order: Order, taken: usize },
 }
 
 /// The order of the rows of a timing, if some were missed.
@@ -130,10 +130,11 @@ pub(crate) fn decide(
         },
         Occasion::HandedBack(id) => Fates { merges: rows.merge_of_handed_back(id), ..Fates::default() },
         Occasion::WasOpen(id, open) => Fates { skips: rows.overlapped_by(id, open), ..Fates::default() },
-        Occasion::Turn(order) if schedule.definition.chain.is_some() => {
-            ActiveRows { lanes: &lanes.only(|id| schedule.released_since(*id).is_some()), ..rows }.turn(order)
+        Occasion::Turn { order, taken } if schedule.definition.chain.is_some() => {
+            ActiveRows { lanes: &lanes.only(|id| schedule.released_since(*id).is_some()), ..rows }
+                .turn(order, taken)
         }
-        Occasion::Turn(order) => rows.turn(order),
+        Occasion::Turn { order, taken } => rows.turn(order, taken),
     }
 }
 
@@ -246,9 +247,9 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
     ///
     /// Next attempts go first. Triggers follow, and pass a pause, because a person asked for them. Then come rows of the
     /// timing. Runs that make up for missed instants go one at a time, and last unless `order` says otherwise.
-    fn turn(&self, order: Order) -> Fates {
+    fn turn(&self, order: Order, taken: usize) -> Fates {
         let lanes = self.lanes;
-        let (mut starts, mut free) = self.next_attempts();
+        let (mut starts, mut free) = self.next_attempts(taken);
         let manual = |is_first: bool| {
             lanes.manual.iter().copied().filter(move |id| (self.row)(*id).ignores_freeze == is_first)
         };
@@ -288,10 +289,11 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
     ///
     /// A run that a pause or a guard holds takes no place. Otherwise a trigger, which passes the pause, would wait behind
     /// it for the resume. After the resume the next attempt waits its turn, until there is room again.
-    fn next_attempts(&self) -> (Ready, usize) {
+    fn next_attempts(&self, taken: usize) -> (Ready, usize) {
         let open = || self.lanes.open.iter().map(|id| (*id, (self.row)(*id)));
         let running = open().filter(|(_, row)| row.is_running && row.kind != RowKind::Beside).count();
-        let mut free = self.schedule.definition.policies.overlap.running_max().saturating_sub(running);
+        let mut free =
+            self.schedule.definition.policies.overlap.running_max().saturating_sub(running + taken);
         let mut starts = Ready::new();
         for (id, row) in open().filter(|(_, row)| !row.is_running) {
             let is_paused = self.schedule.pause.is_some()

@@ -60,6 +60,13 @@ impl Step<'_> {
                 self.reconcile(id);
             }
         }
+        if gains(Feature::Periods) {
+            // Deleted namesakes take places now, and reruns get their order.
+            let waiting = self.state.slots.iter().filter(|(_, slot)| slot.is_active());
+            for id in waiting.map(|(id, _)| id).collect::<Vec<_>>() {
+                self.reconcile(id);
+            }
+        }
         Outcome::FeatureLevel(self.state.totals.feature_level)
     }
 

@@ -88,6 +88,7 @@ impl Step<'_> {
         self.rebook(id, &[Window::ALL], PeriodKind::dismissed);
         let schedule = Box::new(self.schedule_mut(id).clone());
         self.state.schedules.deleted.insert((key, id));
+        self.state.watch_working(id);
         self.tell_of_deleted(id);
         Outcome::Deleted { schedule, cancelled }
     }

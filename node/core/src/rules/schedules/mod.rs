@@ -7,6 +7,7 @@ mod deletion;
 mod edits;
 mod hand_overs;
 mod names;
+mod namesakes;
 mod pauses;
 mod reminders;
 
@@ -24,6 +25,8 @@ pub(crate) struct Schedules {
     names: NameIndex,
     /// Schedules that are deleted and not yet forgotten, by their former names.
     deleted: BTreeSet<(ScheduleKey, ScheduleId)>,
+    /// Those of them that have had a run under way since their last reconciliation.
+    working: BTreeSet<(ScheduleKey, ScheduleId)>,
     /// Pauses that end by themselves.
     pause_ends: BTreeSet<(UnixMillis, ScheduleId)>,
 }

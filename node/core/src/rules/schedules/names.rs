@@ -17,7 +17,7 @@ impl Step<'_> {
     pub(crate) fn move_to(&mut self, id: ScheduleId, key: ScheduleKey) {
         let old = self.state.slots[&id].schedule.key.clone();
         if self.state.slots[&id].schedule.is_deleted() {
-            self.state.schedules.deleted.remove(&(old, id));
+            self.state.schedules.deleted.remove(&(old.clone(), id));
             self.state.schedules.deleted.insert((key.clone(), id));
             self.state.touch(BlockId::of_schedule(id));
         } else {
@@ -28,6 +28,7 @@ impl Step<'_> {
         self.state.weigh(Sign::Minus, id);
         self.state.slot_mut(id).schedule.key = key;
         self.state.weigh(Sign::Plus, id);
+        self.rename_working(id, old);
     }
 }
 

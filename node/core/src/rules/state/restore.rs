@@ -65,6 +65,7 @@ impl State {
         for (_, id) in state.backfill_ids().collect::<Vec<_>>() {
             state.ask_for_more(id);
         }
+        active.iter().for_each(|id| state.watch_working(*id));
         // The clock of this step counts for nothing: rows that wait have their reasons already.
         let mut step = Step::new(&mut state, LogPosition::default(), UnixMillis::default());
         active.into_iter().for_each(|id| step.offer_ready(id));

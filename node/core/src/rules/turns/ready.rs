@@ -5,6 +5,7 @@ use crate::data::definition::{Definition, OverlapPolicy, Owes};
 use crate::data::feature::Feature;
 use crate::data::ids::{RunId, ScheduleId};
 use crate::data::run::{Reason, Run, RunEvent, RunState, Series};
+use crate::data::schedule::Schedule;
 use crate::data::tables::{Alone, Ready, RunIdSet, Slot};
 use crate::rules::firing::{Fates, Occasion, Order, held_back};
 use crate::rules::{State, Step};
@@ -21,7 +22,8 @@ impl Step<'_> {
             && (!alone.is_open || self.state.is_running(alone.run))
         {
             let running_max = slot.schedule.definition.policies.overlap.running_max();
-            let held = if alone.is_open { None } else { held_back(&slot.schedule, running_max) };
+            let free = running_max.saturating_sub(self.state.places_taken(&slot.schedule));
+            let held = if alone.is_open { None } else { held_back(&slot.schedule, free) };
             return self.offer_alone(schedule, alone, held);
         }
         let Fates { starts, waits, .. } = self.state.turn_of(slot);
@@ -79,7 +81,14 @@ impl State {
         if !self.has(Feature::Chores) {
             return self.turn_until_7(slot);
         }
-        self.fates(slot.schedule.id, Occasion::Turn(self.order_of(&slot.schedule.definition)))
+        let (order, taken) = (self.order_of(&slot.schedule.definition), self.places_taken(&slot.schedule));
+        self.fates(slot.schedule.id, Occasion::Turn { order, taken })
+    }
+
+    /// Number of the places of a schedule that none of its rows has: those of deleted namesakes (NAMESAKE-1).
+    #[inline]
+    pub(crate) fn places_taken(&self, schedule: &Schedule) -> usize {
+        self.working_namesakes(schedule).len()
     }
 
     /// A job that carries a balance forward needs its periods in order, whether the nodes or the executors were away.

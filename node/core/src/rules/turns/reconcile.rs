@@ -16,7 +16,11 @@ impl Step<'_> {
 
     /// Draws the consequences of an attempt that ended at `ended_at`. A fixed delay counts from then on.
     pub(crate) fn reconcile_after(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
-        let slot = &self.state.slots[&schedule];
+        let mut slot = &self.state.slots[&schedule];
+        if slot.schedule.is_deleted() {
+            self.reconcile_successor(schedule);
+            slot = &self.state.slots[&schedule];
+        }
         let declared = &slot.schedule;
         if self.state.is_plain(declared) {
             if slot.is_active() {

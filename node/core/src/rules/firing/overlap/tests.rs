@@ -244,7 +244,7 @@ fn read_occasion(occasion: &str) -> Occasion {
         }
         "handed-back" => Occasion::HandedBack(row),
         "open" => Occasion::WasOpen(row, (second(number(2)), second(number(3)))),
-        "turn" => Occasion::Turn(Order::PunctualFirst),
+        "turn" => Occasion::Turn { order: Order::PunctualFirst, taken: 0 },
         other => panic!("{other} is no occasion"),
     }
 }
