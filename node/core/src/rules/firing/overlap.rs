@@ -42,10 +42,12 @@ pub(crate) enum Occasion {
 }
 
 /// The order of the rows of a timing, if some were missed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Order {
     PunctualFirst,
     OldestFirst,
+    /// Repairs, repeats and the runs of a resume take their places in that order, too.
+    ByPeriod,
 }
 
 /// The room that the waiting rows of a schedule have.
@@ -92,6 +94,8 @@ pub(crate) enum RowKind {
     /// A trigger that runs beside the other runs, and takes no place from them.
     Beside,
     Backfill,
+    /// A row of the backfill that makes up for a pause.
+    Resumed,
     Repair,
 }
 
@@ -253,7 +257,13 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
         let manual = |is_first: bool| {
             lanes.manual.iter().copied().filter(move |id| (self.row)(*id).ignores_freeze == is_first)
         };
+        let backfill = self.next_backfill_row();
+        let queued = backfill.filter(|id| order == Order::ByPeriod && self.kind(*id) != RowKind::Backfill);
+        let oldest = if order == Order::ByPeriod { self.oldest_period(queued) } else { None };
         for id in manual(true).chain(manual(false)) {
+            if oldest.is_some_and(|oldest| oldest != id) && self.is_asked_for_period(id) {
+                continue;
+            }
             let kind = self.kind(id);
             if kind == RowKind::Beside || free > 0 {
                 starts.push(id);
@@ -262,15 +272,14 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
                 free = free.saturating_sub(1);
             }
         }
-        let backfill = self.next_backfill_row();
-        let goes_first =
-            backfill.filter(|id| free > 0 && lanes.recovering.is_none() && self.has_waited_a_run(*id));
+        let is_next = |id: RunId| if queued.is_some() { oldest == queued } else { self.has_waited_a_run(id) };
+        let goes_first = backfill.filter(|id| free > 0 && lanes.recovering.is_none() && is_next(*id));
         if let Some(id) = goes_first {
             starts.push(id);
             free -= 1;
         }
         let held = held_back(self.schedule, free);
-        let is_behind_backlog = order == Order::OldestFirst
+        let is_behind_backlog = order >= Order::OldestFirst
             && lanes.recovering.is_none()
             && lanes.backlog.first().is_some_and(|missed| Some(missed) < lanes.waiting.first());
         let timed = if held.is_none() && !is_behind_backlog { free.min(lanes.waiting.len()) } else { 0 };
@@ -283,6 +292,22 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
         let behind = [behind.next(), behind.next_back(), held.and(lanes.backlog.first())];
         let waits = behind.into_iter().flatten().map(|id| (*id, held.unwrap_or(Reason::Overlap))).collect();
         Fates { starts, waits, ..Fates::default() }
+    }
+
+    /// The row of the oldest period among those that could begin, if a rerun is among them. `queued` is that of a repair or a resume.
+    fn oldest_period(&self, queued: Option<RunId>) -> Option<RunId> {
+        let lanes = self.lanes;
+        let asked = lanes.manual.iter().copied().filter(|id| self.is_asked_for_period(*id));
+        let mut reruns = asked.chain(queued.filter(|_| lanes.recovering.is_none())).peekable();
+        reruns.peek()?;
+        let timed = [lanes.backlog.first().filter(|_| lanes.recovering.is_none()), lanes.waiting.first()];
+        let timed = timed.into_iter().flatten().copied().filter(|_| held_back(self.schedule, 1).is_none());
+        reruns.chain(timed).min_by_key(|id| (self.row)(*id).window.end)
+    }
+
+    fn is_asked_for_period(&self, id: RunId) -> bool {
+        let row = (self.row)(id);
+        row.kind == RowKind::Asked && !row.window.is_empty() && !row.ignores_freeze
     }
 
     /// The open runs that may begin their next attempt, and the number of places that are left for other runs.

@@ -90,6 +90,7 @@ impl State {
             Trigger::Timer => RowKind::OnTime,
             Trigger::CatchUp => RowKind::Late,
             Trigger::Backfill(_) if self.is_repair(run) => RowKind::Repair,
+            Trigger::Backfill(_) if !self.fills_history(run) => RowKind::Resumed,
             Trigger::Backfill(_) => RowKind::Backfill,
             Trigger::Manual | Trigger::Resume | Trigger::Repeat if run.rare.beside => RowKind::Beside,
             Trigger::Manual | Trigger::Resume | Trigger::Repeat if self.waits_elsewhere(run) => {

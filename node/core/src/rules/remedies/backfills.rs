@@ -399,6 +399,11 @@ impl State {
         former.flat_map(|item| self.active_runs(item.id)).map(Run::window).collect()
     }
 
+    #[inline]
+    pub(crate) fn has_advancing(&self) -> bool {
+        !self.remedies.advancing.is_empty()
+    }
+
     pub(crate) fn is_advancing(&self, id: BackfillId) -> bool {
         self.remedies.advancing.contains(&id)
     }

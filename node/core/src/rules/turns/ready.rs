@@ -85,17 +85,25 @@ impl State {
         self.fates(slot.schedule.id, Occasion::Turn { order, taken })
     }
 
-    /// Number of the places of a schedule that none of its rows has: those of deleted namesakes (NAMESAKE-1).
+    /// Number of the places of a schedule that none of its rows has: those of deleted namesakes (NAMESAKE-1), and one for the
+    /// next row of a resume, which the leader has yet to propose.
     #[inline]
     pub(crate) fn places_taken(&self, schedule: &Schedule) -> usize {
-        self.working_namesakes(schedule).len()
+        let awaits_row = self.has_advancing()
+            && self.order_of(&schedule.definition) == Order::ByPeriod
+            && self.backfills_of(schedule.id).any(|it| it.scope.owed_only && self.is_advancing(it.id));
+        self.working_namesakes(schedule).len() + usize::from(awaits_row)
     }
 
     /// A job that carries a balance forward needs its periods in order, whether the nodes or the executors were away.
     fn order_of(&self, definition: &Definition) -> Order {
         let is_one_queue = definition.liveness.owes == Owes::Each
             && matches!(definition.policies.overlap, OverlapPolicy::BufferAll { .. });
-        if is_one_queue && !self.passes_every_backlog() { Order::OldestFirst } else { Order::PunctualFirst }
+        match is_one_queue && !self.passes_every_backlog() {
+            true if self.is_before_11() => Order::OldestFirst,
+            true => Order::ByPeriod,
+            false => Order::PunctualFirst,
+        }
     }
 
     /// Reports whether a run needs other executors than its schedule has now.
@@ -121,7 +129,7 @@ impl State {
     /// Reports whether the timing of a schedule cannot go on until this ready run has had its turn.
     ///
     /// A repeat that is made at 10:20 goes before the row of 11:00, so it holds up an hourly schedule from then on. The
-    /// timing passes a backfill, and as a rule a backlog, unless their run is between two attempts.
+    /// timing passes a backfill, and as a rule a backlog and a repair, unless their run is between two attempts.
     pub fn holds_up_timing(&self, run: &Run) -> bool {
         let slot = &self.slots[&run.schedule];
         let lanes = slot.lanes();
@@ -130,7 +138,9 @@ impl State {
         if slot.schedule.pause.is_some() {
             false
         } else if lanes.backlog.contains(&run.id) {
-            self.order_of(&slot.schedule.definition) == Order::OldestFirst && !lanes.waiting.is_empty()
+            self.order_of(&slot.schedule.definition) >= Order::OldestFirst && !lanes.waiting.is_empty()
+        } else if lanes.backfill.contains(&run.id) && !self.fills_history(run) {
+            self.order_of(&slot.schedule.definition) == Order::ByPeriod && !lanes.waiting.is_empty()
         } else if is_ahead {
             has_had_instant || !lanes.waiting.is_empty()
         } else {
