@@ -148,6 +148,13 @@ impl Difference<'_> {
         let wanted = without.parts(Window::ALL, |kind| !is_given_up(kind));
         add(Fate::Excuses, not_needed.into_iter().fold(wanted, cut_out), &is_given_up);
         add(Fate::Owes, without.parts(Window::ALL, |kind| !kind.is_owed()), &PeriodKind::is_owed);
+        if schedule.is_deleted() {
+            // Merged and paused periods keep their kinds, and nobody is asked about them any more.
+            for (span, _) in self.without.undecided(schedule.id).iter().filter(|(_, now)| !now.is_owed()) {
+                let work = Work { first_at: span.first, last_at: span.end, count: span.count.into() };
+                self.found.add(Fate::Excuses, &schedule.key, work);
+            }
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Items that leave a group which stays.
 //!
-//! - EACH-7: a removed item with unfinished periods is kept until the next instant, and under `Owes::Each` until an instant
-//!   at which it has none. If `lyon` fails on 31 May and is removed on 1 June, it still owes May, and the closing of May
+//! - EACH-7: a removed item with unfinished periods is kept until an instant at which it has none, and under `Owes::Latest` only
+//!   until the next one. If `lyon` fails on 31 May and is removed on 1 June, it still owes May, and the closing of May
 //!   waits until a person repairs or dismisses that.
 //! - EACH-8: a name that returns before the next instant continues at its last window. If `lyon` is removed on 15 June and
 //!   added again a minute later, its run of 30 June covers the time from 31 May.
@@ -94,9 +94,7 @@ impl Step<'_> {
         self.add_row(Run { window_start_at: window.start, ..due });
         self.state.enter_lane(run);
         self.cancel_because(run, WAS_REMOVED);
-        let item = &self.state.slots[&id].schedule;
-        let must_stay = self.state.has_unfinished_periods(id) || self.state.is_needed_for_return(item);
-        if item.definition.liveness.owes != Owes::Each || !must_stay {
+        if !self.state.outlasts_instant(&self.state.slots[&id].schedule) {
             self.move_next(id, None);
             self.mark_deleted(id);
         }
@@ -159,6 +157,22 @@ impl State {
         }
         let may_stay = !item.definition.has_roster() || item.definition.liveness.owes == Owes::Each;
         may_stay && self.has_unfinished_periods(item.id)
+    }
+
+    /// Reports whether a removed item is kept beyond an instant (EACH-7).
+    fn outlasts_instant(&self, item: &Schedule) -> bool {
+        match item.definition.liveness.owes {
+            Owes::Each => self.has_unfinished_periods(item.id) || self.is_needed_for_return(item),
+            // A failure that a success has overtaken below feature level 11 stays stored, and is reported nowhere.
+            Owes::Unstated if !self.is_before_11() && !item.definition.has_roster() => {
+                let is_unfinished = |kind: PeriodKind| {
+                    kind.is_owed() || matches!(kind, PeriodKind::Open | PeriodKind::Unknown)
+                };
+                self.periods_shown(item.id).spans(Window::ALL).any(|span| is_unfinished(span.kind))
+                    || !self.undecided(item.id).is_empty()
+            }
+            Owes::Unstated | Owes::Latest => false,
+        }
     }
 
     /// Reports whether an item is kept for a roll-back when its list drops it (OWNER-3).
