@@ -338,8 +338,16 @@ impl Life {
         // A restored period goes whole, as any other does.
         let coverage = self.state.schedule(ID).unwrap().coverage();
         let restored = coverage.into_iter().flat_map(|it| it.restored_in(within));
-        self.excused.extend(owed.chain(restored).flat_map(|span| seconds(span.window())));
-        self.apply(Action::Dismiss { key: key(), within, actor: "ops".into(), reason: "why".into() });
+        let reruns =
+            self.state.active_runs(ID).filter(|run| run.is_second_try() && within.has(run.nominal_at));
+        let given_up = owed.chain(restored).map(|span| span.window()).chain(reruns.map(Run::window));
+        let given_up: Vec<_> = given_up.flat_map(seconds).collect();
+        if self
+            .apply(Action::Dismiss { key: key(), within, actor: "ops".into(), reason: "why".into() })
+            .is_some()
+        {
+            self.excused.extend(given_up);
+        }
     }
 
     /// Takes a snapshot while nothing runs, or goes back to it.

@@ -72,6 +72,7 @@ fn downstream_items_keep_the_freezes_of_the_schedule_that_times_them() {
         "0 create summary after=build every=10 next=10",
         "10 fire build@10->20 summary@10->20",
         "11 trigger test",
+        "12 trigger test ignore-freeze=",
     ] {
         world.step(line);
     }
@@ -81,6 +82,6 @@ fn downstream_items_keep_the_freezes_of_the_schedule_that_times_them() {
         state.rows(schedule.id).map(|run| Some(&*state.freezer_of(run)?.key.name)).collect::<Vec<_>>()
     };
     assert_eq!(freezers("deploy@a"), [Some("build")]);
-    assert_eq!(freezers("test"), [Some("build"), None], "a trigger passes");
+    assert_eq!(freezers("test"), [Some("build"), Some("build"), None], "only the override passes");
     assert_eq!(freezers("summary"), [None], "it has its own timing");
 }

@@ -53,7 +53,11 @@ impl Step<'_> {
                 let repeats = self.state.make_up_of(&key, nominal_at, &Verdict { actor, reason, at: now })?;
                 Ok(self.add_repeats(repeats))
             }
-            Action::Dismiss { key, within, .. } => self.dismiss(&key, within.within(Window::ALL)),
+            Action::Dismiss { key, within, .. } => {
+                let within = within.within(Window::ALL);
+                self.cancel_dismissed_runs(self.state.find(&key)?, within)?;
+                self.dismiss(&key, within)
+            }
             Action::Repair { namespace, plan, actor, reason } => {
                 self.repair(&namespace, *plan, &Verdict { actor, reason, at: now })
             }

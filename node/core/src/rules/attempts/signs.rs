@@ -215,11 +215,6 @@ impl State {
         run.is_second_try() && has_worked && !before.is_empty() && (was_owed || had_row())
     }
 
-    /// Reports whether a run belongs to a backfill that also takes time which is not owed.
-    pub fn fills_history(&self, run: &Run) -> bool {
-        matches!(run.trigger, Trigger::Backfill(id) if self.backfill(id).is_some_and(|it| !it.scope.owed_only))
-    }
-
     /// The failed trigger of a schedule, if it is taken for a try at the periods before it.
     fn failed_try(&self, id: ScheduleId) -> Option<&Run> {
         self.failed_trigger(&self.slots[&id].schedule)

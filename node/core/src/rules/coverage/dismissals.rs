@@ -11,7 +11,6 @@ impl Step<'_> {
     /// Dismisses the owed and the undecided periods and the stale marks whose nominal times lie in a window, at a person's request.
     pub(crate) fn dismiss(&mut self, key: &ScheduleKey, within: Window) -> Result<Outcome, Rejection> {
         let id = self.state.find(key)?;
-        self.cancel_dismissed_runs(id, within)?;
         let whole = self.state.with_whole_restored_periods(id, within);
         let mut given_up: Vec<_> =
             self.state.periods_alone(id).ending_in(whole).filter(|span| span.kind.is_owed()).collect();

@@ -8,7 +8,6 @@ mod bookings;
 mod dismissals;
 mod done_or_owed;
 mod doubts;
-mod gate;
 mod merged;
 mod periods;
 mod restored;

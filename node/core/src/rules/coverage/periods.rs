@@ -94,7 +94,7 @@ impl State {
     }
 
     /// The state that the ended rows of a trigger and its repeats give its work: done, UNKNOWN or none.
-    pub(super) fn ending_of_trigger(&self, run: &Run) -> Option<PeriodKind> {
+    pub(crate) fn ending_of_trigger(&self, run: &Run) -> Option<PeriodKind> {
         let is_unknown = || self.runs_for(run).any(|other| other.state.is_unknown());
         self.done_by(run).map(|_| PeriodKind::Done).or_else(|| is_unknown().then_some(PeriodKind::Unknown))
     }
@@ -120,7 +120,7 @@ impl State {
     }
 
     /// The time of a schedule, as if no run held any of it.
-    pub(super) fn periods_without_open_runs(&self, schedule: &Schedule) -> Periods {
+    pub(crate) fn periods_without_open_runs(&self, schedule: &Schedule) -> Periods {
         let none = Coverage::default();
         let coverage = (schedule.coverage().unwrap_or(&none), schedule.handed_until);
         Periods::of(schedule, coverage, empty(), self.unknown_runs(schedule.id))

@@ -412,6 +412,11 @@ impl State {
         Outcome::Object(Box::new(self.objects[&ObjectId(id.0)].clone()))
     }
 
+    /// Reports whether a run belongs to a backfill that also takes time which is not owed.
+    pub fn fills_history(&self, run: &Run) -> bool {
+        matches!(run.trigger, Trigger::Backfill(id) if self.backfill(id).is_some_and(|it| !it.scope.owed_only))
+    }
+
     /// Reports whether a run was made by a backfill that is over.
     pub(crate) fn is_abandoned(&self, run: RunId) -> bool {
         match self.runs[&run].trigger {

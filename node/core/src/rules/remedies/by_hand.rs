@@ -76,9 +76,12 @@ impl Step<'_> {
 }
 
 impl State {
-    /// The open runs that the dismissal of a range cancels. An error if one of them is working.
+    /// The retries and reruns that the dismissal of a range cancels. An error if one of them is working.
+    ///
+    /// A first try stays. The range that a report prints for some failures may have one in between, or name a mark on it.
     pub(crate) fn dismissed_runs(&self, id: ScheduleId, range: Window) -> Result<Vec<RunId>, Rejection> {
-        let named = self.active_runs(id).filter(|run| is_named(run, range) && !self.is_before_11());
+        let is_named = |run: &&Run| run.is_second_try() && range.has(run.nominal_at) && !self.is_before_11();
+        let named = self.active_runs(id).filter(is_named);
         named.map(|run| self.may_settle(run).map(|()| run.id)).collect()
     }
 
@@ -107,7 +110,7 @@ impl State {
     }
 }
 
-/// Reports whether a range names the period of an open run.
+/// Reports whether the range of a record names the period of an open run.
 ///
 /// A range without an end stands for the work that has gone wrong. It must not take the run that has only just come due.
 fn is_named(run: &Run, range: Window) -> bool {

@@ -5,6 +5,7 @@
 mod backfills;
 mod by_hand;
 mod consent;
+mod gate;
 mod keys;
 mod plans;
 mod repairs;
