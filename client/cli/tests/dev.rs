@@ -735,7 +735,10 @@ fn a_repeat_by_labels_says_that_it_leaves_the_work_of_a_trigger_out() {
 
     let said =
         dev.run(&["run", "repeat", "-l", "team=a", "--since", "20000d", "--reason", "x", "--yes"]).stderr;
-    assert!(said.contains("repeated 0 of 1") && said.contains("left out 1, because another run"), "{said}");
+    assert!(
+        said.contains("repeated 0 of 1") && said.contains("left out 1, because the work may be done"),
+        "{said}"
+    );
 }
 
 #[belfry_limit::test]

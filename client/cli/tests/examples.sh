@@ -97,6 +97,7 @@ runs() {
     past_run pay --pool bank --lease 2s --command "kill -KILL $(cat bank.pid)"
     past_run load --command "test -e '$PWD/database'"
     past_run extract --command false
+    past_run invoices --command true
     past_run mail --pool nobody --command true
     prepare schedule create backup --by-hand --command true
     prepare schedule create sales --cron @daily --pool nobody --command true
@@ -104,6 +105,7 @@ runs() {
     code=8 example backfill watch
     await has_run load failed
     await has_run extract failed
+    await has_run invoices succeeded
     touch database
     started UNKNOWN run watch
     examples run resolve cancel

@@ -31,7 +31,8 @@ const (
 	RepairRequest_MODE_UNSPECIFIED RepairRequest_Mode = 0 // RUN
 	// Runs the owed work.
 	RepairRequest_RUN RepairRequest_Mode = 1
-	// Records that the owed work of `schedules` was done by hand. Downstream runs continue.
+	// Records that the owed work of `schedules` was done by hand, and cancels the runs that wait for it. Downstream runs
+	// continue. NOT_SETTLED refuses it while a run is working, and without a range also while a scheduled run waits.
 	RepairRequest_DONE RepairRequest_Mode = 2
 	// Also runs work again that succeeded before its input did, and the work downstream of it.
 	RepairRequest_STALE RepairRequest_Mode = 3
@@ -238,7 +239,7 @@ type RepairRequest struct {
 	// recognise work that it has done.
 	NewKey bool `protobuf:"varint,19,opt,name=new_key,json=newKey,proto3" json:"new_key,omitempty"`
 	// The `plan` of an answer to `validate_only`. It stands for the fields from `schedules` to `new_key`, and for
-	// `page_token`. The repair does no more than this plan, and is refused with PLAN_CHANGED if a definition has changed.
+	// `page_token`. It is refused with PLAN_CHANGED if a definition has changed, or some of its work is no longer owed.
 	Plan []byte `protobuf:"bytes,8,opt,name=plan,proto3" json:"plan,omitempty"`
 	// Required, unless `validate_only` is set. The audit keeps it.
 	Reason       string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`

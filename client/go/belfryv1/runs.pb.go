@@ -2153,10 +2153,10 @@ type RepeatRunRequest struct {
 	Actor        string `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
 	RequestId    string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	ValidateOnly bool   `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// Refuses a window that is done, or may be: FAILED_PRECONDITION, with the reason NOT_OWED. A run that is itself
-	// UNKNOWN is repeated, so set `unless_unknown`, too.
+	// Work that is done, may be done or is being done is refused: FAILED_PRECONDITION, with the reason NOT_OWED. Only the
+	// repeat of a run that has succeeded redoes work. This refuses that, too, and work whose run already waits.
 	UnlessServed bool `protobuf:"varint,70,opt,name=unless_served,json=unlessServed,proto3" json:"unless_served,omitempty"`
-	// Refuses a run that is UNKNOWN, because its work may be done: FAILED_PRECONDITION, with the reason RUN_UNKNOWN.
+	// Gives the refusal of an UNKNOWN run the reason RUN_UNKNOWN.
 	UnlessUnknown bool `protobuf:"varint,71,opt,name=unless_unknown,json=unlessUnknown,proto3" json:"unless_unknown,omitempty"`
 	// Fills `consequences` in the answer.
 	Explain       bool `protobuf:"varint,160,opt,name=explain,proto3" json:"explain,omitempty"`

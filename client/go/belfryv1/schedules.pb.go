@@ -4782,6 +4782,8 @@ type TriggerScheduleRequest struct {
 	// part, or if it lacks a parameter whose default this trigger overrides.
 	Downstream bool                           `protobuf:"varint,40,opt,name=downstream,proto3" json:"downstream,omitempty"`
 	Overlap    TriggerScheduleRequest_Overlap `protobuf:"varint,5,opt,name=overlap,proto3,enum=belfry.v1.TriggerScheduleRequest_Overlap" json:"overlap,omitempty"`
+	// Runs inside a freeze, and so do the downstream runs. Without it, a freeze refuses the trigger with the reason FROZEN.
+	IgnoreFreeze bool `protobuf:"varint,6,opt,name=ignore_freeze,json=ignoreFreeze,proto3" json:"ignore_freeze,omitempty"`
 	// Fills `consequences` in the answer.
 	Explain       bool `protobuf:"varint,160,opt,name=explain,proto3" json:"explain,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4865,6 +4867,13 @@ func (x *TriggerScheduleRequest) GetOverlap() TriggerScheduleRequest_Overlap {
 		return x.Overlap
 	}
 	return TriggerScheduleRequest_OVERLAP_UNSPECIFIED
+}
+
+func (x *TriggerScheduleRequest) GetIgnoreFreeze() bool {
+	if x != nil {
+		return x.IgnoreFreeze
+	}
+	return false
 }
 
 func (x *TriggerScheduleRequest) GetExplain() bool {
@@ -6259,7 +6268,7 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x12RESULT_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tCAN_START\x10\x01\x12\x10\n" +
 	"\fCANNOT_START\x10\x02\x12\x0f\n" +
-	"\vNOT_CHECKED\x10\x03\"\xe5\x03\n" +
+	"\vNOT_CHECKED\x10\x03\"\x92\x04\n" +
 	"\x16TriggerScheduleRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x1d\n" +
@@ -6270,7 +6279,8 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\n" +
 	"downstream\x18( \x01(\bR\n" +
 	"downstream\x12C\n" +
-	"\aoverlap\x18\x05 \x01(\x0e2).belfry.v1.TriggerScheduleRequest.OverlapR\aoverlap\x12\x19\n" +
+	"\aoverlap\x18\x05 \x01(\x0e2).belfry.v1.TriggerScheduleRequest.OverlapR\aoverlap\x12+\n" +
+	"\rignore_freeze\x18\x06 \x01(\bB\x06\u0083\x1c\x028\vR\fignoreFreeze\x12\x19\n" +
 	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -93,6 +93,22 @@ pub fn of_run(state: &State, run: &Run) -> Option<pb::Period> {
     Some(found)
 }
 
+/// The refusal of a repeat whose period has a `kind`, if no repair runs that work and another command does.
+pub fn way_to_redo(kind: PeriodKind, period: &pb::Period) -> Option<String> {
+    match kind {
+        PeriodKind::Done if !period.run.is_empty() => {
+            let run = names::short(&period.run);
+            Some(format!("has done this work already. To redo it: `belfry run repeat {run} --reason …`"))
+        }
+        // Under `Owes::Latest`, a success has dismissed it.
+        PeriodKind::PossiblyDoneAndOwed if period.state() == Wire::Excused => Some(
+            "may have done this period already, and has given it up: `belfry backfill create --reprocess` runs it"
+                .to_owned(),
+        ),
+        _other => None,
+    }
+}
+
 fn in_contract(kind: PeriodKind) -> (Wire, Cause, &'static str) {
     match kind {
         PeriodKind::Done => (Wire::Served, Cause::Unspecified, "done"),

@@ -40,7 +40,8 @@ impl Api {
             if request.unless_unknown && state.run(run).is_some_and(|run| run.state.is_unknown()) {
                 return (Err(ApiError::RunUnknown { name: name.clone() }), period);
             }
-            (state.repeats_of(run, request.unless_served, &asked).map_err(ApiError::from), period)
+            let planned = state.repeats_of(run, request.unless_served, &asked);
+            (planned.map_err(|rejection| explained(rejection, period.as_ref())), period)
         });
         let unless_done = request.unless_served;
         let action = Action::RepeatRun { run, actor: asked.actor, reason: asked.reason, unless_done };
@@ -119,4 +120,14 @@ impl Api {
         self.0.metrics.count_rows_created("manual", makes_row.into());
         Ok(pb::Run { consequences, ..repeat })
     }
+}
+
+/// The refusal of a repeat, with the command that runs its work all the same if no repair does.
+fn explained(rejection: Rejection, period: Option<&pb::Period>) -> ApiError {
+    if let Rejection::NotOwed { key, state: Some(kind) } = &rejection
+        && let Some(refusal) = period.and_then(|period| periods::way_to_redo(*kind, period))
+    {
+        return ApiError::NotRepeated { key: key.clone(), refusal };
+    }
+    rejection.into()
 }

@@ -137,6 +137,14 @@ pub enum ApiError {
         /// Its resource name.
         name: String,
     },
+    /// The gate refuses a repeat, and another command would run that work.
+    #[error("{key} {refusal}")]
+    NotRepeated {
+        /// The schedule.
+        key: belfry_core::ScheduleKey,
+        /// The state of the period, and that command.
+        refusal: String,
+    },
     /// A trigger meets a freeze.
     #[error(
         "{key} is frozen by the calendar {calendar} until {until}: to run it all the same, set `ignore_freeze` (--ignore-freeze)"
@@ -392,6 +400,7 @@ impl ApiError {
                 Row::new(Code::FailedPrecondition, "EXECUTOR_TOO_OLD").with("executor", executor)
             }
             ApiError::Adopted { key } => schedule_row("ADOPTED", key),
+            ApiError::NotRepeated { key, .. } => schedule_row("NOT_OWED", key),
             ApiError::Frozen { key, calendar, .. } => schedule_row("FROZEN", key).with("calendar", calendar),
             ApiError::RunUnknown { name } => {
                 Row::new(Code::FailedPrecondition, "RUN_UNKNOWN").with("name", name)

@@ -182,6 +182,8 @@ fn the_codes_are_those_of_the_conventions() {
             Code::FailedPrecondition,
             Code::FailedPrecondition,
             Code::FailedPrecondition,
+            Code::FailedPrecondition,
+            Code::FailedPrecondition,
             Code::NotFound,
             Code::Aborted,
             Code::FailedPrecondition,

@@ -12,7 +12,6 @@ use crate::commands::Context;
 use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs};
 use crate::commands::consequences::{Consent, Flags, said};
 use crate::exit::Failure;
-use crate::names;
 use crate::output::view::RunView;
 use crate::output::{prose, warning};
 use crate::text;

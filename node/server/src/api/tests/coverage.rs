@@ -67,7 +67,11 @@ async fn owed_periods_are_listed_made_up_once_and_dismissed() {
         pb::RepeatRunRequest { name: owed.run.clone(), reason: "again".into(), ..Default::default() };
     let careful = pb::RepeatRunRequest { unless_served: true, ..repeat.clone() };
     assert_eq!(told(&alone.runs().repeat_run(careful).await.unwrap_err()).1, "NOT_OWED");
-    let trial = pb::RepeatRunRequest { validate_only: true, ..repeat };
+    let refused = alone.runs().repeat_run(repeat.clone()).await.unwrap_err();
+    let redo =
+        format!("To redo it: `belfry run repeat {} --reason …`", belfry_diagnosis::names::short(&made.name));
+    assert!(told(&refused).1 == "NOT_OWED" && refused.message().ends_with(&redo), "{refused:?}");
+    let trial = pb::RepeatRunRequest { name: made.name.clone(), validate_only: true, ..repeat };
     let before = alone.runs().repeat_run(trial).await.unwrap().into_inner().period.unwrap();
     assert_eq!((before.state(), before.run, before.actor), (Period::Served, made.name, "ann".into()));
 

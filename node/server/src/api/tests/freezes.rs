@@ -82,7 +82,7 @@ async fn a_queued_run_waits_for_the_end_of_a_freeze_that_a_trigger_passes() {
 
     let request = pb::RepeatRunRequest { name: triggered.name, reason: "again".into(), ..Default::default() };
     let repeat = alone.runs().repeat_run(request).await.unwrap().into_inner().name;
-    check_passed_over(&alone, &mut hand).await;
+    until_it_waits(&alone, &repeat, Wait::EndOfFreeze).await;
     let request = pb::CancelRunRequest { name: repeat, reason: "not now".into(), ..Default::default() };
     alone.runs().cancel_run(request).await.unwrap();
 

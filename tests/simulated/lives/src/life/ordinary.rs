@@ -229,7 +229,10 @@ impl Life {
                     self.effects().excuse(name, run.window());
                 }
             }
-            (Action::RepeatRun { unless_done: false, .. }, _) => {
+            // GATE-1: only the repeat of a success is consent.
+            (Action::RepeatRun { unless_done: false, .. }, Some(repeated))
+                if !self.witness.has_one_state || repeated.run.state.ending() == Some(Ending::Succeeded) =>
+            {
                 for Offer { name, run, .. } in made {
                     self.effects().force(run.id);
                     self.effects().permit_double(name, run.window());
