@@ -12,14 +12,15 @@ use super::stretch::{self, PeriodKind, Stretch, Window};
 use crate::data::ids::UnixMillis;
 
 impl Coverage {
-    /// Puts some periods on the list. Time that is on it already keeps its periods, which may be shorter ones.
+    /// Puts some periods on the list. Time that is on it already keeps its periods if it knows them: they may be shorter ones.
     pub(crate) fn leave_undecided(&mut self, periods: Stretch) {
         let kind =
             if periods.kind.has_periods() { PeriodKind::Missed } else { PeriodKind::PossiblyDoneAndOwed };
         let periods = Stretch { kind, is_latest: false, booked_at: UnixMillis::default(), ..periods };
         let mut new = vec![periods.window()];
         let from = self.undecided.partition_point(|known| known.end <= periods.start);
-        self.undecided[from..].iter().for_each(|known| cut_out(&mut new, known.window()));
+        let kept = self.undecided[from..].iter().filter(|known| known.kind.has_periods());
+        kept.for_each(|known| cut_out(&mut new, known.window()));
         for part in new {
             stretch::replace(&mut self.undecided, part, |_| periods.cut(part).collect());
         }
