@@ -60,6 +60,11 @@ impl State {
                 repeated.is_some_and(|it| it.state.ending() == Some(Ending::Succeeded))
             }
         };
-        if is_again || run.redoes_work() { Consent::Again } else { Consent::Named }
+        // A rerun that goes on with a renewed key does not show by its key that it redoes work.
+        if is_again || run.redoes_work() || self.is_stale_rerun(run) {
+            Consent::Again
+        } else {
+            Consent::Named
+        }
     }
 }
