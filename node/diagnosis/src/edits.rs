@@ -370,6 +370,7 @@ pub fn kept_items(state: &State, key: &ScheduleKey, definition: &Definition) -> 
         !definition.has_roster() && state.schedule_named(key).is_some_and(|it| state.ownership(it).is_some());
     let owes = if retires { Owes::Each } else { definition.liveness.owes };
     let until = match owes {
+        Owes::Unstated if state.has(belfry_core::Feature::Periods) => "until you repair or dismiss them",
         Owes::Each => "until you repair or dismiss them",
         Owes::Unstated | Owes::Latest if has_downstream => {
             "until the next instant, which dismisses them. Downstream runs then go on without that work, or are skipped if no item did any"

@@ -206,6 +206,15 @@ pub fn unknown_note(state: &State, id: RunId) -> Option<String> {
     Some(format!("Its work may still be running. {heard}"))
 }
 
+/// The refusal of a record that does not say whether the work of an open run is done, too.
+pub fn unnamed_run(key: &belfry_core::ScheduleKey, at: UnixMillis) -> String {
+    let record = steps::record_done(&names::schedule_name(key), (at, at), String::new()).command;
+    format!(
+        "has an open run for {}, so nothing was recorded. If you have done its work: `{record}`. For earlier periods, give their range",
+        time(at)
+    )
+}
+
 /// The resource name of a run.
 pub fn run_name(state: &State, id: RunId) -> Option<String> {
     let run = state.run(id)?;

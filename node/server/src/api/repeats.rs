@@ -127,7 +127,7 @@ fn explained(rejection: Rejection, period: Option<&pb::Period>) -> ApiError {
     if let Rejection::NotOwed { key, state: Some(kind) } = &rejection
         && let Some(refusal) = period.and_then(|period| periods::way_to_redo(*kind, period))
     {
-        return ApiError::NotRepeated { key: key.clone(), refusal };
+        return ApiError::Gate { reason: "NOT_OWED", key: key.clone(), refusal };
     }
     rejection.into()
 }

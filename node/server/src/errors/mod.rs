@@ -137,9 +137,11 @@ pub enum ApiError {
         /// Its resource name.
         name: String,
     },
-    /// The gate refuses a repeat, and another command would run that work.
+    /// The gate refuses a command, and another one may do what the caller wants.
     #[error("{key} {refusal}")]
-    NotRepeated {
+    Gate {
+        /// The reason of the rejection behind it.
+        reason: &'static str,
         /// The schedule.
         key: belfry_core::ScheduleKey,
         /// The state of the period, and that command.
@@ -400,7 +402,7 @@ impl ApiError {
                 Row::new(Code::FailedPrecondition, "EXECUTOR_TOO_OLD").with("executor", executor)
             }
             ApiError::Adopted { key } => schedule_row("ADOPTED", key),
-            ApiError::NotRepeated { key, .. } => schedule_row("NOT_OWED", key),
+            ApiError::Gate { reason, key, .. } => schedule_row(reason, key),
             ApiError::Frozen { key, calendar, .. } => schedule_row("FROZEN", key).with("calendar", calendar),
             ApiError::RunUnknown { name } => {
                 Row::new(Code::FailedPrecondition, "RUN_UNKNOWN").with("name", name)

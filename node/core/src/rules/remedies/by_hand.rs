@@ -92,7 +92,7 @@ impl State {
             let run = self.run(*id).filter(|run| run.schedule == target.schedule && !self.has_ended(run.id));
             let run = run.ok_or_else(|| Rejection::PlanOutdated { key: key() })?;
             if !is_named(run, range) {
-                return Err(Rejection::NotSettled { key: key(), is_named: false });
+                return Err(Rejection::NotSettled { key: key(), at: run.nominal_at, is_named: false });
             }
             self.may_settle(run)?;
         }
@@ -103,7 +103,7 @@ impl State {
         match self.state_of_open(run).settlement() {
             Settlement::Refused => {
                 let key = self.slots[&run.schedule].schedule.key.clone();
-                Err(Rejection::NotSettled { key, is_named: true })
+                Err(Rejection::NotSettled { key, at: run.nominal_at, is_named: true })
             }
             Settlement::CancelsRun | Settlement::Settles | Settlement::Needless => Ok(()),
         }

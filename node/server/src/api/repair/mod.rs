@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use belfry_core::account::Right;
 use belfry_core::repair::{Mode, PAGE_SIZE, Plan, Target, Tracker};
-use belfry_core::{Action, Feature, Outcome, ScheduleId, State, UnixMillis};
+use belfry_core::{Action, Feature, Outcome, Rejection, ScheduleId, State, UnixMillis};
 use belfry_diagnosis::repair_status::Waiting;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::repair_service_server::RepairService;
@@ -87,7 +87,8 @@ impl Api {
         };
         if explain && answer.has_work {
             let flags = Flags::take(request.validate_only, &mut explain);
-            let foreseen = self.look_ahead(&permit, flags, request_key.as_ref(), &action).await?;
+            let foreseen =
+                self.look_ahead(&permit, flags, request_key.as_ref(), &action).await.map_err(explained)?;
             answer.consequences = foreseen.consequences.map(|told| *told);
         }
         drop(turn);
@@ -96,8 +97,8 @@ impl Api {
         }
         let mut started_at = self.0.clock.now();
         if answer.has_work {
-            let Outcome::Repaired { at, .. } = self.propose(&permit, started_at, request_key, action).await?
-            else {
+            let outcome = self.propose(&permit, started_at, request_key, action).await.map_err(explained)?;
+            let Outcome::Repaired { at, .. } = outcome else {
                 return Err(ApiError::WrongOutcome);
             };
             started_at = at;
@@ -163,6 +164,17 @@ impl Api {
             });
             breathe().await;
         }
+    }
+}
+
+/// Adds the command that names the period of an open run to the refusal of a record that does not.
+fn explained(error: ApiError) -> ApiError {
+    match error {
+        ApiError::Rejected(Rejection::NotSettled { key, at, is_named: false }) => {
+            let refusal = belfry_diagnosis::repair::unnamed_run(&key, at);
+            ApiError::Gate { reason: "NOT_SETTLED", key, refusal }
+        }
+        other => other,
     }
 }
 

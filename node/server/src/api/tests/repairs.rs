@@ -201,3 +201,52 @@ async fn a_failed_repair_never_turns_into_a_completed_one() {
     assert!(night.client().repair(request).await.unwrap_err().message().contains("another namespace"));
     night.alone.stop().await;
 }
+
+#[belfry_limit::test(paused)]
+async fn repairs_at_one_moment_have_their_own_names_and_an_old_plan_is_refused() {
+    let night = Box::pin(Night::pass()).await;
+    let request = |name: &str| pb::RepairRequest {
+        parent: TEAM.into(),
+        schedules: vec![name.into()],
+        reason: "it is back".into(),
+        ..Default::default()
+    };
+    let repair = async |request| night.client().repair(request).await.map(tonic::Response::into_inner);
+    let shown = repair(pb::RepairRequest { validate_only: true, ..request("lyon") }).await.unwrap();
+    let (berlin, lyon) = tokio::join!(repair(request("berlin")), repair(request("lyon")));
+    let (berlin, lyon) = (berlin.unwrap().repairs, lyon.unwrap().repairs);
+    assert!(berlin.len() == 1 && lyon.len() == 1 && berlin != lyon, "{berlin:?} {lyon:?}");
+
+    let refused = repair(pb::RepairRequest { plan: shown.plan, schedules: Vec::new(), ..request("") }).await;
+    assert_eq!(told(&refused.unwrap_err()), (Code::FailedPrecondition, "PLAN_CHANGED".into()));
+    night.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_record_beside_a_scheduled_run_is_refused_with_the_command_that_names_it() {
+    let alone = start().await;
+    let at = crate::codec::normal::timestamp(alone.clock.now().plus(MINUTE));
+    let include = vec![pb::Rule { rule: Some(pb::rule::Rule::AtTime(at)) }];
+    let schedule =
+        Some(pb::Schedule { timing: Some(pb::Timing { include, ..Default::default() }), ..schedule() });
+    let request = pb::CreateScheduleRequest { schedule, ..creation("team", "pay") };
+    alone.schedules().create_schedule(request).await.unwrap();
+    pass(&alone, 2 * MINUTE).await;
+
+    let mut client = RepairServiceClient::new(alone.channel.clone());
+    let request = pb::RepairRequest {
+        parent: TEAM.into(),
+        schedules: vec!["pay".into()],
+        mode: pb::repair_request::Mode::Done.into(),
+        reason: "paid by hand".into(),
+        ..Default::default()
+    };
+    let refused = client.repair(request.clone()).await.unwrap_err();
+    assert_eq!(told(&refused).1, "NOT_SETTLED");
+    assert!(refused.message().contains("its work: `belfry repair team/pay --from "), "{refused:?}");
+    let to_time = Some(crate::codec::normal::timestamp(alone.clock.now()));
+    let recorded = client.repair(pb::RepairRequest { to_time, ..request }).await.unwrap().into_inner();
+    assert_eq!(recorded.entries[0].text, "1 period done by hand; cancels 1 waiting run");
+    assert_eq!(recorded.summary, "Plan: 1 period done by hand.");
+    alone.stop().await;
+}
