@@ -250,15 +250,18 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
     /// Decides which runs may begin.
     ///
     /// Next attempts go first. Triggers follow, and pass a pause, because a person asked for them. Then come rows of the
-    /// timing. Runs that make up for missed instants go one at a time, and last unless `order` says otherwise.
+    /// timing. Runs that make up for missed instants go one at a time, those of a repair before those of a backfill, and last unless
+    /// `order` says otherwise.
     fn turn(&self, order: Order, taken: usize) -> Fates {
         let lanes = self.lanes;
         let (mut starts, mut free) = self.next_attempts(taken);
         let manual = |is_first: bool| {
             lanes.manual.iter().copied().filter(move |id| (self.row)(*id).ignores_freeze == is_first)
         };
-        let backfill = self.next_backfill_row();
-        let queued = backfill.filter(|id| order == Order::ByPeriod && self.kind(*id) != RowKind::Backfill);
+        let queued = self.backfill_rows().filter(|id| self.kind(*id) != RowKind::Backfill);
+        let queued = queued.min_by_key(|id| (self.row)(*id).window.end).filter(|_| order == Order::ByPeriod);
+        let backfill =
+            queued.or_else(|| self.backfill_rows().max_by_key(|id| self.kind(*id) == RowKind::Repair));
         let oldest = if order == Order::ByPeriod { self.oldest_period(queued) } else { None };
         for id in manual(true).chain(manual(false)) {
             if oldest.is_some_and(|oldest| oldest != id) && self.is_asked_for_period(id) {
@@ -313,14 +316,17 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
     /// The open runs that may begin their next attempt, and the number of places that are left for other runs.
     ///
     /// A run that a pause or a guard holds takes no place. Otherwise a trigger, which passes the pause, would wait behind
-    /// it for the resume. After the resume the next attempt waits its turn, until there is room again.
+    /// it for the resume. After the resume the next attempt waits its turn, until there is room again. Nor does a run take
+    /// the place of one that ignores a freeze.
     fn next_attempts(&self, taken: usize) -> (Ready, usize) {
         let open = || self.lanes.open.iter().map(|id| (*id, (self.row)(*id)));
         let running = open().filter(|(_, row)| row.is_running && row.kind != RowKind::Beside).count();
         let mut free =
             self.schedule.definition.policies.overlap.running_max().saturating_sub(running + taken);
         let mut starts = Ready::new();
-        for (id, row) in open().filter(|(_, row)| !row.is_running) {
+        let is_urgent = |id: &RunId| (self.row)(*id).ignores_freeze;
+        let has_urgent = self.lanes.manual.iter().chain(&self.lanes.open).any(is_urgent);
+        for (id, row) in open().filter(|(_, row)| !row.is_running && (row.ignores_freeze || !has_urgent)) {
             let is_paused = self.schedule.pause.is_some()
                 && matches!(row.kind, RowKind::OnTime | RowKind::Late | RowKind::Repair);
             let is_guarded =
@@ -338,12 +344,10 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
         (starts, free)
     }
 
-    /// The row of a repair goes before that of a backfill, but a pause holds it.
-    fn next_backfill_row(&self) -> Option<RunId> {
-        let is_repair = |id: &RunId| self.kind(*id) == RowKind::Repair;
-        let free =
-            self.lanes.backfill.iter().copied().filter(|id| self.schedule.pause.is_none() || !is_repair(id));
-        free.max_by_key(is_repair)
+    /// The waiting rows of the backfill and of the repair. A pause holds the latter.
+    fn backfill_rows(&self) -> impl Iterator<Item = RunId> {
+        let is_free = |id: &RunId| self.schedule.pause.is_none() || self.kind(*id) != RowKind::Repair;
+        self.lanes.backfill.iter().copied().filter(is_free)
     }
 
     /// Reports whether the row of a backfill has waited for a run to end, and no instant has come since that end.
