@@ -78,6 +78,7 @@ fn in_words(state: &State, schedule: &Schedule, sign: WorkSign) -> String {
     match sign {
         WorkSign::Unanswered => "its attempt left no sure result".to_owned(),
         WorkSign::Killed => "its attempt was killed".to_owned(),
+        WorkSign::Restored => "the cluster may have run it before its restore".to_owned(),
         WorkSign::Retired(at) => {
             format!(
                 "no process declared it until {}, so a release may have moved its work elsewhere",

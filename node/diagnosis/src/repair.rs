@@ -207,11 +207,16 @@ pub fn unknown_note(state: &State, id: RunId) -> Option<String> {
 }
 
 /// The refusal of a record that does not say whether the work of an open run is done, too.
-pub fn unnamed_run(key: &belfry_core::ScheduleKey, at: UnixMillis) -> String {
-    let record = steps::record_done(&names::schedule_name(key), (at, at), String::new()).command;
+pub fn unnamed_run(key: &belfry_core::ScheduleKey, (first, last): (UnixMillis, UnixMillis)) -> String {
+    let record = steps::record_done(&names::schedule_name(key), (first, last), String::new()).command;
+    let merged = if first < last {
+        format!(", which covers the periods from {} on", time(first))
+    } else {
+        String::new()
+    };
     format!(
-        "has an open run for {}, so nothing was recorded. If you have done its work: `{record}`. For earlier periods, give their range",
-        time(at)
+        "has an open run for {}{merged}, so nothing was recorded. If you have done all its work: `{record}`. For earlier periods, give their range",
+        time(last)
     )
 }
 

@@ -25,7 +25,7 @@ pub(crate) enum RepairsCommand {
     Get(NameArgs),
     /// Print the progress of a repair until its end. Exits with 8 unless it completes.
     Follow(FollowArgs),
-    /// Stop a repair. A run that is running finishes, and the rest stays owed.
+    /// Stop a repair. A run that is running finishes, and the rest stays owed or possibly done.
     Stop(StopArgs),
 }
 

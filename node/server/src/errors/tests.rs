@@ -17,7 +17,7 @@ fn rejections() -> Vec<Rejection> {
         Rejection::TooManyWaiting { key: key.clone(), waiting: 100 },
         Rejection::Busy { key: key.clone() },
         Rejection::NotOwed { key: key.clone(), state: None },
-        Rejection::NotSettled { key: key.clone(), at: belfry_core::UnixMillis(10), is_named: true },
+        Rejection::NotSettled { key: key.clone(), instants: Default::default(), is_named: true },
         Rejection::PlanOutdated { key: key.clone() },
         Rejection::Owing { key: key.clone(), count: 2 },
         Rejection::Chain { key: key.clone(), problem: ChainProblem::Named("c".into()) },

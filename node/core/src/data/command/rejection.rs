@@ -108,14 +108,14 @@ pub enum Rejection {
     /// A period cannot be recorded as done, or dismissed, while its run is open.
     #[error("{key} {}", match is_named {
         true => "has a run that is working on one of these periods: wait for its end, or cancel it",
-        false => "has a scheduled run that is not over: give the range of the periods that are done",
+        false => "has an open run that this record does not name whole: give the range of the periods that are done",
     })]
     NotSettled {
         /// The schedule.
         key: ScheduleKey,
-        /// The nominal time of that run.
-        at: UnixMillis,
-        /// The range of the command has the period of that run.
+        /// The nominal times of the first and the last period of that run.
+        instants: (UnixMillis, UnixMillis),
+        /// The range of the command has the periods of that run.
         is_named: bool,
     },
     /// A schedule that owes each period still has owed time.

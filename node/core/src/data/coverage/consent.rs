@@ -7,7 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{Coverage, Doubt, Window, cut_out};
+use super::{Coverage, Doubt, Window, WorkSign, cut_out};
+use crate::data::repair::joined;
 
 impl Coverage {
     /// The parts of the open doubts that lie inside some windows.
@@ -17,6 +18,14 @@ impl Coverage {
             windows.iter().filter(|it| doubted.shares_work(**it)).map(|it| (doubted.within(*it), *doubt))
         });
         parts.collect()
+    }
+
+    /// The restored time inside some windows, as doubts. A person's word on it is consent, too.
+    pub(crate) fn restored_inside(&self, windows: &[Window]) -> BTreeMap<Window, Doubt> {
+        let parts =
+            self.restored.iter().flat_map(|periods| windows.iter().map(|it| periods.window().within(*it)));
+        let doubt = Doubt { key: None, is_open: true, sign: WorkSign::Restored };
+        joined(parts).into_iter().map(|part| (part, doubt)).collect()
     }
 
     /// Forgets the consent to the work of a window, and gives the doubts that it had answered.

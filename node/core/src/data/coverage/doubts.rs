@@ -44,13 +44,15 @@ pub enum WorkSign {
     Moved(UnixMillis),
     /// The schedule was retired until this time, and its work may have moved elsewhere (OWNER-9).
     Retired(UnixMillis),
+    /// The cluster may have done it before a restore, and the repair that a person vouched for has stopped. Feature level 11.
+    Restored,
 }
 
 impl WorkSign {
     /// The nominal time of the other run that may have done the work. A verdict on the window's own run says nothing of that one.
     pub fn other_run(self) -> Option<UnixMillis> {
         match self {
-            Self::Unanswered | Self::Killed => None,
+            Self::Unanswered | Self::Killed | Self::Restored => None,
             Self::Triggered(at) | Self::Merged(at) | Self::Moved(at) | Self::Retired(at) => Some(at),
         }
     }
@@ -64,6 +66,7 @@ impl WorkSign {
             Self::Merged(at) => (3, at.0),
             Self::Moved(at) => (4, at.0),
             Self::Retired(at) => (5, at.0),
+            Self::Restored => (6, 0),
         }
     }
 
@@ -76,6 +79,7 @@ impl WorkSign {
             Self::Merged(UnixMillis(at)),
             Self::Moved(UnixMillis(at)),
             Self::Retired(UnixMillis(at)),
+            Self::Restored,
         ];
         all.into_iter().find(|sign| sign.to_numbers().0 == number)
     }

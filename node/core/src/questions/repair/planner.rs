@@ -529,13 +529,16 @@ impl Look<'_> {
 
     /// Adds the open runs, which would do the work again that a person has done by hand. Names a pause that stays.
     fn add_leftovers(&self, entry: &mut Entry) {
-        let open = self.state.active_runs(self.schedule.id).filter(|run| self.concerns(run.window()));
-        for run in open {
+        let range = self.request.range.unwrap_or(Window::ALL);
+        for run in self.state.active_runs(self.schedule.id).filter(|_| self.is_selected) {
             if run.does_period() && !self.state.is_before_11() {
-                entry.target.replaced.push(run.id);
-                entry.periods += 1;
-                entry.reach(run.nominal_at);
-            } else {
+                let (first, last) = self.state.instants_of(run);
+                if range.shares_work(Window::of_range(first, last.next())) {
+                    entry.target.replaced.push(run.id);
+                    entry.periods += 1 + u64::from(run.merged_count);
+                    [first, last].into_iter().for_each(|at| entry.reach(at));
+                }
+            } else if self.concerns(run.window()) {
                 entry.hindrances.insert(Hindrance::Open(run.id));
             }
         }

@@ -8,9 +8,10 @@ use std::collections::BTreeSet;
 use super::repeats::repeat;
 use crate::data::command::Rejection;
 use crate::data::coverage::{PeriodKind, Settlement, Window};
-use crate::data::ids::{RunId, ScheduleId};
+use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::{Target, WINDOWS_MAX, joined};
 use crate::data::run::{Resolution, Run, RunEvent, Verdict};
+use crate::rules::firing::first_instant;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
@@ -58,10 +59,11 @@ impl Step<'_> {
         let mut rows = Vec::new();
         for id in target.replaced.iter().filter(|_| !self.state.is_before_11()).copied().collect::<Vec<_>>() {
             let Some(run) = self.state.run(id).filter(|run| run.state.ending().is_none()) else { continue };
-            let (_, own) = self.state.split_off_merged(run);
-            let own = Window::new(own.start.max(self.state.own_start(run)), own.end);
-            rows.push(repeat(&self.state.slots[&run.schedule].schedule, Some(run), own, asked, true));
+            let (schedule, own) = (run.schedule, Window::new(self.state.own_start(run), run.nominal_at));
+            rows.push(repeat(&self.state.slots[&schedule].schedule, Some(run), own, asked, true));
             self.drop_rerun(id, "a person has recorded its work as done");
+            // The range of the record has all the periods that were merged into the run.
+            self.state.change_coverage(schedule, |coverage| coverage.decide(own));
         }
         rows
     }
@@ -80,40 +82,53 @@ impl State {
     ///
     /// A first try stays. The range that a report prints for some failures may have one in between, or name a mark on it.
     pub(crate) fn dismissed_runs(&self, id: ScheduleId, range: Window) -> Result<Vec<RunId>, Rejection> {
-        let is_named = |run: &&Run| run.is_second_try() && range.has(run.nominal_at) && !self.is_before_11();
+        let is_named = |run: &&Run| self.makes_up(run) && range.has(run.nominal_at) && !self.is_before_11();
         let named = self.active_runs(id).filter(is_named);
         named.map(|run| self.may_settle(run).map(|()| run.id)).collect()
     }
 
-    /// Refuses to record the work of some open runs as done, unless each waits and is named by the range.
+    /// Refuses to record the work of some open runs as done, unless each waits and the range has all its periods.
     pub(super) fn may_record(&self, target: &Target, range: Window) -> Result<(), Rejection> {
         let key = || self.slots[&target.schedule].schedule.key.clone();
         for id in &target.replaced {
             let run = self.run(*id).filter(|run| run.schedule == target.schedule && !self.has_ended(run.id));
             let run = run.ok_or_else(|| Rejection::PlanOutdated { key: key() })?;
-            if !is_named(run, range) {
-                return Err(Rejection::NotSettled { key: key(), at: run.nominal_at, is_named: false });
+            // A range without an end stands for the work that has gone wrong. It must not take the run that has only just come due.
+            let has_end = range.end.next() < Window::ALL.end;
+            let (first, last) = self.instants_of(run);
+            if !(run.does_period() && range.has(first) && range.has(last) && (has_end || self.makes_up(run)))
+            {
+                return Err(Rejection::NotSettled { key: key(), instants: (first, last), is_named: false });
             }
             self.may_settle(run)?;
         }
         Ok(())
     }
 
+    /// The nominal times of the first and the last period that an open run stands for.
+    pub(crate) fn instants_of(&self, run: &Run) -> (UnixMillis, UnixMillis) {
+        let own = Window::new(self.own_start(run), run.nominal_at);
+        let periods = self.stored_periods(run.schedule);
+        let owed = periods.spans(own).find(|span| span.kind.is_failed_or_missed()).map(|span| span.first);
+        let merged =
+            (run.merged_count > 0 && !run.is_remedy()).then(|| first_instant(self, run, &mut 0)).flatten();
+        (owed.into_iter().chain(merged).fold(run.nominal_at, Ord::min), run.nominal_at)
+    }
+
+    /// Reports whether an open run is a retry, or a rerun of owed time. A backfill of history has its own verb to end it.
+    fn makes_up(&self, run: &Run) -> bool {
+        let is_owed =
+            || self.stored_periods(run.schedule).spans(run.window()).any(|span| span.kind.is_owed());
+        run.is_second_try() && !self.fills_history(run) && (!run.is_remedy() || is_owed())
+    }
+
     fn may_settle(&self, run: &Run) -> Result<(), Rejection> {
         match self.state_of_open(run).settlement() {
             Settlement::Refused => {
                 let key = self.slots[&run.schedule].schedule.key.clone();
-                Err(Rejection::NotSettled { key, at: run.nominal_at, is_named: true })
+                Err(Rejection::NotSettled { key, instants: self.instants_of(run), is_named: true })
             }
             Settlement::CancelsRun | Settlement::Settles | Settlement::Needless => Ok(()),
         }
     }
-}
-
-/// Reports whether the range of a record names the period of an open run.
-///
-/// A range without an end stands for the work that has gone wrong. It must not take the run that has only just come due.
-fn is_named(run: &Run, range: Window) -> bool {
-    let has_end = range.end.next() < Window::ALL.end;
-    run.does_period() && range.has(run.nominal_at) && (run.is_second_try() || has_end)
 }

@@ -7,12 +7,13 @@ use crate::data::schedule::Schedule;
 use crate::rules::State;
 
 impl State {
-    /// The windows whose doubts keep a repeat, a backfill or a resume from running them (DOUBT-3).
+    /// The windows whose doubts keep a repeat, a backfill or a resume from running them (DOUBT-3). The consent of a repair is not theirs.
     pub fn barred(&self, schedule: &Schedule) -> Vec<Window> {
         if self.is_before_11() {
             return schedule.signs_of_other_runs().collect();
         }
-        schedule.coverage().into_iter().flat_map(|it| it.open_doubts(Window::ALL)).collect()
+        let all = schedule.coverage().into_iter();
+        all.flat_map(|it| it.open_doubts(Window::ALL).chain(it.agreed.keys().copied())).collect()
     }
 
     /// The parts of a window that a repeat, a backfill or a resume may run.
@@ -48,7 +49,8 @@ impl State {
         let periods = self.periods_without_open_runs(schedule);
         // The repeat of a trigger can reach beyond the last window.
         let known = window.within(Window::new(window.start, periods.handed_until()));
-        known.is_empty() || self.admitted(schedule, &periods, known, consent) == [known]
+        let doubted = schedule.coverage().into_iter().flat_map(|it| it.open_doubts(known));
+        known.is_empty() || periods.admitted(known, doubted, consent) == [known]
     }
 
     fn consent_of(&self, run: &Run) -> Consent {

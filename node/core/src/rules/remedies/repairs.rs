@@ -71,26 +71,29 @@ impl Step<'_> {
             if plan.request.mode != Mode::Stale {
                 target.windows.stale.clear();
             }
+            let (id, mut answered) = (target.schedule, BTreeMap::new());
             if plan.request.takes_restored {
+                let coverage = self.state.slots[&id].schedule.coverage();
+                answered.extend(coverage.into_iter().flat_map(|it| it.restored_inside(&target.windows.owed)));
                 self.state.owe_restored(target.schedule, &target.windows.owed);
             }
             let answers_all = match plan.request.mode {
                 Mode::Done => self.state.overlooks_signs(),
                 Mode::Run | Mode::Stale => plan.request.takes_doubtful,
             };
-            let (id, mut answered) = (target.schedule, BTreeMap::new());
             if answers_all {
                 let triggers = target.triggers.iter().filter_map(|run| self.state.run(*run)).map(Run::window);
                 let agreed: Vec<_> = target.windows.owed.iter().copied().chain(triggers).collect();
                 let coverage = self.state.slots[&id].schedule.coverage();
-                answered = coverage.map(|it| it.doubts_inside(&agreed)).unwrap_or_default();
+                answered.extend(coverage.into_iter().flat_map(|it| it.doubts_inside(&agreed)));
                 self.state.answer_doubts(id, agreed);
             }
-            match plan.request.mode {
-                Mode::Done => self.record_done(target, asked),
-                Mode::Run | Mode::Stale => self.start_repair(target, until, renews_keys, asked),
+            if plan.request.mode == Mode::Done {
+                self.record_done(target, asked);
+            } else {
+                self.start_repair(target, until, renews_keys, asked);
+                self.state.keep_consent(id, answered);
             }
-            self.state.keep_consent(id, answered);
         }
         Ok(repaired)
     }

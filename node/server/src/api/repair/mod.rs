@@ -170,8 +170,8 @@ impl Api {
 /// Adds the command that names the period of an open run to the refusal of a record that does not.
 fn explained(error: ApiError) -> ApiError {
     match error {
-        ApiError::Rejected(Rejection::NotSettled { key, at, is_named: false }) => {
-            let refusal = belfry_diagnosis::repair::unnamed_run(&key, at);
+        ApiError::Rejected(Rejection::NotSettled { key, instants, is_named: false }) => {
+            let refusal = belfry_diagnosis::repair::unnamed_run(&key, instants);
             ApiError::Gate { reason: "NOT_SETTLED", key, refusal }
         }
         other => other,
