@@ -215,6 +215,29 @@ impl Life {
         Ok(())
     }
 
+    /// Reports whether a person takes the work of an open run on, in the place of cancelling it.
+    pub(super) fn may_work_by_hand(&self, act: &Act) -> bool {
+        self.ordinary.is_some() && self.witness.has_one_state && act.pick.is_multiple_of(2)
+    }
+
+    /// Records the period of an open run as done, and does its work by hand if Belfry accepts that.
+    pub(super) fn work_by_hand(&mut self, act: &Act) -> Checked {
+        let is_plain = |run: &Run| {
+            let is_one_period = run.window().start.0 + 1000 * PERIOD as i64 == run.nominal_at.0;
+            run.state.ending().is_none() && is_one_period && !run.redoes_work()
+        };
+        let Some(run) = self.pick_run(act, is_plain).and_then(|id| self.state().run(id)) else {
+            return Ok(());
+        };
+        let (offer, at) = (self.offer(run), second(run.nominal_at));
+        if !self.effects().is_done(&offer.name, offer.run.window())
+            && self.say(&format!("repair {} from={at} until={at}.001 mode=done", offer.name))?
+        {
+            self.effects().do_by_hand(&offer.name, offer.run.window());
+        }
+        Ok(())
+    }
+
     /// Tells the witness of effects what a person has excused or asked for.
     pub(super) fn hear_ordinary(&mut self, action: &Action, named: Option<&Offer>, made: &[Offer]) {
         let is_advised = self.witness.is_advised;

@@ -16,6 +16,7 @@ impl Life {
         match act.verb {
             Verb::Ordinary => self.ordinary = Some(Default::default()),
             Verb::TakeBack => self.take_back(act)?,
+            Verb::Cancel if self.may_work_by_hand(act) => self.work_by_hand(act)?,
             Verb::Mistake => self.make_mistake(act)?,
             Verb::Undo => self.undo_mistake(act.schedule)?,
             Verb::Move => self.move_timing(act.schedule)?,
@@ -88,6 +89,7 @@ impl Life {
             Verb::Pause => format!("pause {name} reason=why"),
             Verb::Resume if self.resumes_plainly(subject, act) => format!("resume {name} missed=owe"),
             Verb::Resume => format!("resume {name} from=0"),
+            Verb::Trigger if act.pick.is_multiple_of(4) => format!("trigger {name} ignore-freeze=yes"),
             Verb::Trigger => format!("trigger {name}"),
             Verb::Cancel => format!("cancel #{} reason=why", self.pick_run(act, |run| !is_over(run))?),
             Verb::Repeat => format!("repeat #{} reason=why", self.pick_run(act, is_over)?),

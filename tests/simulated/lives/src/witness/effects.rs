@@ -230,6 +230,17 @@ impl Effects {
         instants_in(window).for_each(|at| self.period(name, at).last_order = u32::MAX);
     }
 
+    /// Notes the effect of a person's own work on a window.
+    pub(crate) fn do_by_hand(&mut self, name: &str, window: Window) {
+        self.count += 1;
+        let effect =
+            Effect { run: RunId::default(), told: Told::Success, order: self.count, resumed_until: None };
+        // No key guards it.
+        self.forced.insert(effect.run);
+        self.work_in(name, window).into_iter().for_each(|at| self.period(name, at).effects.push(effect));
+        self.accept(name, window);
+    }
+
     /// Reports whether a person has excused all periods of a window.
     pub(crate) fn is_given_up(&self, name: &str, window: Window) -> bool {
         instants_in(window)
