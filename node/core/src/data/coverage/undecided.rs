@@ -42,10 +42,11 @@ impl Coverage {
     /// Takes the period off the list that the successful run of a window was for. The earlier ones have only been merged into it.
     pub(crate) fn decide_last_period(&mut self, window: Window) {
         let Some(found) = stretch::find(&self.undecided, window.end) else { return };
+        // After an edit of the timing, the run may have had only a part of a listed period.
         let own =
-            if found.kind.has_periods() { Window::of_range(window.end, window.end.next()) } else { window };
-        if let Some(period) = found.ending_in(own) {
-            self.decide(period.window().within(window));
+            if found.kind.has_periods() { Window::of_range(window.end, Window::ALL.end) } else { window };
+        if let Some(period) = found.ending_in(own).and_then(|rest| rest.periods().next()) {
+            self.decide(period.within(window));
         }
     }
 

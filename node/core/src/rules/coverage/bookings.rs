@@ -81,6 +81,7 @@ impl Step<'_> {
             Booking::Period(kind) | Booking::PeriodAndOwed(kind) if kind.is_owed() => {
                 let excused = declared.coverage().map(|coverage| coverage.excused_in(own));
                 self.owe_downstream(schedule, &excused.unwrap_or_default());
+                self.note_shared_failure(id);
             }
             _changes_nothing_downstream => {}
         }

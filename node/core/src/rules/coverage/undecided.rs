@@ -58,6 +58,20 @@ impl Step<'_> {
         });
     }
 
+    /// Lists the missed periods that have shared an unsuccessful rerun with a later one, before they are booked as one failure.
+    pub(super) fn note_shared_failure(&mut self, run: RunId) {
+        let run = &self.state.runs[&run];
+        let (id, schedule) = (run.schedule, &self.state.slots[&run.schedule].schedule);
+        let is_shared = run.is_remedy() && run.trigger != Trigger::Resume && run.attempt.0 > 0;
+        if is_shared && self.state.asks(id) && !schedule.definition_of(run.generation).covers_failures() {
+            let earlier = Window::of_range(run.window_start_at.next(), run.nominal_at);
+            let stored = schedule.coverage().into_iter().flat_map(|it| &it.stretches);
+            let missed =
+                stored.filter(|it| it.kind == PeriodKind::Missed).filter_map(|it| it.ending_in(earlier));
+            self.state.leave_undecided(id, &missed.collect::<Vec<_>>());
+        }
+    }
+
     /// Lists the periods that a pause has skipped, at its end. Another scheduler has had those of a hand-over. The
     /// caller reconciles the schedule.
     pub(crate) fn owe_pause(&mut self, id: ScheduleId, pause: &Pause) {
