@@ -371,7 +371,6 @@ impl State {
         let repeated = repeat.rare.repeats.as_deref().cloned();
         let rare = Rare {
             actor: repeat.rare.actor.clone(),
-            ignores_freeze: repeat.rare.ignores_freeze,
             params: if skipped.has_own_values() { values.as_own(declared) } else { values },
             repeats: repeated
                 .map(|it| Box::new(Repeated { series: skipped.series(), is_guarded: true, ..it })),

@@ -324,7 +324,10 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
         let mut free =
             self.schedule.definition.policies.overlap.running_max().saturating_sub(running + taken);
         let mut starts = Ready::new();
-        let is_urgent = |id: &RunId| (self.row)(*id).ignores_freeze;
+        let is_urgent = |id: &RunId| {
+            let row = (self.row)(*id);
+            row.ignores_freeze && row.kind == RowKind::Asked && !row.is_running
+        };
         let has_urgent = self.lanes.manual.iter().chain(&self.lanes.open).any(is_urgent);
         for (id, row) in open().filter(|(_, row)| !row.is_running && (row.ignores_freeze || !has_urgent)) {
             let is_paused = self.schedule.pause.is_some()

@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use super::repeats::repeat;
 use crate::data::command::Rejection;
 use crate::data::coverage::{PeriodKind, Settlement, Window};
+use crate::data::definition::Owes;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::{Target, WINDOWS_MAX, joined};
 use crate::data::run::{Resolution, Run, RunEvent, Verdict};
-use crate::rules::firing::first_instant;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
@@ -59,7 +59,7 @@ impl Step<'_> {
         let mut rows = Vec::new();
         for id in target.replaced.iter().filter(|_| !self.state.is_before_11()).copied().collect::<Vec<_>>() {
             let Some(run) = self.state.run(id).filter(|run| run.state.ending().is_none()) else { continue };
-            let (schedule, own) = (run.schedule, Window::new(self.state.own_start(run), run.nominal_at));
+            let (schedule, own) = (run.schedule, run.window());
             rows.push(repeat(&self.state.slots[&schedule].schedule, Some(run), own, asked, true));
             self.drop_rerun(id, "a person has recorded its work as done");
             // The range of the record has all the periods that were merged into the run.
@@ -107,12 +107,15 @@ impl State {
 
     /// The nominal times of the first and the last period that an open run stands for.
     pub(crate) fn instants_of(&self, run: &Run) -> (UnixMillis, UnixMillis) {
-        let own = Window::new(self.own_start(run), run.nominal_at);
+        let (schedule, window) = (&self.slots[&run.schedule].schedule, run.window());
         let periods = self.stored_periods(run.schedule);
-        let owed = periods.spans(own).find(|span| span.kind.is_failed_or_missed()).map(|span| span.first);
-        let merged =
-            (run.merged_count > 0 && !run.is_remedy()).then(|| first_instant(self, run, &mut 0)).flatten();
-        (owed.into_iter().chain(merged).fold(run.nominal_at, Ord::min), run.nominal_at)
+        let stored = periods.spans(window).find(|span| span.kind != PeriodKind::Done);
+        let listed = schedule.undecided().iter().find_map(|periods| periods.ending_in(window));
+        let known = stored.into_iter().chain(listed).map(|periods| periods.first).min();
+        // A policy that merges on purpose keeps no instants. Under `Owes::Latest` only the last one counts.
+        let is_merged = run.merged_count > 0 && schedule.definition.liveness.owes != Owes::Latest;
+        let whole = is_merged.then(|| window.start.next());
+        (known.or(whole).unwrap_or(run.nominal_at), run.nominal_at)
     }
 
     /// Reports whether an open run is a retry, or a rerun of owed time. A backfill of history has its own verb to end it.

@@ -271,9 +271,6 @@ pub(super) fn repeat(
         actor: asked.actor.clone(),
         params: run.map(|run| run.rare.params.clone()).unwrap_or_default(),
         repeats: Some(Box::new(Repeated { series, reason: asked.reason.clone(), is_guarded })),
-        // The rerun of an emergency that has failed is as urgent, and must not wait for the end of the freeze unwatched.
-        ignores_freeze: run
-            .is_some_and(|it| it.rare.ignores_freeze && it.state.ending() != Some(Ending::Succeeded)),
         ..Rare::default()
     };
     Run {

@@ -292,7 +292,8 @@ impl Api {
                 }
             }
             let mut told = words::entry(state, schedule, &entry, question.mode, stage, &mut warnings);
-            let has_runs = entry.target.windows.all().next().is_some() || entry.is_under_way;
+            let has_triggers = !entry.target.triggers.is_empty() && state.has(belfry_core::Feature::Periods);
+            let has_runs = entry.target.windows.all().next().is_some() || entry.is_under_way || has_triggers;
             let freeze = (has_runs && question.mode != Mode::Done)
                 .then(|| Freeze::of(state, &self.0.timings, schedule, now))
                 .flatten();

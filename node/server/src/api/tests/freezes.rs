@@ -210,3 +210,24 @@ async fn periods_that_a_freeze_skips_are_a_cause_if_each_is_owed_and_their_backf
     assert_eq!(causes, [pb::concern::Cause::BackupsStopped]);
     alone.stop().await;
 }
+
+#[belfry_limit::test(paused)]
+async fn the_plan_for_a_failed_emergency_trigger_names_the_freeze_that_holds_it() {
+    let (alone, _) = waiting().await;
+    freeze(&alone, 0, 3600).await;
+    let alone = alone.be_away_for(1000).await;
+    let mut hand = Hand::dial(&alone, "bill", 4).await;
+    let request = pb::TriggerScheduleRequest { name: NAME.into(), ignore_freeze: true, ..Default::default() };
+    alone.schedules().trigger_schedule(request).await.unwrap();
+    let grants = hand.take(1).await;
+    let leases = hand.begin(&grants).await;
+    hand.fail(&leases, "no such image").await;
+
+    let request =
+        pb::RepairRequest { parent: "namespaces/team".into(), validate_only: true, ..Default::default() };
+    let plan =
+        pb::repair_service_client::RepairServiceClient::new(alone.channel.clone()).repair(request).await;
+    let text = plan.unwrap().into_inner().entries.remove(0).text;
+    assert!(text.starts_with("1 triggered run again; waits until "), "{text}");
+    alone.stop().await;
+}

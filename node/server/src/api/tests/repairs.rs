@@ -243,7 +243,7 @@ async fn a_record_beside_a_scheduled_run_is_refused_with_the_command_that_names_
     };
     let refused = client.repair(request.clone()).await.unwrap_err();
     assert_eq!(told(&refused).1, "NOT_SETTLED");
-    assert!(refused.message().contains("its work: `belfry repair team/pay --from "), "{refused:?}");
+    assert!(refused.message().contains("all its work: `belfry repair team/pay --from "), "{refused:?}");
     let to_time = Some(crate::codec::normal::timestamp(alone.clock.now()));
     let recorded = client.repair(pb::RepairRequest { to_time, ..request }).await.unwrap().into_inner();
     assert_eq!(recorded.entries[0].text, "1 period done by hand; cancels 1 waiting run");
