@@ -184,7 +184,8 @@ async function foreseeRepeat(name, body) {
     return { ...sightOf([toldIn(answer)]), kept: guard };
   } catch (error) {
     if (isTransient(error)) throw error;
-    const sight = await foresee([`${name}:repeat`, body]);
+    // The node refuses this one too, unless the run has succeeded.
+    const sight = sightOf([toldIn(await change("POST", `v1/${name}:repeat`, { ...body, ...DRY_RUN }))]);
     const warning = h("p", {}, "Make sure that its work is safe to do twice: a run for work that is done has other keys.");
     return { ...sight, text: [sight.text, warning], isGrave: true };
   }

@@ -645,9 +645,14 @@ async fn only_the_red_button_repeats_done_work() {
     site.cli(&["run", "repeat", &run, "--reason", "first", "--actor", "ben", "--wait"]).await.ok().unwrap();
     site.submit().await;
     site.see("which ben asked for").await;
-    assert!(site.is_dialog_red().await);
+    site.see("has done this work already").await;
     assert_eq!(site.periods_done("paid"), 1);
 
+    let done = site.run_in("payout", "succeeded").await;
+    site.open(1, &format!("#/{done}")).await;
+    site.press("Run it again…").await;
+    site.see("Make sure that its work is safe to do twice").await;
+    assert!(site.is_dialog_red().await);
     site.confirm("the first transfer bounced").await;
     site.press("See how it goes").await;
     site.see("It ended SUCCEEDED").await;
