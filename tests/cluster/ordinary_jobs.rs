@@ -173,7 +173,9 @@ async fn a_period_is_paid_once_after_a_crash_and_stays_paid_after_a_cancelled_re
     assert_eq!(witness(&cluster, "paid").len(), 1);
 
     touch(&cluster, "slow");
-    cli(&cluster, &format!("run repeat {first} --reason mistake")).await.ok().unwrap();
+    assert_eq!(cli(&cluster, &format!("run repeat {first} --reason failed")).await.code, Some(1));
+    let done = wait_for_runs(&cluster, "pay --state succeeded", 1).await.remove(0);
+    cli(&cluster, &format!("run repeat {done} --reason mistake")).await.ok().unwrap();
     let repeat = wait_for_runs(&cluster, "pay --state running", 1).await.remove(0);
     cli(&cluster, &format!("run cancel {repeat} --reason mistake")).await.ok().unwrap();
     wait_for_runs(&cluster, "pay --state cancelled", 1).await;

@@ -718,7 +718,7 @@ fn remedies_given_twice_do_each_period_once() {
     assert_eq!(dev.run(&["report", "pay"]).code, Some(0));
     let failed = dev.run(&["run", "list", "pay", "--state", "failed", "--limit", "1", "-o", "name"]).stdout;
     let stale = dev.run(&["run", "repeat", failed.trim(), "--unless-done", "--reason", "an old step"]);
-    assert!(stale.code == Some(1) && stale.stderr.contains("it is done"), "{}", stale.stderr);
+    assert!(stale.code == Some(1) && stale.stderr.contains("has done this work already"), "{}", stale.stderr);
 }
 
 #[belfry_limit::test]

@@ -193,9 +193,9 @@ class Client(_Base):
     def repeat(self, run: str, reason: str, *, force: bool = False) -> Triggered:
         """Makes a run again, for the same instant and with the same target. The answer can be waited for.
 
-        Without ``force`` it raises :class:`belfry.FailedPrecondition` if the work is done or may be: with the reason
-        NOT_OWED if it is done or another run holds it, and with RUN_UNKNOWN until the run is resolved. A run
-        that has failed by ``on_unknown="fail"`` is repeated.
+        It raises :class:`belfry.FailedPrecondition` if the work is done or may be: with the reason NOT_OWED, or
+        with RUN_UNKNOWN until the run is resolved. A run that has failed by ``on_unknown="fail"`` is repeated.
+        ``force`` redoes the work of a run that has succeeded.
         """
         return Triggered(**with_instants(_wait(self._client.repeat(run, reason, force))), client=self)
 

@@ -31,7 +31,7 @@ pub enum PeriodState {
     Dismissed,
 }
 
-/// What a person has agreed to. Each value includes the ones before it.
+/// The work that a person has agreed to. Each value includes the ones before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Consent {
     /// Owed work runs.
