@@ -196,6 +196,12 @@ impl State {
             let dismissed = periods.parts(window, |kind| kind == PeriodKind::Dismissed);
             dismissed.into_iter().for_each(|it| cut_out(&mut left, it));
         }
+        // A later run has failed for this time, too. A part of its window would not have its key (KEY-1).
+        if let Some((period, PeriodKind::Failed)) = periods.period_at(window.end)
+            && period.end > window.end
+        {
+            cut_out(&mut left, period);
+        }
         match self.state_of_window(run) {
             Some(kind) if left.is_empty() && PeriodState::of(kind).admits(consent) => {
                 refusal(PeriodKind::PossiblyDoneAndOwed)
