@@ -219,9 +219,12 @@ async fn the_plan_for_a_failed_emergency_trigger_names_the_freeze_that_holds_it(
     let mut hand = Hand::dial(&alone, "bill", 4).await;
     let request = pb::TriggerScheduleRequest { name: NAME.into(), ignore_freeze: true, ..Default::default() };
     alone.schedules().trigger_schedule(request).await.unwrap();
-    let grants = hand.take(1).await;
-    let leases = hand.begin(&grants).await;
-    hand.fail(&leases, "no such image").await;
+    for _attempt in 0..2 {
+        let grants = hand.take(1).await;
+        let leases = hand.begin(&grants).await;
+        hand.fail(&leases, "no such image").await;
+        pass(&alone, MINUTE).await;
+    }
 
     let request =
         pb::RepairRequest { parent: "namespaces/team".into(), validate_only: true, ..Default::default() };
