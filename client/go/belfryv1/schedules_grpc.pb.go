@@ -84,7 +84,7 @@ type ScheduleServiceClient interface {
 	// knows that, and else the present one. FAILED_PRECONDITION, with the reason NOT_OWED, refuses any other time.
 	MakeUp(ctx context.Context, in *MakeUpRequest, opts ...grpc.CallOption) (*Run, error)
 	// Excuses owed periods without a run. UNKNOWN periods stay until their runs are settled. A retry or a rerun that waits for
-	// such a period is cancelled, and with `to_time` so is a scheduled run. One that is working refuses the call with NOT_SETTLED.
+	// such a period is cancelled. One that is working refuses the call with NOT_SETTLED.
 	DismissDebt(ctx context.Context, in *DismissDebtRequest, opts ...grpc.CallOption) (*DismissDebtResponse, error)
 	// Says when a timing would fire, and how that differs from a schedule as it is. Stores nothing.
 	PreviewTiming(ctx context.Context, in *PreviewTimingRequest, opts ...grpc.CallOption) (*TimingPreview, error)
@@ -363,7 +363,7 @@ type ScheduleServiceServer interface {
 	// knows that, and else the present one. FAILED_PRECONDITION, with the reason NOT_OWED, refuses any other time.
 	MakeUp(context.Context, *MakeUpRequest) (*Run, error)
 	// Excuses owed periods without a run. UNKNOWN periods stay until their runs are settled. A retry or a rerun that waits for
-	// such a period is cancelled, and with `to_time` so is a scheduled run. One that is working refuses the call with NOT_SETTLED.
+	// such a period is cancelled. One that is working refuses the call with NOT_SETTLED.
 	DismissDebt(context.Context, *DismissDebtRequest) (*DismissDebtResponse, error)
 	// Says when a timing would fire, and how that differs from a schedule as it is. Stores nothing.
 	PreviewTiming(context.Context, *PreviewTimingRequest) (*TimingPreview, error)
