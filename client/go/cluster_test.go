@@ -23,6 +23,9 @@ import (
 func hang(t *testing.T, cluster *rig.Cluster, node int) {
 	t.Helper()
 	equal(t, "the error of SIGSTOP", cluster.Nodes[node].Process.Signal(syscall.SIGSTOP), nil)
+	// On a busy machine, the threads of the node still answer for a moment after the signal.
+	_, err := syscall.Wait4(cluster.Nodes[node].Process.Pid, nil, syscall.WUNTRACED, nil)
+	equal(t, "the error of the wait for the stop", err, nil)
 }
 
 func TestCallsRunsAndWatchesOutliveTheLeader(t *testing.T) {
