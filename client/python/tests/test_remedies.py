@@ -83,9 +83,12 @@ def test_an_unknown_run_is_repeated_once_and_only_after_it_is_settled(
     assert run.reason_text
     assert refusal(client, run) == "RUN_UNKNOWN"
     assert client.resolve(run.name, "did-not-run", "the bank has no booking").state == "SKIPPED"
-    assert client.repeat(run.name, "the line is back").wait(60).succeeded
+    done = client.repeat(run.name, "the line is back").wait(60)
+    assert done.succeeded
     assert (refusal(client, run), bank.calls) == ("NOT_OWED", 2)
-    assert client.repeat(run.name, "the customer asked", force=True).wait(60).succeeded
+    with pytest.raises(belfry.FailedPrecondition, match="has done this work already"):
+        client.repeat(run.name, "it has failed", force=True)
+    assert client.repeat(done.name, "the customer asked", force=True).wait(60).succeeded
     assert bank.calls == 3
 
 

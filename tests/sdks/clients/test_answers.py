@@ -44,7 +44,7 @@ def by_cli(cluster: DevCluster, question: str, name: str) -> str:
         done = cluster.call("run", "repeat", name, "--unless-served", "--reason", "check")
         if done.returncode == 0:
             return "REPEATED"
-        reasons = {"is UNKNOWN": "RUN_UNKNOWN", "does not owe": "NOT_OWED"}
+        reasons = {"is UNKNOWN": "RUN_UNKNOWN", "has done this work already": "NOT_OWED"}
         return next((reason for words, reason in reasons.items() if words in done.stderr), done.stderr)
     if question == "trigger":
         return {0: "SUCCEEDED", 8: "FAILED"}[cluster.call("schedule", "trigger", name, "--wait").returncode]
