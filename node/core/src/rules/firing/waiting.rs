@@ -17,6 +17,7 @@ impl Step<'_> {
         tally.merged += u32::from(fates.merges.is_some());
         tally.skipped += u32::try_from(fates.skips.len()).unwrap_or(u32::MAX);
         self.carry_out_fates(fates);
+        self.replace_namesakes(id);
     }
 
     /// Merges a row that was handed back into a newer one, if the policies say so.

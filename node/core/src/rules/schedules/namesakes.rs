@@ -2,10 +2,11 @@
 //!
 //! `sweep` is deleted at 02:05 and created again, while its run of 02:00 still holds the table.
 //!
-//! - NAMESAKE-1: that run takes a place of the new schedule until it ends.
+//! - NAMESAKE-1: that run takes a place of the new schedule until it ends. Under CANCEL_RUNNING a new instant cancels it.
 
-use crate::data::ids::{ScheduleId, ScheduleKey};
-use crate::data::run::Run;
+use crate::data::definition::OverlapPolicy;
+use crate::data::ids::{RunId, ScheduleId, ScheduleKey};
+use crate::data::run::{Run, Series};
 use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
 
@@ -22,6 +23,21 @@ impl Step<'_> {
         }
         if let Some(successor) = self.state.names().get(&entry.0).filter(|_| !self.state.is_before_11()) {
             self.reconcile(successor);
+        }
+    }
+
+    /// Cancels the scheduled runs of deleted namesakes for the row of a new instant, if its schedule replaces running runs.
+    #[inline]
+    pub(crate) fn replace_namesakes(&mut self, row: RunId) {
+        if self.state.schedules.working.is_empty() {
+            return;
+        }
+        let schedule = &self.state.slots[&self.state.runs[&row].schedule].schedule;
+        if schedule.definition.policies.overlap == OverlapPolicy::CancelRunning {
+            let working = self.state.working_namesakes(schedule).into_iter();
+            let replaced: Vec<_> =
+                working.filter(|run| run.series() == Series::Timing).map(|run| run.id).collect();
+            replaced.into_iter().for_each(|run| self.cancel_for_newer(run));
         }
     }
 
