@@ -722,23 +722,23 @@ fn remedies_given_twice_do_each_period_once() {
 }
 
 #[belfry_limit::test]
-fn a_repeat_by_labels_says_that_it_leaves_the_work_of_a_trigger_out() {
+fn a_trigger_repairs_a_failure_and_says_so() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(&folder.path().join("data"));
-    let mended = folder.path().join("mended");
-    let create = ["schedule", "create", "pay", "--cron", "0 0 1 1 *", "--label", "team=a", "--owes", "each"];
-    dev.json(&[&create[..], &["--command", &format!("test -e {mended:?}")]].concat());
+    let (mended, witness) = (folder.path().join("mended"), folder.path().join("witness"));
+    let command = format!("test -e {mended:?} && echo $BELFRY_NOMINAL_TIME >> {witness:?}");
+    dev.json(&["schedule", "create", "pay", "--cron", "0 0 1 1 *", "--owes", "each", "--command", &command]);
     let backfill = ["backfill", "create", "pay", "--from", "2020-01-01T00:00", "--to", "2021-01-01T00:00"];
     assert_eq!(dev.run(&[&backfill[..], &["--reason", "history", "--wait"]].concat()).code, Some(8));
     std::fs::write(&mended, "").unwrap();
-    dev.json(&["schedule", "trigger", "pay", "--wait"]);
 
-    let said =
-        dev.run(&["run", "repeat", "-l", "team=a", "--since", "20000d", "--reason", "x", "--yes"]).stderr;
-    assert!(
-        said.contains("repeated 0 of 1") && said.contains("left out 1, because the work may be done"),
-        "{said}"
-    );
+    assert_eq!(dev.run(&["schedule", "trigger", "pay", "--extra", "--wait"]).code, Some(0));
+    assert_eq!(dev.run(&["report", "pay"]).code, Some(1), "an extra run clears no failure");
+    let said = dev.run(&["schedule", "trigger", "pay", "--wait"]).stderr;
+    assert!(said.contains("pay owes its period of 2020-01-01T00:00:00Z"), "{said}");
+    assert_eq!(dev.run(&["report", "pay"]).code, Some(0));
+    let worked = std::fs::read_to_string(&witness).unwrap();
+    assert_eq!(worked.lines().skip(1).collect::<Vec<_>>(), ["2020-01-01T00:00:00Z"]);
 }
 
 #[belfry_limit::test]

@@ -132,7 +132,7 @@ const (
 	Run_BUFFER_FULL Run_Reason = 11
 	// A user cancelled it. See `cancel`.
 	Run_CANCEL_REQUESTED Run_Reason = 12
-	// Another run took its place: a newer instant under CANCEL_RUNNING, that of a repair, or a trigger under EACH.
+	// Another run took its place: a newer instant under CANCEL_RUNNING, or that of a repair.
 	Run_REPLACED Run_Reason = 13
 	// The former attempt failed, and the run waits for the next one.
 	Run_RETRY_BACKOFF Run_Reason = 14
@@ -164,7 +164,7 @@ const (
 	Run_CLUSTER_PAUSED Run_Reason = 90
 	// A roll-back retired its schedule, and no executor had its handler. It is owed again if the schedule returns.
 	Run_WITHDRAWN Run_Reason = 91
-	// An edit had left its instant out, and its schedule owes each period.
+	// An edit had left its instant out. Its period is owed.
 	Run_LEFT_OUT Run_Reason = 102
 )
 
@@ -400,7 +400,7 @@ const (
 	Step_CANCEL_RUN Step_Action = 6
 	// ResumeSchedule of `subject`.
 	Step_RESUME Step_Action = 7
-	// TriggerSchedule of `subject`. A trigger covers no period, so it is never the remedy for a failure.
+	// TriggerSchedule of `subject`. It is not offered as the remedy for a failure.
 	Step_TRIGGER Step_Action = 8
 	// Resume the pool `subject`.
 	Step_RESUME_POOL Step_Action = 9

@@ -893,7 +893,7 @@ const (
 	TriggerScheduleRequest_OVERLAP_UNSPECIFIED TriggerScheduleRequest_Overlap = 0 // WAIT
 	// The run begins when the running run has ended, before the runs of the timing.
 	TriggerScheduleRequest_OVERLAP_WAIT TriggerScheduleRequest_Overlap = 1
-	// The run begins beside running ones.
+	// An extra run begins beside running ones.
 	TriggerScheduleRequest_OVERLAP_ALLOW TriggerScheduleRequest_Overlap = 2
 	// FAILED_PRECONDITION if a run of the schedule is running or waiting.
 	TriggerScheduleRequest_OVERLAP_REFUSE TriggerScheduleRequest_Overlap = 3
@@ -4779,11 +4779,14 @@ type TriggerScheduleRequest struct {
 	Params map[string]string `protobuf:"bytes,60,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Also triggers the schedules that take their instants from it, directly or through others. Each of these runs waits
 	// for the runs of this trigger that its `after` names. A schedule is left out if the first one that it names takes no
-	// part, or if it lacks a parameter whose default this trigger overrides.
+	// part, or if it lacks a parameter whose default this trigger overrides. If the trigger does outstanding work, the
+	// scheduled runs follow that period, and none is added.
 	Downstream bool                           `protobuf:"varint,40,opt,name=downstream,proto3" json:"downstream,omitempty"`
 	Overlap    TriggerScheduleRequest_Overlap `protobuf:"varint,5,opt,name=overlap,proto3,enum=belfry.v1.TriggerScheduleRequest_Overlap" json:"overlap,omitempty"`
 	// Runs inside a freeze, and so do the downstream runs. Without it, a freeze refuses the trigger with the reason FROZEN.
 	IgnoreFreeze bool `protobuf:"varint,6,opt,name=ignore_freeze,json=ignoreFreeze,proto3" json:"ignore_freeze,omitempty"`
+	// Starts an extra run, whatever work is outstanding. It has a key of its own, and does the work of no period.
+	Extra bool `protobuf:"varint,7,opt,name=extra,proto3" json:"extra,omitempty"`
 	// Fills `consequences` in the answer.
 	Explain       bool `protobuf:"varint,160,opt,name=explain,proto3" json:"explain,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4872,6 +4875,13 @@ func (x *TriggerScheduleRequest) GetOverlap() TriggerScheduleRequest_Overlap {
 func (x *TriggerScheduleRequest) GetIgnoreFreeze() bool {
 	if x != nil {
 		return x.IgnoreFreeze
+	}
+	return false
+}
+
+func (x *TriggerScheduleRequest) GetExtra() bool {
+	if x != nil {
+		return x.Extra
 	}
 	return false
 }
@@ -6268,7 +6278,7 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"\x12RESULT_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tCAN_START\x10\x01\x12\x10\n" +
 	"\fCANNOT_START\x10\x02\x12\x0f\n" +
-	"\vNOT_CHECKED\x10\x03\"\x92\x04\n" +
+	"\vNOT_CHECKED\x10\x03\"\xb0\x04\n" +
 	"\x16TriggerScheduleRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x1d\n" +
@@ -6280,7 +6290,8 @@ const file_belfry_v1_schedules_proto_rawDesc = "" +
 	"downstream\x18( \x01(\bR\n" +
 	"downstream\x12C\n" +
 	"\aoverlap\x18\x05 \x01(\x0e2).belfry.v1.TriggerScheduleRequest.OverlapR\aoverlap\x12+\n" +
-	"\rignore_freeze\x18\x06 \x01(\bB\x06\u0083\x1c\x028\vR\fignoreFreeze\x12\x19\n" +
+	"\rignore_freeze\x18\x06 \x01(\bB\x06\u0083\x1c\x028\vR\fignoreFreeze\x12\x1c\n" +
+	"\x05extra\x18\a \x01(\bB\x06\u0083\x1c\x028\vR\x05extra\x12\x19\n" +
 	"\aexplain\x18\xa0\x01 \x01(\bR\aexplain\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -71,8 +71,9 @@ type ScheduleServiceClient interface {
 	PauseSchedule(ctx context.Context, in *PauseScheduleRequest, opts ...grpc.CallOption) (*Schedule, error)
 	// Lifts holds. The schedule goes on when none is left.
 	ResumeSchedule(ctx context.Context, in *ResumeScheduleRequest, opts ...grpc.CallOption) (*Schedule, error)
-	// Runs a schedule once, now, without moving its timing. Works on a paused schedule too. The runs of all items of a
-	// schedule get one nominal time, and the answer is the run of the first item.
+	// Runs a schedule once, now, without moving its timing. Works on a paused schedule too. Outstanding work goes first: if
+	// a period waits or is owed, the answer is the run for that period. If it is running or possibly done, the call fails
+	// with the reason OUTSTANDING_WORK. Otherwise the run is an extra one. Of a schedule with items, the answer is the first run.
 	TriggerSchedule(ctx context.Context, in *TriggerScheduleRequest, opts ...grpc.CallOption) (*Run, error)
 	// Asks the executors that would take the runs of a schedule whether they could start its command. Starts nothing.
 	CheckSchedule(ctx context.Context, in *CheckScheduleRequest, opts ...grpc.CallOption) (*CheckScheduleResponse, error)
@@ -350,8 +351,9 @@ type ScheduleServiceServer interface {
 	PauseSchedule(context.Context, *PauseScheduleRequest) (*Schedule, error)
 	// Lifts holds. The schedule goes on when none is left.
 	ResumeSchedule(context.Context, *ResumeScheduleRequest) (*Schedule, error)
-	// Runs a schedule once, now, without moving its timing. Works on a paused schedule too. The runs of all items of a
-	// schedule get one nominal time, and the answer is the run of the first item.
+	// Runs a schedule once, now, without moving its timing. Works on a paused schedule too. Outstanding work goes first: if
+	// a period waits or is owed, the answer is the run for that period. If it is running or possibly done, the call fails
+	// with the reason OUTSTANDING_WORK. Otherwise the run is an extra one. Of a schedule with items, the answer is the first run.
 	TriggerSchedule(context.Context, *TriggerScheduleRequest) (*Run, error)
 	// Asks the executors that would take the runs of a schedule whether they could start its command. Starts nothing.
 	CheckSchedule(context.Context, *CheckScheduleRequest) (*CheckScheduleResponse, error)

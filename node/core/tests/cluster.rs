@@ -123,6 +123,7 @@ fn policies_of<'a>(state: &'a State, run: &Run) -> &'a Policies {
 /// Reports whether a run makes up for missed instants one at a time, by the policy that it was made under.
 fn is_backlog(state: &State, run: &Run) -> bool {
     run.trigger == Trigger::CatchUp
+        && !run.is_hastened()
         && matches!(policies_of(state, run).misfire, MisfirePolicy::FireAll { .. })
 }
 
@@ -194,6 +195,7 @@ impl World {
                 let overlap = [TriggerOverlap::Wait, TriggerOverlap::Allow, TriggerOverlap::Refuse][overlap];
                 self.apply(Action::TriggerSchedule {
                     ignores_freeze: false,
+                    is_extra: false,
                     params: Default::default(),
                     key: key(name),
                     actor: "ops".into(),

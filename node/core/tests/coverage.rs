@@ -189,6 +189,7 @@ impl Life {
                 self.pass();
                 self.apply(Action::TriggerSchedule {
                     ignores_freeze: false,
+                    is_extra: false,
                     params: Default::default(),
                     key: key(),
                     actor,

@@ -71,8 +71,8 @@ fn downstream_items_keep_the_freezes_of_the_schedule_that_times_them() {
         "0 create deploy after=test each=a",
         "0 create summary after=build every=10 next=10",
         "10 fire build@10->20 summary@10->20",
-        "11 trigger test",
-        "12 trigger test ignore-freeze=",
+        "11 trigger test extra=",
+        "12 trigger test extra= ignore-freeze=",
     ] {
         world.step(line);
     }

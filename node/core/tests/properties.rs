@@ -208,7 +208,7 @@ fn action() -> impl Strategy<Value = Action> {
         }),
         2 => (1..4u64).prop_map(|id| Action::EndPauses(vec![ScheduleId(id)])),
         2 => (name(), 0..3usize, prop::option::weighted(0.3, "[ab]")).prop_map(|(key, overlap, value)| Action::TriggerSchedule {
-            ignores_freeze: value.is_some(),
+            ignores_freeze: value.is_some(), is_extra: overlap == 1,
             params: value.map(|value| ("p".to_owned(), value)).into_iter().collect(),
             key,
             actor: "a".into(),

@@ -145,6 +145,7 @@ fn restore_1_what_waited_and_what_came_since_does_not_begin() {
         11,
         Action::TriggerSchedule {
             ignores_freeze: false,
+            is_extra: false,
             params: Default::default(),
             key: key("by-hand"),
             actor: "a".into(),

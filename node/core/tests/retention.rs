@@ -344,6 +344,7 @@ fn a_row_that_is_an_answer_is_not_chosen() {
         Some("r1"),
         Action::TriggerSchedule {
             ignores_freeze: false,
+            is_extra: false,
             params: Default::default(),
             key: key.clone(),
             actor: "".into(),

@@ -5,12 +5,12 @@ use std::time::Duration;
 use crate::steps;
 use belfry_core::Definition;
 use belfry_core::backfill::BackfillMode;
-use belfry_core::command::ResumeMissed;
+use belfry_core::command::{Outcome, ResumeMissed};
 use belfry_core::consequences::{Consequences, Fate, Work};
 use belfry_core::coverage::{self, Window};
 use belfry_core::owner::Origin;
 use belfry_core::repair::{Mode, Plan, Tally, Target, joined};
-use belfry_core::run::{Ending, Run, RunState};
+use belfry_core::run::{Ending, Run, RunState, Trigger};
 use belfry_core::{Action, Feature, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::consequence::Kind;
@@ -243,42 +243,31 @@ pub fn of_owes(key: &ScheduleKey, before: &Definition, after: &Definition) -> Op
     Some(format!("The policies of {key} for overlap and misfire change too: {now}."))
 }
 
-/// The note that a trigger leaves owed periods owed, under `--owes each`. `None` for other actions.
-pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
-    if let Action::Downstream(inner) = action {
-        return of_trigger(state, inner);
-    }
-    let Action::TriggerSchedule { key, .. } = action else { return None };
-    let schedule = state.schedule_named(key)?;
-    if !owes_each(schedule) {
-        return None;
-    }
-    // The trigger of a failed one-off takes over its period, which is then no longer owed.
-    let has_owed_time =
-        |it: &Schedule| state.has_owed_time(it.id) && state.periods_alone(it.id).owed().all.is_some();
-    let all = || state.items_under(schedule).chain([schedule]);
-    let owes = all().any(has_owed_time);
-    let name = names::short(&names::schedule_name(key));
-    let open = || all().flat_map(|it| state.active_runs(it.id));
-    if !owes && let Some(run) = open().find(|run| run.is_second_try() && !state.fills_history(run)) {
-        return Some(format!(
-            "{name} will try its run of {} again by itself. A trigger would do that work a second time, with another key.",
-            time(run.nominal_at)
-        ));
-    }
-    let trigger = open().max_by_key(|run| run.id).filter(|run| run.window().is_empty());
-    let is_passed = |run: &&Run| run.attempt.0 == 0 && trigger.is_some_and(|it| state.has_passed(it, run));
-    if !owes && let Some(at) = open().filter(is_passed).map(|run| run.nominal_at).max() {
-        return Some(format!(
-            "{name} has yet to start its run of {}. If the trigger succeeds first, that run is cancelled, and a repair asks whether its work is done.",
-            time(at)
-        ));
-    }
-    owes.then(|| {
-        format!(
-            "{name} owes work. A trigger does not count for it, and has another key. To run the owed work: `belfry repair {name} --reason …`."
-        )
-    })
+/// The note that a trigger does outstanding work, and starts no extra run. `after` is the state right after it.
+pub fn of_trigger(after: &State, action: &Action, outcome: &Outcome) -> Option<String> {
+    let (key, run) = match (action, outcome) {
+        (Action::Downstream(inner), _) => return of_trigger(after, inner, outcome),
+        (Action::TriggerSchedule { key, .. }, Outcome::Run(run)) if run.is_hastened() => (key, run),
+        _other => return None,
+    };
+    let (name, at) = (&key.name, time(run.nominal_at));
+    let work = if after.schedule_named(key)?.is_group() {
+        let items = counted(after.hastened_with(run).count() as u64, "item", "items");
+        format!("{name} has work left for {items}. The trigger runs only that work, under its own keys")
+    } else if run.trigger == Trigger::Repeat && run.rare.hastened_at == Some(run.created_at) {
+        format!("{name} owes its period of {at}. The trigger runs that period, with its window and key")
+    } else {
+        format!("The run of {name} for {at} waits already. The trigger starts that run, and no second one")
+    };
+    Some(format!("{work}. For an additional run, add `--extra`."))
+}
+
+/// The note that a trigger starts a run which waits for its upstream. `before` is the state before the trigger.
+pub fn of_lacking_input(before: &State, outcome: &Outcome) -> Option<String> {
+    let Outcome::Run(run) = outcome else { return None };
+    let waiting = before.run(run.id).filter(|it| it.rare.hastened_at != run.rare.hastened_at)?;
+    let upstream = &before.schedule(before.waits_of(waiting).first()?.schedule)?.key.name;
+    Some(format!("That run waits for {upstream}. The trigger does its period without that input."))
 }
 
 /// The notes about the open runs that keep a former target after an edit or a declaration. `after` is the state right after it.

@@ -7,11 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use belfry_core::chain::When;
-use belfry_core::change::Former;
 use belfry_core::command::Slip;
-use belfry_core::coverage::PeriodKind;
 use belfry_core::definition::{Owes, WindowPolicy};
-use belfry_core::{Definition, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_core::{Definition, Feature, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_timing::{Budget, TimeZone, Timing, format_clock, format_local};
 use jiff::civil::Date;
 
@@ -30,6 +28,10 @@ const UPSTREAM_MAX: usize = 64;
 /// The most entries of the audit that are read to find a former timing: about a millisecond.
 const CHANGES_READ_MAX: usize = 10_000;
 
+/// The most former timings that an edit is compared with, and the number of instants in which they must agree.
+const FORMER_TIMINGS_MAX: usize = 8;
+const COMPARED: usize = 16;
+
 /// A slower timing that is taken back within this time counts as a mistake. A later return may be that of a season.
 const MISTAKE_WITHIN_MS: i64 = 7 * DAY_MS;
 
@@ -38,7 +40,7 @@ const MISTAKE_WITHIN_MS: i64 = 7 * DAY_MS;
 pub struct Effects {
     /// The warnings for the person who edits.
     pub notes: Vec<String>,
-    /// The effect that the cluster must remember, because the schedule owes each period.
+    /// The effect that the cluster must remember.
     pub slip: Option<Slip>,
 }
 
@@ -54,24 +56,35 @@ pub struct Before {
     has_lost_owner: bool,
     /// The newest instant that has had a row.
     last: Option<UnixMillis>,
-    /// The end of the last window.
+    /// The end of the last window, or else the creation.
     handed_until: UnixMillis,
     next: Option<UnixMillis>,
-    /// True if the schedule, or one that takes its instants from it, owes each period. The cluster then marks a doubled one.
-    marks_doubles: bool,
+    /// The fate of an instant that the edit moves into a period with a run.
+    second: Second,
     /// An earlier edit has moved the next instant into the last period.
     doubles_next: bool,
     /// Present if the cluster remembers the periods that this edit leaves out.
     owing: Option<Owing>,
 }
 
-/// The facts about a schedule that owes each period before and after the edit of its timing.
-#[derive(Clone, Copy, Debug, Default)]
+/// What becomes of the second instant of a period.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Second {
+    /// It does not fire (SLIP-5).
+    LeftOut,
+    /// It fires, and feature level 10 marks it (SLIP-2).
+    Marked,
+    /// It fires, because it comes from a calendar, a return or a new schedule, and no edit of the timing can leave it out.
+    Fires,
+}
+
+/// The facts about a schedule whose periods stay owed, before and after the edit of its timing.
+#[derive(Clone, Debug, Default)]
 struct Owing {
+    /// Its former definitions, newest first, each with the time of the edit that replaced it.
+    former: Vec<(UnixMillis, Arc<Definition>)>,
     /// The edit takes back an earlier one, which replaced the new timing at this time.
     undoes_edit_of: Option<UnixMillis>,
-    /// The state of the last period.
-    last: Option<PeriodKind>,
 }
 
 /// A schedule after an edit.
@@ -98,9 +111,9 @@ impl Before {
                 .claimant(schedule)
                 .is_some_and(|name| state.owner(&ScheduleKey::new(key.namespace.clone(), name)).is_none()),
             last: namesakes().find(|it| it.handed_until > it.created_at).map(|it| it.handed_until),
-            handed_until: schedule.handed_until,
+            handed_until: schedule.handed_until.max(schedule.created_at),
             next: state.next_instant(schedule),
-            marks_doubles: false,
+            second: Second::Fires,
             doubles_next: false,
             owing: None,
         })
@@ -111,33 +124,40 @@ impl Before {
         let Some(schedule) = state.schedule_named(key) else { return Self::of(state, key) };
         // A process that has a job switched off may declare it without its settings.
         let was_off = state.ownership(schedule).is_some() && belfry_core::owner::is_off(&schedule.definition);
-        let owes_each =
-            new.liveness.owes == Owes::Each && (was_off || schedule.definition.liveness.owes == Owes::Each);
+        let owes = keeps_owing(new) && (was_off || keeps_owing(&schedule.definition));
         // A limit of runs ends a timing, so its undoing brings instants back, too.
-        let minds_limit = owes_each && schedule.definition.timing == new.timing;
-        let fires_alike =
-            |it: &Definition| it.timing == new.timing && (!minds_limit || it.max_runs == new.max_runs);
-        if fires_alike(&schedule.definition) {
+        let minds_limit = owes && schedule.definition.timing == new.timing;
+        if schedule.definition.timing == new.timing
+            && (!minds_limit || schedule.definition.max_runs == new.max_runs)
+        {
             return None;
         }
-        let keeps_slips = !schedule.is_retired();
-        let downstream_owes_each = || {
-            let mut all = state.downstream(schedule.id).into_iter().filter_map(|id| state.schedule(id));
-            all.any(|it| it.definition.liveness.owes == Owes::Each)
-        };
-        let marks_doubles = keeps_slips && (owes_each || downstream_owes_each());
-        let owing = (owes_each && keeps_slips).then(|| {
-            let mut changes = state.changes_in(&key.namespace, false, u64::MAX).take(CHANGES_READ_MAX);
-            let had_it = |former: &Former| former.schedule == schedule.id && fires_alike(&former.definition);
-            let undone = changes.find(|(_, change)| change.former.as_ref().is_some_and(had_it));
-            let one = state.listed_items_of(key).next().unwrap_or(schedule);
-            Owing {
-                undoes_edit_of: undone.map(|(_, change)| change.at),
-                last: state.periods_alone(one.id).state_at(one.handed_until),
-            }
+        if schedule.is_retired() {
+            return Self::of(state, key);
+        }
+        let owing = owes.then(|| {
+            let read = if schedule.generation.0 > 1 { CHANGES_READ_MAX } else { 0 };
+            let changes = state.changes_in(&key.namespace, false, u64::MAX).take(read);
+            let own = changes.filter_map(|(_, change)| {
+                let former = change.former.as_ref().filter(|former| former.schedule == schedule.id)?;
+                Some((change.at, &former.definition))
+            });
+            let mut former: Vec<_> =
+                own.filter(|(_, it)| !minds_limit || it.max_runs == new.max_runs).collect();
+            former.dedup_by(|(_, older), (_, newer)| older.timing == newer.timing);
+            let former =
+                former.into_iter().take(FORMER_TIMINGS_MAX).map(|(at, it)| (at, it.clone())).collect();
+            Owing { former, undoes_edit_of: None }
         });
-        let doubles_next = marks_doubles && schedule.rare().doubles_next;
-        Some(Self { marks_doubles, doubles_next, owing, ..Self::of(state, key)? })
+        let second = if state.has(Feature::Periods) { Second::LeftOut } else { Second::Marked };
+        Some(Self { second, doubles_next: schedule.rare().doubles_next, owing, ..Self::of(state, key)? })
+    }
+
+    /// Looks for the newest edit that replaced the new timing, which `is_alike` recognises.
+    pub fn find_undone_edit(&mut self, mut is_alike: impl FnMut(&Definition) -> bool) {
+        if let Some(owing) = &mut self.owing {
+            owing.undoes_edit_of = owing.former.iter().find(|(_, it)| is_alike(it)).map(|(at, _)| *at);
+        }
     }
 
     /// Names the periods that an edit at `now` drops or doubles. `former` is the timing before it, if that is still known.
@@ -167,7 +187,7 @@ impl Before {
         }
         let keeps_pace = 2 * gap_ms.max(former_gap_ms) < 3 * gap_ms.min(former_gap_ms);
         let counts_runs =
-            gap_ms >= HOUR_MS || self.marks_doubles || after.definition.liveness.owes == Owes::Each;
+            gap_ms >= HOUR_MS || self.second != Second::Fires || after.definition.liveness.owes == Owes::Each;
         let mut effects = Effects::default();
         if keeps_pace && counts_runs {
             let passed = budget.previous(after.timing, now.next().0).ok().flatten().map(UnixMillis);
@@ -196,7 +216,7 @@ impl Before {
         now: UnixMillis,
         budget: &mut Budget,
     ) -> Option<Effects> {
-        let edited_at = self.owing?.undoes_edit_of?;
+        let edited_at = self.owing.as_ref()?.undoes_edit_of?;
         let mut next = |at: UnixMillis| budget.next(after.timing, at.0).ok().flatten().map(UnixMillis);
         let was_slower = 2 * former_gap_ms >= 3 * pace.gap_ms;
         let is_mistake = was_slower && now.0 - edited_at.0 <= MISTAKE_WITHIN_MS;
@@ -227,18 +247,20 @@ impl Before {
         if was_expected || !pace.is_one_period(last, next) {
             return None;
         }
-        let (key, last, next, state) =
-            (&self.key, pace.show(last), pace.show(next), self.owing.and_then(|it| it.last));
-        let note = if state.is_some_and(PeriodKind::is_failed_or_missed) {
-            format!(
-                "{key} owes the work of {last}, and fires again at {next} in the same period. A repair asks before it runs that work, too."
-            )
-        } else {
-            format!(
-                "{key} fired at {last} and fires again at {next}, so that period may be worked twice. A pause over that time leaves it out."
-            )
+        let (key, last, second) = (&self.key, pace.show(last), pace.show(next));
+        let (note, slip) = match self.second {
+            Second::LeftOut => (
+                format!("{key} was due at {last}, so it leaves out {second}, which lies in the same period."),
+                Some(Slip::Skips(next)),
+            ),
+            Second::Marked | Second::Fires => (
+                format!(
+                    "{key} fired at {last} and fires again at {second}, so that period may be worked twice."
+                ),
+                (self.second == Second::Marked).then_some(Slip::Doubles),
+            ),
         };
-        Some(Effects { notes: vec![note], slip: self.marks_doubles.then_some(Slip::Doubles) })
+        Some(Effects { notes: vec![note], slip })
     }
 
     /// The effects if the period of `lost`, which was to fire next, gets no run. `passed` is the new timing's last instant up to now.
@@ -326,6 +348,25 @@ impl Pace {
     }
 }
 
+/// Reports whether an instant that an edit leaves out is owed. Under `since-success` the next run takes it in, unless each must run.
+fn keeps_owing(definition: &Definition) -> bool {
+    match definition.liveness.owes {
+        Owes::Each => true,
+        Owes::Unstated => definition.policies.window != WindowPolicy::SinceSuccess,
+        Owes::Latest => false,
+    }
+}
+
+/// Reports whether two timings say the same in other words, as far as their next instants show.
+pub fn fire_alike(one: &Timing, other: &Timing, now: UnixMillis, budget: &mut Budget) -> bool {
+    let mut instants = |timing: &Timing| {
+        let all = std::iter::successors(Some(now.0), |at| budget.next(timing, *at).ok().flatten());
+        all.skip(1).take(COMPARED).collect::<Vec<_>>()
+    };
+    let first = instants(one);
+    first.len() == COMPARED && first == instants(other)
+}
+
 /// The shortest time between the next instants, in milliseconds. If only one is left, the time since the one before it.
 fn shortest_gap(timing: &Timing, now: UnixMillis, budget: &mut Budget) -> Option<i64> {
     let instants = std::iter::successors(Some(now.0), |at| budget.next(timing, *at).ok().flatten());
@@ -370,7 +411,7 @@ pub fn kept_items(state: &State, key: &ScheduleKey, definition: &Definition) -> 
         !definition.has_roster() && state.schedule_named(key).is_some_and(|it| state.ownership(it).is_some());
     let owes = if retires { Owes::Each } else { definition.liveness.owes };
     let until = match owes {
-        Owes::Unstated if state.has(belfry_core::Feature::Periods) => "until you repair or dismiss them",
+        Owes::Unstated if state.has(Feature::Periods) => "until you repair or dismiss them",
         Owes::Each => "until you repair or dismiss them",
         Owes::Unstated | Owes::Latest if has_downstream => {
             "until the next instant, which dismisses them. Downstream runs then go on without that work, or are skipped if no item did any"
@@ -471,7 +512,7 @@ mod tests {
             last: Some(last),
             handed_until: last,
             next: former.next(now).map(UnixMillis),
-            marks_doubles: false,
+            second: Second::LeftOut,
             doubles_next: false,
             owing: None,
         };
@@ -487,11 +528,12 @@ mod tests {
             ("0 18 L * *", "0 9 L * *", "05-31T12:00", "which has passed"),
             ("0 9 28 * *", "0 9 1 * *", "05-10T12:00", "which has passed"),
             ("0 9 * * MON-FRI", "0 9 * * TUE-FRI", "05-30T12:00", "leaves it out"),
-            ("0 18 L * *", "0 20 L * *", "05-31T18:30", "worked twice"),
-            ("0 9 1 * *", "0 9 28 * *", "05-10T12:00", "worked twice"),
-            ("0 9 * * MON", "0 9 * * FRI", "06-01T12:00", "worked twice"),
-            ("0 1 * * *", "0 23 * * *", "06-01T12:00", "worked twice"),
-            ("0 0 1 * * ? 2027", "0 0 23 * * ? 2027", "12-31T12:00", "worked twice"),
+            ("0 18 L * *", "0 20 L * *", "05-31T18:30", "in the same period"),
+            ("0 9 1 * *", "0 9 28 * *", "05-10T12:00", "in the same period"),
+            ("0 9 * * MON", "0 9 * * FRI", "06-01T12:00", "in the same period"),
+            ("*/5 * * * *", "2-59/5 * * * *", "05-31T12:01", "in the same period"),
+            ("0 1 * * *", "0 23 * * *", "06-01T12:00", "in the same period"),
+            ("0 0 1 * * ? 2027", "0 0 23 * * ? 2027", "12-31T12:00", "in the same period"),
         ] {
             let notes = notes(former, new, now);
             assert!(notes.contains(said), "{former} to {new}: {notes}");
@@ -506,7 +548,6 @@ mod tests {
             ("0 18 L * *", "0 20 L * *", "05-31T21:00"),
             ("0 18 L * *", "0 9 L * *", "05-31T19:00"),
             ("0 9 * * *", "0 * * * *", "05-31T12:30"),
-            ("*/5 * * * *", "2-59/5 * * * *", "05-31T12:01"),
         ] {
             assert_eq!(notes(former, new, now), "", "{former} to {new} at {now}");
         }

@@ -127,14 +127,17 @@ impl Definition {
 
     /// Reports whether `other` makes equal runs. An edit needs no new generation then.
     pub fn runs_like(&self, other: &Definition) -> bool {
-        self.timing == other.timing
-            && self.target == other.target
+        self.timing == other.timing && self.max_runs == other.max_runs && self.works_like(other)
+    }
+
+    /// Reports whether `other` does the same with a run that exists.
+    pub fn works_like(&self, other: &Definition) -> bool {
+        self.target == other.target
             && self.params == other.params
             && self.policies == other.policies
             && self.pool == other.pool
             && self.executor_labels == other.executor_labels
             && self.priority == other.priority
-            && self.max_runs == other.max_runs
     }
 
     /// Reports whether all executors that fit `other` fit this definition, too.

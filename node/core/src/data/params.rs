@@ -91,6 +91,11 @@ impl Values {
         Ok(if differs { Self(lines.into()) } else { Self::default() })
     }
 
+    /// Reports whether they are those of a run that covers no period (PARAMS-2).
+    pub(crate) fn are_own(&self) -> bool {
+        !self.0.is_empty()
+    }
+
     /// Marks the values as those of a run that covers no period, even if all of them are defaults.
     pub(crate) fn as_own(&self, declared: &[Param]) -> Self {
         let lines: Vec<_> =
@@ -129,6 +134,6 @@ impl Run {
 
     /// Reports whether it has other values than the defaults (PARAMS-2).
     pub fn has_own_values(&self) -> bool {
-        !self.rare.params.0.is_empty()
+        self.rare.params.are_own()
     }
 }

@@ -104,6 +104,8 @@ pub struct Rare {
     pub left_out_until: Option<UnixMillis>,
     /// An edit has moved the next instant into a period that has had its run (SLIP-2).
     pub doubles_next: bool,
+    /// An edit has moved this instant into a period that has had its run, so it does not fire (SLIP-5). Feature level 11.
+    pub second_instant: Option<UnixMillis>,
     /// Below feature level 7: the end of the time that successful runs stand for, under
     /// [`WindowPolicy::SinceSuccess`](crate::definition::WindowPolicy).
     pub covered_until: Option<UnixMillis>,
@@ -129,6 +131,7 @@ impl Rare {
             redefined_at: None,
             left_out_until: None,
             doubles_next: false,
+            second_instant: None,
             covered_until: None,
         } if retired.is_empty()
             && occurrences.is_empty()
@@ -192,9 +195,15 @@ impl Schedule {
             redefined_at: None,
             left_out_until: None,
             doubles_next: false,
+            second_instant: None,
             covered_until: None,
         };
         self.rare.as_deref().unwrap_or(NOTHING)
+    }
+
+    /// The time after which its present timing has its next instant (SLIP-5).
+    pub fn timed_after(&self) -> UnixMillis {
+        self.rare().second_instant.map_or(self.watermark, |second| second.max(self.watermark))
     }
 
     /// Reports whether it has any [rare data](Self::rare).

@@ -18,7 +18,7 @@ use crate::data::object::{ObjectKind, ObjectName};
 use crate::data::run::{Ending, Reason, Report, Run, Series};
 use crate::data::schedule::Schedule;
 use crate::data::stored::{Record, Totals};
-use crate::rules::State;
+use crate::rules::{Outstanding, State};
 
 /// Schedules and rows of one excerpt: enough for a schedule with 10 000 items. No command is applied while they are copied.
 const RECORDS_MAX: usize = 50_000;
@@ -168,8 +168,20 @@ impl<'a> Choice<'a> {
             Action::DeleteSchedule { key, .. }
             | Action::PauseSchedule { key, .. }
             | Action::ResumeSchedule { key, .. }
-            | Action::TriggerSchedule { key, .. }
             | Action::Dismiss { key, .. } => self.name(key, None),
+            Action::TriggerSchedule { key, .. } => {
+                self.name(key, None);
+                // A rerun finds its key among the rows of its period.
+                for item in state.schedule_named(key).into_iter().flat_map(|it| state.with_items(it)) {
+                    if let Some(Outstanding::Owed(window)) = state.outstanding(item.id) {
+                        self.name(&item.key, Some(window.end));
+                        state
+                            .left_owed_by(item.id, window.end)
+                            .into_iter()
+                            .for_each(|run| self.name_run(run));
+                    }
+                }
+            }
             Action::CreateBackfill { key, request } => self.name(key, Some(request.from_at)),
             Action::MakeUp { key, nominal_at, .. } => {
                 self.name(key, Some(*nominal_at));

@@ -206,6 +206,7 @@ mod tests {
         let request = Some(RequestKey { id: format!("anna/{number}").into(), fingerprint: 1 });
         let action = Action::TriggerSchedule {
             ignores_freeze: false,
+            is_extra: false,
             key,
             actor: "anna".into(),
             params,

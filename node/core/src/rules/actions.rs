@@ -8,6 +8,7 @@ use crate::data::object::ObjectName;
 use crate::data::run::Verdict;
 use crate::data::schedule::Hold;
 use crate::rules::Step;
+use crate::rules::firing::TriggerChoices;
 
 impl Step<'_> {
     /// Carries out an action for the one schedule that it names.
@@ -35,8 +36,12 @@ impl Step<'_> {
                 self.resume_schedule(key, expected, reason.as_deref(), (missed, since), actor)
             }
             Action::EndPauses(schedules) => Ok(self.end_pauses(schedules)),
-            Action::TriggerSchedule { key, actor, params, overlap, ignores_freeze } => {
-                self.trigger_schedule(key, actor, &params, overlap, ignores_freeze)
+            Action::TriggerSchedule { ref key, ref actor, ref params, overlap, ignores_freeze, is_extra } => {
+                self.trigger_schedule(
+                    key,
+                    actor,
+                    TriggerChoices { params, overlap, ignores_freeze, is_extra },
+                )
             }
             Action::Downstream(action) => self.act_downstream(*action),
             Action::CancelRun { run, actor, reason } => {

@@ -31,5 +31,6 @@ pub use chains::LeftOut;
 pub use firing::{MANUAL_WAITING_MAX, Merges, Standing, first_instant, wanted_at};
 pub use items::ItemChanges;
 pub use ledger::{UNKNOWN_KEPT_MAX, starts_at};
+pub(crate) use remedies::Outstanding;
 pub use remedies::Repeats;
 pub use state::{COUNTER_GAP, LATE_AFTER_MS, Restoration, RestoreTally, State, counter_after_restore};

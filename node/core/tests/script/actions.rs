@@ -19,9 +19,13 @@ use super::World;
 use super::declarations::{declared, definition, secrets, with_items};
 use super::words::{Words, at, instant, key, listed, pairs, run_id};
 
-/// `slip=doubles`, or `slip=T` for the instants after a time.
+/// `slip=doubles`, `slip=T` for the instants after a time, or `skips=T` for a second instant.
 pub(super) fn slip(words: &Words<'_>) -> Option<Slip> {
-    words.options.get("slip").map(|it| if *it == "doubles" { Slip::Doubles } else { Slip::LeavesOut(at(it)) })
+    let slip = words
+        .options
+        .get("slip")
+        .map(|it| if *it == "doubles" { Slip::Doubles } else { Slip::LeavesOut(at(it)) });
+    slip.or(words.options.get("skips").map(|it| Slip::Skips(at(it))))
 }
 
 impl World {
@@ -167,6 +171,7 @@ impl World {
             "end-pauses" => Action::EndPauses(vec![self.schedules[name]]),
             "trigger" => Action::TriggerSchedule {
                 ignores_freeze: words.options.contains_key("ignore-freeze"),
+                is_extra: words.options.contains_key("extra"),
                 params: pairs(words, "with").filter_map(|(name, value)| Some((name, value?))).collect(),
                 key: key(name),
                 actor: "ops".into(),

@@ -192,6 +192,9 @@ fn render_schedule(schedule: &Schedule) -> String {
     if schedule.catching_up {
         out.push_str(" catching up");
     }
+    if let Some(second) = schedule.rare().second_instant {
+        write!(out, " leaves out {}", show(second)).unwrap();
+    }
     if !schedule.rare().retired.is_empty() {
         write!(
             out,
@@ -280,6 +283,9 @@ fn render_run(run: &Run) -> String {
     }
     if run.has_own_values() {
         write!(out, ", with {:?}", run.rare.params.by_name(&[])).unwrap();
+    }
+    if run.is_hastened() {
+        out.push_str(", hastened");
     }
     if let Some(cancel) = &run.rare.cancel {
         write!(out, ", cancelled by {} ({})", cancel.verdict.actor, cancel.verdict.reason).unwrap();

@@ -102,7 +102,7 @@ pub fn passed(schedule: &Schedule, run: &Run) -> Vec<String> {
         (RunState::Due { held, .. }, None) => *held,
         (RunState::Running(_) | RunState::Ended { .. }, None) => return Vec::new(),
     };
-    if run.trigger != Trigger::Manual || reason == Some(Reason::After) {
+    if !run.is_hastened() && (run.trigger != Trigger::Manual || reason == Some(Reason::After)) {
         return Vec::new();
     }
     schedule.definition.links().iter().map(|link| link.schedule.clone()).collect()

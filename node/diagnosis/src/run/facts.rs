@@ -121,7 +121,14 @@ pub fn is_kept(facts: &[pb::Fact]) -> bool {
 
 fn origin(schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
     let by_actor = |kind| pb::Fact { actor: run.rare.actor.to_string(), ..at(kind, run.created_at) };
+    let hastened = run
+        .rare
+        .hastened_at
+        .map(|time| pb::Fact { actor: run.rare.actor.to_string(), ..at(Kind::Triggered, time) });
     let mut facts = match run.trigger {
+        Trigger::Repeat if run.rare.hastened_at == Some(run.created_at) => {
+            vec![at(Kind::Nominal, run.nominal_at)]
+        }
         Trigger::Timer | Trigger::CatchUp => vec![at(Kind::Nominal, run.nominal_at)],
         Trigger::Manual => vec![by_actor(Kind::Triggered)],
         Trigger::Resume => vec![by_actor(Kind::Resumed)],
@@ -142,6 +149,7 @@ fn origin(schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
             pb::Fact { text: id.to_string(), ..at(Kind::Backfilled, run.created_at) },
         ],
     };
+    facts.extend(hastened);
     let passed = chain::passed(schedule, run).join(", ");
     facts.extend((!passed.is_empty()).then(|| pb::Fact { text: passed, ..fact(Kind::Passed) }));
     if run.scheduled_at > run.nominal_at {

@@ -157,9 +157,10 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
         Action::EndPauses(schedules) => {
             Wire::EndPauses(pb::EndPauses { schedules: schedules.iter().map(|id| id.0).collect() })
         }
-        Action::TriggerSchedule { key, actor, params, overlap, ignores_freeze } => {
+        Action::TriggerSchedule { key, actor, params, overlap, ignores_freeze, is_extra } => {
             Wire::TriggerSchedule(pb::TriggerSchedule {
                 ignores_freeze: *ignores_freeze,
+                is_extra: *is_extra,
                 params: params.clone(),
                 downstream: false,
                 key: encode_key(key),
@@ -392,6 +393,7 @@ fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, Co
         Wire::EndPauses(end) => Action::EndPauses(end.schedules.into_iter().map(ScheduleId).collect()),
         Wire::TriggerSchedule(trigger) => Action::TriggerSchedule {
             ignores_freeze: trigger.ignores_freeze,
+            is_extra: trigger.is_extra,
             key: decode_key(trigger.key)?,
             actor: trigger.actor.into(),
             params: trigger.params,
@@ -612,13 +614,18 @@ fn decode_loss(item: pb::expire_leases::Item) -> Result<LeaseLoss, CodecError> {
 }
 
 pub(super) fn encode_slip(slip: Slip) -> pb::Slip {
-    let left_out_since_unix_ms = match slip {
-        Slip::LeavesOut(since) => Some(since.0),
-        Slip::Doubles => None,
+    let (left_out_since_unix_ms, second_instant_unix_ms) = match slip {
+        Slip::LeavesOut(since) => (Some(since.0), None),
+        Slip::Skips(second) => (None, Some(second.0)),
+        Slip::Doubles => (None, None),
     };
-    pb::Slip { left_out_since_unix_ms }
+    pb::Slip { left_out_since_unix_ms, second_instant_unix_ms }
 }
 
 pub(super) fn decode_slip(slip: pb::Slip) -> Slip {
-    slip.left_out_since_unix_ms.map_or(Slip::Doubles, |since| Slip::LeavesOut(UnixMillis(since)))
+    match (slip.left_out_since_unix_ms, slip.second_instant_unix_ms) {
+        (Some(since), _) => Slip::LeavesOut(UnixMillis(since)),
+        (None, Some(second)) => Slip::Skips(UnixMillis(second)),
+        (None, None) => Slip::Doubles,
+    }
 }

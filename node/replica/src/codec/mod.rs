@@ -215,6 +215,7 @@ mod tests {
     fn trigger(key: ScheduleKey, overlap: TriggerOverlap) -> Action {
         Action::TriggerSchedule {
             ignores_freeze: false,
+            is_extra: false,
             params: Default::default(),
             key,
             actor: "ops".into(),
@@ -665,7 +666,17 @@ mod tests {
             (Action::RaiseFeatureLevel(8), 2),
             // The item that keeps the definition goes, with its whole block.
             (edit(group(70, b'a')), 2),
-            (Action::TriggerSchedule { ignores_freeze: false, key: key.clone(), actor, params, overlap }, 2),
+            (
+                Action::TriggerSchedule {
+                    ignores_freeze: false,
+                    is_extra: false,
+                    key: key.clone(),
+                    actor,
+                    params,
+                    overlap,
+                },
+                2,
+            ),
             // Waiting runs and removed items keep the former one.
             (edit(group(80, b'b')), 3),
             (Action::DoChores { batch: 7 }, 3),

@@ -496,6 +496,7 @@ pub(super) mod tests {
         shared.effects.start();
         let trigger = Action::TriggerSchedule {
             ignores_freeze: false,
+            is_extra: false,
             params: Default::default(),
             key: key("d"),
             actor: "test".into(),

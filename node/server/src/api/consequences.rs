@@ -10,7 +10,7 @@ use belfry_core::command::RequestKey;
 use belfry_core::consequences::{Consequences, Excerpt, Forecast, Timetable};
 use belfry_core::{Action, Run, State, UnixMillis};
 use belfry_diagnosis::consequences::{
-    describe, of_former_targets, of_left_out, of_pause, of_repair, of_trigger,
+    describe, of_former_targets, of_lacking_input, of_left_out, of_pause, of_repair, of_trigger,
 };
 use belfry_proto::v1 as pb;
 use belfry_timing::Budget;
@@ -91,7 +91,8 @@ impl Api {
             consequences.notes.push(note);
         }
         consequences.notes.extend(of_left_out(&forecast.state, action));
-        if let Some(note) = of_trigger(&forecast.state, action) {
+        consequences.notes.extend(of_trigger(&forecast.state, action, &forecast.outcome));
+        if let Some(note) = self.0.replica.read(|state| of_lacking_input(state, &forecast.outcome)) {
             consequences.notes.push(note);
             consequences.needs_confirmation = true;
         }

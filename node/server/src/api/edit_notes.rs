@@ -6,16 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_core::command::{Retime, Slip};
-use belfry_core::definition::Owes;
-use belfry_core::{Definition, ScheduleKey, State, UnixMillis};
+use belfry_core::{Definition, Schedule, ScheduleKey, UnixMillis};
 use belfry_diagnosis::calendar_change::CalendarChange;
-use belfry_diagnosis::edits::{After, Before, Effects, changed_items, contradiction, kept_items};
+use belfry_diagnosis::edits::{After, Before, Effects, changed_items, contradiction, fire_alike, kept_items};
 use belfry_proto::v1 as pb;
 use belfry_timing::{Budget, Calendar, Comparison};
 use tokio::time::Instant;
 
 use super::consequences::{Told, with_consequences};
 use super::{Api, QUESTIONS_MAX};
+use crate::errors::ApiError;
 use crate::freeze;
 use crate::shares::pace;
 use crate::timings::{Assumed, CompiledTiming, occurrences};
@@ -57,22 +57,19 @@ impl Api {
         notes
     }
 
-    /// The periods that a new definition of a stored schedule leaves out or doubles, if the cluster must remember them.
-    pub(super) fn slip_of(
+    /// The periods that a new definition of a stored schedule leaves out or doubles, and the next instant that follows from them.
+    pub(super) fn with_slip(
         &self,
-        key: &ScheduleKey,
+        current: &Schedule,
         definition: &Definition,
         retime: Retime,
+        assumed: &Assumed,
         now: UnixMillis,
-    ) -> Option<Slip> {
-        // Most edits of a large `apply` end here, before any timing is compiled.
-        let is_named = |state: &State| {
-            state.schedule_named(key).is_some_and(|it| state.dependents(it.id).next().is_some())
-        };
-        if definition.liveness.owes != Owes::Each && !self.0.replica.read(is_named) {
-            return None;
-        }
-        self.timing_effects(key, definition, retime, &Assumed::new(), now)?.slip
+    ) -> Result<(Retime, Option<Slip>), ApiError> {
+        let slip = self.timing_effects(&current.key, definition, retime, assumed, now).and_then(|it| it.slip);
+        let Some(Slip::Skips(second)) = slip else { return Ok((retime, slip)) };
+        let (next, _) = self.next_after(&current.key, &definition.timing, second, assumed)?;
+        Ok((Retime::From(self.first_open(current, definition, next, assumed)?), slip))
     }
 
     fn timing_effects(
@@ -84,8 +81,15 @@ impl Api {
         now: UnixMillis,
     ) -> Option<Effects> {
         let Retime::From(Some(next)) = retime else { return None };
-        let before = self.0.replica.read(|state| Before::of_edit(state, key, definition))?;
+        let mut before = self.0.replica.read(|state| Before::of_edit(state, key, definition))?;
         let timing = self.timing_assuming(key, definition, assumed)?;
+        let mut budget = Budget::new(freeze::QUESTIONS_MAX);
+        before.find_undone_edit(|earlier| {
+            earlier.timing == definition.timing
+                || self
+                    .timing_assuming(key, earlier, assumed)
+                    .is_some_and(|it| fire_alike(&it, &timing, now, &mut budget))
+        });
         let former = self.timing_assuming(key, &before.definition, &Assumed::new());
         let after = After { definition, timing: &timing, next };
         Some(before.effects(former.as_ref(), after, now, &mut Budget::new(freeze::QUESTIONS_MAX)))
@@ -138,7 +142,12 @@ impl Api {
                 // The group speaks for its items.
                 let schedule = state.schedule(id).filter(|it| it.item().is_none() && !it.is_exhausted())?;
                 let passed = occurrences(schedule, &schedule.definition.timing);
-                Some((Before::of(state, &schedule.key)?, passed, schedule.watermark, schedule.runs_left()))
+                Some((
+                    Before::of(state, &schedule.key)?,
+                    passed,
+                    schedule.timed_after(),
+                    schedule.runs_left(),
+                ))
             });
             let Some((before, passed, watermark, runs_left)) = read else { continue };
             let definition = &*before.definition;
@@ -180,6 +189,13 @@ impl Api {
             self.0.replica.read(|state| timings.calendars_assuming(state, &key.namespace, timing, assumed));
         timings.compile(timing, &calendars.ok()?).ok()
     }
+}
+
+/// The time after which the next instant of an edited schedule lies.
+///
+/// The clock of another leader may have been ahead, and its instants have rows. A new timing may have other second instants.
+pub(super) fn counts_from(current: &Schedule, new: &Definition, now: UnixMillis) -> UnixMillis {
+    now.max(if new.timing == current.definition.timing { current.timed_after() } else { current.watermark })
 }
 
 /// Puts consequences into an answer, with notes that need a confirmation. No warning repeats a note.

@@ -442,7 +442,7 @@ fn read(
         created_at: schedule.created_at,
         deleted_at: schedule.deleted_at(),
         retired_at: state.ownership(schedule).and_then(|ownership| ownership.retired_at),
-        watermark: schedule.watermark,
+        watermark: schedule.timed_after(),
         next_fire_at: state.next_instant(schedule),
         ledger_start: ledger::starts_at(state, id),
         before: before.map(|run| run.nominal_at),

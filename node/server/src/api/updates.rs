@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::batch::Single;
 use super::consequences::{Told, with_consequences};
 use super::creation::{Creation, Past, only_too_late, read_assumed_schedules};
-use super::edit_notes::with_notes;
+use super::edit_notes::{counts_from, with_notes};
 use super::encode::{self, NEXT_TIMES, ScheduleView};
 use super::older_clients::protect;
 use super::propose::{ANY_ETAG, Patience, check_revision, is_not_caught_up, request_key, revision};
@@ -83,6 +83,7 @@ impl Update {
             | Rejection::NotOver { .. }
             | Rejection::NotOwed { .. }
             | Rejection::NotSettled { .. }
+            | Rejection::Outstanding { .. }
             | Rejection::PlanOutdated { .. }
             | Rejection::Owing { .. }
             | Rejection::Chain { .. }
@@ -110,11 +111,11 @@ impl Update {
         definition: Arc<Definition>,
         (retime, calendars): (Retime, Revision),
         now: UnixMillis,
-    ) -> Action {
-        let slip = api.slip_of(&current.key, &definition, retime, now);
+    ) -> Result<Action, ApiError> {
+        let (retime, slip) = api.with_slip(current, &definition, retime, &self.assumed, now)?;
         // Without an etag, expect the revision that was merged, so that no concurrent change is lost.
         let expected = Some(self.etag.unwrap_or(current.revision));
-        Action::UpdateSchedule { key: self.key.clone(), expected, definition, retime, calendars, slip }
+        Ok(Action::UpdateSchedule { key: self.key.clone(), expected, definition, retime, calendars, slip })
     }
 }
 
@@ -151,7 +152,7 @@ impl Single for Update {
         if api.overruled_history(&self.key, &definition).is_some() {
             return None;
         }
-        let action = self.action(api, &current, definition, (retime, calendars), now);
+        let action = self.action(api, &current, definition, (retime, calendars), now).ok()?;
         if self.explain && !api.0.replica.read(|state| state.meets_no_work(&action)) {
             return None;
         }
@@ -251,7 +252,7 @@ impl Api {
         let definition = self.merge(update, &current.definition).ok()?;
         let now = self.0.clock.now();
         let (retime, calendars) = self.retimed(update, &current, &definition, now).ok()?;
-        let action = update.action(self, &current, definition, (retime, calendars), now);
+        let action = update.action(self, &current, definition, (retime, calendars), now).ok()?;
         self.explain_edit(now, update.request.as_ref(), &action, update.forecast_deadline, |excerpt| excerpt)
             .await
     }
@@ -300,7 +301,7 @@ impl Api {
             return Ok(with_consequences(unchanged, update.explain.then(Box::default)));
         }
         let (retime, calendars) = self.retimed(update, &current.schedule, &definition, now)?;
-        let action = update.action(self, &current.schedule, definition.clone(), (retime, calendars), now);
+        let action = update.action(self, &current.schedule, definition.clone(), (retime, calendars), now)?;
         let notes =
             if update.explain { self.edit_notes(key, &definition, retime, assumed, now) } else { Vec::new() };
         let overruled = self.overruled_history(key, &definition);
@@ -310,7 +311,7 @@ impl Api {
             self.0.replica.read(|state| state.items_to_add(key, &definition))?;
             let mut changed = current.schedule;
             changed.definition = definition;
-            if let Retime::From(next) = retime {
+            if let Action::UpdateSchedule { retime: Retime::From(next), .. } = action {
                 self.check_not_fired(key, next, now)?;
                 changed.next_fire_at = next;
             }
@@ -397,9 +398,7 @@ impl Api {
         let Update { permit, key, assumed, .. } = update;
         self.check_pool(permit, key, definition)?;
         let old = &current.definition;
-        // Start at the watermark at least: the clock of another leader may have been ahead, and its instants
-        // have rows.
-        let after = now.max(current.watermark);
+        let after = counts_from(current, definition, now);
         Ok(if definition.timing_upstream().is_some() {
             (Retime::From(None), Revision::default())
         } else if definition.timing != old.timing || definition.max_runs != old.max_runs {

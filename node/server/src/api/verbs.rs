@@ -174,10 +174,15 @@ impl Api {
             params,
             overlap,
             ignores_freeze,
+            is_extra: request.extra,
         };
-        if !ignores_freeze && let Some(refusal) = self.refusal_by_freeze(&key) {
-            // Only a repeated request goes on: it gets the run of its first answer.
-            drop(self.answered(&permit, &key, request_key.clone(), refusal).await?);
+        if !ignores_freeze && self.refusal_by_freeze(&key).is_some() {
+            // A new leader may not have applied the end of the freeze yet.
+            self.barrier(&permit, Freshness::Linearizable).await?;
+            if let Some(refusal) = self.refusal_by_freeze(&key) {
+                // Only a repeated request goes on: it gets the run of its first answer.
+                drop(self.answered(&permit, &key, request_key.clone(), refusal).await?);
+            }
         }
         let action = self.downstream(action, request.downstream)?;
         let schedules_left_out = self.schedules_left_out(&key, &action);
@@ -186,6 +191,16 @@ impl Api {
             && let Some(group) =
                 self.0.replica.read(|state| state.schedule_named(&key).filter(|it| it.is_group()).cloned())
         {
+            if let Ok(Foreseen { checked: Some(checked), consequences }) = &foreseen
+                && let Outcome::Run(run) = &checked.outcome
+                && run.is_hastened()
+            {
+                let view = RunView::of(&checked.state, run).ok_or(ApiError::WrongOutcome)?;
+                return Ok(pb::Run {
+                    consequences: consequences.clone(),
+                    ..encode::run(view, Output::LeftOut)
+                });
+            }
             let consequences = match foreseen {
                 Err(ApiError::Rejected(Rejection::Items { .. }))
                     if self.lacks_only_hosts(&group, &action) =>
@@ -203,21 +218,32 @@ impl Api {
         let Foreseen { checked, consequences } = foreseen?;
         let read = |state: &State, run: &Run| {
             let passed = belfry_diagnosis::run::passed(state.schedule(run.schedule)?, run);
-            let downstream = if request.downstream { triggered_with(state, run) } else { Vec::new() };
-            Some(pb::Run { passed, downstream, ..encode::run(RunView::of(state, run)?, Output::LeftOut) })
+            let downstream = if request.downstream && !run.is_hastened() {
+                triggered_with(state, run)
+            } else {
+                Vec::new()
+            };
+            let schedules_left_out = if run.is_hastened() { Vec::new() } else { schedules_left_out.clone() };
+            Some(pb::Run {
+                passed,
+                downstream,
+                schedules_left_out,
+                ..encode::run(RunView::of(state, run)?, Output::LeftOut)
+            })
         };
         if let Some(checked) = checked {
             let Outcome::Run(run) = &checked.outcome else { return Err(ApiError::WrongOutcome) };
             let made = read(&checked.state, run).ok_or(ApiError::WrongOutcome)?;
-            return Ok(pb::Run { consequences, schedules_left_out, ..made });
+            return Ok(pb::Run { consequences, ..made });
         }
-        let Outcome::Run(run) = self.propose(&permit, self.0.clock.now(), request_key, action).await? else {
+        let Outcome::Run(run) = self.propose_patiently(&permit, request_key, || action.clone()).await? else {
             return Err(ApiError::WrongOutcome);
         };
         // A repeated request is counted again. That is rare, and the ledger is exact.
-        self.0.metrics.count_rows_created("manual", 1);
+        let is_new = run.rare.hastened_at.is_none_or(|at| at == run.created_at);
+        self.0.metrics.count_rows_created("manual", is_new.into());
         let made = self.0.replica.read(|state| read(state, &run)).ok_or(ApiError::WrongOutcome)?;
-        Ok(pb::Run { consequences, schedules_left_out, item_runs: self.item_runs(&run), ..made })
+        Ok(pb::Run { consequences, item_runs: self.item_runs(&run), ..made })
     }
 
     /// The refusal of a trigger inside a freeze. Its run would otherwise begin unwatched, when the freeze ends (FREEZE-2).
@@ -255,13 +281,20 @@ impl Api {
         Ok(pb::Run { passed, ..encode::run(RunView::preview(run, group), Output::LeftOut) })
     }
 
-    /// The names of the runs that a trigger has made for items, if this is the first of them. Their handles follow its own.
+    /// The names of the runs that a trigger has given the items, if this is the first of them. The handles of extra runs follow its own.
     pub(super) fn item_runs(&self, first: &Run) -> Vec<String> {
-        if first.trigger != Trigger::Manual {
+        if first.trigger != Trigger::Manual && !first.is_hastened() {
             return Vec::new();
         }
         let read = |state: &State| {
             let item = state.schedule(first.schedule).filter(|schedule| schedule.item().is_some())?;
+            if first.is_hastened() {
+                let mut all = state.hastened_with(first).peekable();
+                all.peek().filter(|run| state.schedule(run.schedule).is_some_and(|it| it.key >= item.key))?;
+                return all
+                    .map(|run| Some(names::run_name(&state.schedule(run.schedule)?.key, run)))
+                    .collect();
+            }
             let group = item.key.declared();
             let name_of = |run: &Run| {
                 let key = &state.schedule(run.schedule)?.key;

@@ -277,6 +277,7 @@ pub(super) mod tests {
         });
         let trigger = Action::TriggerSchedule {
             ignores_freeze: false,
+            is_extra: false,
             params: Default::default(),
             key,
             actor: "ann".into(),

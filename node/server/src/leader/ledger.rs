@@ -236,6 +236,7 @@ pub(super) fn ready_run(state: &State, now: UnixMillis, id: RunId, needs: &mut N
     let schedule = state.schedule(run.schedule)?;
     let definition = schedule.definition_of(run.generation);
     let class = match run.trigger {
+        _ if run.is_hastened() => Class::OnTime,
         Trigger::CatchUp if is_recovery(run) => Class::CatchUp,
         Trigger::Timer | Trigger::Manual | Trigger::CatchUp => Class::OnTime,
         // The timing does not wait for it. In a lower class it would starve beside a busy one.

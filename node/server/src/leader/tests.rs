@@ -128,6 +128,7 @@ async fn a_run_that_completes_while_its_lease_expires_is_told_once() {
     let (key, overlap) = (ScheduleKey::new("ns", "s"), TriggerOverlap::Wait);
     let trigger = Action::TriggerSchedule {
         ignores_freeze: false,
+        is_extra: false,
         params: Default::default(),
         key,
         actor: "ann".into(),

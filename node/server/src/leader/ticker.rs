@@ -316,7 +316,7 @@ fn collect_outdated(
         let definition = schedule.definition.clone();
         match timings.calendars(state, &schedule.key.namespace, &definition.timing) {
             Ok(calendars) => {
-                let (generation, watermark) = (schedule.generation, schedule.watermark);
+                let (generation, watermark) = (schedule.generation, schedule.timed_after());
                 let has_row =
                     schedule.handed_until >= watermark && schedule.handed_until != schedule.first_window_at;
                 let cause = match definition.timing.moves && schedule.timed_with == Schedule::UNTIMED {

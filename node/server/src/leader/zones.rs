@@ -100,7 +100,7 @@ fn read(state: &State, timings: &Timings, now: UnixMillis, id: ScheduleId) -> Op
         definition: schedule.definition.clone(),
         calendars,
         occurrences: occurrences(schedule, timing),
-        after: schedule.watermark.max(now),
+        after: schedule.timed_after().max(now),
     })
 }
 

@@ -102,7 +102,10 @@ pub(crate) struct TriggerArgs {
     /// Value for a parameter of the schedule; repeatable.
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = text::Pair::parse_equals)]
     params: Vec<text::Pair>,
-    /// If a run of the schedule is already running: wait for it, run alongside it, or refuse.
+    /// Start an additional run. Without this, a period that waits or is owed runs first, and one that is running refuses the trigger.
+    #[arg(long)]
+    extra: bool,
+    /// If another run is running: wait for its end, start an extra run alongside it, or refuse.
     #[arg(long, value_enum, default_value_t)]
     overlap: OverlapArg,
     /// Run inside a freeze, which otherwise refuses the trigger.
@@ -444,6 +447,7 @@ pub(crate) async fn trigger(context: &Context, args: &TriggerArgs) -> Result<(),
         overlap: overlap.into(),
         downstream: args.downstream,
         ignore_freeze: args.ignore_freeze,
+        extra: args.extra,
         ..Default::default()
     };
     let client = context.client()?;

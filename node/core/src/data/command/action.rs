@@ -97,7 +97,7 @@ pub enum Action {
     },
     /// Ends pauses whose time is up.
     EndPauses(Vec<ScheduleId>),
-    /// Makes one run, now.
+    /// Runs a schedule now: the work that is outstanding, or else an extra run.
     TriggerSchedule {
         /// Its name.
         key: ScheduleKey,
@@ -109,6 +109,8 @@ pub enum Action {
         overlap: TriggerOverlap,
         /// No freeze holds the run. Feature level 11.
         ignores_freeze: bool,
+        /// The caller wants additional work, whatever is outstanding. Feature level 11.
+        is_extra: bool,
     },
     /// Carries out a trigger or a backfill for its schedule, and for the downstream ones that it times. Feature level 7.
     Downstream(Box<Action>),
@@ -390,12 +392,14 @@ pub enum TriggerOverlap {
     Refuse = 3,
 }
 
-/// The harm that a new timing does to a schedule which owes each period. Only its proposer can compare timings. Feature level 10.
+/// The periods that a new timing leaves out or doubles. Only its proposer can compare timings. Feature level 10.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Slip {
     /// The instants of the new timing after this time have passed without a run of their own.
     LeavesOut(UnixMillis),
-    /// The next instant lies in a period that has had its run.
+    /// This instant lies in a period that has had its run, and does not fire. The edit names the one after it. Feature level 11.
+    Skips(UnixMillis),
+    /// The next instant lies in a period that has had its run. Only proposers at feature level 10 say this.
     Doubles,
 }
 

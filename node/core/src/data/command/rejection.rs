@@ -7,7 +7,7 @@ use crate::data::account::TOKENS_MAX;
 use crate::data::archive::{ARCHIVED_NAMESPACES_MAX, ARCHIVES_IN_ALL_MAX, ARCHIVES_MAX};
 use crate::data::chain::ChainProblem;
 use crate::data::channel::CHANNELS_MAX;
-use crate::data::coverage::PeriodKind;
+use crate::data::coverage::{PeriodKind, PeriodState};
 use crate::data::ids::{BackfillId, DrawnId, Generation, Revision, RunId, ScheduleKey, UnixMillis};
 use crate::data::object::ObjectName;
 use crate::data::params::ParamError;
@@ -104,6 +104,18 @@ pub enum Rejection {
         key: ScheduleKey,
         /// State of the period.
         state: Option<PeriodKind>,
+    },
+    /// A trigger could do the work of a period a second time.
+    #[error("{key} {}. For an additional run, set `extra` (--extra)", match state {
+        PeriodState::Working => format!("is running already: wait for its end, and if it fails, trigger again or use `belfry repair {key}`"),
+        PeriodState::PossiblyDone => format!("may have done this work already: `belfry repair {key}` says what to check"),
+        _downstream => format!("is downstream, and has work left: trigger that schedule, or use `belfry repair {key}`"),
+    })]
+    Outstanding {
+        /// The schedule.
+        key: ScheduleKey,
+        /// State of the period.
+        state: PeriodState,
     },
     /// A period cannot be recorded as done, or dismissed, while its run is open.
     #[error("{key} {}", match is_named {

@@ -77,7 +77,8 @@ impl Periods {
         for run in active {
             let held = run.window().within(handed);
             stretch::replace(&mut spans, held, |_| vec![Stretch::one(held, PeriodKind::Open, never)]);
-            let may_cover = matches!(run.series(), Series::Timing | Series::Manual) && !run.has_own_values();
+            let may_cover =
+                matches!(run.series(), Series::Timing | Series::Manual) && !run.touches_no_period(schedule);
             is_running |= run.attempt.0 > 0 && may_cover;
         }
         Self { spans, owes: schedule.definition.liveness.owes, is_running, awaited: Vec::new() }

@@ -11,6 +11,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use crate::data::coverage::Window;
+use crate::data::definition::Owes;
 use crate::data::ids::{AttemptNo, BackfillId, Generation, RunId, ScheduleId, UnixMillis};
 use crate::data::schedule::Schedule;
 
@@ -125,6 +126,16 @@ impl Run {
     /// Reports whether it waits for the work of its upstream schedules. A trigger does not, nor its repeat.
     pub fn is_guarded(&self) -> bool {
         self.trigger != Trigger::Manual && !self.window().is_empty()
+    }
+
+    /// Reports whether it is additional work that says nothing of the periods of its schedule (PARAMS-2, TRIGGER-2).
+    pub fn touches_no_period(&self, schedule: &Schedule) -> bool {
+        self.has_own_values() || (self.rare.is_extra && schedule.definition.liveness.owes != Owes::Latest)
+    }
+
+    /// Reports whether a trigger has taken it for its own run.
+    pub fn is_hastened(&self) -> bool {
+        self.rare.hastened_at.is_some()
     }
 
     /// Reports whether a person wants this very run again, even if the upstream time is excused or has not failed.

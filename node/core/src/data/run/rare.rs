@@ -6,6 +6,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use super::{Cancellation, Repeated, Series, Verdict};
+use crate::data::ids::UnixMillis;
 use crate::data::params::Values;
 
 /// Data that few runs have.
@@ -17,6 +18,10 @@ pub struct Rare {
     pub beside: bool,
     /// No freeze holds it. Feature level 11.
     pub ignores_freeze: bool,
+    /// It is additional work, and touches no period. Feature level 11.
+    pub is_extra: bool,
+    /// The time of the last trigger that has taken it for its own run. It passes a pause and its upstream then. Feature level 11.
+    pub hastened_at: Option<UnixMillis>,
     /// The values of its parameters.
     pub params: Values,
     /// The request to cancel it, if there was one.
@@ -50,6 +55,8 @@ static NOTHING: Rare = Rare {
     actor: ArcStr::new(),
     beside: false,
     ignores_freeze: false,
+    is_extra: false,
+    hastened_at: None,
     params: Values(ArcStr::new()),
     cancel: None,
     resolution: None,

@@ -179,6 +179,9 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 out.each(all.iter(), write_stretch)
             })
             .unless_default(210, schedule.created_at.0 - schedule.first_window_at.0, Canonical::signed)
+            .unless_default(211, schedule.rare().second_instant, |out, at| {
+                out.option(at, |out, at| out.signed(at.0))
+            })
             .unless_default(204, schedule.former_target().map_or(0, u64::from), Canonical::number)
             .unless_default(130, schedule.rare().ownership.as_deref(), |out, it| {
                 out.option(it, write_ownership)
@@ -274,6 +277,8 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 })
                 .unless_default(210, run.keys().is_renewed.into(), Canonical::number)
                 .unless_default(211, run.rare.ignores_freeze.into(), Canonical::number)
+                .unless_default(212, run.rare.is_extra.into(), Canonical::number)
+                .unless_default(213, run.rare.hastened_at, instant)
         }
         Record::Answer(..) => out,
     }

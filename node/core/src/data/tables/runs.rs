@@ -288,6 +288,8 @@ mod tests {
                     actor: cancel.as_ref().map(|verdict| verdict.actor.clone()).unwrap_or_default(),
                     beside: numbers.4,
                     ignores_freeze: numbers.4,
+                    is_extra: !numbers.4,
+                    hastened_at: numbers.4.then_some(UnixMillis(7)),
                     entry: if numbers.4 { numbers.0 } else { 0 },
                     keys: numbers.4.then(|| {
                         Box::new(crate::data::run::Keys {

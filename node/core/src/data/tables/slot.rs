@@ -246,6 +246,7 @@ impl Slot {
         match run.trigger {
             Trigger::Manual | Trigger::Resume | Trigger::Repeat => Lane::Manual,
             Trigger::Backfill(_) => Lane::Backfill,
+            Trigger::Timer | Trigger::CatchUp if run.is_hastened() => Lane::Manual,
             Trigger::Timer => Lane::Waiting,
             Trigger::CatchUp => match self.schedule.definition_of(run.generation).policies.misfire {
                 MisfirePolicy::FireAll { .. } => Lane::Backlog,

@@ -79,8 +79,8 @@ impl Difference<'_> {
 
     /// Reports whether the work of a new run is done already, or may be.
     ///
-    /// A trigger has no period, and counts as the work of the newest one. So a trigger at 09:00 redoes work if the run of
-    /// 02:00 has succeeded or is still under way, and not if that run has failed.
+    /// An extra run has no period, and counts as the work of the newest one. So one at 09:00 redoes work if the run of
+    /// 02:00 has succeeded or is still under way.
     fn redoes(&self, run: &Run) -> bool {
         if self.before.schedule(run.schedule).is_none() {
             return false;

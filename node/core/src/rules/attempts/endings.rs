@@ -248,12 +248,12 @@ impl State {
         self.continues_chain(run) && last.is_some_and(|last| last.nominal_at == run.nominal_at)
     }
 
-    /// Reports whether a run has succeeded with values of its own while the latest work of its schedule is not done. Such a
-    /// success must not end an alert (PARAMS-2).
+    /// Reports whether a run for no period has succeeded while the latest work of its schedule is not done. Such a
+    /// success must not end an alert (PARAMS-2, TRIGGER-2).
     fn is_aside(&self, run: &Run) -> bool {
         let stretches =
             || self.slots[&run.schedule].schedule.coverage().into_iter().flat_map(|it| &it.stretches);
-        run.has_own_values()
+        run.touches_no_period(&self.slots[&run.schedule].schedule)
             && run.state.ending() == Some(Ending::Succeeded)
             && (stretches().any(|stretch| stretch.kind.is_owed() && stretch.is_latest)
                 || (self.active_runs(run.schedule).chain(self.unknown_runs(run.schedule)))

@@ -17,7 +17,7 @@ use crate::data::run::{Ending, Rare, Reason, Repeated, Report, Run, RunEvent, Se
 use crate::data::schedule::Schedule;
 use crate::rules::chains::guard::NEAR_MAX;
 use crate::rules::chains::release::Waits;
-use crate::rules::firing::{MANUAL_WAITING_MAX, Merges};
+use crate::rules::firing::{MANUAL_WAITING_MAX, Merges, TriggerChoices, TriggeredRun};
 use crate::rules::{State, Step};
 
 /// The reason why a trigger or a backfill does not take a schedule along, although it runs after one that takes part.
@@ -102,7 +102,10 @@ impl Step<'_> {
         let run = &state.runs[&extra];
         let slot = &state.slots[&run.schedule];
         // A trigger that covers the time since the last success takes the waiting rows in instead.
-        if run.has_own_values() || state.covers_since_success(run) || slot.schedule.pause.is_some() {
+        if run.touches_no_period(&slot.schedule)
+            || state.covers_since_success(run)
+            || slot.schedule.pause.is_some()
+        {
             return;
         }
         // The repeat of a failed link has released nothing. A scheduled run that is skipped later would leave it failed.
@@ -136,11 +139,21 @@ impl Step<'_> {
 
     /// Carries out a trigger or a backfill for a schedule and all that is downstream of it, or for none of them.
     pub(crate) fn act_downstream(&mut self, action: Action) -> Result<Outcome, Rejection> {
-        let downstream = self.state.downstream_of(&action)?;
+        let mut downstream = self.state.downstream_of(&action)?;
         let mut at = self.now;
-        if let Action::TriggerSchedule { key, .. } = &action {
-            // All runs get one nominal time, by which they find each other.
+        if let Action::TriggerSchedule { key, .. } = &action
+            && let Some(choices) = TriggerChoices::of(&action)
+        {
             let head = self.state.find(key)?;
+            match self.may_trigger(head, choices)? {
+                // The scheduled runs downstream follow that period.
+                run if run.is_for_period() => downstream.clear(),
+                TriggeredRun::New(values) if !values.are_own() => downstream
+                    .iter()
+                    .try_for_each(|(id, values)| self.may_follow_trigger(*id, values, choices))?,
+                _with_own_values => {}
+            }
+            // All runs get one nominal time, by which they find each other.
             while downstream
                 .keys()
                 .chain([&head])
@@ -163,19 +176,20 @@ impl Step<'_> {
             Action::CreateBackfill { request, .. } => Some(request.clone()),
             _trigger => None,
         };
+        let is_extra = matches!(action, Action::TriggerSchedule { is_extra: true, .. });
         let now = std::mem::replace(&mut self.now, at);
         let outcome = self.act(action);
         self.now = now;
         let outcome = outcome?;
         if let Outcome::Run(first) = &outcome {
-            self.trigger_downstream(first, &downstream);
+            self.trigger_downstream(first, &downstream, is_extra);
         } else if let Some(request) = request {
             downstream.into_keys().for_each(|id| drop(self.add_backfill(id, request.clone())));
         }
         Ok(outcome)
     }
 
-    fn trigger_downstream(&mut self, first: &Run, downstream: &BTreeMap<ScheduleId, Values>) {
+    fn trigger_downstream(&mut self, first: &Run, downstream: &BTreeMap<ScheduleId, Values>, is_extra: bool) {
         let mut runs = BTreeMap::from([(first.schedule, first.id)]);
         for (id, values) in downstream {
             // PARAMS-2: work that follows a dry run covers no period either.
@@ -183,6 +197,7 @@ impl Step<'_> {
             let values = if first.has_own_values() { values.as_own(declared) } else { values.clone() };
             let run =
                 self.add_manual(first.nominal_at, *id, Trigger::Manual, first.rare.actor.clone(), values);
+            self.mark_extra(run, is_extra);
             if first.rare.ignores_freeze {
                 self.state.annotate(run, |run| run.rare.change(|rare| rare.ignores_freeze = true));
             }
@@ -371,6 +386,7 @@ impl State {
         let repeated = repeat.rare.repeats.as_deref().cloned();
         let rare = Rare {
             actor: repeat.rare.actor.clone(),
+            is_extra: skipped.rare.is_extra,
             params: if skipped.has_own_values() { values.as_own(declared) } else { values },
             repeats: repeated
                 .map(|it| Box::new(Repeated { series: skipped.series(), is_guarded: true, ..it })),

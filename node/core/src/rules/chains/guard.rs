@@ -62,6 +62,9 @@ impl Guard<'_> {
 
     pub(crate) fn decide(&self, run: &Run) -> Decision {
         let mut waits = Vec::new();
+        if run.is_hastened() {
+            return Decision::Waits(waits);
+        }
         let mut skip = None;
         for named in &self.named {
             match self.by_items(named, run) {
@@ -186,7 +189,8 @@ impl Guard<'_> {
         if upstream.definition.liveness.owes != Owes::Each || self.state.overlooks_signs() {
             return None;
         }
-        self.state.active_runs(upstream.id).find(|run| run.window().is_empty() && run.created_at >= instant)
+        let is_try = |run: &&Run| run.window().is_empty() && !run.rare.is_extra && run.created_at >= instant;
+        self.state.active_runs(upstream.id).find(is_try)
     }
 
     /// A remedy for some time that is not over. A lenient link reads only the newest moment, but its clean-up covers all of that time.

@@ -25,11 +25,15 @@ impl Step<'_> {
         let run = &self.state.runs[&id];
         let Some(ending) = run.state.ending() else { return };
         let schedule = &self.state.slots[&run.schedule].schedule;
-        if run.has_own_values() {
-            // PARAMS-2: the run covers no period.
+        if run.touches_no_period(schedule) {
+            // PARAMS-2, TRIGGER-2: the run covers no period.
             if schedule.coverage().is_some() {
                 let done = (ending == Ending::Succeeded).then_some((run.schedule, run.window()));
+                let tried = (run.attempt.0 > 0).then_some((run.schedule, run.window()));
                 self.state.await_only(id, &[]);
+                if let Some((schedule, window)) = tried {
+                    self.state.change_coverage(schedule, |coverage| _ = coverage.take_consent(window));
+                }
                 done.into_iter().for_each(|(schedule, window)| self.state.end_doubts(schedule, &[window]));
             }
             return;

@@ -8,11 +8,10 @@
 //! - WINDOW-2: a success books the whole window as done. Any other ending books only the window that the run had before.
 //! - WINDOW-3: the window of a run does not grow after its first offer, because executors work by the offer.
 
-use crate::data::coverage::{PeriodKind, Stretch, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::WindowPolicy;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Run, RunState, Series, Trigger};
-use crate::data::schedule::Schedule;
 use crate::rules::chains::READS_PER_ROW;
 use crate::rules::{State, Step};
 
@@ -52,18 +51,7 @@ impl Step<'_> {
         }
     }
 
-    /// Gives a new trigger the only period of a schedule that is over, if that is not done. So a trigger sends a
-    /// reminder that failed.
-    pub(crate) fn take_unsent_period(&mut self, id: RunId) {
-        let run = &self.state.runs[&id];
-        if let Some(period) = self.state.unsent_period(run)
-            && !self.state.covers_since_success(run)
-        {
-            self.set_window(id, period.start, run.nominal_at);
-        }
-    }
-
-    /// Lets the repeat of such a trigger hold its time, too.
+    /// Lets the repeat of a trigger that has a window hold its time, too.
     pub(crate) fn keep_triggered_window(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
         let (window, handed_until) = (run.window(), self.state.slots[&run.schedule].schedule.handed_until);
@@ -129,7 +117,7 @@ impl Step<'_> {
     }
 
     /// Fixes the window of a run, and the part of it that the run answers for (WINDOW-2, WINDOW-3).
-    fn set_window(&mut self, id: RunId, start: UnixMillis, own: UnixMillis) {
+    pub(crate) fn set_window(&mut self, id: RunId, start: UnixMillis, own: UnixMillis) {
         let run = self.state.runs.get_mut(&id).expect("callers name rows that exist");
         run.window_start_at = start;
         let schedule = run.schedule;
@@ -186,30 +174,8 @@ impl State {
         policies.window == WindowPolicy::SinceSuccess
             && !run.is_remedy()
             && !run.rare.beside
+            && !run.rare.is_extra
             && !run.has_own_values()
-    }
-
-    fn unsent_period(&self, run: &Run) -> Option<Window> {
-        let schedule = &self.slots[&run.schedule].schedule;
-        // After a slip, the leader has yet to compute the next instant. A retired schedule catches up if it returns.
-        let may_return = |it: &Schedule| {
-            it.rare().left_out_until.is_some() || (it.is_retired() && !self.overlooks_hidden_instants())
-        };
-        let goes_on = self.next_instant(schedule).is_some()
-            || may_return(schedule)
-            || may_return(self.timed_by(schedule));
-        if goes_on || schedule.coverage().is_none() || run.has_own_values() {
-            return None;
-        }
-        let periods = self.periods_alone(run.schedule);
-        let is_inherited =
-            |span: &Stretch| span.kind == PeriodKind::PossiblyDone && span.end <= schedule.created_at;
-        let mut spans =
-            periods.spans(Window::ALL).filter(|span| span.kind != PeriodKind::Before && !is_inherited(span));
-        let only = spans.next().filter(|span| span.count == 1 && span.end <= run.nominal_at)?;
-        let is_unsent = only.kind.is_owed()
-            || matches!(only.kind, PeriodKind::Unknown | PeriodKind::Paused | PeriodKind::Frozen);
-        (is_unsent && spans.next().is_none()).then(|| only.window())
     }
 
     pub(crate) fn may_widen(&self, id: RunId) -> bool {

@@ -1,7 +1,7 @@
 //! Firing: instants come and get their rows, which are skipped, wait or merge.
 //!
 //! This folder owns [`Firing`], and in each schedule `next_fire_at`, `watermark`, `catching_up`, `timed_with`, `occurrences`,
-//! `left_out_until`, `doubles_next` and the counter `begun`.
+//! `left_out_until`, `doubles_next`, `second_instant` and the counter `begun`.
 
 mod instants;
 mod max_runs;
@@ -23,6 +23,7 @@ pub(crate) use overlap::{APART_MAX, Fates, Occasion, Order, adjoin, held_back};
 
 pub use merges::{Merges, Standing, first_instant, wanted_at};
 pub use triggers::MANUAL_WAITING_MAX;
+pub(crate) use triggers::{TriggerChoices, TriggeredRun};
 
 /// Schedules by their next instants.
 #[derive(Clone, Default)]

@@ -79,6 +79,8 @@ pub(crate) struct Row {
     pub(crate) is_running: bool,
     /// A freeze may hold the other runs, so it must not wait behind them.
     pub(crate) ignores_freeze: bool,
+    /// A trigger has taken it, so no pause holds it.
+    pub(crate) is_hastened: bool,
 }
 
 /// The origin of a row, as far as the policies tell rows apart.
@@ -87,7 +89,7 @@ pub(crate) enum RowKind {
     OnTime,
     /// A row of the timing that was made late.
     Late,
-    /// A trigger, a repeat or a resume.
+    /// A trigger, a repeat, a resume, or a row of the timing that a trigger has hastened before its first attempt.
     Asked,
     /// Such a row that needs the executors of a former definition. They may be gone for ever.
     Stranded,
@@ -326,11 +328,12 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
         let mut starts = Ready::new();
         let is_urgent = |id: &RunId| {
             let row = (self.row)(*id);
-            row.ignores_freeze && row.kind == RowKind::Asked && !row.is_running
+            row.ignores_freeze && !matches!(row.kind, RowKind::Beside | RowKind::Stranded) && !row.is_running
         };
         let has_urgent = self.lanes.manual.iter().chain(&self.lanes.open).any(is_urgent);
         for (id, row) in open().filter(|(_, row)| !row.is_running && (row.ignores_freeze || !has_urgent)) {
             let is_paused = self.schedule.pause.is_some()
+                && !row.is_hastened
                 && matches!(row.kind, RowKind::OnTime | RowKind::Late | RowKind::Repair);
             let is_guarded =
                 self.schedule.definition.chain.is_some() && self.schedule.released_since(id).is_none();
@@ -349,7 +352,9 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
 
     /// The waiting rows of the backfill and of the repair. A pause holds the latter.
     fn backfill_rows(&self) -> impl Iterator<Item = RunId> {
-        let is_free = |id: &RunId| self.schedule.pause.is_none() || self.kind(*id) != RowKind::Repair;
+        let is_free = |id: &RunId| {
+            self.schedule.pause.is_none() || self.kind(*id) != RowKind::Repair || (self.row)(*id).is_hastened
+        };
         self.lanes.backfill.iter().copied().filter(is_free)
     }
 

@@ -1,4 +1,4 @@
-//! Slips: periods that an edit leaves out or doubles, under `Owes::Each`.
+//! Slips: periods that an edit leaves out or doubles. SLIP-2 and SLIP-3 concern the edits of feature level 10, under `Owes::Each`.
 //!
 //! - SLIP-1: an instant that an edit has left out gets a SKIPPED row, and its period is owed. An hourly timing is replaced by mistake
 //!   at 09:30, and returns at 12:30. The hours up to 12:00 are owed, and the run of 13:00 covers only its own. No edit starts a run.
@@ -6,28 +6,41 @@
 //!   it is in doubt. The schedules that take their instants from the edited one get that instant, too.
 //! - SLIP-3: each attempt for one of those two instants puts the other into doubt. The payouts of 09:00 and 20:00 have both failed
 //!   on Monday. A repair runs the first, and asks again before the second: Monday needs one run, and not two.
+//! - SLIP-4: an instant that an edit brings back is in doubt if a trigger has run since. A person who misses the run of 10:00
+//!   triggers the job before they find the mistake, and that trigger could not find the period.
+//! - SLIP-5: an instant that an edit moves into a period with a run does not fire. A payout has run at 09:00, and moves to 20:00.
+//!   It runs next on the following day, with a window that begins at 09:00.
 
 use crate::data::command::Slip;
 use crate::data::coverage::{PeriodKind, Window, WorkSign};
 use crate::data::definition::Owes;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
-use crate::data::run::{Series, Trigger};
+use crate::data::run::{Ending, Run, Series, Trigger};
 use crate::data::schedule::Schedule;
 use crate::data::stored::BlockId;
+use crate::rules::chains::NEAR_MAX;
 use crate::rules::{State, Step};
 
 impl Step<'_> {
     /// Draws the consequences of a slip for a schedule that was just edited, and for its items.
     pub(crate) fn note_slip(&mut self, id: ScheduleId, slip: Slip) {
-        let Slip::LeavesOut(since) = slip else {
-            return self.state.timed_alike(id).into_iter().for_each(|id| self.expect_second_instant(id));
-        };
-        let all = self.state.with_items(&self.state.slots[&id].schedule).filter(|it| !it.is_removed());
-        for (id, is_group) in all.map(|it| (it.id, it.is_group())).collect::<Vec<_>>() {
-            if !is_group {
-                self.doubt_done_time_after(id, since);
+        let all = self.state.with_items(&self.state.slots[&id].schedule);
+        let all: Vec<_> = all.map(|it| (it.id, it.is_group(), it.is_removed())).collect();
+        match slip {
+            Slip::LeavesOut(since) => {
+                for (id, is_group, _) in all.into_iter().filter(|(.., is_removed)| !is_removed) {
+                    if !is_group {
+                        self.doubt_done_time_after(id, since);
+                    }
+                    self.owe_instants_after(id, since);
+                }
             }
-            self.owe_instants_after(id, since);
+            Slip::Skips(second) => {
+                all.into_iter().for_each(|(id, ..)| self.state.leave_out_instant(id, second))
+            }
+            Slip::Doubles => {
+                self.state.timed_alike(id).into_iter().for_each(|id| self.expect_second_instant(id));
+            }
         }
     }
 
@@ -129,17 +142,18 @@ impl Step<'_> {
         }
         let schedule = &mut self.state.slot_mut(id).schedule;
         schedule.watermark = from;
-        schedule.change_rare(|rare| rare.left_out_until = Some(until));
+        schedule.change_rare(|rare| (rare.left_out_until, rare.second_instant) = (Some(until), None));
         self.restart_timing(id, None, Schedule::UNTIMED);
     }
 
-    /// Upholds SLIP-2, SIGN-2 and OWNER-9 for an instant that has just got its row, and forgets a slip that is over.
+    /// Upholds SLIP-2, SLIP-4 and OWNER-9 for an instant that has just got its row, and forgets a slip that is over.
     pub(super) fn follow_slip(&mut self, id: ScheduleId, window: Window) {
         let schedule = &self.state.slots[&id].schedule;
-        if !counts_runs(schedule) && !schedule.has_rare() {
+        let triggered_at = self.state.triggered_since(schedule, window.end);
+        if !counts_runs(schedule) && !schedule.has_rare() && triggered_at.is_none() {
             return;
         }
-        if let Some(at) = self.state.triggered_since(schedule, window.end)
+        if let Some(at) = triggered_at
             && !window.is_empty()
         {
             self.state.note_sign(id, &[window], WorkSign::Triggered(at));
@@ -153,9 +167,8 @@ impl Step<'_> {
                 self.weigh_second_instant(id, window);
             }
             self.forget_slip(id);
-        } else if rare
-            .left_out_until
-            .is_some_and(|until| schedule.next_fire_at.is_none_or(|next| next > until))
+        } else if rare.second_instant.is_some()
+            || rare.left_out_until.is_some_and(|until| schedule.next_fire_at.is_none_or(|next| next > until))
         {
             self.forget_slip(id);
         }
@@ -186,7 +199,9 @@ impl Step<'_> {
     fn forget_slip(&mut self, id: ScheduleId) {
         let schedule = &mut self.state.slot_mut(id).schedule;
         if schedule.has_rare() {
-            schedule.change_rare(|rare| (rare.left_out_until, rare.doubles_next) = (None, false));
+            schedule.change_rare(|rare| {
+                (rare.left_out_until, rare.doubles_next, rare.second_instant) = (None, false, None)
+            });
         }
     }
 }
@@ -197,6 +212,33 @@ fn counts_runs(schedule: &Schedule) -> bool {
 }
 
 impl State {
+    /// Keeps the second instant of a period from firing, also when the next instant is computed anew (SLIP-5).
+    pub(crate) fn leave_out_instant(&mut self, id: ScheduleId, second: UnixMillis) {
+        self.touch(BlockId::of_schedule(id));
+        self.slot_mut(id).schedule.change_rare(|rare| rare.second_instant = Some(second));
+    }
+
+    /// The nominal time of a trigger that may have done the work of an instant before that has got its row (SLIP-4, SIGN-2).
+    #[inline]
+    pub(super) fn triggered_since(&self, schedule: &Schedule, instant: UnixMillis) -> Option<UnixMillis> {
+        let (owes, edited_at) = (schedule.definition.liveness.owes, self.timed_by(schedule).updated_at);
+        if owes == Owes::Latest || (owes == Owes::Unstated && edited_at <= instant) {
+            return None;
+        }
+        let is_try = |run: &&Run| {
+            let is_before_undoing = run.rare.is_extra && run.created_at < edited_at;
+            run.window().is_empty() && !run.has_own_values() && (is_before_undoing || self.minds_signs(run))
+        };
+        let mut later = self.rows_from(schedule.id, instant).take(NEAR_MAX).filter(is_try);
+        later.find(|run| self.may_have_worked(run)).map(|run| run.nominal_at)
+    }
+
+    pub(crate) fn may_have_worked(&self, trigger: &Run) -> bool {
+        trigger.state.ending() == Some(Ending::Succeeded)
+            || trigger.state.is_unknown()
+            || self.slots[&trigger.schedule].schedule.has_open_doubt(trigger.window())
+    }
+
     /// A schedule, and all schedules and items that take their instants from it.
     pub(crate) fn timed_alike(&self, id: ScheduleId) -> Vec<ScheduleId> {
         let (mut all, mut next) = (Vec::new(), vec![id]);

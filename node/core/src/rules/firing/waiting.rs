@@ -88,6 +88,7 @@ impl State {
 
     fn row_facts(&self, run: &Run) -> Row {
         let kind = match run.trigger {
+            Trigger::Timer | Trigger::CatchUp if run.is_hastened() && run.attempt.0 == 0 => RowKind::Asked,
             Trigger::Timer => RowKind::OnTime,
             Trigger::CatchUp => RowKind::Late,
             Trigger::Backfill(_) if self.is_repair(run) => RowKind::Repair,
@@ -107,6 +108,7 @@ impl State {
             created_at: run.created_at,
             is_running,
             ignores_freeze: run.rare.ignores_freeze,
+            is_hastened: run.is_hastened(),
         }
     }
 

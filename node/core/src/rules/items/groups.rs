@@ -16,6 +16,7 @@ use crate::data::ids::{Revision, ScheduleId, ScheduleKey};
 use crate::data::params::have_defaults;
 use crate::data::run::Series;
 use crate::data::schedule::{Hold, Schedule};
+use crate::rules::firing::TriggerChoices;
 use crate::rules::firing::retime_of;
 use crate::rules::items::removals::WAS_REMOVED;
 use crate::rules::state::Sign;
@@ -153,11 +154,14 @@ impl Step<'_> {
 
     /// Deletes, pauses, resumes or triggers a group, or dismisses its owed periods.
     fn act_on_items(&mut self, group: ScheduleId, action: Action) -> Result<Outcome, Rejection> {
-        let key = self.state.slots[&group].schedule.key.clone();
-        let mut items: Vec<_> = self.state.items_of(&key).map(|item| item.id).collect();
-        if matches!(action, Action::TriggerSchedule { .. }) {
-            items.retain(|id| !self.state.slots[id].schedule.is_removed());
+        if let Some(choices) = TriggerChoices::of(&action) {
+            let now = self.now;
+            let first = self.trigger_items(group, &action, choices);
+            self.now = now;
+            return first;
         }
+        let key = self.state.slots[&group].schedule.key.clone();
+        let items: Vec<_> = self.state.items_of(&key).map(|item| item.id).collect();
         items.iter().chain([&group]).try_for_each(|id| self.may_act(*id, &action))?;
         let mut own = action.clone();
         let pause = self.state.slots[&group].schedule.pause.as_ref();
@@ -167,18 +171,9 @@ impl Step<'_> {
             }
             _other => None,
         };
-        match &mut own {
-            Action::TriggerSchedule { .. } => {
-                let why = if self.state.slots[&group].schedule.definition.has_roster() {
-                    NO_ITEMS
-                } else {
-                    EMPTY_LIST
-                };
-                return self.trigger_items(&items, action).ok_or(Rejection::Items { key, why });
-            }
+        if let Action::ResumeSchedule { missed, since, .. } = &mut own {
             // EACH-2.
-            Action::ResumeSchedule { missed, since, .. } => (*missed, *since) = (ResumeMissed::Skip, None),
-            _other => {}
+            (*missed, *since) = (ResumeMissed::Skip, None);
         }
         let mut outcome = self.act_alone(own)?;
         made_up.into_iter().for_each(|pause| self.owe_paused_absence(group, pause));
@@ -224,9 +219,6 @@ impl Step<'_> {
                 }
                 Ok(())
             }
-            Action::TriggerSchedule { overlap, params, .. } => {
-                self.state.may_trigger(id, params, *overlap).map(drop)
-            }
             Action::Dismiss { within, .. } => {
                 self.state.dismissed_runs(id, within.within(Window::ALL)).map(drop)
             }
@@ -234,15 +226,31 @@ impl Step<'_> {
         }
     }
 
-    /// Triggers all items with one nominal time, by which callers find the runs. Gives the first run.
-    fn trigger_items(&mut self, items: &[ScheduleId], action: Action) -> Option<Outcome> {
-        let now = self.now;
+    /// Triggers the items that have outstanding work, or else all of them (TRIGGER-1). Gives the first run.
+    ///
+    /// Lyon has failed, and Berlin has succeeded, so only Lyon runs. Extra runs get one nominal time, by which callers find
+    /// them. That may move the clock of the step on, and the caller sets it back.
+    fn trigger_items(
+        &mut self,
+        group: ScheduleId,
+        action: &Action,
+        choices: TriggerChoices<'_>,
+    ) -> Result<Outcome, Rejection> {
+        let schedule = &self.state.slots[&group].schedule;
+        let why = if schedule.definition.has_roster() { NO_ITEMS } else { EMPTY_LIST };
+        let key = schedule.key.clone();
+        let items: Vec<_> = self.state.items_of(&key).filter(|it| !it.is_removed()).map(|it| it.id).collect();
         while items.iter().any(|id| self.state.run_at(*id, self.now, Series::Manual).is_some()) {
             self.now = self.now.next();
         }
-        let first = self.for_each(items, action).into_iter().next();
-        self.now = now;
-        first
+        let mut with_work = Vec::new();
+        for id in items.iter().chain([&group]) {
+            if self.may_trigger(*id, choices)?.is_for_period() {
+                with_work.push(*id);
+            }
+        }
+        let runs = self.for_each(if with_work.is_empty() { &items } else { &with_work }, action.clone());
+        runs.into_iter().next().ok_or(Rejection::Items { key, why })
     }
 
     /// Carries out an action for items that were checked for it.

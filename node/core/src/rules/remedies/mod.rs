@@ -7,6 +7,7 @@ mod by_hand;
 mod consent;
 mod gate;
 mod keys;
+mod outstanding;
 mod plans;
 mod repairs;
 mod repeats;
@@ -15,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::data::ids::{BackfillId, ScheduleId, UnixMillis};
 
+pub(crate) use outstanding::Outstanding;
 pub use repeats::Repeats;
 
 /// The backfills and repairs.

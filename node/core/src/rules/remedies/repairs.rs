@@ -385,27 +385,6 @@ impl Step<'_> {
         self.state.ask_for_more(id);
     }
 
-    /// Cancels the remedies for owed time that have not begun, if a trigger may have done their work meanwhile (DOUBT-1, DOUBT-3).
-    /// The row of the timing that the trigger has `passed` is cancelled, too.
-    pub(crate) fn drop_doubted_runs(&mut self, id: ScheduleId, passed: Option<RunId>) {
-        let schedule = &self.state.slots[&id].schedule;
-        let is_doubted = |run: &&Run| {
-            let takes_owed_time = match run.trigger {
-                Trigger::Timer | Trigger::CatchUp => passed == Some(run.id),
-                Trigger::Backfill(id) => {
-                    self.state.backfill(id).is_some_and(|it| it.mode == BackfillMode::Missing)
-                }
-                _other => run.is_remedy(),
-            };
-            run.attempt.0 == 0 && takes_owed_time && schedule.has_sign_of_other_run(run.window())
-        };
-        for run in self.state.active_runs(id).filter(is_doubted).map(|run| run.id).collect::<Vec<_>>() {
-            self.owe_doubted(id, self.state.runs[&run].window());
-            self.drop_rerun(run, "a trigger may have done its work");
-        }
-        self.owe_doubted_in_backfill(id);
-    }
-
     /// Cancels a run that has not begun and may not be needed any more. Its repair goes on with the rest.
     pub(crate) fn drop_rerun(&mut self, id: RunId, reason: &str) {
         let run = &self.state.runs[&id];

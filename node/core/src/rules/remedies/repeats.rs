@@ -275,6 +275,7 @@ pub(super) fn repeat(
     let series = run.map_or(Series::Timing, Run::series);
     let rare = Rare {
         actor: asked.actor.clone(),
+        is_extra: run.is_some_and(|run| run.rare.is_extra),
         params: run.map(|run| run.rare.params.clone()).unwrap_or_default(),
         repeats: Some(Box::new(Repeated { series, reason: asked.reason.clone(), is_guarded })),
         ..Rare::default()

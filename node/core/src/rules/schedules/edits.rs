@@ -119,7 +119,7 @@ impl Step<'_> {
         let schedule = self.schedule_mut(id);
         if edit == Edit::ChangesRuns {
             if in_use {
-                // Runs that are due already keep the definition that they were made from.
+                // An attempt that is under way keeps its definition, and so do the runs that EDIT-1 leaves out.
                 let former = (schedule.generation, schedule.definition.clone());
                 schedule.change_rare(|rare| rare.retired.extend([former]));
             }
@@ -226,6 +226,9 @@ impl State {
             schedule.pause.clone_from(&group.pause);
         }
         self.set_watermark(item, group.watermark);
+        if let Some(second) = group.rare().second_instant {
+            self.leave_out_instant(item, second);
+        }
         self.take_over_windows(item, group);
     }
 }

@@ -256,7 +256,12 @@ impl State {
         let mut holds = former.holds_at(hold.since);
         let is_full = holds.len() >= HOLDS_MAX && (hold.actor != BELFRY || holds.len() > HOLDS_MAX);
         match holds.iter_mut().find(|other| other.actor == hold.actor && other.reason == hold.reason) {
-            Some(same) => (same.until, same.kind) = (hold.until, hold.kind),
+            Some(same) if self.is_before_11() => (same.until, same.kind) = (hold.until, hold.kind),
+            // A second pause never shortens a first. One without an end is the longest.
+            Some(same) => {
+                (same.until, same.kind) =
+                    (same.until.zip(hold.until).map(|(one, other)| one.max(other)), hold.kind)
+            }
             None if is_full => return Err(Rejection::TooManyHolds { key: schedule.key.clone() }),
             None => holds.push(hold),
         }

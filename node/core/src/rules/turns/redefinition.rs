@@ -1,6 +1,14 @@
 //! Runs that take the current definition of their schedule while they wait. They keep their windows, attempts and keys.
 //!
-//! A run keeps the definition that it was made from, unless an owner (OWNER-6) or a repair says otherwise.
+//! - EDIT-1: an attempt takes the definition that is in force when it begins, so a corrected command or pool reaches the runs that wait.
+//!
+//! These runs keep theirs until an owner (OWNER-6) or a repair says otherwise:
+//!
+//! - a repeat, which a person has asked for as it was;
+//! - a retry after an unknown result, because only the former target can know its key;
+//! - a retry that the new policy does not allow;
+//! - the run of a one-off that has moved to another time;
+//! - a run whose window (WINDOW-3) or place in a backlog (CATCH-1) the new policies would change.
 
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
@@ -30,7 +38,7 @@ impl Step<'_> {
         let mut in_use = schedule.rare().retired.values();
         let follows_handler = self.state.ownership(schedule).is_some()
             && in_use.any(|former| former.target.handler != schedule.definition.target.handler);
-        if !follows_handler && redefined_at.is_none() {
+        if !follows_handler && redefined_at.is_none() && self.state.is_before_11() {
             return;
         }
         let generation = schedule.generation;
@@ -49,8 +57,6 @@ impl Step<'_> {
 
 impl State {
     /// Reports whether a run will make an attempt with a former target or former policies, and a repair can change that.
-    ///
-    /// A command has a typing error, and the run of 09:00 waits for its third attempt when a person corrects it.
     pub fn lacks_edit(&self, run: &Run) -> bool {
         let schedule = &self.slots[&run.schedule].schedule;
         let (former, current) = (schedule.definition_of(run.generation), &schedule.definition);
@@ -61,11 +67,30 @@ impl State {
         };
         (former.target != current.target || former.policies != current.policies)
             && has_attempt_left
+            && !self.follows_edits(run)
             && Some(run.created_at) > self.redefined_at(schedule)
             && !self.waits_elsewhere(run)
             && !self.follows_receiver(run)
             && self.fits_current_definition(run)
             && !self.repairs_keep_definitions()
+    }
+
+    /// Reports whether an edit has changed the work of a run, and EDIT-1 holds for it.
+    fn follows_edits(&self, run: &Run) -> bool {
+        let schedule = &self.slots[&run.schedule].schedule;
+        let (former, current) = (schedule.definition_of(run.generation), &schedule.definition);
+        // The new time of a one-off gets a run of its own, which would do the new work again.
+        let is_moved = former.timing.is_one_off && former.timing != current.timing;
+        let (old, new) = (&former.policies, &current.policies);
+        let is_reshaped =
+            old.window != new.window || (run.trigger == Trigger::CatchUp && old.misfire != new.misfire);
+        !self.is_before_11()
+            && !is_moved
+            && !is_reshaped
+            && (run.trigger != Trigger::Repeat || run.is_hastened())
+            && !self.may_have_run(run)
+            && run.attempt.0 < new.retry.max_attempts
+            && !former.works_like(current)
     }
 
     /// An attempt that follows the work of a receiver must ask the same receiver.
@@ -81,7 +106,7 @@ impl State {
     fn takes_current_definition(&self, run: &Run, redefined_at: Option<UnixMillis>) -> bool {
         let schedule = &self.slots[&run.schedule].schedule;
         let is_redefined = run.generation != schedule.generation
-            && Some(run.created_at) <= redefined_at
+            && (self.follows_edits(run) || Some(run.created_at) <= redefined_at)
             && !self.follows_receiver(run);
         let has_former_handler = self.ownership(schedule).is_some()
             && schedule.definition_of(run.generation).target.handler != schedule.definition.target.handler;
@@ -94,8 +119,8 @@ impl State {
         let slot = &self.slots[&run.schedule];
         let Schedule { key, definition, .. } = &slot.schedule;
         let former = slot.schedule.definition_of(run.generation);
-        // An offer may be under way, so a run never moves to another pool or to other labels.
-        if former.pool != definition.pool || former.executor_labels != definition.executor_labels {
+        let moves = former.pool != definition.pool || former.executor_labels != definition.executor_labels;
+        if moves && !self.follows_edits(run) {
             return false;
         }
         // CATCH-1: under another misfire policy, this retry could become a second open recovery.

@@ -228,6 +228,7 @@ async fn the_leader_collects_effects() {
     leader.effects().start();
     let trigger = command(Action::TriggerSchedule {
         ignores_freeze: false,
+        is_extra: false,
         params: Default::default(),
         key: key("x"),
         actor: "test".into(),

@@ -17,6 +17,7 @@ use super::sets::Pauses;
 use super::warnings::{gap_warning, off_warning, revival_warning};
 use super::{Source, VersionRequest, roles};
 use crate::api::Api;
+use crate::api::edit_notes::counts_from;
 use crate::codec::definition::declared;
 use crate::errors::ApiError;
 use crate::shares::pace::breathe;
@@ -203,6 +204,10 @@ impl Api {
             Retime::From(first) if current.is_none() => self.due_before(&key, &definition.timing, first)?,
             Retime::From(_) | Retime::Keep => None,
         };
+        let (retime, slip) = match current {
+            Some(current) => self.with_slip(current, &definition, retime, &Assumed::new(), now)?,
+            None => (retime, None),
+        };
         let current = current.map(|it| (it.id, it.revision));
         Ok(Put {
             previous,
@@ -210,7 +215,7 @@ impl Api {
             current,
             uid: crate::random::ulid().into(),
             pause: None,
-            slip: self.slip_of(&key, &definition, retime, now),
+            slip,
             definition,
             retime,
             calendars,
@@ -243,7 +248,12 @@ impl Api {
 
     /// Reports whether the timing of a retired schedule may have had an instant. Otherwise a new one counts from now.
     fn has_missed(&self, retired: &Schedule, now: UnixMillis) -> bool {
-        match self.next_after(&retired.key, &retired.definition.timing, retired.watermark, &Assumed::new()) {
+        match self.next_after(
+            &retired.key,
+            &retired.definition.timing,
+            retired.timed_after(),
+            &Assumed::new(),
+        ) {
             Ok((Some(next), _)) => next <= now,
             Ok((None, _)) | Err(_) => true,
         }
@@ -263,14 +273,16 @@ impl Api {
         let after = match &pair.current {
             None => now,
             // A daily schedule is retired on Monday noon and returns on Thursday noon. It has missed Tuesday to Thursday.
-            Some(current) if pair.restores() && self.has_missed(current, now) => current.watermark,
-            Some(current) if pair.restores() && current.definition.timing == new.timing => current.watermark,
+            Some(current) if pair.restores() && self.has_missed(current, now) => current.timed_after(),
+            Some(current) if pair.restores() && current.definition.timing == new.timing => {
+                current.timed_after()
+            }
             Some(current)
                 if current.definition.timing == new.timing && current.definition.max_runs == new.max_runs =>
             {
                 return Ok((Retime::Keep, Revision::default()));
             }
-            Some(current) => now.max(current.watermark),
+            Some(current) => counts_from(current, new, now),
         };
         let assumed = Assumed::new();
         let (mut next, calendars) = self.next_after(key, &new.timing, after, &assumed)?;

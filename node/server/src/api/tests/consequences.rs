@@ -137,26 +137,27 @@ async fn the_check_of_a_trigger_names_the_group_even_if_its_roster_is_empty() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_trigger_that_leaves_owed_periods_points_to_repair() {
+async fn a_trigger_asks_only_before_it_passes_the_input_of_a_waiting_run() {
     let (alone, _) = after_a_failure().await;
-    let notes = async || {
+    let told = async |name: &str| {
         let request = pb::TriggerScheduleRequest {
-            name: LOAD.into(),
+            name: name.into(),
             validate_only: true,
             explain: true,
             ..Default::default()
         };
-        alone.schedules().trigger_schedule(request).await.unwrap().into_inner().consequences.unwrap().notes
+        alone.schedules().trigger_schedule(request).await.unwrap().into_inner().consequences.unwrap()
     };
-    assert!(notes().await.is_empty());
-    let liveness = Some(pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() });
-    let schedule = Some(pb::Schedule { liveness, ..alone.get(LOAD).await });
-    alone
-        .schedules()
-        .update_schedule(pb::UpdateScheduleRequest { schedule, ..Default::default() })
-        .await
-        .unwrap();
-    assert!(notes().await[0].contains("`belfry repair team/load "));
+    let failed = told(LOAD).await;
+    assert!(
+        failed.notes[0].starts_with("load owes its period of ") && !failed.needs_confirmation,
+        "{failed:?}"
+    );
+    let waiting = told("namespaces/team/schedules/close").await;
+    assert!(
+        waiting.notes[1].starts_with("That run waits for load.") && waiting.needs_confirmation,
+        "{waiting:?}"
+    );
     alone.stop().await;
 }
 

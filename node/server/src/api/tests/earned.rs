@@ -158,37 +158,49 @@ async fn a_plan_asks_about_a_killed_attempt_and_the_audit_keeps_the_answer() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_trigger_offers_the_repair_first_and_leaves_a_doubt() {
-    let mut desk = Desk::start(MINUTE, |_| {}).await;
-    desk.fail_minutes(1).await;
-    let forecast = desk.try_trigger().await;
-    assert!(forecast.needs_confirmation);
-    assert_has(&forecast.notes[0], "To run the owed work: `belfry repair team/pay");
-
+async fn trigger_1_a_trigger_repairs_a_failure_under_its_key_and_is_refused_after_a_kill() {
+    let mut desk = Desk::start(MINUTE, |it| it.liveness = None).await;
+    pass(&desk.alone, MINUTE).await;
+    let failed = desk.exit_with(1).await;
+    assert_has(&desk.try_trigger().await.notes[0], "The trigger runs that period, with its window and key");
     desk.alone.trigger(NAME).await;
-    desk.succeed().await;
-    assert!(!desk.attention().await.all_clear);
-    let plan = desk.plan().await;
-    assert_eq!(plan.entries[0].run_count, 0);
-    assert_has(&plan.entries[0].text, "ann ran the job once by hand at ");
-    let mode = pb::repair_request::Mode::Done.into();
-    desk.repair(pb::RepairRequest { schedules: vec!["pay".into()], mode, ..Default::default() }).await;
+    let rerun = desk.succeed().await;
+    assert_eq!(rerun.idempotency_key, failed.idempotency_key);
+    assert_eq!(rerun.window_start_unix_ms, failed.window_start_unix_ms);
     assert!(desk.attention().await.all_clear);
+    assert_eq!(desk.last_change().await.work[0].runs.len(), 1);
+
+    pass(&desk.alone, MINUTE).await;
+    desk.exit_with(137).await;
+    let request = pb::TriggerScheduleRequest { name: NAME.into(), ..Default::default() };
+    let refusal = desk.alone.schedules().trigger_schedule(request).await.unwrap_err();
+    assert_eq!(refusal.code(), Code::FailedPrecondition);
+    assert_has(
+        refusal.message(),
+        "`belfry repair team/pay` says what to check. For an additional run, set `extra`",
+    );
+    desk.alone.trigger_extra(NAME).await;
+    desk.succeed().await;
+    assert!(!desk.attention().await.all_clear, "TRIGGER-2");
     desk.alone.stop().await;
 }
 
 #[belfry_limit::test(paused)]
-async fn a_rerun_after_a_trigger_gets_no_promise_of_the_same_key() {
-    let mut desk = Desk::start(MINUTE, |_| {}).await;
-    desk.fail_minutes(1).await;
-    desk.alone.trigger(NAME).await;
-    desk.succeed().await;
-    let note = desk.alone.replica().read(|state| {
-        let request = belfry_core::repair::Request { takes_doubtful: true, ..Default::default() };
-        let plan = state.plan_repair(&request, state.schedule_ids_from(Default::default()));
-        belfry_diagnosis::consequences::of_repair(state, &plan, desk.alone.clock.now())
+async fn trigger_1_a_trigger_ends_the_back_off_of_a_retry() {
+    let retry = Some(pb::Retry {
+        max_attempts: 2,
+        initial_backoff: (10 * MINUTE).try_into().ok(),
+        ..Default::default()
     });
-    assert_has(&note.unwrap(), "under another key");
+    let mut desk =
+        Desk::start(HOUR, |it| it.policies = Some(pb::Policies { retry, ..Default::default() })).await;
+    pass(&desk.alone, HOUR).await;
+    let first = desk.exit_with(1).await;
+    pass(&desk.alone, MINUTE).await;
+    let asked_at = desk.alone.clock.now();
+    assert_eq!(desk.alone.trigger(NAME).await.name, first.run);
+    assert_eq!(desk.succeed().await.attempt, 2);
+    assert!(desk.alone.clock.now().since(asked_at) < MINUTE);
     desk.alone.stop().await;
 }
 
@@ -249,8 +261,8 @@ async fn a_resume_and_a_backfill_say_what_they_leave_to_a_repair() {
     desk.alone.schedules().pause_schedule(pause).await.unwrap();
     pass(&desk.alone, 2 * MINUTE).await;
     desk.alone.trigger(NAME).await;
-    desk.succeed().await;
-    let note = "Leaves out 2 owed periods whose work may be done. To decide: `belfry repair team/pay";
+    desk.exit_with(137).await;
+    let note = "Leaves out 1 owed period whose work may be done. To decide: `belfry repair team/pay";
 
     let end_time = Some(belfry_schedule::timestamp(desk.alone.clock.now().0));
     let backfill = Some(pb::Backfill { start_time, end_time, reason: "bank".into(), ..Default::default() });
@@ -266,10 +278,6 @@ async fn a_resume_and_a_backfill_say_what_they_leave_to_a_repair() {
     let resumed = desk.alone.schedules().resume_schedule(resume).await.unwrap().into_inner();
     assert_has(&resumed.status.unwrap().consequences.unwrap().notes.join(" "), note);
     assert!(!desk.attention().await.all_clear);
-
-    desk.repair(pb::RepairRequest { possibly_done: true, ..Default::default() }).await;
-    desk.succeed().await;
-    assert_has(&desk.try_trigger().await.notes[0], "A trigger would do that work a second time");
     desk.alone.stop().await;
 }
 
@@ -284,20 +292,11 @@ async fn a_mended_command_reaches_the_retry_that_waits() {
         Desk::start(HOUR, |it| it.policies = Some(pb::Policies { retry, ..Default::default() })).await;
     pass(&desk.alone, HOUR).await;
     let first = desk.work(pb::completion::Result::Failed, "no such file").await;
-    assert_has(
-        &desk.try_trigger().await.notes[0],
-        "again by itself. A trigger would do that work a second time",
-    );
     let mended = pb::HandlerTarget { handler: "bill".into(), payload: "mended".into() };
     let notes = desk
         .edit(|it| it.target = Some(pb::Target { target: Some(pb::target::Target::Handler(mended)) }))
         .await;
-    assert_has(&notes, "To pass the edit on: `belfry repair team/pay");
-    assert_has(
-        &desk.repair(pb::RepairRequest::default()).await.entries[0].text,
-        "1 waiting run gets the new definition",
-    );
-    assert_eq!(desk.last_change().await.work[0].runs.len(), 1);
+    assert_eq!(notes, "");
     pass(&desk.alone, 20 * MINUTE).await;
     let second = desk.succeed().await;
     assert_eq!((&second.run, second.attempt, &second.payload[..]), (&first.run, 2, &b"mended"[..]));
@@ -395,7 +394,7 @@ async fn a_plan_asks_about_a_trigger_between_an_edit_and_its_undoing() {
 async fn a_trigger_names_the_run_that_waits_and_why_offers_no_rerun_after_its_cancel() {
     let desk = Desk::start(HOUR, |it| it.pool = "away".into()).await;
     pass(&desk.alone, HOUR).await;
-    assert_has(&desk.try_trigger().await.notes[0], "If the trigger succeeds first, that run is cancelled");
+    assert_has(&desk.try_trigger().await.notes[0], "waits already. The trigger starts that run");
     let name = desk.why().await.run.unwrap().name;
     let cancel = pb::CancelRunRequest { name, reason: "paid by hand".into(), ..Default::default() };
     desk.alone.runs().cancel_run(cancel).await.unwrap();
@@ -404,72 +403,103 @@ async fn a_trigger_names_the_run_that_waits_and_why_offers_no_rerun_after_its_ca
 }
 
 #[belfry_limit::test(paused)]
-async fn why_offers_to_mend_the_retry_that_a_run_waits_behind() {
+async fn a_retry_after_an_unknown_result_takes_an_edit_only_from_a_repair() {
     let initial_backoff = (10 * MINUTE).try_into().ok();
     let retry = Some(pb::Retry { max_attempts: 2, initial_backoff, ..Default::default() });
-    let mut desk =
-        Desk::start(MINUTE, |it| it.policies = Some(pb::Policies { retry, ..Default::default() })).await;
-    desk.fail_minutes(1).await;
+    let unknown_outcome_policy = pb::UnknownOutcomePolicy::Retry.into();
+    let policies = Some(pb::Policies { retry, unknown_outcome_policy, ..Default::default() });
+    let mut desk = Desk::start(MINUTE, |it| it.policies = policies).await;
+    pass(&desk.alone, MINUTE).await;
+    let grants = desk.hand.take(1).await;
+    let leases = desk.hand.begin(&grants).await;
+    desk.hand.report_unknown(&leases[0]).await;
     let mended = pb::HandlerTarget { handler: "bill".into(), payload: "mended".into() };
-    desk.edit(|it| it.target = Some(pb::Target { target: Some(pb::target::Target::Handler(mended)) })).await;
+    let notes = desk
+        .edit(|it| it.target = Some(pb::Target { target: Some(pb::target::Target::Handler(mended)) }))
+        .await;
+    assert_has(&notes, "To pass the edit on: `belfry repair team/pay");
     pass(&desk.alone, MINUTE).await;
     let why = desk.why().await;
     assert_eq!(why.run.unwrap().attempt, 0);
     assert_has(&why.steps[0].text, "If that edit is the fix, pass it on");
+    let repair = desk.repair(pb::RepairRequest::default()).await;
+    assert_has(&repair.entries[0].text, "1 waiting run gets the new definition");
+    pass(&desk.alone, 20 * MINUTE).await;
+    assert_eq!(desk.succeed().await.payload, "mended");
     desk.alone.stop().await;
 }
 
 /// dagster#13597: an edit of the time makes a period run twice, or not at all.
 #[belfry_limit::test(paused)]
-async fn an_edit_that_doubles_or_drops_a_period_keeps_the_report_unclean() {
-    let mut desk = Desk::start(HOUR, |_| {}).await;
-    pass(&desk.alone, HOUR).await;
-    desk.succeed().await;
-    assert_has(&desk.edit(|it| it.timing = every(HOUR, 10 * MINUTE)).await, "may be worked twice");
-    assert!(desk.attention().await.all_clear);
-    pass(&desk.alone, 10 * MINUTE).await;
-    desk.succeed().await;
-    assert_eq!(desk.attention().await.concerns[0].cause(), pb::concern::Cause::DoneTwice);
+async fn slip_5_a_moved_timing_runs_each_period_once() {
+    for owes in [pb::Owes::Each, pb::Owes::Unspecified, pb::Owes::Latest] {
+        let liveness = Some(pb::Liveness { owes: owes.into(), ..Default::default() });
+        let mut desk = Desk::start(HOUR, |it| it.liveness = liveness).await;
+        pass(&desk.alone, HOUR).await;
+        let first = desk.succeed().await;
+        assert_has(&desk.edit(|it| it.timing = every(HOUR, 10 * MINUTE)).await, "so it leaves out");
+        // Both of these have the next instant computed anew.
+        freeze(&desk.alone, -30, -10).await;
+        desk.edit(|it| it.max_runs = 100).await;
+        pass(&desk.alone, 70 * MINUTE).await;
+        let next = desk.succeed().await;
+        assert_eq!(next.window_start_unix_ms, first.nominal_unix_ms);
+        assert_eq!((next.nominal_unix_ms - first.nominal_unix_ms, next.merged_count), (70 * 60_000, 0));
+        assert!(desk.attention().await.all_clear);
 
-    pass(&desk.alone, 55 * MINUTE).await;
-    assert_has(&desk.edit(|it| it.timing = every(HOUR, MINUTE)).await, "which has passed. That work is owed");
-    assert_has(&desk.plan().await.summary, "Plan: 1 owed period, 1 run.");
-    desk.alone.stop().await;
+        pass(&desk.alone, 55 * MINUTE).await;
+        let notes = desk.edit(|it| it.timing = every(HOUR, MINUTE)).await;
+        if owes == pb::Owes::Latest {
+            assert_has(&notes, "covers that time");
+        } else {
+            assert_has(&notes, "which has passed. That work is owed");
+            assert_has(&desk.plan().await.summary, "Plan: 1 owed period, 1 run.");
+        }
+        assert_eq!(desk.attention().await.all_clear, owes == pb::Owes::Latest);
+        desk.alone.stop().await;
+    }
 }
 
 #[belfry_limit::test(paused)]
-async fn a_move_marks_the_schedule_downstream_that_owes_each_period() {
-    let desk = Desk::start(HOUR, |it| it.liveness = None).await;
+async fn slip_5_a_move_gives_no_item_and_no_downstream_schedule_a_second_run() {
+    let each = pb::Each { items: vec!["berlin".into()], ..Default::default() };
+    let desk = Desk::start(HOUR, |it| it.each = Some(Box::new(each))).await;
     let after = vec![pb::After { schedule: "pay".into(), ..Default::default() }];
-    let liveness = Some(pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() });
-    let schedule = Some(pb::Schedule { after, timing: None, liveness, ..schedule() });
+    let schedule = Some(pb::Schedule { after, timing: None, ..schedule() });
     let request = pb::CreateScheduleRequest { schedule, ..creation("team", "post") };
     desk.alone.schedules().create_schedule(request).await.unwrap();
     pass(&desk.alone, HOUR).await;
     desk.edit(|it| it.timing = every(HOUR, 10 * MINUTE)).await;
-    pass(&desk.alone, 10 * MINUTE).await;
-    let concerns = desk.attention().await.concerns;
-    let doubled: Vec<_> = concerns.iter().filter(|it| it.cause() == pb::concern::Cause::DoneTwice).collect();
-    assert_eq!(doubled.len(), 1);
-    assert_has(&doubled[0].text, "team/post may have done the work");
+    desk.edit(|it| it.each.as_mut().unwrap().items.push("lyon".into())).await;
+    freeze(&desk.alone, -30, -10).await;
+    pass(&desk.alone, 20 * MINUTE).await;
+    for (id, rows) in [("pay@berlin", 1), ("pay@lyon", 0), ("post", 1)] {
+        let request = pb::ListRunsRequest { parent: format!("{TEAM}/schedules/{id}"), ..Default::default() };
+        assert_eq!(desk.alone.runs().list_runs(request).await.unwrap().into_inner().runs.len(), rows, "{id}");
+    }
     desk.alone.stop().await;
 }
 
 #[belfry_limit::test(paused)]
-async fn a_paused_item_hides_no_move_of_the_others() {
-    let each = pb::Each { items: vec!["berlin".into(), "lyon".into()], ..Default::default() };
-    let desk = Desk::start(HOUR, |it| it.each = Some(Box::new(each))).await;
-    let pause = pb::PauseScheduleRequest {
-        name: format!("{NAME}@berlin"),
-        reason: "audit".into(),
-        ..Default::default()
-    };
-    desk.alone.schedules().pause_schedule(pause).await.unwrap();
+async fn slip_1_a_default_schedule_owes_the_instants_of_a_timing_that_returns_in_other_words() {
+    let mut desk = Desk::start(HOUR, |it| it.liveness = None).await;
     pass(&desk.alone, HOUR).await;
-    desk.edit(|it| it.timing = every(HOUR, 10 * MINUTE)).await;
-    pass(&desk.alone, 10 * MINUTE).await;
-    let concerns = desk.attention().await.concerns;
-    assert!(concerns.iter().any(|it| it.cause() == pb::concern::Cause::DoneTwice), "{concerns:?}");
+    desk.succeed().await;
+    desk.edit(|it| it.timing = every(24 * HOUR, Duration::ZERO)).await;
+    pass(&desk.alone, 3 * HOUR).await;
+    let cron = pb::Cron { expression: "0 * * * *".into(), ..Default::default() };
+    let include = vec![pb::Rule { rule: Some(pb::rule::Rule::Cron(cron)) }];
+    let notes = desk.edit(|it| it.timing = Some(pb::Timing { include, ..Default::default() })).await;
+    assert_has(&notes, "That work is owed");
+    assert_eq!(desk.alone.get(NAME).await.status.unwrap().owed_count, 3);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_timing_that_is_corrected_before_its_first_run_owes_nothing() {
+    let desk = Desk::start(HOUR, |it| it.timing = every(HOUR, 10 * MINUTE)).await;
+    assert_eq!(desk.edit(|it| it.timing = every(HOUR, Duration::ZERO)).await, "");
+    assert!(desk.attention().await.all_clear);
     desk.alone.stop().await;
 }
 
@@ -478,17 +508,11 @@ async fn an_undone_move_of_the_time_of_day_runs_no_period_twice() {
     let mut desk = Desk::start(HOUR, |it| it.timing = every(HOUR, 30 * MINUTE)).await;
     pass(&desk.alone, 20 * MINUTE).await;
     desk.edit(|it| it.timing = every(HOUR, 10 * MINUTE)).await;
-    assert_has(
-        &desk.edit(|it| it.timing = every(HOUR, 30 * MINUTE)).await,
-        "A repair asks before it runs that work, too.",
-    );
-    assert_has(&desk.plan().await.entries[0].text, " two instants, and only a job ");
+    assert_has(&desk.edit(|it| it.timing = every(HOUR, 30 * MINUTE)).await, "so it leaves out");
     pass(&desk.alone, 10 * MINUTE).await;
+    assert_has(&desk.repair(pb::RepairRequest::default()).await.summary, "1 owed period, 1 run.");
     desk.succeed().await;
-    let causes: Vec<_> = desk.attention().await.concerns.iter().map(pb::Concern::cause).collect();
-    assert_eq!(causes, [pb::concern::Cause::NotServed]);
-    let (schedules, mode) = (vec!["pay".into()], pb::repair_request::Mode::Done.into());
-    desk.repair(pb::RepairRequest { schedules, mode, ..Default::default() }).await;
+    assert_eq!(desk.attention().await.concerns, []);
 
     // A move to a later time is undone, and made again once that time has passed.
     desk.edit(|it| it.timing = every(HOUR, 40 * MINUTE)).await;

@@ -99,7 +99,7 @@ async fn what_waits_says_for_what() {
     assert!(!kinds(&waiting).contains(&Kind::WaitsFor));
     let by_hand = alone.trigger(NAME).await;
     let triggered = why(&alone, &by_hand.name, "").await.unwrap();
-    assert_eq!(kinds(&triggered)[..2], [Kind::Triggered, Kind::WaitsFor]);
+    assert_eq!(kinds(&triggered)[3..], [Kind::Paused, Kind::Triggered, Kind::WaitsFor]);
     alone.stop().await;
 }
 

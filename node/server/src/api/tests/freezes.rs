@@ -73,7 +73,7 @@ async fn a_queued_run_waits_for_the_end_of_a_freeze_that_a_trigger_passes() {
     let request = pb::TriggerScheduleRequest { name: NAME.into(), ..Default::default() };
     let refusal = alone.schedules().trigger_schedule(request.clone()).await.unwrap_err();
     assert!(refusal.message().contains("is frozen by the calendar release until "), "{refusal:?}");
-    let request = pb::TriggerScheduleRequest { ignore_freeze: true, ..request };
+    let request = pb::TriggerScheduleRequest { ignore_freeze: true, extra: true, ..request };
     let triggered = alone.schedules().trigger_schedule(request).await.unwrap().into_inner();
     let grants = hand.take(1).await;
     assert_eq!(grants[0].run, triggered.name);
@@ -217,7 +217,12 @@ async fn the_plan_for_a_failed_emergency_trigger_names_the_freeze_that_holds_it(
     freeze(&alone, 0, 3600).await;
     let alone = alone.be_away_for(1000).await;
     let mut hand = Hand::dial(&alone, "bill", 4).await;
-    let request = pb::TriggerScheduleRequest { name: NAME.into(), ignore_freeze: true, ..Default::default() };
+    let request = pb::TriggerScheduleRequest {
+        name: NAME.into(),
+        ignore_freeze: true,
+        extra: true,
+        ..Default::default()
+    };
     alone.schedules().trigger_schedule(request).await.unwrap();
     for _attempt in 0..2 {
         let grants = hand.take(1).await;

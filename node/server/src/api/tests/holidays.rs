@@ -276,8 +276,10 @@ async fn a_payday_that_fires_again_is_named_by_the_edit_that_causes_it() {
             [edit().await, office.holidays(&[]).await]
         };
         assert!(!first.contains("fire at") && !first.contains("fires again"), "{first}");
+        // Only an edit of the timing can leave the instant out.
+        let fate = if is_calendar_first && !recreates { "leaves out" } else { "fires again at" };
         assert!(
-            second.contains("fires again at Fri 2027-01-22 09:00"),
+            second.contains(&format!("{fate} Fri 2027-01-22 09:00")),
             "{recreates} {is_calendar_first}: {second}"
         );
         office.0.stop().await;

@@ -83,7 +83,7 @@ async fn the_metrics_of_a_schedule_outlast_an_edit_retention_and_a_restart() {
     let command = belfry_core::command::Command { now, request: None, note: None, action };
     alone.replica().propose(&command).await.unwrap();
     assert_eq!(alone.replica().read(State::run_count), 2, "the first success and the first failure are gone");
-    alone.trigger(&invoices.name).await;
+    alone.trigger_extra(&invoices.name).await;
     let grants = hand.take(1).await;
     hand.begin(&grants).await;
     drop(hand);

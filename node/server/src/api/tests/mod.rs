@@ -225,6 +225,16 @@ impl Alone {
         self.schedules().trigger_schedule(request).await.unwrap().into_inner()
     }
 
+    async fn trigger_extra(&self, name: &str) -> pb::Run {
+        let request = pb::TriggerScheduleRequest {
+            name: name.into(),
+            actor: "ann".into(),
+            extra: true,
+            ..Default::default()
+        };
+        self.schedules().trigger_schedule(request).await.unwrap().into_inner()
+    }
+
     async fn delete(&self, name: &str) {
         let request = pb::DeleteScheduleRequest { name: name.into(), ..Default::default() };
         self.schedules().delete_schedule(request).await.unwrap();

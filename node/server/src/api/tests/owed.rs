@@ -149,7 +149,7 @@ fn actions(steps: &[pb::Step]) -> Vec<Do> {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_failure_outlasts_a_resume_and_a_trigger_until_its_period_is_served() {
+async fn a_failure_outlasts_a_resume_and_a_later_success_until_its_period_is_served() {
     let mut desk = Desk::start(|_| {}).await;
     assert_eq!(desk.verdict().await, (vec![], true));
     let failed = desk.next_minute(false).await;
@@ -158,8 +158,7 @@ async fn a_failure_outlasts_a_resume_and_a_trigger_until_its_period_is_served() 
     assert_eq!(actions(&desk.attention().await.concerns[0].steps), [Do::Inspect, Do::Repair, Do::Dismiss]);
 
     // The schedule works again, and the period is still not served.
-    desk.alone.trigger(NAME).await;
-    desk.work(true).await;
+    desk.next_minute(true).await;
     assert_eq!(desk.verdict().await, (vec![Cause::OwesUnstated], false));
 
     desk.take(&desk.why(&failed).await.steps, Do::OweEach).await;

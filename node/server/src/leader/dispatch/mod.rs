@@ -478,12 +478,18 @@ impl Dispatch {
         self.give_back_room();
     }
 
-    /// Forgets those of some runs that it knows with another need, because their owner has renamed their handler.
+    /// Forgets those of some runs that have changed: an edit has given them another need, or a trigger has ended their back-off.
     /// An open offer is taken back like one that has timed out.
     pub(crate) fn forget_redefined(&mut self, runs: &[ReadyRun]) {
         let mut redefined = BTreeSet::new();
         for run in runs {
-            if self.need_of(run.id).is_none_or(|need| *need == run.need) {
+            let Some(known) = self.runs.get(&run.id) else { continue };
+            let is_hastened = match known.stage {
+                Stage::Delayed { .. } => run.not_before.is_none(),
+                Stage::Queued => run.class < self.lanes.lanes[known.lane].class,
+                Stage::Offered(_) | Stage::Beginning => false,
+            };
+            if self.need_of(run.id) == Some(&run.need) && !is_hastened {
                 continue;
             }
             if let Some(KnownRun { stage: Stage::Offered(message), .. }) = self.runs.get(&run.id)

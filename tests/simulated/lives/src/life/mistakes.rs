@@ -11,7 +11,7 @@ use crate::draw::{Act, Options};
 use crate::witness::effects::{PERIOD, instants_in, is_moved};
 use crate::witness::{Checked, Offer, second};
 
-/// An edit that takes periods away from a schedule under `--owes each`.
+/// An edit that takes periods away from a schedule which keeps owing them.
 pub(super) struct Mistake {
     at: UnixMillis,
     /// The feature level at that time.
@@ -21,17 +21,24 @@ pub(super) struct Mistake {
 }
 
 impl Life {
+    /// Reports whether the cluster minds the periods that an edit of a schedule leaves out.
+    fn minds_slips(&self, file: &Options) -> bool {
+        file.contains_key("owes-each")
+            || (self.state().has(Feature::Periods) && !file.contains_key("owes-latest"))
+    }
+
     pub(super) fn make_mistake(&mut self, act: &Act) -> Checked {
-        let Some(file) = self.files.get(act.schedule).filter(|file| file.contains_key("owes-each")) else {
+        let Some(file) = self.files.get(act.schedule).filter(|file| self.minds_slips(file)) else {
             return Ok(());
         };
-        let (change, item) = if file.contains_key("each") && act.pick.is_multiple_of(2) {
-            (("each", "p".to_owned()), Some("q"))
-        } else if file.contains_key("every") {
-            (("every", "1000".to_owned()), None)
-        } else {
-            return Ok(());
-        };
+        let (change, item) =
+            if file.contains_key("each") && file.contains_key("owes-each") && act.pick.is_multiple_of(2) {
+                (("each", "p".to_owned()), Some("q"))
+            } else if file.contains_key("every") {
+                (("every", "1000".to_owned()), None)
+            } else {
+                return Ok(());
+            };
         let (at, level) = (self.clock(), self.state().feature_level());
         if self.mistakes().contains_key(act.schedule) {
             return Ok(());
@@ -49,14 +56,19 @@ impl Life {
         let mut changes =
             Options::from([if item.is_some() { ("each", "p,q".into()) } else { ("every", "10".into()) }]);
         let gap = Window::new(at, self.clock());
-        if item.is_none() && instants_in(gap).next().is_some() && self.state().has(Feature::OwnPeriods) {
+        let minds_slips = self.files.get(name).is_some_and(|file| self.minds_slips(file));
+        if item.is_none()
+            && minds_slips
+            && instants_in(gap).next().is_some()
+            && self.state().has(Feature::OwnPeriods)
+        {
             // The API finds this time in the audit.
             changes.insert("slip", second(at).to_string());
         }
         self.edit(name, &changes)?;
         // A former level keeps no record of the item, and finds no slip.
         let now = self.state().feature_level();
-        if (item.is_some() && level < now) || now < self.last_level {
+        if (item.is_some() && level < now) || now < self.last_level || !minds_slips {
             return Ok(());
         }
         let Some(declared) = self.named(name) else { return Ok(()) };
@@ -89,12 +101,11 @@ impl Life {
         deleted.iter().for_each(|name| self.effects().accept(name, so_far));
     }
 
-    /// Moves a timing to the middle of its period, which has had its instant already. The edit is undone after the further run.
+    /// Moves a timing to the middle of its period, which has had its instant already. The edit is undone after the second instant.
     pub(super) fn move_timing(&mut self, name: &'static str) -> Checked {
         let (day, moved) = (self.now / PERIOD * PERIOD, self.now / PERIOD * PERIOD + PERIOD / 2);
-        let is_fit = |file: &Options| {
-            file.contains_key("owes-each") && file.get("every").is_some_and(|every| every == "10")
-        };
+        let is_fit =
+            |file: &Options| self.minds_slips(file) && file.get("every").is_some_and(|every| every == "10");
         let has_had_it = self.named(name).is_some_and(|it| second(it.handed_until) == day);
         if !self.files.get(name).is_some_and(is_fit)
             || !has_had_it
@@ -104,7 +115,11 @@ impl Life {
             return Ok(());
         }
         // The API finds this slip by comparing the timings.
-        self.edit(name, &Options::from([("every", "10+5".into()), ("slip", "doubles".into())]))?;
+        let slip = match self.state().has(Feature::Periods) {
+            true => ("skips", moved.to_string()),
+            false => ("slip", "doubles".into()),
+        };
+        self.edit(name, &Options::from([("every", "10+5".into()), slip]))?;
         self.pass(moved - self.now)?;
         self.hear_of_doubles();
         self.edit(name, &Options::from([("every", "10".into())]))
@@ -121,7 +136,7 @@ impl Life {
         }
     }
 
-    /// Notes that a person has triggered some runs in order to do a period of each: the one of a retry, else the newest owed one,
+    /// Notes that a person has triggered some runs below feature level 11, in order to do a period of each: the one of a retry, else the newest owed one,
     /// else the one just paused, else one whose run waits, else one that a mistake has left out.
     pub(super) fn hear_trigger(&mut self, made: &[Offer]) {
         for Offer { name, run, .. } in made {

@@ -165,6 +165,7 @@ impl Life {
             }
             if succeeds {
                 self.effects().act(&offer, &key, Told::Nothing)?;
+                self.effects().settle(&offer.name, offer.run.window());
             }
             self.apply(&format!("complete #{id} t{token} {}", if succeeds { "succeeded" } else { "failed" }));
             if succeeds && self.effects().is_doubled(id) && !self.reports_doubled_work() {
@@ -265,6 +266,11 @@ impl Life {
                     }
                 }
             }
+            (Action::TriggerSchedule { is_extra: true, .. }, _) => {}
+            (Action::TriggerSchedule { .. }, _) if self.witness.has_one_state => {
+                let unasked = made.iter().filter(|offer| offer.run.window().is_empty());
+                unasked.for_each(|offer| self.effects().run_unasked(offer));
+            }
             (Action::TriggerSchedule { .. }, _) => self.hear_trigger(made),
             (Action::ResumeSchedule { key, missed, .. }, _) => {
                 self.effects().resume(&key.name, *missed == ResumeMissed::Owe)
@@ -305,10 +311,10 @@ impl Life {
 
     /// A person who says that a run has not done its work takes the risk, unless its executor is heard again.
     fn hear_verdict(&mut self, run: RunId, verdict: Resolution) {
-        if verdict != Resolution::Succeeded
-            && let Some(offer) = self.state().run(run).map(|run| self.offer(run))
-        {
-            self.effects().permit_double(&offer.name, offer.run.window());
+        let Some(offer) = self.state().run(run).map(|run| self.offer(run)) else { return };
+        match verdict {
+            Resolution::Succeeded => self.effects().settle(&offer.name, offer.run.window()),
+            _not_done => self.effects().permit_double(&offer.name, offer.run.window()),
         }
     }
 

@@ -90,6 +90,9 @@ impl Life {
             Verb::Resume if self.resumes_plainly(subject, act) => format!("resume {name} missed=owe"),
             Verb::Resume => format!("resume {name} from=0"),
             Verb::Trigger if act.pick.is_multiple_of(4) => format!("trigger {name} ignore-freeze=yes"),
+            Verb::Trigger if act.pick.is_multiple_of(3) && self.witness.has_one_state => {
+                format!("trigger {name} extra=yes")
+            }
             Verb::Trigger => format!("trigger {name}"),
             Verb::Cancel => format!("cancel #{} reason=why", self.pick_run(act, |run| !is_over(run))?),
             Verb::Repeat => format!("repeat #{} reason=why", self.pick_run(act, is_over)?),
@@ -154,7 +157,8 @@ impl Life {
         // An old process knows only the first name.
         let called = if self.state().schedule_named(&key(name)).is_some() { None } else { stored };
         let is_timed = verb == "create" || self.has_other_timing(name, &file);
-        let settings = self.settings(name, &self.with_stored_links(&file), is_timed.then_some(self.now));
+        let after = file.get("skips").and_then(|second| second.parse().ok()).unwrap_or(self.now);
+        let settings = self.settings(name, &self.with_stored_links(&file), is_timed.then_some(after));
         let mut line = format!("{verb} {}{settings}", called.as_deref().unwrap_or(name));
         if verb == "update" {
             line += " by=ops";
@@ -163,7 +167,7 @@ impl Life {
         }
         if self.say(&line)? {
             // A slip belongs to one edit.
-            file.remove("slip");
+            file.retain(|option, _| !["slip", "skips"].contains(option));
             if verb == "create" && file.contains_key("roster") {
                 self.say(&format!("roster {name} join=p,q"))?;
             }

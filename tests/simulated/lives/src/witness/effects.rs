@@ -84,6 +84,8 @@ struct Period {
     /// The place of that attempt for a second instant, which an edit has moved into the period.
     second_order: u32,
     is_due: bool,
+    /// An executor or a person has said that its work is done.
+    is_settled: bool,
     /// It is an instant that a whole list has had. Only the items have its work.
     is_of_group: bool,
     is_excused: bool,
@@ -187,6 +189,23 @@ impl Effects {
         }
     }
 
+    /// Lets an extra run that no person has asked for do the work that its trigger was meant for, as a careless job would (TRIGGER-1).
+    pub(crate) fn run_unasked(&mut self, Offer { name, run, .. }: &Offer) {
+        let own = &self.schedules[declared_name(name)];
+        let mut due = self.periods.iter().filter(|((other, _), it)| other == name && it.is_due);
+        let is_left =
+            |((_, at), it): &(&(String, u64), &Period)| !it.is_settled && !self.is_excused(name, *at);
+        let meant = if own.owes_each { due.find(is_left) } else { due.next_back().filter(is_left) };
+        if let Some(((_, at), _)) = meant.filter(|_| own.job != Job::Current) {
+            self.by_hand.insert(run.id, *at);
+        }
+    }
+
+    /// Notes that an executor or a person has called the work of a window done.
+    pub(crate) fn settle(&mut self, name: &str, window: Window) {
+        self.periods_in(name, window).into_iter().for_each(|at| self.period(name, at).is_settled = true);
+    }
+
     /// Lets a trigger do the period of a run that waits for its retry.
     pub(crate) fn hasten(&mut self, trigger: RunId, name: &str, (retried, at): (RunId, u64)) {
         self.run_by_hand(trigger, name, Some(at));
@@ -227,6 +246,7 @@ impl Effects {
 
     /// Notes that a person has looked at the result of some periods and accepts it, whatever its input was.
     pub(crate) fn accept(&mut self, name: &str, window: Window) {
+        self.settle(name, window);
         instants_in(window).for_each(|at| self.period(name, at).last_order = u32::MAX);
     }
 
@@ -268,7 +288,8 @@ impl Effects {
     /// Judges the begin of an attempt.
     pub(crate) fn begin(&mut self, now: u64, Offer { name, run, definition, .. }: &Offer) -> Checked {
         let own = &self.schedules[declared_name(name)];
-        let is_unasked = !run.is_remedy() && !run.window().is_empty() && run.attempt.0 == 0;
+        let is_unasked =
+            !run.is_remedy() && !run.is_hastened() && !run.window().is_empty() && run.attempt.0 == 0;
         if is_moved(run.window()) {
             self.moved.insert(run.id, (name.clone(), run.nominal_at));
         }
@@ -307,7 +328,11 @@ impl Effects {
         instants.extend(self.by_hand.get(&run.id));
         self.count += 1;
         for at in &instants {
-            self.period(name, *at).last_order = self.count;
+            // A person who triggers a run has been told that it does not wait for its input.
+            self.period(name, *at).last_order = if run.is_hastened() { u32::MAX } else { self.count };
+        }
+        if told == Told::Success {
+            self.settle(name, run.window());
         }
         // The window of a second instant has no whole period. It reads the input of that instant, which may be the period's only one.
         if is_moved(run.window()) {

@@ -35,7 +35,7 @@ impl Witness {
         if offer.run.trigger == Trigger::Manual || offer.run.window().is_empty() {
             return self.check_by_hand(offer);
         }
-        if self.forced.contains(&offer.run.id) {
+        if self.forced.contains(&offer.run.id) || offer.run.is_hastened() {
             return Ok(());
         }
         self.check_released(offer)?;
@@ -283,7 +283,7 @@ impl Witness {
     }
 
     pub(super) fn trigger_chain(&mut self, head: &str, is_rehearsal: bool, made: &[Offer]) {
-        let Some(first) = made.first() else { return };
+        let Some(first) = made.first().filter(|first| first.run.trigger == Trigger::Manual) else { return };
         let members = made.iter().map(|offer| offer.name.clone()).collect();
         self.by_hand.insert(
             first.run.nominal_at,

@@ -280,7 +280,9 @@ impl Witness {
         let event = self.next_event();
         let Attempt { offer, begun, .. } = &attempt;
         self.note_forced(offer);
-        let is_by_hand = offer.run.trigger == Trigger::Manual || offer.run.rare.resolution.is_some();
+        let is_by_hand = offer.run.trigger == Trigger::Manual
+            || offer.run.is_hastened()
+            || offer.run.rare.resolution.is_some();
         let done_for = if is_by_hand { None } else { Some(second(offer.run.nominal_at)) };
         let is_waived = attempt.is_cancelled && self.cancel_excuses(&offer.name);
         if is_done {

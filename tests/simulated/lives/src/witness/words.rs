@@ -218,10 +218,13 @@ impl Witness {
     }
 
     fn pause(&mut self, now: u64, name: &str, reason: &str, until: u64) {
+        let keeps_longer = self.has_one_state;
         for book in self.books_mut(name) {
             if !book.is_held(now) {
                 book.paused_at = now;
             }
+            let until =
+                book.holds.get(reason).filter(|_| keeps_longer).map_or(until, |first| until.max(*first));
             book.holds.insert(reason.to_owned(), until);
             // A pause that ends by itself leaves its periods owed.
             let inside = book.seconds.iter_mut().filter(|second| second.due_at > Some(book.paused_at));

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use belfry_core::definition::{Owes, Timing};
-use belfry_core::run::Series;
+use belfry_core::run::{Reason, Series};
 use belfry_core::{Generation, Schedule, ScheduleId, UnixMillis};
 use belfry_sdk::pb;
 use belfry_server::codec::definition::declared_timing;
@@ -57,49 +57,65 @@ impl Beat {
     }
 }
 
-/// The timings of generations that were seen, and the schedules whose waiting rows a repair has redefined.
+/// The timings of the generations that were seen, and the generations that have made the rows.
 #[derive(Default)]
-pub(super) struct Instants(BTreeMap<(ScheduleId, Generation), Option<Beat>>, BTreeSet<ScheduleId>);
+pub(super) struct Instants {
+    index: u64,
+    beats: BTreeMap<(ScheduleId, Generation), Option<Beat>>,
+    /// The generation of each schedule at the last look.
+    seen: BTreeMap<ScheduleId, Generation>,
+    /// An edit gives a waiting row a newer generation (EDIT-1). So one from the look before the row up to its own has made it.
+    makers: BTreeMap<(ScheduleId, i64), Makers>,
+    /// The schedules in which an edit has made rows for the past (SLIP-1). The witness judges those.
+    slipped: BTreeSet<ScheduleId>,
+}
+
+/// The first and the last generation that may have made a row.
+type Makers = (Generation, Generation);
 
 impl Invariant for Instants {
     fn look(&mut self, look: &mut Look<'_>, say: &mut Say<'_>) {
+        // A replica that is behind has rows of older generations.
+        if look.index < self.index {
+            return;
+        }
+        self.index = look.index;
         let ids: Vec<_> = look.state.schedule_ids_from(ScheduleId::default()).collect();
         for id in ids {
             // The rows of a schedule with items are those of its items.
             let Some(schedule) = look.state.schedule(id).filter(|it| !it.is_group()) else { continue };
-            for (generation, definition) in &schedule.rare().retired {
-                self.0.entry((id, *generation)).or_insert_with(|| Beat::of(&definition.timing));
+            let former = schedule.rare().retired.iter();
+            for (generation, definition) in former.chain([(&schedule.generation, &schedule.definition)]) {
+                self.beats.entry((id, *generation)).or_insert_with(|| Beat::of(&definition.timing));
             }
-            self.0.entry((id, schedule.generation)).or_insert_with(|| Beat::of(&schedule.definition.timing));
-            // A repair gives waiting rows a newer generation, and an edit under `each` makes rows for the past (SLIP-1). The witness
-            // judges such schedules once their timing has changed.
-            self.1.extend(schedule.rare().redefined_at.map(|_| id));
-            let has_repair =
-                self.1.contains(&id) || look.state.backfills_of(id).any(|it| it.repair.is_some());
-            let current = self.0[&(id, schedule.generation)];
-            let is_retimed =
-                (1..schedule.generation.0).any(|it| self.0.get(&(id, Generation(it))) != Some(&current));
-            if is_retimed && (has_repair || owes_each(schedule)) {
-                continue;
+            let seen = self.seen.insert(id, schedule.generation).unwrap_or(Generation(1));
+            let mut rows = Vec::new();
+            for run in look.state.rows(id).filter(|run| run.series() == Series::Timing) {
+                let makers = (seen.min(run.generation), run.generation);
+                rows.push((run.nominal_at.0, *self.makers.entry((id, run.nominal_at.0)).or_insert(makers)));
+                self.slipped.extend((run.reason() == Some(Reason::LeftOut)).then_some(id));
             }
-            let rows = look.state.rows(id).filter(|run| run.series() == Series::Timing);
-            let mut rows: Vec<_> = rows.map(|run| (run.nominal_at.0, run.generation)).collect();
+            self.slipped.extend(schedule.rare().left_out_until.map(|_| id));
             rows.sort_unstable();
-            if let Some(next) = schedule.next_fire_at {
-                rows.push((next.0, schedule.generation));
+            rows.extend(
+                schedule.next_fire_at.map(|next| (next.0, (schedule.generation, schedule.generation))),
+            );
+            if !self.slipped.contains(&id) {
+                self.check(schedule, &rows, say);
             }
-            self.check(schedule, &rows, say);
         }
     }
 }
 
 impl Instants {
-    fn check(&self, schedule: &Schedule, rows: &[(i64, Generation)], say: &mut Say<'_>) {
-        let beat = |generation| self.0.get(&(schedule.id, generation)).copied().flatten();
+    fn beat(&self, id: ScheduleId, generation: Generation) -> Option<Beat> {
+        self.beats.get(&(id, generation)).copied().flatten()
+    }
+
+    fn check(&self, schedule: &Schedule, rows: &[(i64, Makers)], say: &mut Say<'_>) {
         let instant = |at| since_epoch(UnixMillis(at));
-        if let Some((first, generation)) = rows.first()
-            && *generation == Generation(1)
-            && let Some(beat) = beat(*generation)
+        if let Some((first, (_, Generation(1)))) = rows.first()
+            && let Some(beat) = self.beat(schedule.id, Generation(1))
             && beat.after(schedule.created_at.0) != *first
         {
             let (created, expected) =
@@ -113,34 +129,45 @@ impl Instants {
                 ),
             );
         }
-        for pair in rows.windows(2) {
-            let [(one, of_one), (other, of_other)] = pair else { continue };
-            let (Some(old), Some(new)) = (beat(*of_one), beat(*of_other)) else { continue };
-            let holds = if of_one == of_other {
-                old.after(*one) == *other
-            } else {
-                // Generations between the two, without a row of their own.
-                let between = (of_one.0 + 1..of_other.0).map(|generation| beat(Generation(generation)));
-                let Some(between) = between.collect::<Option<Vec<_>>>() else { continue };
-                // An edit that does not touch the timing moves nothing.
-                let untouched = old == new && between.iter().all(|beat| *beat == old);
-                if untouched {
-                    old.after(*one) == *other
-                } else {
-                    changed_between(old, &between, new, *one, *other)
-                }
-            };
-            if !holds {
+        for [(one, of_one), (other, of_other)] in rows.array_windows() {
+            let mut pairs = (of_one.0.0..=of_one.1.0).flat_map(|old| {
+                (of_other.0.0.max(old)..=of_other.1.0).map(move |new| (Generation(old), Generation(new)))
+            });
+            if !pairs
+                .any(|(old, new)| self.may_follow(schedule.id, (*one, old), (*other, new)).unwrap_or(true))
+            {
+                let (old, new) = (self.beat(schedule.id, of_one.1), self.beat(schedule.id, of_other.1));
                 let (one, other) = (instant(*one), instant(*other));
                 say(
                     "LEDGER-1",
                     format!(
-                        "{}: after {one} ({old:?}, {of_one}) comes {other} ({new:?}, {of_other})",
+                        "{}: after {one} ({old:?}, {of_one:?}) comes {other} ({new:?}, {of_other:?})",
                         schedule.key
                     ),
                 );
             }
         }
+    }
+
+    /// Reports whether two instants of these generations can be neighbours. `None` if a timing was not seen.
+    fn may_follow(
+        &self,
+        id: ScheduleId,
+        (one, of_one): (i64, Generation),
+        (other, of_other): (i64, Generation),
+    ) -> Option<bool> {
+        let (old, new) = (self.beat(id, of_one)?, self.beat(id, of_other)?);
+        // Generations between the two, without a row of their own.
+        let between = (of_one.0 + 1..of_other.0).map(|generation| self.beat(id, Generation(generation)));
+        let between = between.collect::<Option<Vec<_>>>()?;
+        // An edit that does not touch the timing moves nothing.
+        if old == new && between.iter().all(|beat| *beat == old) {
+            return Some(old.after(one) == other);
+        }
+        // SLIP-5: an instant that is less than half a period after the last one does not fire.
+        let second = Some(new.before(other)).filter(|second| one < *second && 2 * (second - one) < new.every);
+        let follows = |other| changed_between(old, &between, new, one, other);
+        Some(follows(other) || (new.after(other - 1) == other && second.is_some_and(follows)))
     }
 }
 
@@ -161,7 +188,11 @@ impl Invariant for Watermarks {
         for id in look.state.schedule_ids_from(ScheduleId::default()) {
             let Some(schedule) = look.state.schedule(id) else { continue };
             // SLIP-1 takes the watermark back as far as the end of the last window.
-            let watermark = if owes_each(schedule) { schedule.handed_until } else { schedule.watermark };
+            let watermark = if schedule.definition.liveness.owes != Owes::Latest {
+                schedule.handed_until
+            } else {
+                schedule.watermark
+            };
             let reached = self.reached.entry(id).or_insert(watermark);
             if watermark < *reached {
                 let (now, before) = (since_epoch(watermark), since_epoch(*reached));
@@ -173,10 +204,6 @@ impl Invariant for Watermarks {
             *reached = watermark;
         }
     }
-}
-
-fn owes_each(schedule: &Schedule) -> bool {
-    schedule.definition.liveness.owes == Owes::Each
 }
 
 /// Returns true if edits explain two neighbouring instants. The old timing has all its rows up to some

@@ -356,22 +356,9 @@ async fn an_ignored_set_is_a_cause_and_its_advice_restores_only_that_set() {
 }
 
 #[belfry_limit::test(paused)]
-async fn a_declaration_has_consequences_and_names_the_runs_that_keep_their_target() {
+async fn a_declaration_has_consequences() {
     let service = Service::start(&[paying("load", "1"), after("close", "load")]).await;
     service.site.at(0, 2, 0).await;
-    let alone = pb::DeclareSchedulesRequest {
-        explain: true,
-        validate_only: true,
-        ..set(2, &[paying("load", "2"), daily("close")])
-    };
-    let notes = service.declare(alone).await.consequences.unwrap().notes;
-    assert!(
-        notes[0].starts_with(
-            "load keeps its former target for 1 waiting run. To pass the edit on: `belfry repair team/load "
-        ),
-        "{notes:?}"
-    );
-
     let mut hand = Hand::dial_over(service.site.alone.channel.clone(), "other", "load", 1).await;
     for _attempt in 1..=3 {
         let grants = hand.take(1).await;
