@@ -90,13 +90,31 @@ func (c *Client) Forget(ctx context.Context, name string) error {
 	return err
 }
 
-// Trigger runs a schedule once, now, and returns the new run without waiting for it. The params may be nil.
-func (c *Client) Trigger(ctx context.Context, name string, params map[string]string) (*belfryv1.Run, error) {
+// A TriggerOption changes what [Client.Trigger] does.
+type TriggerOption func(*belfryv1.TriggerScheduleRequest)
+
+// ExtraRun makes a trigger start an additional run, whatever work is outstanding.
+func ExtraRun() TriggerOption {
+	return func(request *belfryv1.TriggerScheduleRequest) { request.Extra = true }
+}
+
+// IgnoreFreeze makes a trigger run inside a freeze, which otherwise refuses it.
+func IgnoreFreeze() TriggerOption {
+	return func(request *belfryv1.TriggerScheduleRequest) { request.IgnoreFreeze = true }
+}
+
+// Trigger runs a schedule once, now, and returns the run without waiting for it. The params may be nil.
+// A period that waits or is owed goes first, and one that is running or possibly done refuses the call: see [ExtraRun].
+func (c *Client) Trigger(ctx context.Context, name string, params map[string]string, options ...TriggerOption) (*belfryv1.Run, error) {
 	resource, err := c.resource(name)
 	if err != nil {
 		return nil, err
 	}
-	return c.schedules.TriggerSchedule(ctx, &belfryv1.TriggerScheduleRequest{Name: resource, Params: params})
+	request := &belfryv1.TriggerScheduleRequest{Name: resource, Params: params}
+	for _, option := range options {
+		option(request)
+	}
+	return c.schedules.TriggerSchedule(ctx, request)
 }
 
 // Namespace returns the namespace of the client, for the resource names in generated calls.

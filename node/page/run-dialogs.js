@@ -27,12 +27,16 @@ export async function trigger(schedule) {
   const before = runs.find((run) => run.trigger === "MANUAL");
   /** @type {Field[]} */
   const choiceFields = status.dependents ? [{ name: "downstream", label: "Downstream schedules", choices: [["", "get no extra run"], ["yes", "run after it"]] }] : [];
-  if (schedule.timing?.calendars?.some(({ mode }) => mode === "FREEZE")) {
+  if (!status.by_hand) {
+    choiceFields.unshift({ name: "extra", label: "Work that waits or is owed", choices: [["", "goes first"], ["yes", "stays: start an extra run"]] });
+  }
+  // A downstream schedule keeps the freezes of the one that times it.
+  if (schedule.after?.length || schedule.timing?.calendars?.some(({ mode }) => mode === "FREEZE")) {
     choiceFields.push({ name: "ignore_freeze", label: "Inside a freeze", choices: [["", "do not run"], ["yes", "run all the same"]] });
   }
   /** @param {Values} values */
-  const bodyOf = ({ actor, downstream, ignore_freeze: ignoresFreeze, ...given }) => ({
-    actor, downstream: downstream ? true : undefined, ignore_freeze: ignoresFreeze ? true : undefined,
+  const bodyOf = ({ actor, downstream, extra, ignore_freeze: ignoresFreeze, ...given }) => ({
+    actor, downstream: downstream ? true : undefined, extra: extra ? true : undefined, ignore_freeze: ignoresFreeze ? true : undefined,
     params: params.length ? Object.fromEntries(params.map((one) => [one.name, given[`params.${one.name}`].trim()])) : undefined,
   });
   ask({

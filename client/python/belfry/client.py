@@ -132,13 +132,19 @@ class Client(_Base):
         params: Mapping[str, str] | None = None,
         request_id: str | None = None,
         downstream: bool = False,
+        extra: bool = False,
+        ignore_freeze: bool = False,
     ) -> Triggered:
         """Runs a schedule once, now, with these values for its parameters. The answer can be waited for.
 
         Triggers with the same ``request_id`` make one run, for as long as the cluster remembers the id (1 hour).
         With ``downstream`` the schedules that take their instants from it run after it.
+
+        A period that waits or is owed goes first, and one that is running or possibly done refuses the call. With ``extra``
+        the run is an additional one. A freeze refuses the call too, unless it has ``ignore_freeze``.
         """
-        run = _wait(self._client.trigger(name, _request_id(request_id), dict(params or {}), downstream))
+        choices = {"downstream": downstream, "extra": extra, "ignore_freeze": ignore_freeze}
+        run = _wait(self._client.trigger(name, _request_id(request_id), dict(params or {}), choices))
         return Triggered(**with_instants(run), client=self, has_items="@" in run["name"] and "@" not in name)
 
     def wait(self, run: str, timeout: float | None = None, *, all_items: bool = True) -> RunInfo:
@@ -315,11 +321,12 @@ class AsyncClient(_Base):
         params: Mapping[str, str] | None = None,
         request_id: str | None = None,
         downstream: bool = False,
+        extra: bool = False,
+        ignore_freeze: bool = False,
     ) -> RunInfo:
         """Runs a schedule once, now, and once for each ``request_id``. :meth:`wait` waits for its end."""
-        return run_of(
-            await _answer(self._client.trigger(name, _request_id(request_id), dict(params or {}), downstream))
-        )
+        choices = {"downstream": downstream, "extra": extra, "ignore_freeze": ignore_freeze}
+        return run_of(await _answer(self._client.trigger(name, _request_id(request_id), dict(params or {}), choices)))
 
     async def wait(self, run: str, timeout: float | None = None, *, all_items: bool = True) -> RunInfo:
         """Waits until a run has ended, or the runs of all items of a trigger: see :meth:`Client.wait`."""

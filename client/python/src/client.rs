@@ -23,6 +23,15 @@ use crate::process::Generation;
 use crate::repair::{self, Repair};
 use crate::schedule::{Declared, Ensured, instant};
 
+/// The switches of a trigger, from a dictionary.
+#[derive(Clone, Copy, FromPyObject)]
+#[pyo3(from_item_all)]
+pub(crate) struct TriggerChoices {
+    pub(crate) downstream: bool,
+    extra: bool,
+    ignore_freeze: bool,
+}
+
 /// A client. A forked process connects anew (FORK-1).
 #[pyclass(frozen)]
 pub(crate) struct Client {
@@ -189,13 +198,17 @@ impl Client {
         schedule: String,
         request_id: String,
         params: BTreeMap<String, String>,
-        downstream: bool,
+        choices: TriggerChoices,
     ) -> PyResult<Call> {
         let client = self.client(py)?;
         Ok(Call::new(async move {
-            let trigger =
-                client.trigger(schedule).request_id(request_id).with(|request| request.params = params);
-            if downstream { trigger.downstream() } else { trigger }.await.map(of_run)
+            let trigger = client.trigger(schedule).request_id(request_id).with(|request| {
+                request.params = params;
+                request.downstream = choices.downstream;
+                request.extra = choices.extra;
+                request.ignore_freeze = choices.ignore_freeze;
+            });
+            trigger.await.map(of_run)
         }))
     }
 

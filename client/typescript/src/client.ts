@@ -177,7 +177,10 @@ export class Client {
     })) as (BelfryError | undefined)[];
   }
 
-  /** Runs a schedule once, now, with `params` for its parameters. Triggers with the same `requestId` make one run. */
+  /**
+   * Runs a schedule once, now, with `params` for its parameters. Triggers with the same `requestId` make one run.
+   * A period that waits or is owed goes first, and one that is running or possibly done refuses the call, unless it is `extra`.
+   */
   trigger(name: string, options: Given<Omit<api.TriggerScheduleRequest, "name">> = {}): Triggered {
     const made = (async () => infoOf(await this.call("TriggerSchedule", { ...options, name: this.#schedule(name) })))();
     return waitable(made, async (run, limits) => {
@@ -196,7 +199,7 @@ export class Client {
     const { allItems = true, ...limits } = options;
     const deadline = deadlineOf(limits);
     const ended = await this.#ended(run, deadline, limits.signal);
-    if (!allItems || !ended.item || !ended.name.endsWith("-manual")) return ended;
+    if (!allItems || !ended.item || (ended.itemRuns.length === 0 && !ended.name.endsWith("-manual"))) return ended;
     const names = await this.#triggeredWith(ended, deadline, limits.signal);
     const isFirst = ended.itemRuns.length > 0 || names.every((name) => scheduleOf(name) >= scheduleOf(ended.name));
     return isFirst ? this.#allEnded(ended, names, deadline, limits.signal) : ended;

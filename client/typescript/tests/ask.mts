@@ -7,6 +7,7 @@ const client = new Client({ endpoints });
 
 async function answer(): Promise<string | undefined> {
   if (question === "trigger") return (await client.trigger(name).wait()).state;
+  if (question === "extra") return (await client.trigger(name, { extra: true, ignoreFreeze: true })).trigger;
   if (question === "repeat") {
     return client.repeat(name, "check").then(() => "REPEATED", (error: unknown) => {
       if (error instanceof FailedPrecondition) return error.reason;

@@ -309,3 +309,23 @@ async fn a_blue_button_does_not_redo_a_repair_that_came_in_between() {
     site.see_in("dialog [role=alert]", "Nothing was done").await;
     assert!(site.is_dialog_red().await);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn run_now_does_the_owed_period_unless_an_extra_run_is_chosen() {
+    let site = Site::start(1).await;
+    site.daily("pay", &["--command", &site.witnessed("paid")], "failed").await;
+    site.mend();
+    for (is_extra, periods_done) in [(true, 0), (false, 1)] {
+        site.open(1, "#/namespaces/default/schedules/pay").await;
+        site.press("Run now…").await;
+        site.see("The trigger runs that period").await;
+        if is_extra {
+            site.fill("extra", "yes").await;
+        }
+        site.submit().await;
+        site.press("See how it goes").await;
+        site.see_in("h1", "Succeeded").await;
+        assert_eq!(site.periods_done("paid"), periods_done);
+    }
+    site.has_no_complaints().await;
+}

@@ -27,6 +27,10 @@ async fn main() -> anyhow::Result<()> {
             let run = client.trigger(name).wait(Duration::from_secs(120)).await?;
             println!("{}", pb::Run::from(run).state().as_str_name());
         }
+        "extra" => {
+            let run = client.trigger(name).extra().ignore_freeze().await?;
+            println!("{}", pb::Run::from(run).trigger().as_str_name());
+        }
         "report" => loop {
             let request =
                 pb::ReportRunsRequest { parent: name.clone(), summarize: true, ..Default::default() };

@@ -4,6 +4,7 @@ A client takes a question and a name, and answers with one word:
 
     repeat RUN         repeats it unless its work may be done: the reason of the refusal, or REPEATED
     trigger SCHEDULE   triggers it and waits for all items: SUCCEEDED or FAILED
+    extra SCHEDULE     asks for an extra run inside a freeze, and gives the run's origin: MANUAL
     report SCHEDULE    its discrepancies and the verdict, once that is complete: 1,NOT_CLEAN
 
 The SDKs for Go and Java repeat, wait and report through their generated calls.
@@ -48,6 +49,8 @@ def by_cli(cluster: DevCluster, question: str, name: str) -> str:
         return next((reason for words, reason in reasons.items() if words in done.stderr), done.stderr)
     if question == "trigger":
         return {0: "SUCCEEDED", 8: "FAILED"}[cluster.call("schedule", "trigger", name, "--wait").returncode]
+    if question == "extra":
+        return str(cluster.ask("schedule", "trigger", name, "--extra", "--ignore-freeze")["trigger"])
     done = cluster.call("-o", "json", "report", name)
     report = json.loads(done.stdout)
     assert "incomplete" not in report
@@ -73,6 +76,8 @@ def by_rest(cluster: DevCluster, question: str, name: str) -> str:
     if question == "repeat":
         answer = call(f"{name}:repeat", {"reason": "check", "unless_served": True, "unless_unknown": True})
         return str(answer["error"]["reason"]) if "error" in answer else "REPEATED"
+    if question == "extra":
+        return str(call(f"{name}:trigger", {"extra": True, "ignore_freeze": True})["trigger"])
     if question == "trigger":
         runs = call(f"{name}:trigger", {})["item_runs"]
         until("the end of all items", lambda: all(call(run)["state"] not in ("DUE", "RUNNING") for run in runs))
@@ -90,6 +95,8 @@ def by_python(cluster: DevCluster, question: str, name: str) -> str:
     client = belfry.Client(cluster.endpoint)
     if question == "trigger":
         return str(client.trigger(name).wait(PATIENCE).state)
+    if question == "extra":
+        return str(client.trigger(name, extra=True, ignore_freeze=True).trigger)
     try:
         client.repeat(name, reason="check")
     except belfry.FailedPrecondition as refusal:
@@ -152,6 +159,16 @@ def test_no_client_overlooks_an_item(cluster: DevCluster) -> None:
         ),
     )
     check(cluster, "report", name, "1,NOT_CLEAN")
+
+
+def test_each_client_passes_a_waiting_run_and_a_freeze_if_asked(cluster: DevCluster) -> None:
+    cluster.ask("calendar", "set", "ice", "--period", "2099-01-01T00:00/2099-01-02T00:00")
+    flags = ["--every", "1s", "--freeze-calendar", "ice", "--pool", "nobody", "--command", "true"]
+    name = cluster.ask("schedule", "create", "frozen", *flags)["name"]
+    until("a run that waits", lambda: cluster.ask("run", "list", name)["runs"])
+    cluster.ask("calendar", "set", "ice", "--period", "2020-01-01T00:00/2099-01-02T00:00")
+    check(cluster, "extra", name, "MANUAL")
+    cluster.ask("schedule", "delete", name)
 
 
 def test_no_client_calls_the_incomplete_answer_of_a_new_leader_clean(cluster: DevCluster) -> None:

@@ -17,7 +17,7 @@ import (
 const pause = 200 * time.Millisecond
 
 var questions = map[string]func(context.Context, *belfry.Client, string) (string, error){
-	"repeat": repeat, "trigger": trigger, "report": report,
+	"repeat": repeat, "trigger": trigger, "extra": extra, "report": report,
 }
 
 func main() {
@@ -28,7 +28,7 @@ func main() {
 		return
 	}
 	if len(os.Args) != 4 || questions[os.Args[2]] == nil {
-		log.Fatal("usage: ask ENDPOINT repeat|trigger|report NAME")
+		log.Fatal("usage: ask ENDPOINT repeat|trigger|extra|report NAME")
 	}
 	client, err := belfry.NewClient(belfry.WithEndpoints(os.Args[1]))
 	if err != nil {
@@ -74,6 +74,11 @@ func trigger(ctx context.Context, client *belfry.Client, name string) (string, e
 		open = open[1:]
 	}
 	return answer, nil
+}
+
+func extra(ctx context.Context, client *belfry.Client, name string) (string, error) {
+	run, err := client.Trigger(ctx, path.Base(name), nil, belfry.ExtraRun(), belfry.IgnoreFreeze())
+	return run.GetTrigger().String(), err
 }
 
 func report(ctx context.Context, client *belfry.Client, name string) (string, error) {

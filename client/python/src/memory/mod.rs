@@ -127,9 +127,9 @@ impl Memory {
         schedule: &str,
         request_id: String,
         params: BTreeMap<String, String>,
-        downstream: bool,
+        choices: crate::client::TriggerChoices,
     ) -> PyResult<Call> {
-        if downstream {
+        if choices.downstream {
             let why = "a stand-in has no chains, so it has no `downstream`: test that against `belfry dev`";
             return Err(PyNotImplementedError::new_err(why));
         }

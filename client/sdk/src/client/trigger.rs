@@ -38,6 +38,17 @@ impl<'a> Trigger<'a> {
         self.with(|request| request.downstream = true)
     }
 
+    /// Starts an additional run. Without this, work that waits or is owed goes first, and work that is running or possibly done
+    /// refuses the trigger with the reason OUTSTANDING_WORK.
+    pub fn extra(self) -> Self {
+        self.with(|request| request.extra = true)
+    }
+
+    /// Runs inside a freeze, which otherwise refuses the trigger.
+    pub fn ignore_freeze(self) -> Self {
+        self.with(|request| request.ignore_freeze = true)
+    }
+
     /// Changes the request: its actor, or its behaviour beside other runs.
     ///
     /// ```no_run
@@ -89,7 +100,7 @@ impl<'a> IntoFuture for Trigger<'a> {
 }
 
 impl Client {
-    /// Runs a schedule once, now, beside its timing. It works on a paused schedule, too.
+    /// Runs a schedule once, now: the period that waits or is owed, or else an [extra](Trigger::extra) run. It works on a paused schedule, too.
     ///
     /// ```no_run
     /// # use std::time::Duration;
@@ -116,10 +127,11 @@ impl Client {
         Box::pin(async move {
             let began_at = Instant::now();
             let run = ended.await?;
-            if run.item().is_none() || !run.name().ends_with("-manual") {
+            let answer = pb::Run::from(run.clone());
+            if run.item().is_none() || (answer.item_runs.is_empty() && !run.name().ends_with("-manual")) {
                 return Ok(run);
             }
-            let all = self.triggered_with(&run.clone().into()).await?;
+            let all = self.triggered_with(&answer).await?;
             if all.iter().any(|other| schedule_of(other) < schedule_of(run.name())) {
                 return Ok(run);
             }

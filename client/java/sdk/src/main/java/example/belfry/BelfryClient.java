@@ -5,6 +5,7 @@ import io.grpc.Channel;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Map;
+import java.util.Set;
 
 /**
  * Makes calls to a cluster. Any thread may use it, and one is enough for a process.
@@ -46,13 +47,21 @@ public interface BelfryClient extends AutoCloseable {
   /** Deletes a reminder or another schedule, if there is one. */
   void forget(String name);
 
-  /** Runs a schedule once, now. Returns the new run without waiting for it. */
+  /**
+   * Runs a schedule once, now. Returns the run without waiting for it. A period that waits or is
+   * owed goes first, and one that is running or possibly done refuses the call.
+   */
   default belfry.v1.Run trigger(String name) {
     return trigger(name, Map.of());
   }
 
   /** Runs a schedule once with values for its parameters. */
-  belfry.v1.Run trigger(String name, Map<String, String> params);
+  default belfry.v1.Run trigger(String name, Map<String, String> params) {
+    return trigger(name, params, Set.of());
+  }
+
+  /** Runs a schedule once with values for its parameters, and with options. */
+  belfry.v1.Run trigger(String name, Map<String, String> params, Set<TriggerOption> options);
 
   /** Returns the namespace of the client, for the resource names in generated calls. */
   String namespace();

@@ -18,6 +18,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
 import java.util.Map;
+import java.util.Set;
 
 /** The client of a real cluster. */
 final class ClusterClient implements BelfryClient {
@@ -70,10 +71,16 @@ final class ClusterClient implements BelfryClient {
   }
 
   @Override
-  public belfry.v1.Run trigger(String name, Map<String, String> params) {
+  public belfry.v1.Run trigger(
+      String name, Map<String, String> params, Set<TriggerOption> options) {
     return caller.call(
         ScheduleServiceGrpc.getTriggerScheduleMethod(),
-        TriggerScheduleRequest.newBuilder().setName(resource(name)).putAllParams(params).build());
+        TriggerScheduleRequest.newBuilder()
+            .setName(resource(name))
+            .putAllParams(params)
+            .setExtra(options.contains(TriggerOption.EXTRA))
+            .setIgnoreFreeze(options.contains(TriggerOption.IGNORE_FREEZE))
+            .build());
   }
 
   @Override

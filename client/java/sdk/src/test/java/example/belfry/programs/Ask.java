@@ -9,9 +9,12 @@ import belfry.v1.RunServiceGrpc;
 import belfry.v1.RunServiceGrpc.RunServiceBlockingStub;
 import example.belfry.BelfryClient;
 import example.belfry.BelfryException;
+import example.belfry.TriggerOption;
 import io.grpc.StatusRuntimeException;
 import java.time.Duration;
+import java.util.EnumSet;
 import java.util.List;
+import java.util.Map;
 
 /** Answers a question of tests/sdks/clients/test_answers.py: {@code Ask ENDPOINT QUESTION NAME}. */
 public final class Ask {
@@ -21,6 +24,7 @@ public final class Ask {
 
   public static void main(String[] arguments) throws InterruptedException {
     String name = arguments[2];
+    String id = name.substring(name.lastIndexOf('/') + 1);
     try (BelfryClient client =
         BelfryClient.builder()
             .endpoints(List.of(arguments[0]))
@@ -30,8 +34,9 @@ public final class Ask {
       System.out.println(
           switch (arguments[1]) {
             case "repeat" -> repeat(runs, name);
-            case "trigger" ->
-                result(runs, client.trigger(name.substring(name.lastIndexOf('/') + 1)));
+            case "trigger" -> result(runs, client.trigger(id));
+            case "extra" ->
+                client.trigger(id, Map.of(), EnumSet.allOf(TriggerOption.class)).getTrigger();
             case "report" -> report(runs, name);
             default -> throw new IllegalArgumentException("unknown question " + arguments[1]);
           });
