@@ -353,6 +353,46 @@ fn a_failed_triggered_chain_leads_to_its_repair() {
 }
 
 #[belfry_limit::test]
+fn a_trigger_of_an_owed_period_waits_for_the_scheduled_runs_downstream() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(&folder.path().join("data"));
+    let mended = folder.path().join("mended");
+    let command = format!("test -e {mended:?}");
+    dev.json(&[
+        "schedule",
+        "create",
+        "extract",
+        "--cron",
+        "@yearly",
+        "--owes",
+        "each",
+        "--command",
+        &command,
+    ]);
+    dev.json(&["schedule", "create", "load", "--after", "extract", "--command", "false"]);
+    let range = ["--from", "2020-01-01T00:00", "--to", "2021-01-01T00:00", "--reason", "history"];
+    dev.json(&[&["backfill", "create", "extract", "--downstream"], &range[..]].concat());
+    while dev.run(&["run", "list", "extract", "--state", "failed", "-o", "name"]).stdout.is_empty() {}
+
+    for failing in ["extract", "load"] {
+        let ended = dev.run(&["schedule", "trigger", "extract", "--downstream", "--wait-all"]);
+        assert_eq!(ended.code, Some(8), "{}", ended.stderr);
+        assert!(ended.stderr.contains(&format!("see `belfry why {failing}/")), "{}", ended.stderr);
+        std::fs::write(&mended, "").unwrap();
+    }
+}
+
+#[belfry_limit::test]
+fn a_shorter_pause_says_that_the_longer_one_stays() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    dev.json(&["schedule", "create", "pay", "--cron", "@yearly", "--command", "true"]);
+    let pause = |until| dev.run(&["schedule", "pause", "pay", "--reason", "deploy", "--until", until]).stderr;
+    let said = ["1h", "1m", "2h"].map(|until| pause(until).contains("keeps an earlier pause"));
+    assert_eq!(said, [false, true, false]);
+}
+
+#[belfry_limit::test]
 fn a_one_off_of_the_past_runs_once_if_that_is_asked_for() {
     let folder = tempfile::tempdir().unwrap();
     let mut dev = Dev::start(&folder.path().join("data"));

@@ -140,8 +140,8 @@ class Client(_Base):
         Triggers with the same ``request_id`` make one run, for as long as the cluster remembers the id (1 hour).
         With ``downstream`` the schedules that take their instants from it run after it.
 
-        A period that waits or is owed goes first, and one that is running or possibly done refuses the call. With ``extra``
-        the run is an additional one. A freeze refuses the call too, unless it has ``ignore_freeze``.
+        A period that waits or is owed goes first, and one that is running or possibly done refuses the call. With
+        ``extra`` the run is an additional one. A freeze refuses the call too, unless it has ``ignore_freeze``.
         """
         choices = {"downstream": downstream, "extra": extra, "ignore_freeze": ignore_freeze}
         run = _wait(self._client.trigger(name, _request_id(request_id), dict(params or {}), choices))

@@ -24,7 +24,7 @@ use crate::repair::{self, Repair};
 use crate::schedule::{Declared, Ensured, instant};
 
 /// The switches of a trigger, from a dictionary.
-#[derive(Clone, Copy, FromPyObject)]
+#[derive(Clone, Copy, pyo3::FromPyObject)]
 #[pyo3(from_item_all)]
 pub(crate) struct TriggerChoices {
     pub(crate) downstream: bool,

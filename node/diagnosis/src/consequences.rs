@@ -292,9 +292,10 @@ pub fn of_former_targets(after: &State, action: &Action) -> Vec<String> {
         let (schedule, first) = runs.next()?;
         let count = counted(1 + runs.count() as u64, "waiting run", "waiting runs");
         let name = &declared.key.name;
-        if is_withdrawn {
+        if is_withdrawn || after.has_moved_away(first) {
             let cancel = steps::cancel(&names::run_name(&schedule.key, first), "").command;
-            return Some(format!("{name} is retired, and still has {count}. To stop that: `{cancel}`."));
+            let fate = if is_withdrawn { "is retired" } else { "has moved" };
+            return Some(format!("{name} {fate}, and still has {count}. To stop that: `{cancel}`."));
         }
         let repair = steps::repair(&names::schedule_name(&declared.key), "").command;
         let can_pass_on = after.lacks_edit(first) || after.is_stranded(first);

@@ -63,8 +63,14 @@ pub struct Before {
     second: Second,
     /// An earlier edit has moved the next instant into the last period.
     doubles_next: bool,
-    /// Present if the cluster remembers the periods that this edit leaves out.
-    owing: Option<Owing>,
+    /// True if the periods that this edit leaves out are owed.
+    owes: bool,
+    /// Its former definitions, newest first, each with the time of the edit that replaced it.
+    former: Vec<(UnixMillis, Arc<Definition>)>,
+    /// The edit takes back an earlier one, which replaced the new timing at this time.
+    undoes_edit_of: Option<UnixMillis>,
+    /// The timing of the last instant, if an earlier edit has replaced it.
+    last_fired: Option<Beat>,
 }
 
 /// What becomes of the second instant of a period.
@@ -78,13 +84,11 @@ enum Second {
     Fires,
 }
 
-/// The facts about a schedule whose periods stay owed, before and after the edit of its timing.
-#[derive(Clone, Debug, Default)]
-struct Owing {
-    /// Its former definitions, newest first, each with the time of the edit that replaced it.
-    former: Vec<(UnixMillis, Arc<Definition>)>,
-    /// The edit takes back an earlier one, which replaced the new timing at this time.
-    undoes_edit_of: Option<UnixMillis>,
+/// The pace of a former timing, and the instant that it would have had next.
+#[derive(Clone, Copy, Debug)]
+struct Beat {
+    gap_ms: i64,
+    next: Option<UnixMillis>,
 }
 
 /// A schedule after an edit.
@@ -115,7 +119,10 @@ impl Before {
             next: state.next_instant(schedule),
             second: Second::Fires,
             doubles_next: false,
-            owing: None,
+            owes: false,
+            former: Vec::new(),
+            undoes_edit_of: None,
+            last_fired: None,
         })
     }
 
@@ -135,29 +142,45 @@ impl Before {
         if schedule.is_retired() {
             return Self::of(state, key);
         }
-        let owing = owes.then(|| {
-            let read = if schedule.generation.0 > 1 { CHANGES_READ_MAX } else { 0 };
-            let changes = state.changes_in(&key.namespace, false, u64::MAX).take(read);
-            let own = changes.filter_map(|(_, change)| {
-                let former = change.former.as_ref().filter(|former| former.schedule == schedule.id)?;
-                Some((change.at, &former.definition))
-            });
-            let mut former: Vec<_> =
-                own.filter(|(_, it)| !minds_limit || it.max_runs == new.max_runs).collect();
-            former.dedup_by(|(_, older), (_, newer)| older.timing == newer.timing);
-            let former =
-                former.into_iter().take(FORMER_TIMINGS_MAX).map(|(at, it)| (at, it.clone())).collect();
-            Owing { former, undoes_edit_of: None }
+        let read = if schedule.generation.0 > 1 { CHANGES_READ_MAX } else { 0 };
+        let changes = state.changes_in(&key.namespace, false, u64::MAX).take(read);
+        let own = changes.filter_map(|(_, change)| {
+            let former = change.former.as_ref().filter(|former| former.schedule == schedule.id)?;
+            Some((change.at, &former.definition))
         });
+        let mut former: Vec<_> = own.filter(|(_, it)| !minds_limit || it.max_runs == new.max_runs).collect();
+        former.dedup_by(|(_, older), (_, newer)| older.timing == newer.timing);
+        let former = former.into_iter().take(FORMER_TIMINGS_MAX).map(|(at, it)| (at, it.clone())).collect();
         let second = if state.has(Feature::Periods) { Second::LeftOut } else { Second::Marked };
-        Some(Self { second, doubles_next: schedule.rare().doubles_next, owing, ..Self::of(state, key)? })
+        Some(Self {
+            second,
+            doubles_next: schedule.rare().doubles_next,
+            owes,
+            former,
+            ..Self::of(state, key)?
+        })
     }
 
-    /// Looks for the newest edit that replaced the new timing, which `is_alike` recognises.
-    pub fn find_undone_edit(&mut self, mut is_alike: impl FnMut(&Definition) -> bool) {
-        if let Some(owing) = &mut self.owing {
-            owing.undoes_edit_of = owing.former.iter().find(|(_, it)| is_alike(it)).map(|(at, _)| *at);
-        }
+    /// Compares the new timing with the former ones, which `compile` reads.
+    pub fn look_back(
+        &mut self,
+        after: After<'_>,
+        now: UnixMillis,
+        compile: impl Fn(&Definition) -> Option<Timing>,
+        budget: &mut Budget,
+    ) {
+        let is_alike = |(_, former): &&(UnixMillis, Arc<Definition>)| {
+            former.timing == after.definition.timing
+                || compile(former).is_some_and(|it| fire_alike(&it, after.timing, now, budget))
+        };
+        self.undoes_edit_of = self.former.iter().filter(|_| self.owes).find(is_alike).map(|(at, _)| *at);
+        let in_force =
+            self.former.iter().rfind(|(replaced_at, _)| self.last.is_some_and(|last| last <= *replaced_at));
+        self.last_fired = in_force.and_then(|(_, definition)| {
+            let timing = compile(definition)?;
+            let next = budget.next(&timing, self.handed_until.0).ok()?.map(UnixMillis);
+            Some(Beat { gap_ms: shortest_gap(&timing, now, budget)?, next })
+        });
     }
 
     /// Names the periods that an edit at `now` drops or doubles. `former` is the timing before it, if that is still known.
@@ -176,6 +199,7 @@ impl Before {
             gap_ms,
             zone: after.timing.time_zone().cloned().unwrap_or_else(TimeZone::utc),
             has_new_rules: self.definition.timing != after.definition.timing,
+            has_holidays: self.definition.timing.moves || after.definition.timing.moves,
         };
         let former_gap_ms = former.and_then(|former| shortest_gap(former, now, budget)).unwrap_or(gap_ms);
         if let Some(effects) = self.undone(after, former_gap_ms, &pace, now, budget) {
@@ -185,20 +209,24 @@ impl Before {
             let slip = self.doubles_next.then_some(Slip::Doubles);
             return Effects { notes: Vec::new(), slip };
         }
-        let keeps_pace = 2 * gap_ms.max(former_gap_ms) < 3 * gap_ms.min(former_gap_ms);
+        let expected = match former {
+            Some(former) if self.is_deleted => budget.next(former, now.0).ok().flatten().map(UnixMillis),
+            // An instant that is due gets its row before the edit.
+            Some(_) | None => self.next.filter(|next| *next > now),
+        };
+        // A typing error that is corrected before it fires must hide no move.
+        let mut beats = [Beat { gap_ms: former_gap_ms, next: expected }].into_iter().chain(self.last_fired);
+        let moved = beats.find(|it| 2 * gap_ms.max(it.gap_ms) < 3 * gap_ms.min(it.gap_ms));
         let counts_runs =
             gap_ms >= HOUR_MS || self.second != Second::Fires || after.definition.liveness.owes == Owes::Each;
         let mut effects = Effects::default();
-        if keeps_pace && counts_runs {
-            let passed = budget.previous(after.timing, now.next().0).ok().flatten().map(UnixMillis);
-            let expected = match former {
-                Some(former) if self.is_deleted => budget.next(former, now.0).ok().flatten().map(UnixMillis),
-                // An instant that is due gets its row before the edit.
-                Some(_) | None => self.next.filter(|next| *next > now),
-            };
-            let found =
-                self.doubled(after.next, &pace).or_else(|| self.dropped(expected?, after, passed, &pace));
-            effects = found.unwrap_or_default();
+        if let Some(Beat { next: lost, .. }) = moved.filter(|_| counts_runs) {
+            let mut up_to =
+                |at: UnixMillis| budget.previous(after.timing, at.next().0).ok().flatten().map(UnixMillis);
+            // A timing that still has the last instant has not moved it. A further one near it is meant.
+            let is_added = pace.has_new_rules && self.last.is_some_and(|last| up_to(last) == Some(last));
+            let doubled = if is_added { None } else { self.doubled(after.next, &pace) };
+            effects = doubled.or_else(|| self.dropped(lost?, after, up_to(now), &pace)).unwrap_or_default();
         }
         effects.notes.splice(..0, self.uncovered(after, &pace));
         effects
@@ -216,14 +244,15 @@ impl Before {
         now: UnixMillis,
         budget: &mut Budget,
     ) -> Option<Effects> {
-        let edited_at = self.owing.as_ref()?.undoes_edit_of?;
+        let edited_at = self.undoes_edit_of?;
         let mut next = |at: UnixMillis| budget.next(after.timing, at.0).ok().flatten().map(UnixMillis);
         let was_slower = 2 * former_gap_ms >= 3 * pace.gap_ms;
         let is_mistake = was_slower && now.0 - edited_at.0 <= MISTAKE_WITHIN_MS;
         let mut since = if is_mistake { edited_at } else { edited_at.max(self.handed_until) };
         // The last run of the other timing may have been for the period of the first instant.
         let first = next(since)?;
-        if !was_slower && self.last.is_some_and(|last| pace.is_one_period(last, first)) {
+        if self.last.is_some_and(|last| (!was_slower || last <= edited_at) && pace.is_one_period(last, first))
+        {
             since = first;
         }
         let first = next(since).filter(|first| *first <= now)?;
@@ -244,11 +273,14 @@ impl Before {
         let last = self.last?;
         let was_expected =
             self.next.is_some_and(|former| pace.is_one_period(last, former)) && !self.doubles_next;
-        if was_expected || !pace.is_one_period(last, next) {
+        let is_second = pace.is_one_period(last, next);
+        if was_expected || !(is_second || pace.is_near(last, next)) {
             return None;
         }
+        // From 21:00 to 06:00, a daily job has its run on each date, and two in one night. Only its author knows which counts.
+        let fate = if is_second { self.second } else { Second::Fires };
         let (key, last, second) = (&self.key, pace.show(last), pace.show(next));
-        let (note, slip) = match self.second {
+        let (note, slip) = match fate {
             Second::LeftOut => (
                 format!("{key} was due at {last}, so it leaves out {second}, which lies in the same period."),
                 Some(Slip::Skips(next)),
@@ -257,7 +289,7 @@ impl Before {
                 format!(
                     "{key} fired at {last} and fires again at {second}, so that period may be worked twice."
                 ),
-                (self.second == Second::Marked).then_some(Slip::Doubles),
+                (fate == Second::Marked).then_some(Slip::Doubles),
             ),
         };
         Some(Effects { notes: vec![note], slip })
@@ -272,15 +304,16 @@ impl Before {
         pace: &Pace,
     ) -> Option<Effects> {
         // An occurrence that a holiday moves is never lost (ONCE-2).
-        if after.next <= lost || (after.definition.timing.moves && !pace.has_new_rules) {
+        let had_run = |at: UnixMillis| self.last.is_some_and(|last| pace.is_one_period(last, at));
+        if after.next <= lost || had_run(lost) || (after.definition.timing.moves && !pace.has_new_rules) {
             return None;
         }
         let no_run = format!("{} gets no run for {}", self.key, pace.show(lost));
         let covered = format!("The next run, at {}, covers that time.", pace.show(after.next));
         let note = match passed.filter(|passed| pace.is_one_period(*passed, lost)) {
-            Some(passed) if passed > self.handed_until => {
+            Some(passed) if passed > self.handed_until && !had_run(passed) => {
                 let note = format!("{no_run}: it moves to {}, which has passed.", pace.show(passed));
-                if self.owing.is_some() {
+                if self.owes {
                     return Some(self.left_out(note, UnixMillis(passed.0 - 1)));
                 }
                 let backfill = steps::backfill(&names::schedule_name(&self.key), (passed, passed), "");
@@ -321,13 +354,24 @@ struct Pace {
     zone: TimeZone,
     /// True if the timing itself was edited. A holiday alone may move the run of 1 February into January, which doubles nothing.
     has_new_rules: bool,
+    /// True if a holiday may have moved an instant into another day or month.
+    has_holidays: bool,
 }
 
 impl Pace {
     /// Reports whether a person would take two instants for the same period.
     fn is_one_period(&self, one: UnixMillis, other: UnixMillis) -> bool {
-        let is_near = 2 * (one.0 - other.0).abs() < self.gap_ms;
-        is_near || (self.has_new_rules && self.unit(one).is_some_and(|unit| self.unit(other) == Some(unit)))
+        let shares_unit =
+            self.has_new_rules && self.unit(one).is_some_and(|unit| self.unit(other) == Some(unit));
+        // Days, months and years begin at one time for everybody. Weeks do not.
+        let is_by_calendar = matches!((self.gap_ms + DAY_MS / 2) / DAY_MS, 1 | 28..=31 | 365 | 366)
+            && self.unit(one).is_some();
+        shares_unit
+            || (self.is_near(one, other) && !(is_by_calendar && self.has_new_rules && !self.has_holidays))
+    }
+
+    fn is_near(&self, one: UnixMillis, other: UnixMillis) -> bool {
+        2 * (one.0 - other.0).abs() < self.gap_ms
     }
 
     /// The year of an instant, and its day, week or month, if the timing fires about once in each.
@@ -358,7 +402,7 @@ fn keeps_owing(definition: &Definition) -> bool {
 }
 
 /// Reports whether two timings say the same in other words, as far as their next instants show.
-pub fn fire_alike(one: &Timing, other: &Timing, now: UnixMillis, budget: &mut Budget) -> bool {
+fn fire_alike(one: &Timing, other: &Timing, now: UnixMillis, budget: &mut Budget) -> bool {
     let mut instants = |timing: &Timing| {
         let all = std::iter::successors(Some(now.0), |at| budget.next(timing, *at).ok().flatten());
         all.skip(1).take(COMPARED).collect::<Vec<_>>()
@@ -514,7 +558,10 @@ mod tests {
             next: former.next(now).map(UnixMillis),
             second: Second::LeftOut,
             doubles_next: false,
-            owing: None,
+            owes: false,
+            former: Vec::new(),
+            undoes_edit_of: None,
+            last_fired: None,
         };
         let (definition, timing) = read(new);
         let after =
@@ -532,6 +579,8 @@ mod tests {
             ("0 9 1 * *", "0 9 28 * *", "05-10T12:00", "in the same period"),
             ("0 9 * * MON", "0 9 * * FRI", "06-01T12:00", "in the same period"),
             ("*/5 * * * *", "2-59/5 * * * *", "05-31T12:01", "in the same period"),
+            ("0 21 * * *", "0 6 * * *", "06-01T22:00", "fires again"),
+            ("0 9 25 * *", "0 9 5 * *", "05-26T12:00", "fires again"),
             ("0 1 * * *", "0 23 * * *", "06-01T12:00", "in the same period"),
             ("0 0 1 * * ? 2027", "0 0 23 * * ? 2027", "12-31T12:00", "in the same period"),
         ] {
@@ -548,6 +597,7 @@ mod tests {
             ("0 18 L * *", "0 20 L * *", "05-31T21:00"),
             ("0 18 L * *", "0 9 L * *", "05-31T19:00"),
             ("0 9 * * *", "0 * * * *", "05-31T12:30"),
+            ("0 6 * * *", "0 21 * * *", "05-31T22:00"),
         ] {
             assert_eq!(notes(former, new, now), "", "{former} to {new} at {now}");
         }

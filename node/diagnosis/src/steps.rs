@@ -332,7 +332,12 @@ pub(crate) fn for_former_definition(state: &State, run: &Run) -> Option<Step> {
     if !state.is_stranded(run) {
         return None;
     }
-    Some(if state.may_have_run(run) {
+    Some(if state.has_moved_away(run) {
+        cancel(
+            &names::run_name(key, run),
+            "The run is for a former time, and waits for its former executors. If the new time replaces it, cancel it",
+        )
+    } else if state.may_have_run(run) {
         let text = "The run waits for its former executors. If they are gone, check whether its work was done, then cancel it. Repeat it afterwards if the work is missing";
         cancel(&names::run_name(key, run), text)
     } else if run.values_under(&schedule.definition).is_none() {

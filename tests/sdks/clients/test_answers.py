@@ -96,7 +96,7 @@ def by_python(cluster: DevCluster, question: str, name: str) -> str:
     if question == "trigger":
         return str(client.trigger(name).wait(PATIENCE).state)
     if question == "extra":
-        return str(client.trigger(name, extra=True, ignore_freeze=True).trigger)
+        return client.trigger(name, extra=True, ignore_freeze=True).name.rpartition("-")[2].upper()
     try:
         client.repeat(name, reason="check")
     except belfry.FailedPrecondition as refusal:

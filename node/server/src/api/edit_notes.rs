@@ -8,7 +8,7 @@ use std::time::Duration;
 use belfry_core::command::{Retime, Slip};
 use belfry_core::{Definition, Schedule, ScheduleKey, UnixMillis};
 use belfry_diagnosis::calendar_change::CalendarChange;
-use belfry_diagnosis::edits::{After, Before, Effects, changed_items, contradiction, fire_alike, kept_items};
+use belfry_diagnosis::edits::{After, Before, Effects, changed_items, contradiction, kept_items};
 use belfry_proto::v1 as pb;
 use belfry_timing::{Budget, Calendar, Comparison};
 use tokio::time::Instant;
@@ -83,15 +83,10 @@ impl Api {
         let Retime::From(Some(next)) = retime else { return None };
         let mut before = self.0.replica.read(|state| Before::of_edit(state, key, definition))?;
         let timing = self.timing_assuming(key, definition, assumed)?;
-        let mut budget = Budget::new(freeze::QUESTIONS_MAX);
-        before.find_undone_edit(|earlier| {
-            earlier.timing == definition.timing
-                || self
-                    .timing_assuming(key, earlier, assumed)
-                    .is_some_and(|it| fire_alike(&it, &timing, now, &mut budget))
-        });
         let former = self.timing_assuming(key, &before.definition, &Assumed::new());
         let after = After { definition, timing: &timing, next };
+        let compile = |former: &Definition| self.timing_assuming(key, former, assumed);
+        before.look_back(after, now, compile, &mut Budget::new(freeze::QUESTIONS_MAX));
         Some(before.effects(former.as_ref(), after, now, &mut Budget::new(freeze::QUESTIONS_MAX)))
     }
 

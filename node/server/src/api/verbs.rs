@@ -218,11 +218,7 @@ impl Api {
         let Foreseen { checked, consequences } = foreseen?;
         let read = |state: &State, run: &Run| {
             let passed = belfry_diagnosis::run::passed(state.schedule(run.schedule)?, run);
-            let downstream = if request.downstream && !run.is_hastened() {
-                triggered_with(state, run)
-            } else {
-                Vec::new()
-            };
+            let downstream = if request.downstream { triggered_with(state, run) } else { Vec::new() };
             let schedules_left_out = if run.is_hastened() { Vec::new() } else { schedules_left_out.clone() };
             Some(pb::Run {
                 passed,
@@ -410,6 +406,16 @@ impl Api {
 /// The names of the runs that the trigger of a run has made for downstream schedules. Their handles follow its own.
 fn triggered_with(state: &State, first: &Run) -> Vec<String> {
     let (downstream, rows) = (state.downstream(first.schedule), state.runs_from(first.id.next()));
+    if first.is_hastened() {
+        // The scheduled runs of that period follow it.
+        let declared = downstream.iter().filter_map(|id| state.schedule(*id));
+        let all = declared.flat_map(|it| state.items_under(it).chain([it]));
+        let following = |it: &Schedule| {
+            let run = state.active_runs(it.id).find(|run| run.window().has(first.nominal_at))?;
+            Some(names::run_name(&it.key, run))
+        };
+        return all.filter_map(following).collect();
+    }
     // A later trigger may have made the next rows, for a schedule that this one has left out.
     let is_later = |run: &Run| run.nominal_at != first.nominal_at;
     let made = rows

@@ -192,9 +192,13 @@ async fn chain_ended(client: &Client, first: &RunView, limit: Duration) -> Resul
     for name in [&first.name].into_iter().chain(&first.downstream) {
         runs.push(standing_for(client, name.clone()).await?);
     }
-    while !runs.iter().all(RunView::has_ended)
-        && !runs.iter().any(|run| run.state() == State::Unknown)
-        && begun_at.elapsed() < limit
+    // Extra runs are skipped after a failure. Scheduled ones wait for its repair.
+    let is_extra = first.trigger() == pb::run::Trigger::Manual;
+    let stops_chain = |run: &RunView| {
+        run.state() == State::Unknown
+            || (!is_extra && run.has_ended() && !run.has_succeeded() && run.reason() != Reason::NotNeeded)
+    };
+    while !runs.iter().all(RunView::has_ended) && !runs.iter().any(stops_chain) && begun_at.elapsed() < limit
     {
         sleep(LOOK_EVERY).await;
         for run in runs.iter_mut().filter(|run| !run.has_ended()) {

@@ -273,6 +273,9 @@ pub(crate) async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Fai
             "is also paused by",
             holds_of(&paused).iter().filter(|hold| hold.reason != args.reason),
         );
+        let longer =
+            holds_of(&paused).iter().filter(|hold| hold.reason == args.reason && hold.until != until);
+        say_holds(name, "keeps an earlier pause with another end, by", longer);
         Ok(paused)
     })
     .await?;

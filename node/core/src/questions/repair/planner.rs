@@ -574,7 +574,7 @@ impl Look<'_> {
 
     fn add_replacements(&self, entry: &mut Entry) {
         for run in self.state.active_runs(self.schedule.id) {
-            let is_stranded = self.state.is_stranded(run);
+            let is_stranded = self.state.is_stranded(run) && !self.state.has_moved_away(run);
             if !(is_stranded || self.state.lacks_edit(run)) || !self.concerns(run.window()) {
                 continue;
             }

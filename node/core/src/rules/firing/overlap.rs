@@ -79,8 +79,8 @@ pub(crate) struct Row {
     pub(crate) is_running: bool,
     /// A freeze may hold the other runs, so it must not wait behind them.
     pub(crate) ignores_freeze: bool,
-    /// A trigger has taken it, so no pause holds it.
-    pub(crate) is_hastened: bool,
+    /// The time at which a trigger has taken it. Only a later pause holds it.
+    pub(crate) hastened_at: Option<UnixMillis>,
 }
 
 /// The origin of a row, as far as the policies tell rows apart.
@@ -265,7 +265,7 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
         let backfill =
             queued.or_else(|| self.backfill_rows().max_by_key(|id| self.kind(*id) == RowKind::Repair));
         let oldest = if order == Order::ByPeriod { self.oldest_period(queued) } else { None };
-        for id in manual(true).chain(manual(false)) {
+        for id in manual(true).chain(manual(false)).filter(|id| !self.is_paused(*id)) {
             if oldest.is_some_and(|oldest| oldest != id) && self.is_asked_for_period(id) {
                 continue;
             }
@@ -310,6 +310,16 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
         reruns.chain(timed).min_by_key(|id| (self.row)(*id).window.end)
     }
 
+    /// Reports whether a pause holds a row that has begun, or that somebody has asked for.
+    fn is_paused(&self, id: RunId) -> bool {
+        let Some(pause) = &self.schedule.pause else { return false };
+        let row = (self.row)(id);
+        match row.hastened_at {
+            Some(at) => at < pause.paused_at,
+            None => matches!(row.kind, RowKind::OnTime | RowKind::Late | RowKind::Repair),
+        }
+    }
+
     fn is_asked_for_period(&self, id: RunId) -> bool {
         let row = (self.row)(id);
         row.kind == RowKind::Asked && !row.window.is_empty() && !row.ignores_freeze
@@ -332,9 +342,7 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
         };
         let has_urgent = self.lanes.manual.iter().chain(&self.lanes.open).any(is_urgent);
         for (id, row) in open().filter(|(_, row)| !row.is_running && (row.ignores_freeze || !has_urgent)) {
-            let is_paused = self.schedule.pause.is_some()
-                && !row.is_hastened
-                && matches!(row.kind, RowKind::OnTime | RowKind::Late | RowKind::Repair);
+            let is_paused = self.is_paused(id);
             let is_guarded =
                 self.schedule.definition.chain.is_some() && self.schedule.released_since(id).is_none();
             if is_paused || is_guarded {
@@ -352,9 +360,7 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
 
     /// The waiting rows of the backfill and of the repair. A pause holds the latter.
     fn backfill_rows(&self) -> impl Iterator<Item = RunId> {
-        let is_free = |id: &RunId| {
-            self.schedule.pause.is_none() || self.kind(*id) != RowKind::Repair || (self.row)(*id).is_hastened
-        };
+        let is_free = |id: &RunId| !self.is_paused(*id);
         self.lanes.backfill.iter().copied().filter(is_free)
     }
 

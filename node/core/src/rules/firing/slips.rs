@@ -230,7 +230,8 @@ impl State {
             run.window().is_empty() && !run.has_own_values() && (is_before_undoing || self.minds_signs(run))
         };
         let mut later = self.rows_from(schedule.id, instant).take(NEAR_MAX).filter(is_try);
-        later.find(|run| self.may_have_worked(run)).map(|run| run.nominal_at)
+        let may_work = |run: &Run| run.rare.is_extra && run.state.ending().is_none();
+        later.find(|run| may_work(run) || self.may_have_worked(run)).map(|run| run.nominal_at)
     }
 
     pub(crate) fn may_have_worked(&self, trigger: &Run) -> bool {

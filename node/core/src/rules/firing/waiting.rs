@@ -108,7 +108,7 @@ impl State {
             created_at: run.created_at,
             is_running,
             ignores_freeze: run.rare.ignores_freeze,
-            is_hastened: run.is_hastened(),
+            hastened_at: run.rare.hastened_at,
         }
     }
 

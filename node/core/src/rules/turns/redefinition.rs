@@ -2,7 +2,7 @@
 //!
 //! - EDIT-1: an attempt takes the definition that is in force when it begins, so a corrected command or pool reaches the runs that wait.
 //!
-//! These runs keep theirs until an owner (OWNER-6) or a repair says otherwise:
+//! These runs keep theirs, as a rule until an owner (OWNER-6) or a repair says otherwise:
 //!
 //! - a repeat, which a person has asked for as it was;
 //! - a retry after an unknown result, because only the former target can know its key;
@@ -12,7 +12,7 @@
 
 use crate::data::ids::{ScheduleId, UnixMillis};
 use crate::data::params::have_defaults;
-use crate::data::run::{Run, RunState, Trigger};
+use crate::data::run::{Run, RunState, Series, Trigger};
 use crate::data::schedule::Schedule;
 use crate::data::stored::BlockId;
 use crate::rules::{State, Step};
@@ -68,6 +68,7 @@ impl State {
         (former.target != current.target || former.policies != current.policies)
             && has_attempt_left
             && !self.follows_edits(run)
+            && !self.has_moved_away(run)
             && Some(run.created_at) > self.redefined_at(schedule)
             && !self.waits_elsewhere(run)
             && !self.follows_receiver(run)
@@ -75,17 +76,25 @@ impl State {
             && !self.repairs_keep_definitions()
     }
 
+    /// Reports whether the one-off of a run has moved to another time. That gets a run of its own, so this one must not do its work, too.
+    pub fn has_moved_away(&self, run: &Run) -> bool {
+        let schedule = &self.slots[&run.schedule].schedule;
+        let former = &schedule.definition_of(run.generation).timing;
+        former.is_one_off
+            && *former != schedule.definition.timing
+            && run.series() == Series::Timing
+            && !self.is_before_11()
+    }
+
     /// Reports whether an edit has changed the work of a run, and EDIT-1 holds for it.
     fn follows_edits(&self, run: &Run) -> bool {
         let schedule = &self.slots[&run.schedule].schedule;
         let (former, current) = (schedule.definition_of(run.generation), &schedule.definition);
-        // The new time of a one-off gets a run of its own, which would do the new work again.
-        let is_moved = former.timing.is_one_off && former.timing != current.timing;
         let (old, new) = (&former.policies, &current.policies);
         let is_reshaped =
             old.window != new.window || (run.trigger == Trigger::CatchUp && old.misfire != new.misfire);
         !self.is_before_11()
-            && !is_moved
+            && !self.has_moved_away(run)
             && !is_reshaped
             && (run.trigger != Trigger::Repeat || run.is_hastened())
             && !self.may_have_run(run)

@@ -496,6 +496,40 @@ async fn slip_1_a_default_schedule_owes_the_instants_of_a_timing_that_returns_in
 }
 
 #[belfry_limit::test(paused)]
+async fn a_typing_error_between_two_timings_hides_no_move() {
+    let mut desk = Desk::start(HOUR, |it| it.liveness = None).await;
+    let typo = |it: &mut pb::Schedule| it.timing = every(1000 * HOUR, Duration::ZERO);
+    let later = |it: &mut pb::Schedule| it.timing = every(HOUR, 10 * MINUTE);
+    pass(&desk.alone, HOUR).await;
+    desk.succeed().await;
+    desk.edit(typo).await;
+    assert_has(&desk.edit(later).await, "so it leaves out");
+    desk.edit(typo).await;
+    pass(&desk.alone, 20 * MINUTE).await;
+    assert_eq!(desk.edit(later).await, "", "the instant that has passed was a second one");
+
+    pass(&desk.alone, 50 * MINUTE).await;
+    desk.succeed().await;
+    pass(&desk.alone, 55 * MINUTE).await;
+    desk.edit(typo).await;
+    assert_has(&desk.edit(|it| it.timing = every(HOUR, MINUTE)).await, "which has passed. That work is owed");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
+async fn a_time_that_is_added_beside_the_last_one_fires() {
+    let mut desk = Desk::start(HOUR, |_| {}).await;
+    pass(&desk.alone, HOUR).await;
+    desk.succeed().await;
+    let at = pb::rule::Rule::AtTime(crate::codec::normal::timestamp(desk.alone.clock.now().plus(MINUTE)));
+    let add = |it: &mut pb::Schedule| it.timing.as_mut().unwrap().include.push(pb::Rule { rule: Some(at) });
+    assert_eq!(desk.edit(add).await, "");
+    pass(&desk.alone, MINUTE).await;
+    assert_eq!(desk.alone.get(NAME).await.status.unwrap().due_count, 1);
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn a_timing_that_is_corrected_before_its_first_run_owes_nothing() {
     let desk = Desk::start(HOUR, |it| it.timing = every(HOUR, 10 * MINUTE)).await;
     assert_eq!(desk.edit(|it| it.timing = every(HOUR, Duration::ZERO)).await, "");
@@ -515,10 +549,13 @@ async fn an_undone_move_of_the_time_of_day_runs_no_period_twice() {
     assert_eq!(desk.attention().await.concerns, []);
 
     // A move to a later time is undone, and made again once that time has passed.
-    desk.edit(|it| it.timing = every(HOUR, 40 * MINUTE)).await;
+    desk.edit(|it| it.timing = every(HOUR, 35 * MINUTE)).await;
     desk.edit(|it| it.timing = every(HOUR, 30 * MINUTE)).await;
     pass(&desk.alone, 15 * MINUTE).await;
-    assert_eq!(desk.edit(|it| it.timing = every(HOUR, 40 * MINUTE)).await, "");
+    assert_eq!(desk.edit(|it| it.timing = every(HOUR, 35 * MINUTE)).await, "");
+    // The instant that an edit jumps to lies near the one that it gives up, but also near the last run.
+    desk.edit(|it| it.timing = every(HOUR, 50 * MINUTE)).await;
+    assert_eq!(desk.edit(|it| it.timing = every(HOUR, 30 * MINUTE)).await, "");
     assert!(desk.attention().await.all_clear);
     desk.alone.stop().await;
 }

@@ -204,7 +204,7 @@ fn read_rows(rows: &str) -> (Lanes, BTreeMap<RunId, Row>) {
             created_at: window.end,
             is_running: false,
             ignores_freeze: false,
-            is_hastened: false,
+            hastened_at: None,
         };
         for word in words.split(',') {
             row.is_running |= word == "running";
