@@ -85,7 +85,9 @@ impl Step<'_> {
             Booking::Period(kind) | Booking::PeriodAndOwed(kind) if kind.is_owed() => {
                 let excused = declared.coverage().map(|coverage| coverage.excused_in(own));
                 self.owe_downstream(schedule, &excused.unwrap_or_default());
-                self.note_shared_failure(id);
+                if self.state.runs[&id].attempt.0 > 0 {
+                    self.note_shared_rerun(id);
+                }
             }
             _changes_nothing_downstream => {}
         }

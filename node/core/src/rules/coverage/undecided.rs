@@ -58,11 +58,11 @@ impl Step<'_> {
         });
     }
 
-    /// Lists the missed periods that have shared an unsuccessful rerun with a later one, before they are booked as one failure.
-    pub(super) fn note_shared_failure(&mut self, run: RunId) {
+    /// Lists the missed periods that have shared a rerun with a later one, before a failure or a restore books them as one.
+    pub(crate) fn note_shared_rerun(&mut self, run: RunId) {
         let run = &self.state.runs[&run];
         let (id, schedule) = (run.schedule, &self.state.slots[&run.schedule].schedule);
-        let is_shared = run.is_remedy() && run.trigger != Trigger::Resume && run.attempt.0 > 0;
+        let is_shared = run.is_remedy() && run.trigger != Trigger::Resume;
         if is_shared && self.state.asks(id) && !schedule.definition_of(run.generation).covers_failures() {
             let earlier = Window::of_range(run.window_start_at.next(), run.nominal_at);
             let stored = schedule.coverage().into_iter().flat_map(|it| &it.stretches);

@@ -198,6 +198,8 @@ impl Step<'_> {
                     ahead.filter(|span| scope.takes(span.kind)).map(|span| span.window()).collect();
                 self.book_as_restored(id, &wanted, |_| true);
             }
+            let open: Vec<_> = self.state.active_runs(id).map(|run| run.id).collect();
+            open.into_iter().for_each(|run| self.note_shared_rerun(run));
             self.book_as_restored(id, &[Window::ALL], PeriodKind::is_failed_or_missed);
             self.rebook(id, &[Window::ALL], |kind| match kind {
                 PeriodKind::Paused
