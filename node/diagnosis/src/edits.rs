@@ -73,7 +73,7 @@ pub struct Before {
     last_fired: Option<Beat>,
 }
 
-/// What becomes of the second instant of a period.
+/// The fate of the second instant of a period.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Second {
     /// It does not fire (SLIP-5).

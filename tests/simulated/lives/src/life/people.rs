@@ -6,7 +6,7 @@ use belfry_core::{Action, Feature, Run, RunId, Schedule};
 use super::leader::{next_instant, or_never, previous_instant};
 use super::{Life, key, seconds};
 use crate::draw::{Act, Options, Verb};
-use crate::witness::{Checked, first_name};
+use crate::witness::{Checked, Offer, first_name};
 
 /// The options that belong to a timing.
 const OF_TIMING: [&str; 5] = ["every", "delay", "end", "freeze", "spread"];
@@ -227,6 +227,13 @@ impl Life {
         let (token, has_worked) = self.executors.lost[&run];
         self.apply(&format!("complete #{run} t{token} {}", if has_worked { "succeeded" } else { "failed" }));
         self.witness.end(run, has_worked);
+        if has_worked
+            && self.ordinary.is_some()
+            && let Some(run) = self.state().run(run)
+        {
+            let Offer { name, run, .. } = self.offer(run);
+            self.effects().settle(&name, run.window());
+        }
         Ok(())
     }
 

@@ -84,6 +84,8 @@ struct Period {
     /// The place of that attempt for a second instant, which an edit has moved into the period.
     second_order: u32,
     is_due: bool,
+    /// An edit had left its instant out.
+    is_left_out: bool,
     /// An executor or a person has said that its work is done.
     is_settled: bool,
     /// It is an instant that a whole list has had. Only the items have its work.
@@ -127,6 +129,11 @@ impl Effects {
         period.is_due = true;
         period.is_paused |= is_paused && !period.is_excused;
         period.is_excused |= is_paused;
+    }
+
+    /// Notes that an instant has got its row only when an edit was undone.
+    pub(crate) fn leave_out(&mut self, name: &str, at: u64) {
+        self.period(name, at).is_left_out = true;
     }
 
     /// Notes whether a whole list was paused at an instant. That excuses the items that it lacks, too.
@@ -305,11 +312,11 @@ impl Effects {
         let has_newer =
             self.periods.get(&(name.clone(), now / PERIOD * PERIOD)).is_some_and(|it| !it.is_excused)
                 && second(run.nominal_at) + PERIOD <= now;
-        // A row cannot merge over the instants of a pause.
+        // A row cannot merge over the instants of a pause, or over those that an edit has left out.
         let is_apart = self
             .periods
             .get(&(name.clone(), second(run.nominal_at) + PERIOD))
-            .is_some_and(|it| it.is_excused);
+            .is_some_and(|it| it.is_excused || it.is_left_out);
         if own.job == Job::Current && own.upstream.is_none() && is_unasked && has_newer && !is_apart {
             return breach(
                 "EFFECT-4: a job that reads the clock starts for a past period",
