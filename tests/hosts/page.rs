@@ -536,9 +536,9 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
     site.confirm("the next one covers it").await;
     site.see("1 problem needs").await;
 
-    // A trigger does no period's work, so the card has no button for one.
+    // The card offers a repair, and no second button for the same work.
     assert!(!site.shows("Run now").await);
-    site.cli(&["schedule", "trigger", "backup", "--wait"]).await.ok().unwrap();
+    site.cli(&["schedule", "set", "backup", "--every", "1s", "--max-runs", "2"]).await.ok().unwrap();
     site.see("Does every run matter?").await;
     assert!(!site.shows("was excused").await);
     site.press_on_card("backup", "Every run matters").await;
@@ -553,7 +553,7 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
         .wait("document.querySelector('.coverage .labels')?.innerText.trim() === 'done'")
         .await
         .unwrap();
-    assert_eq!((site.periods_done("backup"), site.periods_done("payout")), (1, 1));
+    assert_eq!((site.periods_done("backup"), site.periods_done("payout")), (2, 1));
     site.has_no_complaints().await;
 }
 
