@@ -168,7 +168,7 @@ def test_each_client_passes_a_waiting_run_and_a_freeze_if_asked(cluster: DevClus
     until("a run that waits", lambda: cluster.ask("run", "list", name)["runs"])
     cluster.ask("calendar", "set", "ice", "--period", "2020-01-01T00:00/2099-01-02T00:00")
     check(cluster, "extra", name, "MANUAL")
-    cluster.ask("schedule", "delete", name)
+    cluster.run("schedule delete", name)
 
 
 def test_no_client_calls_the_incomplete_answer_of_a_new_leader_clean(cluster: DevCluster) -> None:

@@ -82,7 +82,7 @@ def test_a_schedule_follows_its_row(shop: Shop) -> None:
     assert app.client.find_schedule("digest-1") is None
 
 
-def test_the_day_of_a_change_has_one_run_only_with_the_recipe(shop: Shop) -> None:
+def test_the_day_of_a_change_has_no_second_run_and_with_the_recipe_always_one(shop: Shop) -> None:
     app = shop.app
     first = in_seconds(6)
     zone, past, second = str(first.tzinfo), first - timedelta(hours=1), first + timedelta(seconds=6)
@@ -111,7 +111,7 @@ def test_the_day_of_a_change_has_one_run_only_with_the_recipe(shop: Shop) -> Non
         return is_over and not app.client.runs(f"digest-{id}", states=["DUE", "RUNNING"])
 
     until("the end of the day", lambda: all(map(has_finished_the_day, customers)))
-    assert {id: shop.sent[id] for id in customers} == {10: 2, 11: 0} | dict.fromkeys(careful, 1)
+    assert {id: shop.sent[id] for id in customers} == {10: 1, 11: 0} | dict.fromkeys(careful, 1)
     for id, (_, changes) in careful.items():
         assert app.client.find_schedule(f"digest-{id}").next_time == changes[-1] + timedelta(days=1)
 

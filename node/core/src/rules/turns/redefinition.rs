@@ -6,6 +6,7 @@
 //!
 //! - a repeat, which a person has asked for as it was;
 //! - a retry after an unknown result, because only the former target can know its key;
+//! - a trigger whose parameters would get other values (PARAMS-1);
 //! - a retry that the new policy does not allow;
 //! - the run of a one-off that has moved to another time;
 //! - a run whose window (WINDOW-3) or place in a backlog (CATCH-1) the new policies would change.
@@ -96,6 +97,7 @@ impl State {
         !self.is_before_11()
             && !self.has_moved_away(run)
             && !is_reshaped
+            && (run.trigger != Trigger::Manual || former.params == current.params)
             && (run.trigger != Trigger::Repeat || run.is_hastened())
             && !self.may_have_run(run)
             && run.attempt.0 < new.retry.max_attempts
