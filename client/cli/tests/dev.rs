@@ -369,7 +369,10 @@ fn a_trigger_of_an_owed_period_waits_for_the_scheduled_runs_downstream() {
         "--command",
         &command,
     ]);
-    dev.json(&["schedule", "create", "load", "--after", "extract", "--command", "false"]);
+    dev.json(&["schedule", "create", "load", "--after", "extract", "--command", "sleep 1; false"]);
+    let witness = folder.path().join("witness");
+    let slow = format!("sleep 3; touch {witness:?}");
+    dev.json(&["schedule", "create", "slow", "--after", "extract", "--command", &slow]);
     let range = ["--from", "2020-01-01T00:00", "--to", "2021-01-01T00:00", "--reason", "history"];
     dev.json(&[&["backfill", "create", "extract", "--downstream"], &range[..]].concat());
     while dev.run(&["run", "list", "extract", "--state", "failed", "-o", "name"]).stdout.is_empty() {}
@@ -380,6 +383,7 @@ fn a_trigger_of_an_owed_period_waits_for_the_scheduled_runs_downstream() {
         assert!(ended.stderr.contains(&format!("see `belfry why {failing}/")), "{}", ended.stderr);
         std::fs::write(&mended, "").unwrap();
     }
+    assert!(witness.exists(), "the other branch has ended");
 }
 
 #[belfry_limit::test]

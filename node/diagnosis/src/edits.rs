@@ -69,7 +69,7 @@ pub struct Before {
     former: Vec<(UnixMillis, Arc<Definition>)>,
     /// The edit takes back an earlier one, which replaced the new timing at this time.
     undoes_edit_of: Option<UnixMillis>,
-    /// The timing of the last instant, if an earlier edit has replaced it.
+    /// The timing of the last instant or of the creation, if an earlier edit has replaced it.
     last_fired: Option<Beat>,
 }
 
@@ -174,8 +174,7 @@ impl Before {
                 || compile(former).is_some_and(|it| fire_alike(&it, after.timing, now, budget))
         };
         self.undoes_edit_of = self.former.iter().filter(|_| self.owes).find(is_alike).map(|(at, _)| *at);
-        let in_force =
-            self.former.iter().rfind(|(replaced_at, _)| self.last.is_some_and(|last| last <= *replaced_at));
+        let in_force = self.former.iter().rfind(|(replaced_at, _)| self.handed_until <= *replaced_at);
         self.last_fired = in_force.and_then(|(_, definition)| {
             let timing = compile(definition)?;
             let next = budget.next(&timing, self.handed_until.0).ok()?.map(UnixMillis);
@@ -205,27 +204,31 @@ impl Before {
         if let Some(effects) = self.undone(after, former_gap_ms, &pace, now, budget) {
             return effects;
         }
-        if self.next == Some(after.next) {
+        let keeps_pace = |former_ms: i64| 2 * gap_ms.max(former_ms) < 3 * gap_ms.min(former_ms);
+        // A typing error that is corrected before it fires must hide no move, so its own instants do not count.
+        let before_typo = self.last_fired.filter(|it| keeps_pace(it.gap_ms) && !keeps_pace(former_gap_ms));
+        let planned = self.next.filter(|_| before_typo.is_none());
+        if planned == Some(after.next) {
             let slip = self.doubles_next.then_some(Slip::Doubles);
             return Effects { notes: Vec::new(), slip };
         }
-        let expected = match former {
-            Some(former) if self.is_deleted => budget.next(former, now.0).ok().flatten().map(UnixMillis),
-            // An instant that is due gets its row before the edit.
-            Some(_) | None => self.next.filter(|next| *next > now),
-        };
-        // A typing error that is corrected before it fires must hide no move.
-        let mut beats = [Beat { gap_ms: former_gap_ms, next: expected }].into_iter().chain(self.last_fired);
-        let moved = beats.find(|it| 2 * gap_ms.max(it.gap_ms) < 3 * gap_ms.min(it.gap_ms));
         let counts_runs =
             gap_ms >= HOUR_MS || self.second != Second::Fires || after.definition.liveness.owes == Owes::Each;
         let mut effects = Effects::default();
-        if let Some(Beat { next: lost, .. }) = moved.filter(|_| counts_runs) {
+        if (keeps_pace(former_gap_ms) || before_typo.is_some()) && counts_runs {
+            let lost = match (former, before_typo) {
+                (_, Some(beat)) => beat.next,
+                (Some(former), None) if self.is_deleted => {
+                    budget.next(former, now.0).ok().flatten().map(UnixMillis)
+                }
+                // An instant that is due gets its row before the edit.
+                (_, None) => planned.filter(|next| *next > now),
+            };
             let mut up_to =
                 |at: UnixMillis| budget.previous(after.timing, at.next().0).ok().flatten().map(UnixMillis);
             // A timing that still has the last instant has not moved it. A further one near it is meant.
             let is_added = pace.has_new_rules && self.last.is_some_and(|last| up_to(last) == Some(last));
-            let doubled = if is_added { None } else { self.doubled(after.next, &pace) };
+            let doubled = if is_added { None } else { self.doubled(planned, after.next, &pace) };
             effects = doubled.or_else(|| self.dropped(lost?, after, up_to(now), &pace)).unwrap_or_default();
         }
         effects.notes.splice(..0, self.uncovered(after, &pace));
@@ -268,11 +271,11 @@ impl Before {
         Effects { notes: vec![note], slip: Some(Slip::LeavesOut(since)) }
     }
 
-    /// The effects if `next` falls into a period that has had its run already.
-    fn doubled(&self, next: UnixMillis, pace: &Pace) -> Option<Effects> {
+    /// The effects if `next` falls into a period that has had its run already. `planned` was to fire next.
+    fn doubled(&self, planned: Option<UnixMillis>, next: UnixMillis, pace: &Pace) -> Option<Effects> {
         let last = self.last?;
         let was_expected =
-            self.next.is_some_and(|former| pace.is_one_period(last, former)) && !self.doubles_next;
+            planned.is_some_and(|former| pace.is_one_period(last, former)) && !self.doubles_next;
         let is_second = pace.is_one_period(last, next);
         if was_expected || !(is_second || pace.is_near(last, next)) {
             return None;

@@ -194,12 +194,13 @@ async fn chain_ended(client: &Client, first: &RunView, limit: Duration) -> Resul
     }
     // Extra runs are skipped after a failure. Scheduled ones wait for its repair.
     let is_extra = first.trigger() == pb::run::Trigger::Manual;
-    let stops_chain = |run: &RunView| {
-        run.state() == State::Unknown
-            || (!is_extra && run.has_ended() && !run.has_succeeded() && run.reason() != Reason::NotNeeded)
+    let has_failed =
+        |run: &RunView| run.has_ended() && !run.has_succeeded() && run.reason() != Reason::NotNeeded;
+    let is_stuck = |runs: &[RunView]| {
+        let has = |state| runs.iter().any(|run| run.state() == state);
+        has(State::Unknown) || (!is_extra && runs.iter().any(has_failed) && !has(State::Running))
     };
-    while !runs.iter().all(RunView::has_ended) && !runs.iter().any(stops_chain) && begun_at.elapsed() < limit
-    {
+    while !runs.iter().all(RunView::has_ended) && !is_stuck(&runs) && begun_at.elapsed() < limit {
         sleep(LOOK_EVERY).await;
         for run in runs.iter_mut().filter(|run| !run.has_ended()) {
             *run = standing_for(client, run.name.clone()).await?;

@@ -275,7 +275,10 @@ pub(crate) async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Fai
         );
         let longer =
             holds_of(&paused).iter().filter(|hold| hold.reason == args.reason && hold.until != until);
-        say_holds(name, "keeps an earlier pause with another end, by", longer);
+        for hold in longer {
+            let end = hold.until.as_ref().map_or("a resume".to_owned(), |at| format_time(text::millis(at)));
+            prose(&format!("{} keeps an earlier pause with this reason, until {end}", names::shown(name)));
+        }
         Ok(paused)
     })
     .await?;

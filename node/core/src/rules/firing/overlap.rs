@@ -315,7 +315,7 @@ impl<F: Fn(RunId) -> Row> ActiveRows<'_, F> {
         let Some(pause) = &self.schedule.pause else { return false };
         let row = (self.row)(id);
         match row.hastened_at {
-            Some(at) => at < pause.paused_at,
+            Some(at) => at < pause.several.iter().map(|hold| hold.since).fold(pause.paused_at, Ord::max),
             None => matches!(row.kind, RowKind::OnTime | RowKind::Late | RowKind::Repair),
         }
     }

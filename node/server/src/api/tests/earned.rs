@@ -517,6 +517,20 @@ async fn a_typing_error_between_two_timings_hides_no_move() {
 }
 
 #[belfry_limit::test(paused)]
+async fn a_faster_typing_error_hides_no_move_and_neither_does_one_before_the_first_run() {
+    let mut desk = Desk::start(HOUR, |it| it.timing = every(HOUR, 20 * MINUTE)).await;
+    pass(&desk.alone, 12 * MINUTE).await;
+    desk.edit(|it| it.timing = every(1000 * HOUR, Duration::ZERO)).await;
+    assert_has(&desk.edit(|it| it.timing = every(HOUR, 10 * MINUTE)).await, "That work is owed");
+    desk.repair(pb::RepairRequest::default()).await;
+    desk.succeed().await;
+
+    desk.edit(|it| it.timing = every(15 * MINUTE, Duration::ZERO)).await;
+    assert_has(&desk.edit(|it| it.timing = every(HOUR, 15 * MINUTE)).await, "so it leaves out");
+    desk.alone.stop().await;
+}
+
+#[belfry_limit::test(paused)]
 async fn a_time_that_is_added_beside_the_last_one_fires() {
     let mut desk = Desk::start(HOUR, |_| {}).await;
     pass(&desk.alone, HOUR).await;
