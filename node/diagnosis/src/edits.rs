@@ -406,12 +406,11 @@ fn keeps_owing(definition: &Definition) -> bool {
 
 /// Reports whether two timings say the same in other words, as far as their next instants show.
 fn fire_alike(one: &Timing, other: &Timing, now: UnixMillis, budget: &mut Budget) -> bool {
-    let mut instants = |timing: &Timing| {
-        let all = std::iter::successors(Some(now.0), |at| budget.next(timing, *at).ok().flatten());
-        all.skip(1).take(COMPARED).collect::<Vec<_>>()
+    let shared = |at: &i64| {
+        let [one, other] = [one, other].map(|timing| budget.next(timing, *at).ok().flatten());
+        one.filter(|_| one == other)
     };
-    let first = instants(one);
-    first.len() == COMPARED && first == instants(other)
+    std::iter::successors(Some(now.0), shared).nth(COMPARED).is_some()
 }
 
 /// The shortest time between the next instants, in milliseconds. If only one is left, the time since the one before it.
