@@ -42,19 +42,6 @@ pub enum Consent {
     Again,
 }
 
-/// The effect of a record of done work, or of a dismissal, on a period.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Settlement {
-    /// The period is settled.
-    Settles,
-    /// The period is settled, and its run is cancelled in the same log entry.
-    CancelsRun,
-    /// The command is refused.
-    Refused,
-    /// The period stays as it is.
-    Needless,
-}
-
 impl PeriodState {
     /// The state of a kind of time that has no open doubt. Only its run tells whether open time waits.
     pub fn of(kind: PeriodKind) -> Self {
@@ -84,14 +71,9 @@ impl PeriodState {
         }
     }
 
-    /// The answer to a person who has done the work by hand, or gives it up.
-    pub fn settlement(self) -> Settlement {
-        match self {
-            Self::Waiting => Settlement::CancelsRun,
-            Self::Working => Settlement::Refused,
-            Self::Owed | Self::PossiblyDone => Settlement::Settles,
-            Self::Done | Self::Dismissed => Settlement::Needless,
-        }
+    /// Reports whether a person may record the work as done, or give it up.
+    pub fn may_be_settled(self) -> bool {
+        self != Self::Working
     }
 }
 

@@ -28,7 +28,7 @@ mod undecided;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use doubts::{DOUBTS_MAX, Doubt, WorkSign};
-pub use gate::{Consent, PeriodState, Settlement};
+pub use gate::{Consent, PeriodState};
 pub use periods::{Owed, OwedPeriods, Periods};
 pub use stale::STALE_MAX;
 pub(crate) use stale::cut_out;

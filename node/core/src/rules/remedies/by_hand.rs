@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::repeats::repeat;
 use crate::data::command::Rejection;
-use crate::data::coverage::{PeriodKind, Settlement, Window};
+use crate::data::coverage::{PeriodKind, Window};
 use crate::data::definition::Owes;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::repair::{Target, WINDOWS_MAX, joined};
@@ -126,12 +126,10 @@ impl State {
     }
 
     fn may_settle(&self, run: &Run) -> Result<(), Rejection> {
-        match self.state_of_open(run).settlement() {
-            Settlement::Refused => {
-                let key = self.slots[&run.schedule].schedule.key.clone();
-                Err(Rejection::NotSettled { key, instants: self.instants_of(run), is_named: true })
-            }
-            Settlement::CancelsRun | Settlement::Settles | Settlement::Needless => Ok(()),
+        if self.state_of_open(run).may_be_settled() {
+            return Ok(());
         }
+        let key = self.slots[&run.schedule].schedule.key.clone();
+        Err(Rejection::NotSettled { key, instants: self.instants_of(run), is_named: true })
     }
 }
