@@ -482,6 +482,16 @@ impl Pause {
         self.of_holds(holds)
     }
 
+    /// The part of this pause that Belfry has set itself, if any.
+    pub(crate) fn with_only_automatic_holds(&self) -> Option<Pause> {
+        self.of_holds(self.holds_at(self.paused_at).into_iter().filter(Hold::is_automatic).collect())
+    }
+
+    /// The instant at which the last hold of a person runs out. Belfry's own hold may outlast it.
+    pub(crate) fn runs_out_at(&self) -> Option<UnixMillis> {
+        self.until.or_else(|| self.without_automatic_holds()?.until)
+    }
+
     /// Reports whether the cluster paused the schedule by itself, after failures.
     pub fn is_automatic(&self) -> bool {
         self.actor == BELFRY || self.several.iter().any(Hold::is_automatic)

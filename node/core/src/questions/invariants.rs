@@ -108,7 +108,7 @@ impl State {
         self.check_overlap(id, slot, say);
         self.check_items(schedule, say);
         self.check_coverage(id, slot, say);
-        let until = if deleted { None } else { schedule.pause.as_ref().and_then(|pause| pause.until) };
+        let until = if deleted { None } else { self.pause_end(id) };
         if self.pause_ends().find(|(_, of)| *of == id).map(|(at, _)| at) != until {
             say("LEDGER-2", format!("the pause of schedule {id} would not end at {until:?}"));
         }

@@ -64,7 +64,7 @@ impl Step<'_> {
         let slot = self.state.slot_mut(id);
         slot.schedule.deletion = Some(Box::new(Deletion { at: now, target: None }));
         let key = slot.schedule.key.clone();
-        let until = slot.schedule.pause.as_ref().and_then(|pause| pause.until);
+        let until = slot.schedule.pause.as_ref().and_then(|pause| pause.runs_out_at());
         let active: Vec<_> = slot.lanes().active().collect();
 
         if let Some(until) = until {

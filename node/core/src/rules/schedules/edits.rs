@@ -43,7 +43,7 @@ impl Step<'_> {
         self.state.touch(BlockId::of_schedule(id));
         self.state.schedules.names.insert(&schedule.key, id);
         self.state.start_timing(&mut schedule, next_fire_at, calendars);
-        if let Some(until) = schedule.pause.as_ref().and_then(|pause| pause.until) {
+        if let Some(until) = schedule.pause.as_ref().and_then(|pause| pause.runs_out_at()) {
             self.state.schedules.pause_ends.insert((until, id));
         }
         self.state.slots.insert(id, Slot::new(schedule));

@@ -175,7 +175,7 @@ impl State {
             self.schedules.deleted.insert((schedule.key.clone(), id));
             return;
         }
-        if let Some(until) = schedule.pause.as_ref().and_then(|pause| pause.until) {
+        if let Some(until) = schedule.pause.as_ref().and_then(|pause| pause.runs_out_at()) {
             self.schedules.pause_ends.insert((until, id));
         }
         names.push(&schedule.key, id);

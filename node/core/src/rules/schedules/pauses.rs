@@ -1,6 +1,7 @@
 //! Pauses: holds are set and lifted, and a resume makes up for the pause.
 //!
 //! - HOLD-1: a schedule is paused while any of its holds lasts. A hold is changed only by its own actor and reason.
+//! - HOLD-2: when the last hold of a person ends, its periods become owed or undecided, unless a resume says otherwise.
 
 use arcstr::ArcStr;
 
@@ -26,7 +27,11 @@ impl Step<'_> {
     ) -> Result<Outcome, Rejection> {
         let id = self.state.find_at(&key, expected)?;
         let pause = self.may_pause(id, hold)?;
+        let former = self.state.slots[&id].schedule.pause.clone();
         self.set_pause(id, Some(pause));
+        if let Some(former) = former.filter(|former| !former.holds(self.now)) {
+            self.owe_pause(id, &former);
+        }
         self.schedule_mut(id);
         self.reconcile(id);
         Ok(self.state.schedule_outcome(id))
@@ -64,6 +69,10 @@ impl Step<'_> {
                     self.state.clear_failures(id);
                 }
                 self.schedule_mut(id);
+                if missed == ResumeMissed::Owe && left.without_automatic_holds().is_none() {
+                    self.owe_pause(id, &pause);
+                    self.reconcile(id);
+                }
             }
             return Ok(self.state.schedule_outcome(id));
         }
@@ -188,18 +197,18 @@ impl Step<'_> {
         self.state.give_keys(run);
     }
 
-    /// Ends pauses whose time is up, once the instants inside them have their rows.
+    /// Ends the holds of people whose time is up, once the instants inside them have their rows.
     pub(crate) fn end_pauses(&mut self, schedules: Vec<ScheduleId>) -> Outcome {
         let mut ended = 0;
         for id in schedules {
             let Some(slot) = self.state.slots.get(&id) else { continue };
             let Some(pause) = slot.schedule.pause.clone() else { continue };
-            let over = pause.until.is_some_and(|until| {
+            let over = self.state.pause_end(id).is_some_and(|until| {
                 let has_rows = self.state.next_instant(&slot.schedule).is_none_or(|next| next >= until);
                 until <= self.now && has_rows && !self.state.is_outdated(id)
             });
             if over {
-                self.set_pause(id, None);
+                self.set_pause(id, pause.with_only_automatic_holds());
                 self.owe_pause(id, &pause);
                 self.schedule_mut(id);
                 self.reconcile(id);
@@ -213,7 +222,7 @@ impl Step<'_> {
     pub(crate) fn set_pause(&mut self, id: ScheduleId, pause: Option<Pause>) {
         self.state.touch(BlockId::of_schedule(id));
         self.tell_of(id, ScheduleChange::Changed);
-        let until = pause.as_ref().and_then(|pause| pause.until);
+        let until = pause.as_ref().and_then(Pause::runs_out_at);
         if pause.is_none() && !self.state.keeps_failures(id) {
             // A person has looked at the failures before the pause: they count no more.
             self.state.clear_failures(id);
@@ -221,7 +230,7 @@ impl Step<'_> {
         self.state.weigh(Sign::Minus, id);
         let former = std::mem::replace(&mut self.state.slot_mut(id).schedule.pause, pause.map(Box::new));
         self.state.weigh(Sign::Plus, id);
-        if let Some(until) = former.and_then(|former| former.until) {
+        if let Some(until) = former.and_then(|former| former.runs_out_at()) {
             self.state.schedules.pause_ends.remove(&(until, id));
         }
         if let Some(until) = until {
@@ -290,7 +299,13 @@ impl State {
 
     /// Pauses that end by themselves, earliest first.
     pub fn pause_ends(&self) -> impl Iterator<Item = (UnixMillis, ScheduleId)> + '_ {
-        self.schedules.pause_ends.iter().copied()
+        self.schedules.pause_ends.iter().copied().filter(|(_, id)| self.pause_end(*id).is_some())
+    }
+
+    /// The instant at which the leader ends the holds of people. Up to feature level 10, they last as long as Belfry's own hold.
+    pub(crate) fn pause_end(&self, id: ScheduleId) -> Option<UnixMillis> {
+        let pause = self.schedule(id)?.pause.as_ref()?;
+        if self.is_before_11() { pause.until } else { pause.runs_out_at() }
     }
 
     /// Counts an instant as skipped by the pause of its schedule, if it lies inside. The caller marks the block.
