@@ -389,7 +389,9 @@ impl Look<'_> {
         if owes_latest && !self.request.takes_restored {
             let is_given_up =
                 |span: &Stretch| span.kind.is_failed_or_missed() && self.periods.is_overtaken(span);
-            self.periods.spans(range).filter(is_given_up).for_each(|span| cut_out(&mut rest, span.window()));
+            // The report judges a stretch as a whole, also if a link waits for only a part of it.
+            let given_up = self.periods.spans(Window::ALL).filter(is_given_up);
+            given_up.for_each(|span| cut_out(&mut rest, span.window()));
         }
         rest
     }
