@@ -148,15 +148,17 @@ impl State {
 
     /// The marks that some work leaves on a schedule, the rest of the work if there are too many rows, and the number of rows read.
     fn overtaken_by(&self, id: ScheduleId, work: LateWork) -> (Coverage, Option<LateWork>, usize) {
-        // A redo may lie within the window of a later row.
-        let is_beyond = |run: &Run| has_done_its_window(run) && !work.is_needed_by(run) && !run.redoes_work();
+        // A redo, or a person's record of done work, may lie within the window of a later row.
+        let is_record = |run: &Run| run.attempt.0 == 0 && !self.is_before_11();
+        let counts = |run: &Run| work.is_needed_by(run) || is_record(run);
+        let is_beyond = |run: &Run| has_done_its_window(run) && !counts(run) && !run.redoes_work();
         let from = work.first_at.max(self.stale_from(id));
         let mut all = self.rows_from(id, from).take_while(|run| !is_beyond(run));
         let mut rows: Vec<_> = all.by_ref().take(READ_MAX).collect();
         let rest = all.next().map(|next| LateWork { first_at: next.nominal_at.max(from.next()), ..work });
         drop(all);
         let mut read = rows.len();
-        rows.retain(|run| !run.window().is_empty() && work.is_needed_by(run));
+        rows.retain(|run| !run.window().is_empty() && counts(run));
         // A rerun may have succeeded while this chore waited. The last run of each moment decides.
         rows.sort_by_key(|run| (run.state.ended_at(), run.id));
         let mut found = self.overtaken_without_rows(id, work, &mut read);
