@@ -11,7 +11,7 @@
 use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, WorkSign};
 use crate::data::definition::Owes;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
-use crate::data::run::{Ending, Trigger};
+use crate::data::run::{Ending, Run, Trigger};
 use crate::data::schedule::Pause;
 use crate::rules::chains::NEAR_MAX;
 use crate::rules::{State, Step};
@@ -32,7 +32,7 @@ impl Step<'_> {
         let (id, window) = (run.schedule, run.window());
         let schedule = &self.state.slots[&id].schedule;
         let Some(coverage) = schedule.coverage() else { return };
-        if coverage.undecided.is_empty() && !self.state.asks(id) {
+        if coverage.undecided.is_empty() && !self.state.minds_sharing(run) {
             return;
         }
         // A person has asked for one run, or has said that the job reads its window.
@@ -63,7 +63,10 @@ impl Step<'_> {
         let run = &self.state.runs[&run];
         let (id, schedule) = (run.schedule, &self.state.slots[&run.schedule].schedule);
         let is_shared = run.is_remedy() && run.trigger != Trigger::Resume;
-        if is_shared && self.state.asks(id) && !schedule.definition_of(run.generation).covers_failures() {
+        if is_shared
+            && self.state.minds_sharing(run)
+            && !schedule.definition_of(run.generation).covers_failures()
+        {
             let earlier = Window::of_range(run.window_start_at.next(), run.nominal_at);
             let stored = schedule.coverage().into_iter().flat_map(|it| &it.stretches);
             let missed =
@@ -211,6 +214,13 @@ impl State {
     fn asks(&self, id: ScheduleId) -> bool {
         let schedule = &self.slots[&id].schedule;
         schedule.definition.liveness.owes == Owes::Unstated && !schedule.is_deleted() && !self.is_before_11()
+    }
+
+    /// Reports whether the periods that share a run are listed. A repair may have made its row before the schedule said `each`.
+    fn minds_sharing(&self, run: &Run) -> bool {
+        let schedule = &self.slots[&run.schedule].schedule;
+        let owes_each = schedule.definition.liveness.owes == Owes::Each && !self.is_before_11();
+        self.asks(run.schedule) || (owes_each && self.is_repair(run))
     }
 
     /// Reports whether a schedule that runs after this one, directly or not, owes each period.
