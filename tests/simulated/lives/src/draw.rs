@@ -175,6 +175,7 @@ const ORDINARY: &[(&str, u64, &[&str])] = &[
     ("keyed", 2, &["yes"]),
     ("each", 8, &["p,q"]),
     ("attempts", 5, &["2"]),
+    ("pause-after", 6, &["1", "2"]),
 ];
 
 /// Timings: a period and its phase in seconds, or no instants.
@@ -239,7 +240,7 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
         let (verb, later) = (ordinary_verb(chance), at + chance.within(1..30));
         let mut first = act(chance, at, verb, place);
         first.options.retain(|option, value| {
-            ["named", "range", "verdicts", "except"].contains(option) || value == "stale"
+            ["named", "range", "verdicts", "except", "until"].contains(option) || value == "stale"
         });
         let payload = |value: &str| Options::from([("payload", value.to_owned())]);
         match verb {
@@ -249,7 +250,8 @@ pub(crate) fn ordinary_acts(seed: u64) -> Vec<Act> {
                 acts.push(Act { at: later, options: payload(""), ..first.clone() });
             }
             Verb::Pause => {
-                let options = some(chance, &[("missed", 3, &["fire-all", "coalesce"])]);
+                let options =
+                    some(chance, &[("missed", 3, &["fire-all", "coalesce"]), ("reason", 2, &["why"])]);
                 acts.push(Act { at: later, verb: Verb::Resume, options, ..first.clone() })
             }
             Verb::Mistake if first.pick.is_multiple_of(3) => first.verb = Verb::Move,
@@ -296,7 +298,7 @@ fn ordinary_verb(chance: &mut Chance) -> Verb {
             (3, Verb::Mistake),
             (4, Verb::Trigger),
             (1, Verb::Restore(seconds)),
-            (1, Verb::Pause),
+            (2, Verb::Pause),
             (1, Verb::Cancel),
             (2, Verb::TakeBack),
             (1, Verb::Repeat),

@@ -37,7 +37,12 @@ impl Life {
         }
         let now = self.clock();
         for (_, id) in self.state().pause_ends().take_while(|(at, _)| *at <= now).collect::<Vec<_>>() {
-            self.apply(&format!("end-pauses {}", self.schedule(id).key.name));
+            let Schedule { key, pause, .. } = self.schedule(id);
+            let (name, is_plain) = (key.name.clone(), pause.as_ref().is_some_and(|pause| pause.is_plain()));
+            if self.apply(&format!("end-pauses {name}")).is_some() && self.ordinary.is_some() {
+                let is_wanted = is_plain && self.witness.has_one_state;
+                self.effects().resume(&name, is_wanted);
+            }
         }
         for (_, run) in self.state().start_deadlines().take_while(|(at, _)| *at < now).collect::<Vec<_>>() {
             self.apply(&format!("expire #{run}"));

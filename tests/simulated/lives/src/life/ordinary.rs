@@ -81,16 +81,21 @@ impl Life {
             !it.is_removed() && second(it.watermark) == at && second(it.created_at) < at
         };
         let all = self.schedules().filter(has_it).map(|it| {
-            let is_paused = it.pause.as_ref().is_some_and(|pause| pause.covers(it.watermark));
-            (it.key.name.clone(), it.is_group(), is_paused)
+            let pause = it.pause.as_ref().filter(|pause| pause.covers(it.watermark));
+            let is_held =
+                pause.is_some_and(|pause| pause.is_automatic() && !pause.is_by_person_at(it.watermark));
+            (it.key.name.clone(), it.is_group(), pause.is_some(), is_held)
         });
         let all: Vec<_> = all.collect();
         self.accept_deleted_items();
         let Some(ordinary) = &mut self.ordinary else { return };
-        for (name, is_group, is_paused) in all {
+        for (name, is_group, is_paused, is_held) in all {
             match is_group {
                 true => ordinary.effects.instant_of_group(&name, at, is_paused),
                 false => ordinary.effects.instant(&name, at, is_paused),
+            }
+            if is_held {
+                ordinary.effects.hold(&name, at);
             }
         }
     }
@@ -298,6 +303,9 @@ impl Life {
             let name = self.schedule(target.schedule).key.name.clone();
             if plan.request.mode == Mode::Done {
                 target.windows.owed.iter().for_each(|window| self.effects().accept(&name, *window));
+            }
+            if target.resumes && self.schedule(target.schedule).pause.is_none() {
+                self.effects().hold_ends(&name);
             }
             if plan.request.renews_keys {
                 target.windows.owed.iter().for_each(|window| self.effects().permit_redo(&name, *window));

@@ -57,6 +57,7 @@ impl Life {
             Verb::Outage(seconds) => {
                 self.now += seconds;
                 self.lead();
+                self.note_deletions()?;
             }
             Verb::RetirePool => self.executors.is_pool_retired = true,
             Verb::Restart => self.restart()?,

@@ -91,8 +91,10 @@ struct Period {
     /// It is an instant that a whole list has had. Only the items have its work.
     is_of_group: bool,
     is_excused: bool,
-    /// Only the present pause excuses it.
+    /// It lies in the present pause, and nothing else excuses it.
     is_paused: bool,
+    /// A pause has skipped it.
+    was_paused: bool,
     /// A person has agreed to run it again although it is done.
     may_redo: bool,
     /// A person has agreed to run it although it may be done.
@@ -129,6 +131,19 @@ impl Effects {
         period.is_due = true;
         period.is_paused |= is_paused && !period.is_excused;
         period.is_excused |= is_paused;
+        period.was_paused |= is_paused;
+    }
+
+    /// Notes that only Belfry's own hold has skipped an instant. That excuses no work, although the resume may.
+    pub(crate) fn hold(&mut self, name: &str, at: u64) {
+        let has_work = self.job_of(declared_name(name)) != Job::Current;
+        let period = self.period(name, at);
+        period.is_excused &= !(period.is_paused && has_work);
+    }
+
+    /// Notes that a repair has ended a pause, so that no later resume is about its periods.
+    pub(crate) fn hold_ends(&mut self, name: &str) {
+        self.periods.iter_mut().filter(|((own, _), _)| own == name).for_each(|(_, it)| it.is_paused = false);
     }
 
     /// Notes that an instant has got its row only when an edit was undone.
@@ -200,8 +215,9 @@ impl Effects {
     pub(crate) fn run_unasked(&mut self, Offer { name, run, .. }: &Offer) {
         let own = &self.schedules[declared_name(name)];
         let mut due = self.periods.iter().filter(|((other, _), it)| other == name && it.is_due);
-        let is_left =
-            |((_, at), it): &(&(String, u64), &Period)| !it.is_settled && !self.is_excused(name, *at);
+        let is_left = |((_, at), it): &(&(String, u64), &Period)| {
+            !it.is_settled && !self.is_excused(name, *at) && (own.owes_each || !self.follows_pause(name, *at))
+        };
         let meant = if own.owes_each { due.find(is_left) } else { due.next_back().filter(is_left) };
         if let Some(((_, at), _)) = meant.filter(|_| own.job != Job::Current) {
             self.by_hand.insert(run.id, *at);
@@ -446,6 +462,12 @@ impl Effects {
         let mut inputs = self.inputs(name, at).peekable();
         self.periods[&(name.to_owned(), at)].is_excused
             || (inputs.peek().is_some() && inputs.all(|(upstream, _)| self.is_excused(upstream, at)))
+    }
+
+    /// Reports whether a pause upstream has skipped all input of a period. The period is excused while that one is undecided.
+    fn follows_pause(&self, name: &str, at: u64) -> bool {
+        let mut inputs = self.inputs(name, at).peekable();
+        inputs.peek().is_some() && inputs.all(|(other, it)| it.was_paused || self.follows_pause(other, at))
     }
 
     /// Finds that period in the upstream schedule, or in each of its items.

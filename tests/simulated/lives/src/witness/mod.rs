@@ -164,6 +164,8 @@ struct Attempt {
     offer: Offer,
     begun: u32,
     is_lost: bool,
+    /// Its schedule has let windows grow since it began (WINDOW-1). A row that has grown passes its window on when it is merged.
+    may_be_covered: bool,
     /// A person has cancelled it. The links at its end decide if that excuses it.
     is_cancelled: bool,
 }
@@ -238,7 +240,9 @@ impl Witness {
         }
         self.widened.extend(offer.may_be_widened().then_some(offer.run.id));
         let begun = self.next_event();
-        self.attempts.insert(offer.run.id, Attempt { offer, begun, is_lost: false, is_cancelled: false });
+        let may_be_covered = self.declared(&offer.name).widens();
+        let attempt = Attempt { offer, begun, is_lost: false, may_be_covered, is_cancelled: false };
+        self.attempts.insert(attempt.offer.run.id, attempt);
     }
 
     fn check_once(&self, offer: &Offer) -> Checked {
@@ -267,7 +271,10 @@ impl Witness {
                 return breach("COVER-1: two runs work on one period", details);
             }
             // WINDOW-1 lets a window grow over UNKNOWN time. A retry keeps that window, whatever its definition is by then.
-            if !is_asked_for(at) && !offer.may_be_widened() && !self.widened.contains(&run.id) {
+            let has_grown = offer.may_be_widened()
+                || self.widened.contains(&run.id)
+                || (other.may_be_covered && run.merged_count > 0);
+            if !is_asked_for(at) && !has_grown {
                 return breach("REPAIR-1: UNKNOWN work runs again", details);
             }
         }
@@ -432,6 +439,10 @@ impl Declared {
     /// Its last instant up to a second, or else its creation.
     fn newest(&self, until: u64) -> u64 {
         self.instants.iter().rfind(|at| **at <= until).copied().unwrap_or(0)
+    }
+
+    fn widens(&self) -> bool {
+        self.definition.policies.window == WindowPolicy::SinceSuccess
     }
 
     fn owes_each(&self) -> bool {

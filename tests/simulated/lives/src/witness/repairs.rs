@@ -22,15 +22,24 @@ impl Witness {
         replaced: &[Offer],
         made: &[Offer],
     ) {
-        if !self.books.contains_key(name) || mode == Mode::Done {
+        if !self.books.contains_key(name) {
             return;
         }
         for former in replaced {
             let successors =
                 made.iter().filter(|it| it.name == name && it.run.window() == former.run.window());
-            if self.forced.contains(&former.run.id) || former.backfill.is_some() || former.may_be_widened() {
+            if mode == Mode::Done {
+                // The record has the window of the run that it replaces.
+                self.widened.extend(successors.filter(|_| former.may_be_widened()).map(|it| it.run.id));
+            } else if self.forced.contains(&former.run.id)
+                || former.backfill.is_some()
+                || former.may_be_widened()
+            {
                 self.forced.extend(successors.filter(|it| !it.is_repair).map(|it| it.run.id));
             }
+        }
+        if mode == Mode::Done {
+            return;
         }
         let may_grow = target.resumes || (self.shares_runs(name) && !self.has_one_state);
         let now = self.last_word_at;
@@ -57,9 +66,10 @@ impl Witness {
     pub(crate) fn record_done(&mut self, made: Vec<Offer>) -> Checked {
         for offer in made.into_iter().filter(|it| it.run.state.ending() == Some(Ending::Succeeded)) {
             let run = offer.run.id;
-            // The record confirms the work of a merged run, which keeps the event of its first success.
+            // The record confirms the work of a merged run, or work that the person was asked to check. That keeps the event of its first success.
+            let is_checked = self.is_advised && self.has_one_state;
             let seconds = self.book_mut(&offer.name).within(seconds_of(offer.run.window()));
-            seconds.iter_mut().filter(|second| second.is_merged).for_each(|second| second.done = None);
+            seconds.iter_mut().filter(|it| it.is_merged || is_checked).for_each(|second| second.done = None);
             self.check_once(&offer)?;
             self.note_begin(offer);
             self.end(run, true);

@@ -3,7 +3,7 @@
 use belfry_core::backfill::{BackfillMode, BackfillRequest};
 use belfry_core::command::ResumeMissed;
 use belfry_core::coverage::Window;
-use belfry_core::definition::{CompletionAction, WindowPolicy};
+use belfry_core::definition::CompletionAction;
 use belfry_core::run::{Resolution, Trigger};
 use belfry_core::{Action, Definition};
 
@@ -112,6 +112,9 @@ impl Witness {
         let declared = self.schedules.get_mut(name).expect("it was created");
         declared.is_edited |= former != *definition;
         declared.definition = definition.clone();
+        let widens = declared.widens();
+        let attempts = self.attempts.values_mut().filter(|it| is_within(&it.offer.name, name));
+        attempts.for_each(|it| it.may_be_covered |= widens);
         let book = self.book_mut(name);
         let Some(each) = &definition.each else {
             book.since.get_or_insert(now);
@@ -151,7 +154,7 @@ impl Witness {
     pub(crate) fn remove_item(&mut self, name: &str, dismiss: bool) {
         self.keep_excuses(name);
         let keeps_owed = self.declared(name).owes_each() && !dismiss;
-        let may_widen = self.declared(name).definition.policies.window == WindowPolicy::SinceSuccess;
+        let may_widen = self.declared(name).widens();
         let (now, newest) = (self.last_word_at, self.declared(name).newest(u64::MAX));
         let book = self.book_mut(name);
         if dismiss && book.is_retired {
