@@ -766,6 +766,25 @@ fn remedies_given_twice_do_each_period_once() {
 }
 
 #[belfry_limit::test]
+fn a_repeat_by_labels_leaves_out_killed_work_and_says_so() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(&folder.path().join("data"));
+    let witness = folder.path().join("witness");
+    let command = format!("echo $BELFRY_NOMINAL_TIME >> {witness:?}; kill -9 $$");
+    let create = ["schedule", "create", "pay", "--cron", "0 0 1 1 *", "--label", "team=a"];
+    dev.json(&[&create[..], &["--command", &command]].concat());
+    let backfill = ["backfill", "create", "pay", "--from", "2020-01-01T00:00", "--to", "2021-01-01T00:00"];
+    assert_eq!(dev.run(&[&backfill[..], &["--reason", "history", "--wait"]].concat()).code, Some(8));
+
+    let said =
+        dev.run(&["run", "repeat", "-l", "team=a", "--since", "20000d", "--reason", "mended", "--yes"]);
+    assert!(said.stderr.contains("left out 1, because the work may be done"), "{}", said.stderr);
+    // A trigger waits behind any repeat.
+    dev.run(&["schedule", "trigger", "pay", "--extra", "--wait"]);
+    assert_eq!(std::fs::read_to_string(&witness).unwrap().matches("2020-01-01").count(), 1);
+}
+
+#[belfry_limit::test]
 fn a_trigger_repairs_a_failure_and_says_so() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::start(&folder.path().join("data"));
