@@ -143,8 +143,10 @@ impl Step<'_> {
             // Runs that have failed since then are newer than this success.
             return self.book_run(id, window.end);
         }
-        let never_began =
-            matches!(ending, Ending::Skipped(_)) && run.attempt.0 <= 1 && run.trigger != Trigger::Repeat;
+        let never_began = matches!(ending, Ending::Skipped(_))
+            && run.attempt.0 <= 1
+            && run.trigger != Trigger::Repeat
+            && !self.state.follows_attempt(run);
         let (schedule, window, now) = (run.schedule, run.window(), self.now);
         let has_broken_off = run.redoes_work() && self.state.has_broken_off(run);
         self.update_stale_marks(id, None);
@@ -153,8 +155,17 @@ impl Step<'_> {
         }
         let Some((own, _)) = self.state.periods_alone(schedule).period_at(window.end) else { return };
         let owed = if never_began { PeriodKind::Missed } else { PeriodKind::Failed };
+        let owes_latest = self.state.slots[&schedule].schedule.definition.liveness.owes == Owes::Latest
+            && !self.state.is_before_11();
         self.state.change_coverage(schedule, |coverage| {
+            // Under `Owes::Latest`, a later success has dismissed the period, whatever the verdict is.
+            let overtaken = coverage.stretch_at(window.end).filter(|it| owes_latest && !it.is_latest);
+            let dismissed_until = overtaken.map(|_| {
+                let all = coverage.stretches.iter().filter(|it| it.kind.is_owed() && !it.is_latest);
+                all.map(|it| it.end).fold(window.end, Ord::max)
+            });
             coverage.rebook(own.within(window), now, |kind| (kind == PeriodKind::Failed).then_some(owed));
+            dismissed_until.into_iter().for_each(|until| coverage.supersede(until));
         });
     }
 }
@@ -175,6 +186,14 @@ impl State {
             || definition.chain.is_some()
             || self.is_named(self.declared(run.schedule));
         run.attempt.0 > 0 && (is_counted_on || (!run.window().is_empty() && !self.is_before_11()))
+    }
+
+    /// Reports whether an earlier run has begun the work of a rerun. That period keeps its own run and key (KEY-1).
+    fn follows_attempt(&self, run: &Run) -> bool {
+        let mut rows =
+            self.rows_from(run.schedule, run.nominal_at).take_while(|it| it.nominal_at == run.nominal_at);
+        !self.is_before_11()
+            && rows.any(|it| it.id < run.id && it.window() == run.window() && self.has_broken_off(it))
     }
 
     /// The time in the window of a remedy that was done before it, and stays so (COVER-3).
