@@ -508,6 +508,14 @@ impl Pause {
         self.holds_at(UnixMillis(i64::MIN)).iter().all(|hold| hold.purpose() == HoldKind::Plain)
     }
 
+    /// Its time before the first hold that leaves the work to another scheduler.
+    pub(crate) fn own_time(&self) -> Window {
+        let theirs =
+            self.holds_at(UnixMillis(i64::MIN)).into_iter().filter(|it| it.purpose() != HoldKind::Plain);
+        let end = theirs.map(|hold| hold.since).min().unwrap_or(Window::ALL.end);
+        Window::new(self.paused_at, end.max(self.paused_at))
+    }
+
     /// Reports whether the hold of a person covers an instant.
     pub fn is_by_person_at(&self, at: UnixMillis) -> bool {
         self.holds_at(at).iter().any(|hold| !hold.is_automatic() && hold.since < at)

@@ -150,7 +150,12 @@ impl Difference<'_> {
         add(Fate::Owes, without.parts(Window::ALL, |kind| !kind.is_owed()), &PeriodKind::is_owed);
         if schedule.is_deleted() {
             // Merged and paused periods keep their kinds, and nobody is asked about them any more.
-            for (span, _) in self.without.undecided(schedule.id).iter().filter(|(_, now)| !now.is_owed()) {
+            let listed = self.without.undecided(schedule.id).into_iter().filter(|(_, now)| !now.is_owed());
+            let mut dropped: Vec<_> = listed.map(|(span, _)| span).collect();
+            let mut paused = self.without.paused_work(schedule.id);
+            paused.retain(|span| !dropped.iter().any(|it| it.window().shares_work(span.window())));
+            dropped.append(&mut paused);
+            for span in dropped {
                 let work = Work { first_at: span.first, last_at: span.end, count: span.count.into() };
                 self.found.add(Fate::Excuses, &schedule.key, work);
             }

@@ -12,7 +12,7 @@ use crate::data::coverage::{PeriodKind, Periods, Stretch, Window, WorkSign};
 use crate::data::definition::Owes;
 use crate::data::ids::{RunId, ScheduleId, UnixMillis};
 use crate::data::run::{Ending, Run, Trigger};
-use crate::data::schedule::Pause;
+use crate::data::schedule::{Pause, Schedule};
 use crate::rules::chains::NEAR_MAX;
 use crate::rules::{State, Step};
 
@@ -79,23 +79,28 @@ impl Step<'_> {
     /// caller reconciles the schedule.
     pub(crate) fn owe_pause(&mut self, id: ScheduleId, pause: &Pause) {
         let definition = &self.state.slots[&id].schedule.definition;
-        if !pause.is_plain() || definition.covers_failures() || self.state.is_before_11() {
+        if definition.covers_failures() || self.state.is_before_11() {
             return;
         }
         let periods = self.state.stored_periods(id);
-        let inside = || periods.ending_in(Window::new(pause.paused_at, Window::ALL.end));
-        if self.state.asks(id) {
-            // Belfry's own hold has left these owed. No overlap policy has asked to drop them.
-            let missed: Vec<_> = inside().filter(|span| span.kind == PeriodKind::Missed).collect();
-            self.state.leave_undecided(id, &missed);
-        }
-        let paused: Vec<_> = inside()
+        self.owe_own_hold(id, pause);
+        let paused: Vec<_> = periods
+            .ending_in(pause.own_time())
             .filter(|span| matches!(span.kind, PeriodKind::Paused | PeriodKind::PossiblyDone))
             .collect();
         if self.state.is_needed_downstream(id) {
             paused.into_iter().for_each(|span| self.owe_after_all(id, span, span.kind));
         } else {
             self.state.leave_undecided(id, &paused);
+        }
+    }
+
+    /// Lists the periods that Belfry's own hold has left owed, at its end. No overlap policy has asked to drop them.
+    pub(crate) fn owe_own_hold(&mut self, id: ScheduleId, pause: &Pause) {
+        if self.state.asks(id) && !self.state.slots[&id].schedule.definition.covers_failures() {
+            let periods = self.state.stored_periods(id);
+            let missed = periods.ending_in(pause.own_time()).filter(|span| span.kind == PeriodKind::Missed);
+            self.state.leave_undecided(id, &missed.collect::<Vec<_>>());
         }
     }
 
@@ -117,9 +122,9 @@ impl Step<'_> {
     /// Lists the owed periods of a schedule that has stopped saying `each`, as after the `apply` of an older file.
     pub(crate) fn ask_again(&mut self, id: ScheduleId) {
         let stored = self.state.slots[&id].schedule.coverage().into_iter().flat_map(|it| &it.stretches);
-        let overtaken: Vec<_> = stored.filter(|it| it.kind.is_owed() && !it.is_latest).copied().collect();
+        let owed: Vec<_> = stored.filter(|it| it.kind.is_owed()).copied().collect();
         if self.state.asks(id) {
-            self.state.leave_undecided(id, &overtaken);
+            self.state.leave_undecided(id, &owed);
         }
     }
 
@@ -185,6 +190,18 @@ impl State {
         self.listed(id, &periods, |now| is_merged_or_paused(now.kind) || periods.is_overtaken(now))
     }
 
+    /// The periods that the present pause of a schedule has skipped, and that its end will leave owed or undecided.
+    pub(crate) fn paused_work(&self, id: ScheduleId) -> Vec<Stretch> {
+        let Schedule { pause, definition, deletion, .. } = &self.slots[&id].schedule;
+        let counts =
+            definition.liveness.owes != Owes::Latest && !definition.covers_failures() && !self.is_before_11();
+        let Some(pause) = pause.as_ref().filter(|_| counts && deletion.is_none()) else { return Vec::new() };
+        self.stored_periods(id)
+            .ending_in(pause.own_time())
+            .filter(|it| it.kind == PeriodKind::Paused)
+            .collect()
+    }
+
     /// The time of a schedule as people see it: an overtaken period that is not undecided is dismissed.
     ///
     /// The rules keep such a period as owed, because a `:failed` link or a window since the last success may still need it.
@@ -216,11 +233,11 @@ impl State {
         schedule.definition.liveness.owes == Owes::Unstated && !schedule.is_deleted() && !self.is_before_11()
     }
 
-    /// Reports whether the periods that share a run are listed. A repair may have made its row before the schedule said `each`.
+    /// Reports whether the periods that share a run are listed. A rerun may stem from before the schedule said `each`.
     fn minds_sharing(&self, run: &Run) -> bool {
         let schedule = &self.slots[&run.schedule].schedule;
         let owes_each = schedule.definition.liveness.owes == Owes::Each && !self.is_before_11();
-        self.asks(run.schedule) || (owes_each && self.is_repair(run))
+        self.asks(run.schedule) || (owes_each && run.is_remedy() && !self.answers_for_one_period(run))
     }
 
     /// Reports whether a schedule that runs after this one, directly or not, owes each period.

@@ -53,8 +53,8 @@ impl Step<'_> {
         }
     }
 
-    /// Lets departed items owe the pause of a group, because a resume makes up for it.
-    pub(super) fn owe_paused_absence(&mut self, id: ScheduleId, pause: Window) {
+    /// Lets departed items owe the pause of a group, because its end has not given those periods up.
+    pub(crate) fn owe_paused_absence(&mut self, id: ScheduleId, pause: Window) {
         if self.state.slots[&id].schedule.rare().absences.is_empty() {
             return;
         }

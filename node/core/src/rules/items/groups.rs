@@ -173,7 +173,7 @@ impl Step<'_> {
         };
         if let Action::ResumeSchedule { missed, since, .. } = &mut own {
             // EACH-2.
-            (*missed, *since) = (ResumeMissed::Skip, None);
+            (*missed, *since) = (if missed.makes_up() { ResumeMissed::Skip } else { *missed }, None);
         }
         let mut outcome = self.act_alone(own)?;
         made_up.into_iter().for_each(|pause| self.owe_paused_absence(group, pause));

@@ -83,6 +83,12 @@ impl Step<'_> {
             self.state.set_coverage(id, Coverage { stretches: common, ..own });
             joined(mixed).into_iter().for_each(|window| self.book(id, window, PeriodKind::PossiblyDone));
         }
+        // The end of the group's pause also answers for the time in which an item was paused before it.
+        let paused = self.state.items_of(&key).filter(|item| !self.state.paused_work(item.id).is_empty());
+        let paused_at = paused.filter_map(|item| Some(item.pause.as_ref()?.paused_at)).min();
+        if let Some((pause, at)) = self.state.slot_mut(id).schedule.pause.as_mut().zip(paused_at) {
+            pause.paused_at = pause.paused_at.min(at);
+        }
         for window in self.state.done_by_items_alone(id) {
             self.book(id, window, PeriodKind::PossiblyDone);
         }

@@ -170,6 +170,7 @@ impl State {
                 };
                 self.periods_shown(item.id).spans(Window::ALL).any(|span| is_unfinished(span.kind))
                     || !self.undecided(item.id).is_empty()
+                    || !self.paused_work(item.id).is_empty()
             }
             Owes::Unstated | Owes::Latest => false,
         }
@@ -180,7 +181,7 @@ impl State {
         !item.definition.has_roster() && self.ownership(item).is_some()
     }
 
-    /// Reports whether some time of a schedule is owed, undecided, UNKNOWN, held by a run, or stale under `Owes::Each`.
+    /// Reports whether some time of a schedule is owed, undecided, in its present pause, UNKNOWN, held by a run, or stale under `Owes::Each`.
     pub fn has_unfinished_periods(&self, id: ScheduleId) -> bool {
         let mut runs = self.active_runs(id).chain(self.unknown_runs(id));
         let schedule = &self.slots[&id].schedule;
@@ -189,6 +190,7 @@ impl State {
         self.has_owed_time(id)
             || is_stale
             || !self.undecided(id).is_empty()
+            || !self.paused_work(id).is_empty()
             || runs.any(|run| !run.window().is_empty())
     }
 

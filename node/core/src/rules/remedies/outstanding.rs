@@ -3,7 +3,7 @@
 use super::repeats::repeat;
 use crate::data::coverage::{Consent, PeriodKind, Stretch, Window};
 use crate::data::definition::Owes;
-use crate::data::ids::{RunId, ScheduleId, UnixMillis};
+use crate::data::ids::{RunId, ScheduleId};
 use crate::data::run::{Run, Verdict};
 use crate::data::schedule::Schedule;
 use crate::rules::{State, Step};
@@ -71,8 +71,6 @@ fn left_to_do(schedule: &Schedule, span: Stretch) -> Option<Stretch> {
     if span.kind != PeriodKind::Paused || schedule.definition.liveness.owes == Owes::Latest {
         return None;
     }
-    let since = |at: UnixMillis| span.ending_in(Window::new(at, Window::ALL.end));
-    let in_pause =
-        schedule.pause.as_ref().filter(|pause| pause.is_plain()).and_then(|it| since(it.paused_at));
+    let in_pause = schedule.pause.as_ref().and_then(|pause| span.ending_in(pause.own_time()));
     in_pause.or_else(|| schedule.undecided().iter().rev().find_map(|listed| span.ending_in(listed.window())))
 }

@@ -168,9 +168,10 @@ impl Step<'_> {
 
     /// Ends Belfry's own pause, unless a run is UNKNOWN. Instants without a row need none first, because that pause excuses nothing.
     fn lift_automatic_holds(&mut self, id: ScheduleId) {
-        let Some(pause) = &self.state.slots[&id].schedule.pause else { return };
+        let Some(pause) = self.state.slots[&id].schedule.pause.clone() else { return };
         if pause.is_automatic() && self.state.unknown_run_ids(id).next().is_none() {
             self.set_pause(id, pause.without_automatic_holds());
+            self.owe_own_hold(id, &pause);
             self.schedule_mut(id);
             self.taken_up_of(id);
             self.state.clear_failures(id);

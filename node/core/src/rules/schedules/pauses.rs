@@ -30,7 +30,7 @@ impl Step<'_> {
         let former = self.state.slots[&id].schedule.pause.clone();
         self.set_pause(id, Some(pause));
         if let Some(former) = former.filter(|former| !former.holds(self.now)) {
-            self.owe_pause(id, &former);
+            self.leave_owed(id, &former);
         }
         self.schedule_mut(id);
         self.reconcile(id);
@@ -69,8 +69,11 @@ impl Step<'_> {
                     self.state.clear_failures(id);
                 }
                 self.schedule_mut(id);
+                if left.is_plain() && !self.state.is_before_11() {
+                    self.leave_to_other_scheduler(id, Window::new(pause.own_time().end, Window::ALL.end));
+                }
                 if missed == ResumeMissed::Owe && left.without_automatic_holds().is_none() {
-                    self.owe_pause(id, &pause);
+                    self.leave_owed(id, &pause);
                     self.reconcile(id);
                 }
             }
@@ -160,7 +163,7 @@ impl Step<'_> {
             self.weigh_newly_owed(id, oldest.first);
         }
         if missed == ResumeMissed::Owe {
-            self.owe_pause(id, pause);
+            self.leave_owed(id, pause);
         }
         if missed == ResumeMissed::Coalesce {
             let mut runs: Vec<(Window, u64)> = Vec::new();
@@ -209,13 +212,21 @@ impl Step<'_> {
             });
             if over {
                 self.set_pause(id, pause.with_only_automatic_holds());
-                self.owe_pause(id, &pause);
+                self.leave_owed(id, &pause);
                 self.schedule_mut(id);
                 self.reconcile(id);
                 ended += 1;
             }
         }
         Outcome::Expired(ended)
+    }
+
+    /// Leaves the periods of a pause to a person, also those of the items that are off their list (HOLD-2).
+    fn leave_owed(&mut self, id: ScheduleId, pause: &Pause) {
+        self.owe_pause(id, pause);
+        if self.state.slots[&id].schedule.is_group() && !self.state.is_before_11() {
+            self.owe_paused_absence(id, pause.own_time());
+        }
     }
 
     /// Replaces the pause of a schedule, and watches its end.
