@@ -42,6 +42,7 @@ impl Life {
             if self.apply(&format!("end-pauses {name}")).is_some() && self.ordinary.is_some() {
                 let is_wanted = is_plain && self.witness.has_one_state;
                 self.effects().resume(&name, is_wanted);
+                self.note_ended_pauses();
             }
         }
         for (_, run) in self.state().start_deadlines().take_while(|(at, _)| *at < now).collect::<Vec<_>>() {

@@ -296,6 +296,13 @@ impl Life {
             (Action::Repair { plan, .. }, _) => self.hear_plan(plan),
             _other => {}
         }
+        self.note_ended_pauses();
+    }
+
+    /// Tells the witness of effects which schedules and items have no hold left.
+    pub(super) fn note_ended_pauses(&mut self) {
+        let running = self.schedules().filter(|it| it.pause.is_none()).map(|it| it.key.name.clone());
+        running.collect::<Vec<_>>().iter().for_each(|name| self.effects().end_pause(name));
     }
 
     fn hear_plan(&mut self, plan: &Plan) {
@@ -303,9 +310,6 @@ impl Life {
             let name = self.schedule(target.schedule).key.name.clone();
             if plan.request.mode == Mode::Done {
                 target.windows.owed.iter().for_each(|window| self.effects().accept(&name, *window));
-            }
-            if target.resumes && self.schedule(target.schedule).pause.is_none() {
-                self.effects().hold_ends(&name);
             }
             if plan.request.renews_keys {
                 target.windows.owed.iter().for_each(|window| self.effects().permit_redo(&name, *window));

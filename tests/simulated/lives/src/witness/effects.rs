@@ -141,8 +141,8 @@ impl Effects {
         period.is_excused &= !(period.is_paused && has_work);
     }
 
-    /// Notes that a repair has ended a pause, so that no later resume is about its periods.
-    pub(crate) fn hold_ends(&mut self, name: &str) {
+    /// Notes that a pause is over, so that no later resume is about its periods.
+    pub(crate) fn end_pause(&mut self, name: &str) {
         self.periods.iter_mut().filter(|((own, _), _)| own == name).for_each(|(_, it)| it.is_paused = false);
     }
 
@@ -165,13 +165,13 @@ impl Effects {
         }
     }
 
-    /// Notes the end of a pause. Unless a person gives its periods up, their work is wanted.
+    /// Notes the end of a hold. Unless a person gives its periods up, their work is wanted.
     pub(crate) fn resume(&mut self, name: &str, is_wanted: bool) {
         let is_wanted = is_wanted && self.job_of(declared_name(name)) != Job::Current;
         for (_, period) in
             self.periods.iter_mut().filter(|((own, _), it)| it.is_paused && is_within(own, name))
         {
-            (period.is_excused, period.is_paused) = (!is_wanted, false);
+            period.is_excused = !is_wanted;
         }
     }
 
