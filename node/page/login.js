@@ -1,7 +1,7 @@
 // The login: by single sign-on or with a pasted token, and the button that says who reads.
 
 import { Refused, accountName, change, hasSession, read } from "./api.js";
-import { isShown, say, show } from "./dialogs.js";
+import { isShown, show } from "./dialogs.js";
 import { byId, h, patch } from "./dom.js";
 import { icon } from "./parts.js";
 import { away } from "./words.js";
@@ -79,12 +79,12 @@ export function showWho() {
 }
 
 function showAccount() {
-  const logOut = () => change("POST", "logout").then(() => location.reload(), (error) => say([`You are still logged in. ${inWords(error)}`]));
   const wrong = h("p.wrong", { role: "alert" });
+  const logOut = () => change("POST", "logout").then(() => location.reload(), (error) => { wrong.textContent = `You are still logged in. ${inWords(error)}`; });
   const offer = () => showToken().catch((error) => { wrong.textContent = inWords(error); });
   show({ title: "Your account" }, [h("p", {}, "You are ", h("b.name", {}, accountName()), "."), wrong], h("div.row", {},
     hasSession() && h("button", { type: "button", onclick: offer }, "Token for the command line"),
-    h("button.end", { onclick: logOut }, "Log out")));
+    h("button.end", { type: "button", onclick: logOut }, "Log out")));
 }
 
 async function showToken() {

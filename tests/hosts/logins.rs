@@ -165,9 +165,20 @@ async fn a_person_signs_on_at_a_real_provider_and_logs_out_everywhere() {
     assert!(who.contains("run billing, view shop") && who.contains("everybody, ops"), "{who}");
     cluster.settled_digests().await.unwrap();
 
-    // Logging out ends the cookie, the token and open streams on every node.
-    let watched = watch(&cluster, leader, &cookie).await;
+    // A logout that fails leaves its dialog open, and says so there.
+    browser.command("Network.enable", json!({})).await.unwrap();
+    browser.command("Network.setBlockedURLs", json!({ "urls": ["*/logout"] })).await.unwrap();
     browser.press("anna@example.com").await.unwrap();
+    browser.press("Log out").await.unwrap();
+    browser
+        .wait("document.querySelector('dialog[open]')?.innerText.includes('still logged in')")
+        .await
+        .unwrap();
+    browser.command("Network.setBlockedURLs", json!({ "urls": [] })).await.unwrap();
+
+    // Logging out ends the cookie, the token and open streams on every node.
+    cluster.wait_for_leader().await.unwrap();
+    let watched = watch(&cluster, leader, &cookie).await;
     browser.press("Log out").await.unwrap();
     browser.see("Log in to Belfry").await.unwrap();
     assert!(rest_of(watched).await.contains("TOKEN_UNKNOWN"));
