@@ -38,15 +38,16 @@ impl Step<'_> {
         }
     }
 
-    /// Makes the kept periods of a returned schedule or item owed. If no schedule owes each of them, the next windows cover them.
+    /// Makes the kept periods of a returned schedule or item owed. If no schedule owes each of them, they are merged into the next runs.
     pub(crate) fn owe_missed_instants(&mut self, id: ScheduleId) {
         let periods = self.take_absences(id);
         let state = &*self.state;
         let owes_each = |id: &ScheduleId| state.slots[id].schedule.definition.liveness.owes == Owes::Each;
-        if periods.is_empty()
-            || state.slots[&id].schedule.definition.timing_upstream().is_none()
-            || !state.timed_alike(id).iter().any(owes_each)
-        {
+        if periods.is_empty() || state.slots[&id].schedule.definition.timing_upstream().is_none() {
+            return;
+        }
+        let are_owed = state.timed_alike(id).iter().any(owes_each);
+        if !are_owed && state.is_before_11() {
             return;
         }
         let mut next = vec![id];
@@ -55,7 +56,11 @@ impl Step<'_> {
             if schedule.is_retired() {
                 self.keep_absences(id, &periods);
             } else if !schedule.is_exhausted() && !schedule.is_deleted() {
-                self.take_periods(id, &periods);
+                if are_owed {
+                    self.take_periods(id, &periods);
+                } else {
+                    self.note_passed_over(id, &periods);
+                }
                 next.extend(self.state.fired_after(id));
             }
         }

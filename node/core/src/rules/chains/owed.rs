@@ -59,6 +59,7 @@ impl Step<'_> {
         self.spend(reads / READS_PER_ROW);
         if !skipped.is_empty() {
             self.rebook(id, &skipped, |_| Some(PeriodKind::Missed));
+            self.note_missed(id, &skipped);
             self.owe_downstream(id, &skipped);
         }
         self.owe_skipped_before_restore(id, made_up);

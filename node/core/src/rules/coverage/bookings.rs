@@ -167,6 +167,7 @@ impl Step<'_> {
             coverage.rebook(own.within(window), now, |kind| (kind == PeriodKind::Failed).then_some(owed));
             dismissed_until.into_iter().for_each(|until| coverage.supersede(until));
         });
+        self.note_missed(schedule, &[window]);
     }
 }
 

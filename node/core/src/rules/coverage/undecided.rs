@@ -26,6 +26,28 @@ impl Step<'_> {
         }
     }
 
+    /// Lists periods that have had no row, and that the next window will cover.
+    pub(crate) fn note_passed_over(&mut self, id: ScheduleId, periods: &[Stretch]) {
+        let schedule = &self.state.slots[&id].schedule;
+        let has_runs = !schedule.is_group() && !schedule.is_removed();
+        if has_runs && self.state.asks(id) && !schedule.definition.covers_failures() {
+            let later = Window::new(schedule.handed_until, Window::ALL.end);
+            let merged: Vec<_> = periods.iter().filter_map(|it| it.ending_in(later)).collect();
+            self.state.leave_undecided(id, &merged);
+        }
+    }
+
+    /// Lists the missed periods of some windows, if a later success would take them for ones that a policy has dropped.
+    pub(crate) fn note_missed(&mut self, id: ScheduleId, windows: &[Window]) {
+        let definition = &self.state.slots[&id].schedule.definition;
+        if self.state.asks(id) && definition.policies.drop_runs() && !definition.covers_failures() {
+            let periods = self.state.stored_periods(id);
+            let spans = windows.iter().flat_map(|window| periods.ending_in(*window));
+            let missed: Vec<_> = spans.filter(|span| span.kind == PeriodKind::Missed).collect();
+            self.state.leave_undecided(id, &missed);
+        }
+    }
+
     /// Updates the list for a run that has succeeded, before its window is booked.
     pub(super) fn note_success(&mut self, run: RunId) {
         let run = &self.state.runs[&run];
@@ -83,7 +105,8 @@ impl Step<'_> {
             return;
         }
         let periods = self.state.stored_periods(id);
-        self.owe_own_hold(id, pause);
+        // Belfry's own hold has left its periods owed.
+        self.note_missed(id, &[pause.own_time()]);
         let paused: Vec<_> = periods
             .ending_in(pause.own_time())
             .filter(|span| matches!(span.kind, PeriodKind::Paused | PeriodKind::PossiblyDone))
@@ -92,15 +115,6 @@ impl Step<'_> {
             paused.into_iter().for_each(|span| self.owe_after_all(id, span, span.kind));
         } else {
             self.state.leave_undecided(id, &paused);
-        }
-    }
-
-    /// Lists the periods that Belfry's own hold has left owed, at its end. No overlap policy has asked to drop them.
-    pub(crate) fn owe_own_hold(&mut self, id: ScheduleId, pause: &Pause) {
-        if self.state.asks(id) && !self.state.slots[&id].schedule.definition.covers_failures() {
-            let periods = self.state.stored_periods(id);
-            let missed = periods.ending_in(pause.own_time()).filter(|span| span.kind == PeriodKind::Missed);
-            self.state.leave_undecided(id, &missed.collect::<Vec<_>>());
         }
     }
 

@@ -170,7 +170,7 @@ impl State {
                 };
                 self.periods_shown(item.id).spans(Window::ALL).any(|span| is_unfinished(span.kind))
                     || !self.undecided(item.id).is_empty()
-                    || !self.paused_work(item.id).is_empty()
+                    || self.waits_for_resume(item.id)
             }
             Owes::Unstated | Owes::Latest => false,
         }
@@ -181,7 +181,7 @@ impl State {
         !item.definition.has_roster() && self.ownership(item).is_some()
     }
 
-    /// Reports whether some time of a schedule is owed, undecided, in its present pause, UNKNOWN, held by a run, or stale under `Owes::Each`.
+    /// Reports whether some time of a schedule is owed, undecided, in the pause of its group, UNKNOWN, held by a run, or stale under `Owes::Each`.
     pub fn has_unfinished_periods(&self, id: ScheduleId) -> bool {
         let mut runs = self.active_runs(id).chain(self.unknown_runs(id));
         let schedule = &self.slots[&id].schedule;
@@ -190,8 +190,13 @@ impl State {
         self.has_owed_time(id)
             || is_stale
             || !self.undecided(id).is_empty()
-            || !self.paused_work(id).is_empty()
+            || self.waits_for_resume(id)
             || runs.any(|run| !run.window().is_empty())
+    }
+
+    /// Reports whether an item has periods in the pause of its group. A person who pauses and removes one item gives its periods up.
+    fn waits_for_resume(&self, id: ScheduleId) -> bool {
+        self.slots[&self.declared(id)].schedule.pause.is_some() && !self.paused_work(id).is_empty()
     }
 
     /// The items on the list or the roster of a group, without the removed ones that are kept.

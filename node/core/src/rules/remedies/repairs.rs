@@ -171,7 +171,7 @@ impl Step<'_> {
         let Some(pause) = self.state.slots[&id].schedule.pause.clone() else { return };
         if pause.is_automatic() && self.state.unknown_run_ids(id).next().is_none() {
             self.set_pause(id, pause.without_automatic_holds());
-            self.owe_own_hold(id, &pause);
+            self.note_missed(id, &[pause.own_time()]);
             self.schedule_mut(id);
             self.taken_up_of(id);
             self.state.clear_failures(id);

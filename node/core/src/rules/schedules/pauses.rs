@@ -81,6 +81,10 @@ impl Step<'_> {
         }
         let own_from = since.map_or(pause.paused_at, |since| pause.paused_at.max(UnixMillis(since.0 - 1)));
         self.resume(id, &Pause { paused_at: own_from, ..(*pause).clone() }, missed, actor)?;
+        if own_from > pause.paused_at && !pause.is_plain() {
+            // A person may have paused the schedule before the other scheduler got it.
+            self.leave_owed(id, &pause);
+        }
         self.leave_to_other_scheduler(id, Window::new(pause.paused_at, own_from));
         self.end_trials(id, &pause);
         self.schedule_mut(id);
@@ -96,8 +100,9 @@ impl Step<'_> {
         missed: ResumeMissed,
     ) -> Result<Option<Pause>, Rejection> {
         let left = self.state.pause_without(id, reason, missed, self.now)?;
-        if left.is_none() {
-            // The instants inside the pause must have their SKIPPED rows before it ends.
+        let was_plain = self.state.slots[&id].schedule.pause.as_deref().is_none_or(Pause::is_plain);
+        if left.as_ref().is_none_or(|left| left.is_plain() && !was_plain && !self.state.is_before_11()) {
+            // The instants inside the pause must have their SKIPPED rows before it ends, or before a hand-over does.
             self.caught_up(id)?;
         }
         Ok(left)
@@ -162,6 +167,7 @@ impl Step<'_> {
         if let Some(oldest) = paused().next() {
             self.weigh_newly_owed(id, oldest.first);
         }
+        self.note_missed(id, &windows);
         if missed == ResumeMissed::Owe {
             self.leave_owed(id, pause);
         }
