@@ -36,7 +36,7 @@ test("through lost leaders and SIGTERM no run starts twice, and none is UNKNOWN"
     stopped.child.kill("SIGTERM");
     await cluster.kill(leader);
     executors.splice(executors.indexOf(stopped), 1, deploy());
-    await client.trigger("load-0");
+    await client.trigger("load-0", { extra: true });
     assert.equal(await stopped.exit, 0);
     cluster.startNode(leader);
     await worksOn();
